@@ -21,6 +21,7 @@ import { nodeStatus } from './node-status.ts'
 import { ENVELOPES, RECORDING, STATUS } from './protocol.ts'
 import { sampleEnvelopes } from './sample-envelopes.ts'
 import type { WatchedNode } from './watched-node.ts'
+import { marked } from '../common/ports/awaited-calls.ts'
 
 /** Options for `serveDashboard`. */
 export interface DashboardOptions {
@@ -65,11 +66,12 @@ export function serveDashboard(
     name: options.name,
   }
   const envelopes = sampleEnvelopes(watched).pipe(share())
-  return merge(
+  const served = merge(
     provide(watched, STATUS, LIVE, () => nodeStatus(watched)),
     provide(watched, ENVELOPES, LIVE, () => envelopes),
     provide(watched, RECORDING, DEFAULT_BUFFERING, () => recordingParts(watched)),
   )
+  return marked('serveDashboard', served)
 }
 
 /** Serves an unlisted stream, and counts its subscribers as watchers. */

@@ -50,6 +50,7 @@ import {
   defineService,
 } from './service.ts'
 import { closedForGood } from '../common/model/closed-error.ts'
+import { marked } from '../common/ports/awaited-calls.ts'
 
 const REMEMBERED_MAX = 65_536
 const HASHED_LENGTH = 1_024
@@ -131,6 +132,12 @@ export class ClusterClient extends ClientProxy {
     }
     this.#policies = { request, event: { ...request, isSheddable: false } }
     logToNest(options.node)
+  }
+
+  /** Sends a message for each subscription to the result, as every client of NestJS does. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- the signature of ClientProxy
+  override send<TResult = any, TInput = any>(pattern: any, data: TInput): Observable<TResult> {
+    return marked('ClusterClient.send', super.send<TResult, TInput>(pattern, data))
   }
 
   /** Resolves immediately, because each call waits for an instance on its own. */

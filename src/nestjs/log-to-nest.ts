@@ -7,6 +7,8 @@ import type { LogRecord } from '../observability/log-records.ts'
 import { logRecords } from '../observability/log-to.ts'
 import { simulation } from '../common/ports/stand-ins.ts'
 import { watchEvents } from '../common/ports/watch-events.ts'
+import { describeThrown, throwSiteOf } from '../common/ports/error-reports.ts'
+import { isClusterError } from '../common/model/cluster-error.ts'
 
 /** The log has these as records of the replica already. */
 const OF_REPLICA = /^node \d+: the replica of /
@@ -32,7 +34,7 @@ export function logToNest(node: ClusterNode): void {
     const { level, fields } = record
     if (level !== 'warn' && level !== 'error') return
     const advice = fields.reason === 'superseded' ? `: ${PID_ADVICE}` : ''
-    logger[level](`node ${node.pid}: ${lineOf(record)}${advice}`)
+    logger[level](`node ${node.pid}: ${lineOf(record)}${advice}${stackOf(fields['err'])}`)
   }
   logRecords(node, watchEvents(node), write).add(processWarnings.subscribe())
 }
@@ -46,4 +48,10 @@ function lineOf({ text, fields }: LogRecord): string {
         `${name}: ${typeof value === 'number' ? Math.round(value) : messageOf(value)}`,
     )
   return details.length === 0 ? text : `${text} (${details.join(', ')})`
+}
+
+/** The stack of a `ClusterError` leads into the library, and its message says it all. */
+function stackOf(error: unknown): string {
+  const isOwn = isClusterError(error) && error.cause === undefined
+  return isOwn || throwSiteOf(error) === '' ? '' : `\n${describeThrown(error)}`
 }

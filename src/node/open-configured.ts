@@ -55,6 +55,7 @@ import { openFlowChannel } from './channels/flow-channel.ts'
 import { inSubscriberContext } from '../common/ports/subscriber-context.ts'
 import type { NodeInternals } from './node-internals.ts'
 import { closedForGood } from '../common/model/closed-error.ts'
+import { marked, markedProperty, markedReceipts } from '../common/ports/awaited-calls.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 
@@ -136,7 +137,7 @@ class OpenNode implements ClusterNode {
     const incarnation = randomIncarnation(environment)
     const recorder = createRecorder(environment, config, incarnation, codec, userProbe)
     const probe = recorder ?? userProbe
-    const events = new NodeEvents(this, () => environment.monotonicMs())
+    const events = new NodeEvents(this, environment)
     this.#events = events
     const { pid, cluster } = config
     if (cluster !== cluster.trim()) environment.warn?.(paddedName(cluster))
@@ -197,8 +198,8 @@ class OpenNode implements ClusterNode {
     this.links = main.linkStates.published
     this.deadLetters = main.deadLetters.asObservable()
     this.events = events.published
-    this.closing = inSubscriberContext(shutdown.started)
-    this.closed = inSubscriberContext(this.#closed)
+    this.closing = markedProperty('node.closing', inSubscriberContext(shutdown.started))
+    this.closed = markedProperty('node.closed', inSubscriberContext(this.#closed))
     this.peers = new PeersSubject(config.peers, {
       rules: config,
       channels,
@@ -216,6 +217,7 @@ class OpenNode implements ClusterNode {
       watchers: shared.watchers,
       late,
       tallies: events.tallies,
+      errors: events.errors,
       hasChosenPid: joining?.hasChosenPid === true,
       isDiscovered: (peer) => peers.isDiscovered(peer),
       measureRoundTrips: () => outboxes.forEach((one) => one.measureRoundTrip()),
@@ -283,8 +285,8 @@ class OpenNode implements ClusterNode {
   }
 
   deliver(envelope: OutgoingEnvelope): Receipts {
-    if (!OPERATIONS.deliver.hasSubscribers) return this.#deliver(envelope)
-    return traceDelivery(this, envelope, (traced) => this.#deliver(traced))
+    if (!OPERATIONS.deliver.hasSubscribers) return markedReceipts(this.#deliver(envelope))
+    return markedReceipts(traceDelivery(this, envelope, (traced) => this.#deliver(traced)))
   }
 
   consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void {
@@ -300,15 +302,16 @@ class OpenNode implements ClusterNode {
   askMembers(seed: Seed): Observable<Peers> {
     const answer = askMembers(this.#asker, seed)
     const closed = (): ClusterError => closedForGood(`node ${this.pid} was closed`)
-    return answer.pipe(takeUntil(this.closed), throwIfEmpty(closed))
+    return marked('askMembers', answer.pipe(takeUntil(this.closed), throwIfEmpty(closed)))
   }
 
   ready(options?: number | ReadyOptions): Observable<Links> {
-    return this.#guard(inSubscriberContext(this.#main.linkStates.ready(options)))
+    return marked('ready', this.#guard(inSubscriberContext(this.#main.linkStates.ready(options))))
   }
 
   bound(): Observable<string> {
-    return this.#guard(inSubscriberContext(this.#bound.pipe(map((at) => this.#movedTo ?? at))))
+    const endpoint = this.#bound.pipe(map((at) => this.#movedTo ?? at))
+    return marked('bound', this.#guard(inSubscriberContext(endpoint)))
   }
 
   stats(): Stats {

@@ -87,7 +87,8 @@ export class Shutdown {
     const hold: Subscription = new Subscription(() => {
       this.#holds.delete(hold)
       if (this.#holds.size > 0 || this.#phase !== 'draining') return
-      this.#channels.drain(() => this.#tearDown())
+      // A durable change may begin while the envelopes drain.
+      this.#channels.drain(() => this.#holds.size === 0 && this.#tearDown())
     })
     this.#holds.add(hold)
     return hold

@@ -10,7 +10,7 @@ import type { ReplicaState } from '../raft/replication/admin/report.ts'
 /** The levels that `logTo` uses. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error'
 
-/** One line of a log. Records with the same level, text, peer and reason are repetitions. */
+/** One line of a log. Records with the same level, text, peer, reason and place of their error are repetitions. */
 export interface LogRecord {
   readonly level: LogLevel
   /** The same for all records of a kind. */
@@ -56,9 +56,18 @@ export function recordOfDeadLetter(deadLetter: DeadLetter): LogRecord {
   }
 }
 
-/** Returns the record of a failed call, without its message: that may quote a payload. */
-export function recordOfCall({ side, kind, name }: CallMeter, code: string): LogRecord {
-  return { level: 'warn', text: 'call failed', fields: { side, kind, name, reason: code } }
+/**
+ * Returns the record of a failed call. An error may quote a payload, so the record has only that of a
+ * bug in a handler, whose stack is nowhere else.
+ */
+export function recordOfCall(
+  { side, kind, name }: Pick<CallMeter, 'side' | 'kind' | 'name'>,
+  code: string,
+  err?: unknown,
+): LogRecord {
+  const isBug = side === 'provider' && code === 'HANDLER_FAILED' && err !== undefined
+  const fields = { side, kind, name, reason: code, ...(isBug && { err }) }
+  return { level: 'warn', text: 'call failed', fields }
 }
 
 const TALLY_TEXTS: Partial<Record<TallyType, string>> = {

@@ -20,7 +20,7 @@ import {
   recordOfTally,
 } from './log-records.ts'
 import { findFlow } from '../services/flow/flow.ts'
-import { servicesOf } from '../common/ports/node-services.ts'
+import { servicesBehind, servicesOf } from '../common/ports/node-services.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { RepeatLimit } from './repeat-limit.ts'
 import { replicasOfNode } from '../raft/replication/admin/node-replicas.ts'
@@ -61,7 +61,7 @@ export interface LogOptions {
  * ```
  *
  * Each record's fields include the cluster name, this node's pid as `node`, the other node's pid as
- * `peer`, and any error as `err`. Message contents are never logged. If a record repeats, the first
+ * `peer`, and any error as `err`. Message contents are never logged, unless an error quotes them. If a record repeats, the first
  * occurrence is written immediately, and the latest is written after `repeatMs` with the count in
  * `repeated`.
  *
@@ -106,8 +106,17 @@ export function logRecords(
   log.add(events.subscribe((event) => limit.add(recordOfEvent(event))))
   log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
   for (const meters of [findFlow(node)?.meters, storeMetersOf(node)]) {
-    log.add(meters?.failures.subscribe(({ meter, code }) => limit.add(recordOfCall(meter, code))))
+    log.add(
+      meters?.failures.subscribe(({ meter, code, error }) =>
+        limit.add(recordOfCall(meter, code, error)),
+      ),
+    )
   }
+  log.add(
+    servicesBehind(node)?.errors.unmetered.subscribe(({ name, error }) =>
+      limit.add(recordOfCall({ side: 'provider', kind: 'request', name }, 'HANDLER_FAILED', error)),
+    ),
+  )
   log.add(
     servicesOf(node)?.tallies?.added.subscribe(({ type, name }) => {
       const record = recordOfTally(type, name)

@@ -1,6 +1,7 @@
 /** Bounds the records that repeat: a peer that is down can yield thousands in a second. */
 import { type SchedulerLike, type Subscription, timer } from 'rxjs'
 import type { LogRecord } from './log-records.ts'
+import { throwSiteOf } from '../common/ports/error-reports.ts'
 
 /** The repetitions of one record in the present interval. */
 interface Repetitions {
@@ -27,8 +28,8 @@ export class RepeatLimit {
 
   add(record: LogRecord): void {
     const { level, text, fields } = record
-    const { peer, reason, group, leader, voters, name, side } = fields
-    const about = `${reason} ${group} ${leader} ${voters} ${name} ${side}`
+    const { peer, reason, group, leader, voters, name, side, err } = fields
+    const about = `${reason} ${group} ${leader} ${voters} ${name} ${side} ${throwSiteOf(err)}`
     // The pid of an invalid envelope may be anything, also what JSON cannot express.
     const key = `${level} ${text} ${typeof peer === 'number' ? peer : typeof peer} ${about}`
     const repetitions = this.#repetitions.get(key)

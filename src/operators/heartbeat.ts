@@ -37,6 +37,17 @@ import { defaultScheduler } from '../common/ports/system.ts'
  * @param scheduler schedules the emissions
  * @see {@link detectFailures} finds the peers whose heartbeats have stopped.
  */
+export function heartbeat<T extends { readonly type: K }, K extends string>(
+  everyMs: number,
+  project: (index: number) => T,
+  scheduler?: SchedulerLike,
+): Observable<T>
+/** Emits messages that have no `type` to keep as a literal. */
+export function heartbeat<T>(
+  everyMs: number,
+  project: (index: number) => T,
+  scheduler?: SchedulerLike,
+): Observable<T>
 export function heartbeat<T>(
   everyMs: number,
   project: (index: number) => T,

@@ -14,6 +14,7 @@ import { includesSelf } from './internal/own-peer.ts'
 import { type Quorum, quorum } from './quorum.ts'
 import { isSet } from '../common/base/built-ins.ts'
 import type { Pid } from '../common/model/pid.ts'
+import { markedOperator } from '../common/ports/awaited-calls.ts'
 
 const VOTERS = anyOf(AN_OBSERVABLE, {
   expected: 'an array or Set of pids',
@@ -79,7 +80,7 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
 ): OperatorFunction<E, Quorum<E>> {
   checkArgument('majority', 'peers', peers, VOTERS)
   checkOptions('majority', options, OPTIONS)
-  return (source) =>
+  return markedOperator('majority', (source) =>
     defer(() => {
       if (!('subscribe' in peers))
         return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers: [...peers] }))
@@ -87,5 +88,6 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
       const voters = peers.pipe(tap((current) => (hasSelf = includesSelf(current))))
       const needed = (count: number): number => Math.floor((count + (hasSelf ? 2 : 1)) / 2)
       return source.pipe(quorum(needed, { ...options, peers: voters }))
-    })
+    }),
+  )
 }

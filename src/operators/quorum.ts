@@ -16,6 +16,7 @@ import { ClusterError } from '../common/model/cluster-error.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import { type Peers, regularPids } from '../common/model/peer.ts'
 import { type Pid, textPidAdvice } from '../common/model/pid.ts'
+import { markedOperator } from '../common/ports/awaited-calls.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
 const ADVICE = ': pass pids as numbers, with Number(pid)'
@@ -97,7 +98,7 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
 ): OperatorFunction<E, Quorum<E>> {
   checkArgument('quorum', 'needed', needed, NEEDED)
   checkOptions('quorum', options, OPTIONS)
-  return (source) =>
+  return markedOperator('quorum', (source) =>
     defer(() => {
       const answers = new Map<Pid, E>()
       let voters: Voters | undefined
@@ -146,7 +147,8 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
         filter((result) => result !== undefined),
         take(1),
       )
-    })
+    }),
+  )
 }
 
 function votersOf({ peers, follow = false }: QuorumOptions): Observable<Voters> {

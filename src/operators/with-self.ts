@@ -11,6 +11,7 @@ import { A_MAILBOX } from '../common/handlers/mailbox-rules.ts'
 import { ownPeer } from './internal/own-peer.ts'
 import { PlainLoopback } from './internal/plain-loopback.ts'
 import { rawMailboxOf, setRawMailbox } from '../common/handlers/raw-mailbox.ts'
+import { markedReceipts } from '../common/ports/awaited-calls.ts'
 
 const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
 const RESULTS = new WeakMap<object, Mailbox>()
@@ -82,7 +83,7 @@ function includeSelf(mailbox: Mailbox): Mailbox {
       error: (error) => outbox.error(error),
       complete: () => outbox.complete(),
     },
-    deliver: (envelope) => deliver(mailbox, loopback, envelope),
+    deliver: (envelope) => markedReceipts(deliver(mailbox, loopback, envelope)),
     ...(mailbox.channel === undefined ? {} : { channel: mailbox.channel.bind(mailbox) }),
     ...(loopback instanceof PlainLoopback
       ? { inbox: mergeInto(mailbox.inbox, loopback.inbox) }

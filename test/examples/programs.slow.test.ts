@@ -86,7 +86,8 @@ describe('npm run example', () => {
     expect(await outputOf('request-and-reply')).toEqual([
       'apple: node 2 replied: 3',
       'invalid request: no reply from peer 2 within 2000 ms: ' +
-        'the request was delivered, but the handler is missing or slow',
+        'the request was delivered, but the handler is missing or slow: ' +
+        'check that the peer has one, and subscribes to it',
       'moon: node 2 replied: not for sale',
       expect.stringMatching(/^unknown peer: .*unknown-pid/),
     ])

@@ -29,6 +29,7 @@ const ERRORS: Table = {
     'NOT_ADMITTED NO_ANSWER',
   'none: a mistake in the program, thrown where it is made': 'INVALID_ARGUMENT PEER_ADDRESS_UNKNOWN',
   'none: the end of a wait that the caller has set; `links` shows the cause': 'NOT_READY',
+  'none: the answer to a caller who has limited the wait for a lock': 'LOCK_BUSY',
   'none: an operator has no node, and errors its own stream': 'QUORUM_UNREACHABLE BUFFER_FULL',
   'none: the answer to the person who has asked for this one operation':
     'CHANGE_INVALID CHANGE_IN_PROGRESS CHANGE_FAILED TRANSFER_FAILED BACKUP_INVALID RESTORE_FAILED',

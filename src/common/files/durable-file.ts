@@ -15,11 +15,13 @@ import { ClusterError } from '../model/cluster-error.ts'
 import type { Environment } from '../ports/environment.ts'
 import type { Files, FilesError } from '../ports/files.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
-import { servicesOf } from '../ports/node-services.ts'
+import { type NodeServices, servicesBehind, servicesOf } from '../ports/node-services.ts'
 import { systemEnvironment } from '../ports/system.ts'
 import type { FilePlace } from './file-head.ts'
 import { StateFolder } from './state-folder.ts'
 import type { Steps } from './steps.ts'
+import { marked, markedChange } from '../ports/awaited-calls.ts'
+import { countFailure } from '../handlers/failure-reports.ts'
 
 const A_NODE: Rule = {
   expected: 'a node, or a mailbox with pid and closed',
@@ -60,6 +62,9 @@ export interface Changes {
   whenDurable<Result>(result: Result): Observable<Result>
 }
 
+/** The node of a file. A hand-made mailbox can only warn. */
+type Owner = Pick<Environment, 'warn'> & Partial<Pick<NodeServices, 'holdClose'>>
+
 const CALLS = { state: 'durableState', log: 'durableLog' } as const
 
 /** Checks the arguments that both functions have, and opens the file at each subscription. */
@@ -77,14 +82,16 @@ export function durableFile<Handle>(
   checkOptions(CALLS[kind], options, { optional: { name: A_NAME } })
   const services = servicesOf(mailbox)
   const owner = { cluster: services?.cluster, pid: mailbox.pid, name: options.name ?? 'protocol' }
-  const { warn } = services ?? systemEnvironment
-  return new Observable<Handle>((subscriber) => {
+  const node = servicesBehind(mailbox) ?? systemEnvironment
+  const handles = new Observable<Handle>((subscriber) => {
     const folder = StateFolder.of(disk)
     const file = `${owner.name}.${kind}`
     const place = { kind, owner, files: folder.files, file, path: folder.pathOf(file) }
-    const opened = new DurableFile(folder, place, create, subscriber, warn)
+    const opened = new DurableFile(folder, place, create, subscriber, node)
     return () => opened.close()
-  }).pipe(takeUntil(mailbox.closed))
+  })
+  const counted = countFailure<Handle>(mailbox, `${CALLS[kind]} ${owner.name}`)
+  return marked(CALLS[kind], handles.pipe(counted, takeUntil(mailbox.closed)))
 }
 
 /** One subscription of a file. A write covers all changes that were made before it began. */
@@ -95,6 +102,7 @@ class DurableFile<Handle> implements Changes {
   readonly #subscriber: Subscriber<Handle>
   /** Reports errors that come after the end of the subscription. */
   readonly #warn: Environment['warn']
+  readonly #holdClose: Owner['holdClose']
   /** Changes whose results have not emitted yet. */
   #unreported = 0
   /** The results of the changes that the next write will cover. */
@@ -107,9 +115,10 @@ class DurableFile<Handle> implements Changes {
     place: FilePlace,
     create: (place: FilePlace, changes: Changes) => Content<Handle>,
     subscriber: Subscriber<Handle>,
-    warn: Environment['warn'],
+    { warn, holdClose }: Owner,
   ) {
     this.#warn = warn
+    this.#holdClose = holdClose
     this.#folder = folder
     this.#place = place
     this.#subscriber = subscriber
@@ -139,12 +148,12 @@ class DurableFile<Handle> implements Changes {
   }
 
   whenDurable<Result>(result: Result): Observable<Result> {
-    if (this.#unreported === 0 && !this.#content.isChanged) return of(result)
+    if (this.#unreported === 0 && !this.#content.isChanged) return markedChange(of(result))
     const saved = new AsyncSubject<Result>()
     saved.next(result)
     this.#unreported++
     if (this.#waiting.push(saved) === 1) this.#queueWrite()
-    return saved.asObservable()
+    return markedChange(saved.asObservable())
   }
 
   *#open(): Steps<void> {
@@ -164,6 +173,7 @@ class DurableFile<Handle> implements Changes {
 
   #queueWrite(): void {
     const results = this.#waiting
+    const release = this.#keepNodeOpen()
     this.#folder.queue.run(
       () => this.#write(),
       () => {
@@ -171,14 +181,30 @@ class DurableFile<Handle> implements Changes {
           saved.complete()
           this.#unreported--
         }
+        release()
       },
       (error) => {
         this.#failure ??= this.#errorOf('write', error)
         if (this.#subscriber.closed) this.#warn?.(this.#failure.message)
         this.#subscriber.error(this.#failure)
         for (const saved of results) saved.error(this.#failure)
+        release()
       },
     )
+  }
+
+  /** Makes `close()` wait for a write. @returns a function to call when the write has ended */
+  #keepNodeOpen(): () => void {
+    let hasEnded = false
+    const onReleased = (): void => {
+      const problem = `${this.#place.path} was still being written when close() timed out`
+      if (!hasEnded) this.#warn?.(`${problem}: check the disk, or raise closeTimeoutMs`)
+    }
+    const hold = this.#holdClose?.(new Observable(() => onReleased))
+    return () => {
+      hasEnded = true
+      hold?.unsubscribe()
+    }
   }
 
   *#write(): Steps<void> {

@@ -69,6 +69,7 @@ export const ERROR_CODES = [
   'REVISION_COMPACTED',
   'LEASE_LOST',
   'LOCK_LOST',
+  'LOCK_BUSY',
 ] as const
 
 /** The stable code of an error. */

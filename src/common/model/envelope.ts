@@ -13,6 +13,9 @@ export type MsgId = number
  */
 export type Incarnation = string & { readonly brand: 'Incarnation' }
 
+/** The `toIncarnation` of a reply that has left by another way, and that the outbox must ignore. */
+export const ALREADY_SENT = '0000000000000000' as Incarnation
+
 /**
  * Strings that travel with a message, such as trace ids. An envelope can have up to 32 headers,
  * totalling 8 KiB. The library never interprets them.
@@ -137,6 +140,15 @@ export function isMsgId(value: unknown): value is MsgId {
  * The request's headers are not copied. To pass them on, write
  * `{ ...reply(envelope, msg), headers }`.
  */
+export function reply<T extends { readonly type: K }, K extends string>(
+  envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
+  msg: T,
+): OutgoingEnvelope<T>
+/** Creates a reply whose message has no `type` to keep as a literal. */
+export function reply<T>(
+  envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
+  msg: T,
+): OutgoingEnvelope<T>
 export function reply<T>(
   envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
   msg: T,

@@ -3,6 +3,7 @@ import type { Observable, Unsubscribable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { DiscoveringNode } from './discovering-node.ts'
+import type { ErrorReports } from './error-reports.ts'
 import type { InstanceView } from './instance-view.ts'
 import type { LateSubscriptions } from './late-subscriptions.ts'
 import type { Loopback } from './loopback.ts'
@@ -24,6 +25,7 @@ export interface NodeServices {
   readonly watchers: Watchers
   readonly late: LateSubscriptions
   readonly tallies?: Tallies
+  readonly errors: ErrorReports
   /** Present once `joinCluster` has returned the node, until it closes. */
   instance?: InstanceView | undefined
   /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
@@ -75,6 +77,11 @@ export function provideServices(mailbox: Mailbox, services: NodeServices): void 
 export function servicesOf(mailbox: object): NodeServices | undefined {
   const hasChannels = (mailbox as Partial<Mailbox>).channel !== undefined
   return SERVICES.get(mailbox) ?? (hasChannels ? servicesOfParts(mailbox) : undefined)
+}
+
+/** Returns the services of the node that any mailbox passes parts of, for reports. */
+export function servicesBehind(mailbox: object): NodeServices | undefined {
+  return SERVICES.get(mailbox) ?? servicesOfParts(mailbox)
 }
 
 /**

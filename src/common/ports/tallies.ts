@@ -4,6 +4,7 @@ import { remember } from '../base/remember.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import type { Pid } from '../model/pid.ts'
 import { JobSubscribers } from './job-subscribers.ts'
+import { textProperty } from '../base/thrown-text.ts'
 
 /** The kinds of tallies. Each comment says what the tallies below it are named after. */
 export type TallyType =
@@ -21,7 +22,9 @@ export type TallyType =
   | 'retained-subjects'
   /** The schema's owner: `topic orders`, `presence users`, `store stock` or `mailbox inbox`. */
   | 'rejected'
-  /** A job of `singleton` or `onOneNode`. All jobs of `withLock` share the name `withLock`. */
+  /** What the stream does: `outbox`, or a call and its name, such as `handle price`. */
+  | 'stream-failed'
+  /** A job of `singleton`, `onOneNode` or `whileLeader`. All jobs of `withLock` share the name `withLock`. */
   | 'job-started'
   | 'job-ended'
   | 'job-failed'
@@ -119,8 +122,16 @@ export class Tallies {
     }
   }
 
+  /** Counts a long-lived stream that an error has ended, unless its node or store has closed. */
+  addStreamFailure(name: string, error: unknown): void {
+    const code = textProperty(error, 'code') ?? ''
+    if (code !== 'CLOSED' && !this.expected.has(code)) this.add('stream-failed', name)
+  }
+
   onEvent(event: NodeEvent): void {
     this.of('event', event.type).total++
+    if (event.type === 'outbox-error')
+      this.addStreamFailure(event.channel ? `outbox ${event.channel}` : 'outbox', event.error)
     if (event.channel !== undefined) return
     if (event.type === 'peer-restarted' || event.type === 'accepted-by-peer') {
       const { type, pid, incarnation } = event

@@ -12,6 +12,7 @@ import type { ClusterNode } from '../cluster-node.ts'
 import type { Outbox } from '../sending/outbox.ts'
 import { type Pause, createPause } from '../subjects/pause.ts'
 import type { ChannelPipeline } from './channel-pipeline.ts'
+import { marked, markedReceipts } from '../../common/ports/awaited-calls.ts'
 
 /** Has the streams of its pipeline, and shares the rest with its node. */
 export class OpenChannel implements Channel {
@@ -49,8 +50,8 @@ export class OpenChannel implements Channel {
   deliver(envelope: OutgoingEnvelope): Receipts {
     const { dispatcher } = this.#pipeline
     const deliver = (one: OutgoingEnvelope): Receipts => dispatcher.deliver(one, dispatcher.pids)
-    if (!OPERATIONS.deliver.hasSubscribers) return deliver(envelope)
-    return traceDelivery(this, envelope, deliver)
+    if (!OPERATIONS.deliver.hasSubscribers) return markedReceipts(deliver(envelope))
+    return markedReceipts(traceDelivery(this, envelope, deliver))
   }
 
   consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void {
@@ -64,7 +65,7 @@ export class OpenChannel implements Channel {
   ready(options?: number | ReadyOptions): Observable<Links> {
     const ready = this.#pipeline.linkStates.ready(options)
     this.#pipeline.connectAll()
-    return this.#guard(ready)
+    return marked('ready', this.#guard(ready))
   }
 
   stats(): Stats {

@@ -14,7 +14,11 @@ import {
   type InvalidEnvelope,
   withReceiver,
 } from './envelope-encoder.ts'
-import type { Incarnation, OutgoingEnvelope } from '../../common/model/envelope.ts'
+import {
+  ALREADY_SENT,
+  type Incarnation,
+  type OutgoingEnvelope,
+} from '../../common/model/envelope.ts'
 import { type Peer, type Peers, describeLink } from '../../common/model/peer.ts'
 import { PeerOutbox, type PeerOutboxParts, type SettlementHandler } from './peer-outbox.ts'
 import { BROADCAST, type Pid } from '../../common/model/pid.ts'
@@ -47,6 +51,7 @@ import { EntryFactory } from './entry-factory.ts'
 import { IdleIncarnations, type IdlePeers } from './idle-peers.ts'
 import { OccasionalClients } from './occasional-clients.ts'
 import { describeLackOfChannels, reroute, reroutedFrom } from './rerouting.ts'
+import { watchForwardedIds } from './forwarded-ids.ts'
 
 export interface DispatcherParts {
   readonly environment: Environment
@@ -92,6 +97,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #idleIncarnations = new IdleIncarnations()
   readonly #clients: OccasionalClients
   readonly #isOfLibrary: boolean
+  readonly #onForwarded: (origin: Incarnation) => void
   #stopped = false
   #holdsDials = false
   #undrained: PeerOutbox[] = []
@@ -109,6 +115,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     // One series of `msgId`s per node: a reply finds its request on any channel.
     this.#encoder = main === undefined ? new EnvelopeEncoder(codec, config) : main.#encoder
     this.#buffers = main === undefined ? new SharedBuffers(codec) : main.#buffers
+    this.#onForwarded =
+      main === undefined ? watchForwardedIds(config.pid, environment) : main.#onForwarded
     const clock = new CoarseClock(environment)
     this.#entries = new EntryFactory(environment, clock, config.ttlMs)
     this.#clients = new OccasionalClients({
@@ -212,6 +220,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       this.#dispatchIfAny(replaceInvalidReply(value, encoded))
       return
     }
+    if (encoded.toIncarnation === ALREADY_SENT) return
+    this.#checkOrigin(encoded)
     this.#replyConsumers.ended.delete(encoded.msgId)
     const entry = this.#entries.create(encoded, undefined)
     if (encoded.pid !== BROADCAST) this.#send(encoded.pid, entry)
@@ -241,6 +251,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       })
     }
     const { pid, msgId } = encoded
+    this.#checkOrigin(encoded)
     this.#replyConsumers.ended.delete(msgId)
     if (pid !== BROADCAST) return new Delivery(encoded, pid, this).receipts as Receipts
     const pids = this.#clients.others(receivers)
@@ -433,6 +444,12 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     }
     outbox.attach()
     return this.#enqueue(outbox, entry)
+  }
+
+  /** An envelope that goes back to its sender meets no ids of others there. */
+  #checkOrigin({ pid, origin }: EncodedEnvelope): void {
+    if (origin === undefined || origin === this.#inbound.sessions.get(pid)?.incarnation) return
+    this.#onForwarded(origin)
   }
 
   #enqueue(outbox: PeerOutbox, entry: Entry): boolean {

@@ -1,5 +1,6 @@
 /** Encodes outgoing envelopes into entries, or reports why they are invalid. */
 import {
+  type Envelope,
   type Incarnation,
   type MsgId,
   type OutgoingEnvelope,
@@ -44,6 +45,8 @@ export interface EncodedEnvelope {
   readonly binaries: SeparateBinaries | undefined
   readonly ttlMs: number
   readonly toIncarnation: Incarnation | undefined
+  /** The first sender of a received envelope that keeps its `msgId`. */
+  readonly origin: Incarnation | undefined
 }
 
 /** An envelope that cannot be sent. */
@@ -159,11 +162,12 @@ export class EnvelopeEncoder {
       const detail = `the message is ${size} bytes, but maxMessageBytes is ${maxMessageBytes}`
       return { pid, reason: 'too-large', detail }
     }
+    const origin = msgId === undefined ? undefined : (value as Partial<Envelope>).incarnation
     // Assign the id last: a getter may have sent another envelope meanwhile.
     const assignedId = msgId ?? this.#nextMsgId++
     writeEntryHeader(memory, start, end, { msgId: assignedId, re, headers: texts, isError })
     const binaries = transfer === undefined ? undefined : this.#complete(transfer)
-    return { pid, msgId: assignedId, entry: encoded, binaries, ttlMs, toIncarnation }
+    return { pid, msgId: assignedId, entry: encoded, binaries, ttlMs, toIncarnation, origin }
   }
 
   #complete(transfer: Transfer): SeparateBinaries | undefined {

@@ -26,6 +26,7 @@ const RULES = {
   rejected: { tone: 'bad', least: 1, lastsMs: 30_000 },
   evicted: { tone: 'warn', least: 1, lastsMs: 60_000 },
   'job-failed': { tone: 'bad', least: 1, lastsMs: 30_000 },
+  'stream-failed': { tone: 'bad', least: 1, lastsMs: 30_000 },
   'lock-lost': { tone: 'warn', least: 1, lastsMs: 60_000 },
   'lease-lost': { tone: 'warn', least: 1, lastsMs: 60_000 },
   'member-missed': { tone: 'bad', least: 4, lastsMs: 10_000 },

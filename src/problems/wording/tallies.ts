@@ -44,11 +44,14 @@ export function wordTally(diagnosis: Diagnosis<TallyDetail>, nodes: NodesText): 
       mark: 'evicts values',
     },
     'job-failed': {
-      text:
-        `${name === 'withLock' ? 'A job of withLock' : `The job “${name}”`} has failed ` +
-        `${times} on ${witnesses}${within}.`,
+      text: `${describeJob(name)} has failed ${times} on ${witnesses}${within}.`,
       next: 'Its subscriber receives the error.',
       mark: 'job fails',
+    },
+    'stream-failed': {
+      text: `${describeStream(name)} has ended with an error ${times} on ${witnesses}${within}.`,
+      next: 'Look for the error in the log. The stream stays dead unless it is subscribed to again.',
+      mark: 'stream died',
     },
     'lock-lost': lost('lock'),
     'lease-lost': lost('lease'),
@@ -58,4 +61,15 @@ export function wordTally(diagnosis: Diagnosis<TallyDetail>, nodes: NodesText): 
       mark: 'store not answering',
     },
   }[cause]
+}
+
+function describeStream(name: string): string {
+  const named = name.replace(/ (.*)/s, ' “$1”')
+  return name.startsWith('outbox') ? `A stream that feeds the ${named}` : `The stream of ${named}`
+}
+
+function describeJob(name: string): string {
+  if (name === 'withLock') return 'A job of withLock'
+  const group = /^whileLeader (.*)/s.exec(name)?.[1]
+  return group === undefined ? `The job “${name}”` : `A job of whileLeader in the group “${group}”`
 }

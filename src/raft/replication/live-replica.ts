@@ -31,7 +31,7 @@ import type {
   ReplicaOptions,
   SnapshotSummary,
 } from './replica.ts'
-import { type ManagedStore, replicasOfNode } from './admin/node-replicas.ts'
+import { type ManagedStore, REPLICA_OWNERS, replicasOfNode } from './admin/node-replicas.ts'
 import {
   type Membership,
   membershipOf,
@@ -45,7 +45,7 @@ import { STALE_READS } from './state/stale-state.ts'
 import type { Standing } from './health/standing.ts'
 import { checkChange, readChange } from './members/check-change.ts'
 import { defaultScheduler, systemRandom } from '../../common/ports/system.ts'
-import { groupChannel, servicesOf } from '../../common/ports/node-services.ts'
+import { groupChannel, servicesBehind, servicesOf } from '../../common/ports/node-services.ts'
 import { ChangeRequests } from './members/change-requests.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Index } from '../consensus/raft/raft-log.ts'
@@ -76,6 +76,7 @@ import { messageOf } from '../../common/base/thrown-text.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
 import { serveAdmin } from './admin/admin-requests.ts'
 import { tuningOf } from './replica-options.ts'
+import { marked } from '../../common/ports/awaited-calls.ts'
 
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {
@@ -175,6 +176,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       propose: (proposals) => this.#driver.propose(proposals),
       onThrew: (index, error) => this.#monitor?.failures.onThrew(index, messageOf(error)),
       onMissingFields: (fields) => this.#condition.onMissingFields(fields),
+      onWrongForm: (problem) => this.#condition.onWrongForm(problem),
     })
     this.#changes = new ChangeRequests(
       (id, change) => this.#driver.change(id, change),
@@ -199,6 +201,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#life.shutDown()))
     servicesOf(mailbox)?.awaitRelease(this.#life.closed)
     replicasOfNode(mailbox).byGroup.set(group, this)
+    REPLICA_OWNERS.set(this.status, { mailbox, group })
     serveAdmin(mailbox)
     this.#driver.open()
   }
@@ -253,10 +256,16 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   propose(command: Command): Observable<Applied<Command, Result>> {
-    return inSubscriberContext(this.#guard(this.#commands.proposer.propose(command)))
+    const applied = this.#guard(this.#commands.proposer.propose(command))
+    return marked('replica.propose', inSubscriberContext(applied))
   }
 
   read<T>(look: (state: State, index: Index) => T, options: ReadOptions = {}): Observable<T> {
+    return marked('replica.read', this.query(look, options))
+  }
+
+  /** `read` for the library's own use. */
+  query<T>(look: (state: State, index: Index) => T, options: ReadOptions = {}): Observable<T> {
     checkArgument('read', 'look', look, A_FUNCTION)
     checkOptions('read', options, READ_OPTIONS)
     const { mode = 'linearizable' } = options
@@ -271,16 +280,17 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   change(change: MemberChange): Observable<GroupMembers> {
     checkOptions('change', change, CHANGE_OPTIONS)
-    return defer(() => {
+    const changed = defer(() => {
       const asked = readChange(change)
       // The read makes sure that this replica knows the latest members.
-      return this.read(() => this.#driver.membership).pipe(
+      return this.query(() => this.#driver.membership).pipe(
         switchMap((membership = membershipOf([])) =>
           this.#changes.request(checkChange(asked, membership, this.#mailbox.peers.value)),
         ),
         inSubscriberContext,
       )
     })
+    return marked('replica.change', changed)
   }
 
   transfer(to?: Pid): Observable<Pid> {
@@ -292,15 +302,17 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       waitMs: 3 * (this.#tuning.electionTimeoutMs + this.#driver.slackMs),
       scheduler: this.#scheduler,
     })
-    return defer(() =>
+    const leader = defer(() =>
       this.#refusal === undefined ? inSubscriberContext(transfer) : this.#guard(refuse),
     )
+    return marked('replica.transfer', leader)
   }
 
   snapshot(): Observable<SnapshotSummary> {
-    return inSubscriberContext(this.#guard(this.disk.snapshot())).pipe(
+    const summary = inSubscriberContext(this.#guard(this.disk.snapshot())).pipe(
       map(({ last, bytes }) => ({ index: last.index, bytes })),
     )
+    return marked('replica.snapshot', summary)
   }
 
   close(): Promise<void> {
@@ -451,11 +463,13 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       this.#condition.warn(`failed while it was closing: ${error.message}`)
       return
     }
-    const isObserved = this.#condition.status.observed
+    // A subscriber of the status may catch the error and go on. A store warns by itself.
+    const isLogged = servicesBehind(this.#mailbox)?.errors.isLogged === true
+    const isSeen = this.#condition.status.observed && (isLogged || this.store !== undefined)
     this.#condition.setFailure(error)
     this.#life.finish(error)
     this.#condition.status.error(error)
-    if (!isObserved) this.#condition.warn(`ended: ${error.message}`)
+    if (!isSeen) this.#condition.warn(`ended: ${error.message}`)
     // Releases the folder. What a failed replica takes for committed is not saved.
     this.#monitor = undefined
     this.#life.shutDown()

@@ -1,9 +1,26 @@
 /** The creation function `whileLeader`. */
-import { EMPTY, distinctUntilChanged, endWith, finalize, map, switchMap } from 'rxjs'
+import {
+  EMPTY,
+  defer,
+  distinctUntilChanged,
+  endWith,
+  finalize,
+  from,
+  isObservable,
+  map,
+  switchMap,
+  tap,
+} from 'rxjs'
 import type { Observable, ObservableInput } from 'rxjs'
 import type { Index, Term } from '../consensus/raft/raft-log.ts'
 import type { Replica } from './replica.ts'
 import { A_FUNCTION, checkArgument, withMethods } from '../../common/model/check-arguments.ts'
+import { marked } from '../../common/ports/awaited-calls.ts'
+import { checkJobResult } from '../../common/handlers/failure-reports.ts'
+import { REPLICA_OWNERS } from './admin/node-replicas.ts'
+import { servicesBehind } from '../../common/ports/node-services.ts'
+import { codeOf } from '../../services/flow/call-meters.ts'
+import { isPromiseLike } from '../../common/base/fields.ts'
 
 const A_REPLICA = withMethods('a replica returned by openReplica', 'read')
 
@@ -31,6 +48,18 @@ export interface LeadershipTerm {
  * read per term. The job is unsubscribed when the replica stops leading. The result errors and
  * completes with the replica's `status`.
  *
+ * An async job ends when its promise settles, whatever it has started. This one lasts until its
+ * `signal` aborts:
+ *
+ *     whileLeader(replica, async ({ signal }) => {
+ *       const consumer = await startConsumer()
+ *       if (!signal.aborted) await once(signal, 'abort')
+ *       await consumer.stop()
+ *     }).subscribe()
+ *
+ * A job that fails errors the result. The replica stays the leader, so no node runs the job until you
+ * subscribe again.
+ *
  * @param replica the result of `openReplica`, or `store.replica`
  * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed,
  *   so its `signal` is aborted instead when the leadership, the subscription or the job ends
@@ -43,7 +72,7 @@ export function whileLeader<T>(
 ): Observable<T> {
   checkArgument('whileLeader', 'replica', replica, A_REPLICA)
   checkArgument('whileLeader', 'project', project, A_FUNCTION)
-  return replica.status.pipe(
+  const values = replica.status.pipe(
     map(({ role, term }) => (role === 'leader' ? term : undefined)),
     // A closed replica leads no more.
     endWith(undefined),
@@ -56,10 +85,30 @@ export function whileLeader<T>(
         switchMap((index) => {
           const leadership = { term, token: index, signal: job.signal }
           // The term and the token can still be sent or stored as one value.
-          return project(Object.defineProperty(leadership, 'signal', { enumerable: false }))
+          Object.defineProperty(leadership, 'signal', { enumerable: false })
+          return reportedJob(replica.status, () => project(leadership))
         }),
         finalize(() => job.abort()),
       )
     }),
   )
+  return marked('whileLeader', values)
+}
+
+/** Runs a job, and tells the node of the replica with this status if it fails or has the wrong form. */
+function reportedJob<T>(status: object, job: () => ObservableInput<T>): Observable<T> {
+  const { mailbox = status, group = '' } = REPLICA_OWNERS.get(status) ?? {}
+  const tallies = servicesBehind(mailbox)?.tallies
+  const onError = (error: unknown): void => {
+    if (tallies?.expected.has(codeOf(error)) === false)
+      tallies.add('job-failed', `whileLeader ${group}`)
+  }
+  const check = (value: T): void =>
+    checkJobResult(mailbox, `the job of whileLeader in "${group}"`, value)
+  return defer(() => {
+    const result = job()
+    return !isObservable(result) && isPromiseLike(result)
+      ? from(result).pipe(tap<T>(check))
+      : result
+  }).pipe(tap({ error: onError }))
 }

@@ -116,7 +116,7 @@ export class CallMeter implements Identity {
     this.#failed++
     this.#progressMs = endMs
     this.#end(endMs - startMs, code)
-    if (!isExpected && failures.observed) failures.next({ meter: this, code })
+    if (!isExpected && failures.observed) failures.next({ meter: this, code, error })
   }
 
   /** Shows an error to a dashboard, which cannot see it in the envelope that carries it. */
@@ -169,7 +169,11 @@ export class CallMeters {
   /** The error codes that are no sign of a fault: see `expectErrors`. */
   readonly expected = new Set<string>(['KEY_MOVED'])
   /** Emits each call that fails with any other code. */
-  readonly failures = new Subject<{ readonly meter: CallMeter; readonly code: string }>()
+  readonly failures = new Subject<{
+    readonly meter: CallMeter
+    readonly code: string
+    readonly error: unknown
+  }>()
   /** Gets each call that ends, and the code of one that has failed. It must not throw. */
   onEnded: ((meter: CallMeter, durationMs: number, code: string | undefined) => void) | undefined
   readonly #sides = { caller: byKind(), provider: byKind() }

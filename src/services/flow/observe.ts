@@ -19,6 +19,7 @@ import type { StreamDefinition } from './definitions.ts'
 import { type ObserveOptions, streamOf } from './stream-call.ts'
 import { StreamIterator } from './streams/stream-iterator.ts'
 import { OpenValve } from './streams/valve.ts'
+import { marked } from '../../common/ports/awaited-calls.ts'
 
 /** Options for `iterate`. */
 export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {
@@ -72,7 +73,7 @@ export function observe<Request extends AnySchema, Value extends AnySchema>(
 ): Observable<OutputOf<Value>> {
   checkOptions('observe', options, OBSERVE)
   const values = streamOf('observe', node, target, definition, request, options)
-  return untilAborted(values, options.signal)
+  return marked('observe', untilAborted(values, options.signal))
 }
 
 /**

@@ -15,6 +15,7 @@ import { inSubscriberContext } from '../../common/ports/subscriber-context.ts'
 import { flowOf } from './flow.ts'
 import { serviceId } from './streams/service-id.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
+import { marked } from '../../common/ports/awaited-calls.ts'
 
 const OPTIONS = { optional: { key: A_STRING } }
 const A_SERVICE: Rule = {
@@ -77,10 +78,11 @@ export function providers(
  */
 export function synced(node: Mailbox<unknown, never>): Observable<void> {
   const flow = flowOf('synced', node)
-  return flow
+  const whenSynced = flow
     .whileOpen<void>((subscriber) => flow.directory.synced().subscribe(subscriber))
     .pipe(
       throwIfEmpty(() => closedForGood(`node ${node.pid} was closed`)),
       inSubscriberContext,
     )
+  return marked('synced', whenSynced)
 }

@@ -29,6 +29,9 @@ import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
 import { serviceId } from './streams/service-id.ts'
 import { sourceOf } from './streams/source.ts'
 import { handlers } from '../../common/ports/handler-observer.ts'
+import { marked } from '../../common/ports/awaited-calls.ts'
+import { countFailure, reportHandlerFailure } from '../../common/handlers/failure-reports.ts'
+import { isLibraryCall } from './call-meters.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions<Request = unknown> {
@@ -70,7 +73,10 @@ export interface ServeOptions<Request = unknown> {
     'error' | 'drop-oldest' | 'drop-newest' | { readonly pause: Pausable } | undefined
   /** Receives each request that does not match its schema. The sender gets an error either way. */
   readonly rejected?: Sink<RejectedMessage> | undefined
-  /** Receives each stream that failed on this node, with the original error. */
+  /**
+   * Receives each stream that failed on this node, with the original error. Without it and `logTo`,
+   * the first error that has no `code` causes a warning.
+   */
   readonly failed?: Sink<FailedReply<Request>> | undefined
 }
 
@@ -120,7 +126,8 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   const { concurrency = Infinity, until, rejected, failed, overflow = 'error' } = options
   const { bufSize = DEFAULT_BUFFERING.bufSize, bufBytes = DEFAULT_BUFFERING.bufBytes } = options
   const { abandonAfterMs, shed } = options
-  const id = serviceId('stream', definition.name)
+  const { name } = definition
+  const id = serviceId('stream', name)
   const decode = decoderOf(definition.request)
   const run: Service['run'] = (raw, stream, guarded) => {
     const decoded = decode(raw.msg)
@@ -131,6 +138,8 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
     const envelope = { ...raw, msg: decoded.value as OutputOf<Request> }
     stream.onFailed = (error, isLate) => {
       handlers.observer?.failed?.(definition.name, error)
+      if (!isLate && !isLibraryCall(name))
+        reportHandlerFailure({ mailbox: node, name, failed, hasMeter: true }, error)
       if (failed !== undefined) guarded(() => emitTo(failed, { envelope, error }))
       else if (isLate)
         flow.mesh.environment.warn?.(
@@ -149,9 +158,10 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   }
   const buffering = { bufSize, bufBytes, overflow }
   const service = { id, offer: true, shed, buffering, until, run }
-  return defer(() => {
+  const served = defer(() => {
     const meter = flow.meters.of('provider', 'stream', definition.name)
     const slots = { concurrency, running: 0, abandonAfterMs }
     return flow.providers.provide({ ...service, meter, slots })
   })
+  return marked('serve', served.pipe(countFailure(node, `serve ${name}`)))
 }

@@ -23,6 +23,8 @@ import { EntryViewer } from './presence/entry-viewer.ts'
 import type { PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 import { notSent } from './streams/router.ts'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
+import { markedOperator } from '../../common/ports/awaited-calls.ts'
+import { countFailure } from '../../common/handlers/failure-reports.ts'
 
 export type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 
@@ -65,8 +67,8 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
   const { directory, mesh } = flow
   const { name } = definition
   const what = `the presence entry "${key}" in "${name}"`
-  return (source) =>
-    flow.whileOpen((subscriber) => {
+  return markedOperator('track', (source) =>
+    flow.whileOpen<T>((subscriber) => {
       let ref: number | undefined
       const set = (value: T): void => {
         const cell = mesh.codec.tryEncode(value, mesh.limits)
@@ -82,8 +84,11 @@ export function track<Value extends AnySchema, T extends InputOf<Value> = InputO
         const added = (ref = directory.add(content))
         subscriber.add(() => directory.remove(added))
       }
-      return source.pipe(tap(set), concatWith(NEVER)).subscribe(subscriber)
-    })
+      return source
+        .pipe(tap(set), concatWith(NEVER), countFailure(node, `track ${name}`))
+        .subscribe(subscriber)
+    }),
+  )
 }
 
 /**

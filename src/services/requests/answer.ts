@@ -1,7 +1,18 @@
 /** Turns the result of a handler into replies, whichever way its request has come. */
-import { Observable, type Subscriber, type Unsubscribable, UnsubscriptionError } from 'rxjs'
+import {
+  Observable,
+  type Subscriber,
+  type Unsubscribable,
+  UnsubscriptionError,
+  isObservable,
+} from 'rxjs'
 import { isPromise } from '../../common/base/built-ins.ts'
-import { type Envelope, type OutgoingEnvelope, reply } from '../../common/model/envelope.ts'
+import {
+  ALREADY_SENT,
+  type Envelope,
+  type OutgoingEnvelope,
+  reply,
+} from '../../common/model/envelope.ts'
 import { OPERATIONS } from '../../common/ports/diagnostics.ts'
 import { handlers } from '../../common/ports/handler-observer.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
@@ -9,10 +20,12 @@ import type { FailedReply } from '../../common/handlers/reply-error.ts'
 import { type Sink, emitOrFail } from '../../common/handlers/sink.ts'
 import { isInput } from '../../common/handlers/to-replies.ts'
 import { traceHandler } from '../../common/handlers/trace-calls.ts'
+import { reportHandlerFailure } from '../../common/handlers/failure-reports.ts'
+import { type CallMeter, isLibraryCall } from '../flow/call-meters.ts'
 
 /** What `replyWith` and `handle` have in common. */
 export interface AnswerOptions {
-  /** Receives each request whose handler failed. Default: only its sender learns of it. */
+  /** Receives each request whose handler failed. */
   readonly failed?: Sink<FailedReply<unknown>> | undefined
   /** Returns the buffers that a reply hands over: the `transfer` of its envelope. */
   readonly transfer?: ((reply: unknown) => readonly ArrayBufferLike[]) | undefined
@@ -26,12 +39,17 @@ export interface Replier extends AnswerOptions {
   readonly sendsUndefined: boolean
   /** Only `handle` has a name. */
   readonly name?: string
+  /** Only `replyWith` has it: see `ReportedHandler`. */
+  readonly project?: object
+  readonly meter?: CallMeter | undefined
 }
 
 /** Where the replies to one request go. There is one kind for each wire format. */
 export interface ReplySink {
   /** Whether the sink takes replies: the call has not ended, and has not been cancelled. */
   readonly isOpen: boolean
+  /** Whether `re` is the id of a call, which an envelope of the same caller may have too. */
+  readonly isOfCall?: true
   /** @returns whether the sink takes a further reply */
   send(outgoing: OutgoingEnvelope): boolean
   fail(error: unknown): void
@@ -69,7 +87,7 @@ export class Answer {
       const result = handler()
       handlers.observer?.returned(name, result)
       if (Array.isArray(result)) this.#sendAll(result)
-      else if (isPromise(result)) this.#await(result)
+      else if (!isObservable(result) && isPromise(result)) this.#await(result)
       else if (isInput(result)) this.#follow(this.#repliesOf(result))
       else this.#sendAll([result])
     } catch (error) {
@@ -134,7 +152,7 @@ export class Answer {
     }
     handlers.observer?.replied?.(this.#replier.name)
     const takesMore = this.#sink.send(outgoing)
-    subscriber.next(outgoing)
+    subscriber.next(this.#sink.isOfCall ? { ...outgoing, toIncarnation: ALREADY_SENT } : outgoing)
     return takesMore && this.#isOpen
   }
 
@@ -142,6 +160,9 @@ export class Answer {
     handlers.observer?.failed?.(this.#replier.name, error)
     if (!this.#isOpen) return
     this.#sink.fail(error)
+    const { name = '', meter } = this.#replier
+    if (!isLibraryCall(name))
+      reportHandlerFailure({ ...this.#replier, hasMeter: meter !== undefined }, error)
     this.#report(error)
     this.#sink.end()
   }

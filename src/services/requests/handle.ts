@@ -24,6 +24,8 @@ import { A_DEFINITION, type RequestDefinition } from './request-definition.ts'
 import type { FailedReply } from '../../common/handlers/reply-error.ts'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
 import type { Sink } from '../../common/handlers/sink.ts'
+import { marked } from '../../common/ports/awaited-calls.ts'
+import { countFailure } from '../../common/handlers/failure-reports.ts'
 
 /**
  * The return value of a handler: a reply, or an Observable, a promise, an array or another iterable
@@ -51,7 +53,10 @@ export interface HandleOptions<Value, Reply = unknown> {
    * told.
    */
   readonly rejected?: Sink<RejectedMessage> | undefined
-  /** Receives each request whose handler failed. By default, only the sender is told. */
+  /**
+   * Receives each request whose handler failed. Without it and `logTo`, the first error that has no
+   * `code` causes a warning.
+   */
   readonly failed?: Sink<FailedReply<Value>> | undefined
   /**
    * Returns the reply's buffers that should be transferred rather than copied; see the envelope's
@@ -136,7 +141,7 @@ const OPTIONS = {
  * ```
  *
  * Requests are only answered while the result is subscribed to. Each subscription sends its own
- * replies, so subscribe only once.
+ * replies, so subscribe only once, and not with the outbox.
  *
  * If a request does not match the schema, the caller receives an error reply with the code
  * `REQUEST_INVALID`. If the handler throws, the caller receives the error's code and message. In
@@ -175,7 +180,8 @@ export function handle<Request extends AnySchema, Reply extends AnySchema>(
   }
   // The types cannot follow that what `project` returns contains its replies.
   const setup = { ...options, mailbox: raw, definition, project } as unknown as HandlerSetup
-  return new Observable<OutgoingEnvelope>((subscriber) =>
+  const replies = new Observable<OutgoingEnvelope>((subscriber) =>
     new HandlerRun(setup, subscriber).start(),
   ) as Observable<OutgoingEnvelope<InputOf<Reply>>>
+  return marked('handle', replies.pipe(countFailure(raw, `handle ${definition.name}`)))
 }

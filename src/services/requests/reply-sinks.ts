@@ -12,7 +12,6 @@ import type { Replier, ReplySink } from './answer.ts'
 
 /** A replier that takes requests from an inbox. */
 export interface InboxReplier extends Replier {
-  readonly meter?: CallMeter | undefined
   readonly endsAtFirstReply?: boolean | undefined
   onFirstReply?(): void
   /** Not called after `cancel`. */
@@ -81,6 +80,7 @@ export class EnvelopeSink implements ReplySink {
 
 /** Sends the first value of a handler. The provider of the stream counts the call. */
 export class StreamSink implements ReplySink {
+  readonly isOfCall = true
   readonly #stream: ServedStream
 
   constructor(stream: ServedStream) {

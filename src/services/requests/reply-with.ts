@@ -15,12 +15,17 @@ import type { FailedReply } from '../../common/handlers/reply-error.ts'
 import type { ReplyOf } from '../../common/handlers/to-replies.ts'
 import type { Sink } from '../../common/handlers/sink.ts'
 import { type FormerFailures, currentReplyOptions } from '../../common/compat/operators.ts'
+import { markedOperator } from '../../common/ports/awaited-calls.ts'
+import { countFailure } from '../../common/handlers/failure-reports.ts'
 
 const OPTIONS = { optional: { failed: A_SINK, transfer: A_FUNCTION } }
 
 /** Options for `replyWith`. */
 export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<FailedReply<T>> {
-  /** Receives each request for which `project` failed. By default, only the sender is told. */
+  /**
+   * Receives each request for which `project` failed. Without it and `logTo`, the first error that
+   * has no `code` causes a warning.
+   */
   readonly failed?: Sink<FailedReply<T>> | undefined
   /**
    * Returns the reply's buffers that should be transferred rather than copied; see the envelope's
@@ -84,8 +89,8 @@ export function replyWith<T, Result>(
   options = currentReplyOptions(options)
   checkOptions('replyWith', options, OPTIONS)
   const { failed, transfer } = options
-  return (source) =>
-    new Observable((subscriber) => {
+  return markedOperator('replyWith', (source) =>
+    new Observable<OutgoingEnvelope<ReplyOf<Result>>>((subscriber) => {
       const running = new Set<EnvelopeSink>()
       let index = 0
       /** The source, and the calls that have not ended. */
@@ -97,6 +102,7 @@ export function replyWith<T, Result>(
       const replier = {
         mailbox,
         subscriber,
+        project,
         failed,
         transfer,
         sendsUndefined: false,
@@ -114,5 +120,6 @@ export function replyWith<T, Result>(
       return source
         .pipe(takeWhile(answer))
         .subscribe({ error: (error: unknown) => subscriber.error(error), complete: onEnded })
-    })
+    }).pipe(countFailure(mailbox, 'replyWith')),
+  )
 }

@@ -12,6 +12,7 @@ import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests, type RequestHandle, type Requester } from './pending-requests.ts'
 import { remoteError } from '../flow/streams/handler-error.ts'
 import type { Deadlines } from '../flow/streams/deadlines.ts'
+import { unmarked } from '../../common/ports/awaited-calls.ts'
 
 /** The part of a mailbox that requests use. */
 type RequestMailbox = Pick<
@@ -152,7 +153,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
     if (this.#state === 'lost' && !this.#deliverAgain()) return
     this.#state = 'sent'
     this.#sentByCurrent = true
-    this.#delivery = this.#receipts.subscribe({
+    this.#delivery = unmarked(this.#receipts).subscribe({
       next: ({ msgId }) => {
         this.#state = 'delivered'
         this.#handle.identify(msgId)
@@ -205,7 +206,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
     }
     const state = link?.state === 'idle' ? 'connecting' : (link?.state ?? 'gone')
     const cause = wasDelivered
-      ? `the request was delivered, but the ${handler} is missing or slow`
+      ? `the request was delivered, but the ${handler} is missing or slow: check that the peer has one, and subscribes to it`
       : `the request has not been delivered, and the link is ${state}${reasonOf(link)}`
     const message = `no reply from peer ${pid} within ${timeoutMs} ms: ${cause}`
     return new ClusterError('REQUEST_TIMEOUT', message)

@@ -39,6 +39,7 @@ import { serviceId } from '../flow/streams/service-id.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import { serviceRequest } from './service-request.ts'
 import { A_TEXT, SOME_HEADERS, isOneOf } from '../../common/handlers/service-rules.ts'
+import { marked } from '../../common/ports/awaited-calls.ts'
 
 const OPTIONS = {
   optional: {
@@ -178,7 +179,7 @@ export interface DefinedRequestOptions extends RequestOptions {
  *   the object has no `consumeReplies`, or its `deliver` returns no `msgId`, replies are read from
  *   `inbox`, and up to 1,024 replies from the peer are buffered until the receipt arrives
  * @param outgoing the request envelope, addressed to one peer. `BROADCAST` fails with
- *   `NOT_DELIVERED`
+ *   `NOT_DELIVERED`. A received envelope, which has an `incarnation`, gets a new `msgId`
  * @param options the timeout, in milliseconds, and the retries
  * @see {@link replyWith} answers requests.
  * @see {@link quorum} collects the answers to a broadcast.
@@ -210,7 +211,7 @@ export function request(
     if (A_DEFINITION.accepts(rest[0])) checkArgument('request', 'outgoing', target, A_PEER)
     const options = withTiming(rest[0] as RequestOptions | undefined, rest[1], rest[2])
     if (options !== undefined) checkOptions('request', options, OPTIONS)
-    return untilAborted(send(raw, target, options), options?.signal)
+    return marked('request', untilAborted(send(raw, target, options), options?.signal))
   }
   if (!isOneOf(target)) checkArgument('request', 'outgoing', target, A_TARGET)
   const definition = rest[0] as RequestDefinition
@@ -227,7 +228,7 @@ export function request(
     typeof target === 'number' && (isRemote || flow === undefined)
       ? sendToInbox(raw, target, name, value, options)
       : sendToService(raw, flow, target, name, value, options, meter)
-  return untilAborted(definedReply(replies, definition, meter), options.signal)
+  return marked('request', untilAborted(definedReply(replies, definition, meter), options.signal))
 }
 
 function sendToInbox(
@@ -354,8 +355,9 @@ function send(
     subscriber.add(all.subscribe({ error: (error) => subscriber.error(error) }))
   }
   const start = (subscriber: Subscriber<Envelope>): void => {
-    if (!OPERATIONS.request.hasSubscribers) return replyTo(outgoing, subscriber)
-    const operation = { mailbox, envelope: outgoing, name }
+    const own = withoutForeignId(outgoing)
+    if (!OPERATIONS.request.hasSubscribers) return replyTo(own, subscriber)
+    const operation = { mailbox, envelope: own, name }
     const replies = (envelope: OutgoingEnvelope): Observable<Envelope> =>
       new Observable((traced) => replyTo(envelope, traced))
     traceSubscriptions(OPERATIONS.request, operation, replies).subscribe(subscriber)
@@ -365,4 +367,13 @@ function send(
     if (late?.isClosed === true) late.end(() => subscriber.closed || start(subscriber))
     else start(subscriber)
   })
+}
+
+/** The `msgId` of a received envelope is unique only among those of its first sender. */
+function withoutForeignId(
+  outgoing: OutgoingEnvelope & { readonly incarnation?: unknown },
+): OutgoingEnvelope {
+  if (outgoing.incarnation === undefined) return outgoing
+  const { msgId: _id, incarnation: _sender, ...own } = outgoing
+  return own
 }

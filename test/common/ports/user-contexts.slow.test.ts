@@ -139,7 +139,7 @@ describe('a node', () => {
 
   it.each(CALLS)('isolates the replies and errors of requests by %s', async (_, caller, target) => {
     const answer = ({ msg }: rx.Envelope) => (msg === 0 ? 0 : Promise.reject(new Error('odd')))
-    rx.handle(one, Ask, answer, { offer: true }).subscribe()
+    rx.handle(one, Ask, answer, { offer: true, failed() {} }).subscribe()
     asEach((__, index) => rx.request(caller(), target, Ask, index % 2, PATIENT))
     await expectClean()
   })
@@ -152,7 +152,8 @@ describe('a node', () => {
 
   it('isolates the values of observe', async () => {
     rx.serve(one, Rows, () => indexes).subscribe()
-    asOwner(rx.observe(two, 1, Rows, 0, PATIENT), guard)
+    // Its end may come later than its last value, and must come before the node closes.
+    await user.run('owner', () => rx.observe(two, 1, Rows, 0, PATIENT).forEach(guard))
     await expectClean()
   })
 

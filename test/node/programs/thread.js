@@ -29,10 +29,13 @@ if (isMainThread) {
 
 /** Starts `work`, and ends the thread as soon as a method of a listening socket has been called. */
 function endIn(prefix, work) {
+  let isEnding = false
   for (const name of [prefix, `${prefix}Sync`]) {
     const original = Router.prototype[name]
     const value = function (...args) {
       original.apply(this, args)
+      if (isEnding) return
+      isEnding = true
       process.exit(1)
     }
     if (original !== undefined) Object.defineProperty(Router.prototype, name, { value })

@@ -15,6 +15,7 @@ import { type MemoryDisk, memoryStorage, newDisk } from './memory-storage.ts'
 import { type Replica, openReplica, whileLeader } from '../../../src/raft.ts'
 import { type ClusterNode, createNode } from '../../../src/index.ts'
 import type { ReplicaStatus } from '../../../src/raft/consensus/raft/status.ts'
+import { allowWarnings } from '../../warnings.ts'
 
 interface Count {
   value: number
@@ -198,6 +199,7 @@ describe('a replica', () => {
   })
 
   it('ends with its storage: status and commands error, and the node stays open', async () => {
+    allowWarnings(/ended: a sync failed/)
     const disk = newDisk(7)
     const replica = await openOne({ storage: memoryStorage(disk) })
     await outcomeOf(replica.propose(1))

@@ -149,11 +149,13 @@ it('a view reports values that do not match, and goes on without them', async ()
 it('options that would change a write are honoured or refused', async () => {
   const loose = client as unknown as Record<string, (...args: unknown[]) => unknown>
   const calls: [string, ...unknown[]][] = [
-    ...[{ ifRevision: 7 }, { revision: 7 }, { ttlMs: 5 }, { leas: 1 }, { lease: {} }, 500].map(
+    ...[{ ifRevision: 7 }, { revision: 7 }, { ttl: 5 }, { ttlMs: 0 }, { ttlMs: 5, lease: 1 }, { leas: 1 }, { lease: {} }, 500].map(
       (one): [string, ...unknown[]] => ['put', 'a', 1, one],
     ),
     ['delete', 'a', { ifRevision: 7 }],
-    ['cas', 'a', { ifRevision: 0, ttlMs: 5 }, 1],
+    ['cas', 'a', { ifRevision: 0, ttl: 5 }, 1],
+    ['delete', 'a', { ttlMs: 5 }],
+    ['transact', { then: [{ delete: 'a', ttlMs: 5 }] }],
     ['transact', { when: [], then: [] }],
     ['transact', { if: { key: 'a', ifRevision: 7 }, then: [] }],
     ['transact', { then: [], otherwise: [] }],

@@ -17,6 +17,7 @@ import {
   serve,
 } from '../../../src/index.ts'
 import { Numbers, Work, upTo } from './cluster.ts'
+import { allowWarnings } from '../../warnings.ts'
 
 let one: ClusterNode
 let two: ClusterNode
@@ -53,6 +54,7 @@ describe('iterate', () => {
   })
 
   it('yields the values before an error, and throws it once', async () => {
+    allowWarnings(/the handler of "numbers" has failed/)
     serve(two, Numbers, async function* () {
       yield* [1, 2]
       throw new Error('broken')

@@ -156,7 +156,7 @@ describe('the message of REQUEST_TIMEOUT', () => {
     const options = { timeoutMs: 100 }
     const silent = run({ network: '-', replies: () => false, options })
     expect(String(silent.result)).toMatch(
-      /the request was delivered, but the handler is missing or slow$/,
+      /the request was delivered, but the handler is missing or slow: check that the peer has one, and subscribes to it$/,
     )
     const paused = run({ network: '-', paused: true, options })
     expect(String(paused.result)).toMatch(/the request has not been delivered, and the link is up/)

@@ -40,6 +40,12 @@ export const replicasOfNode = nodePart<NodeReplicas>(() => ({
   news: new Subject(),
 }))
 
+/** The node and the group of each replica, by its `status`, which a wrapper passes on too. */
+export const REPLICA_OWNERS = new WeakMap<
+  object,
+  { readonly mailbox: object; readonly group: string }
+>()
+
 /** Returns a report of each replica of a node in this process. */
 export function replicaReports(node: object): ReplicaReport[] {
   return [...replicasOfNode(node).byGroup.values()].map((replica) => replica.report())

@@ -12,6 +12,7 @@ import type { ReplicaOptions } from '../replica.ts'
 import { Subject } from 'rxjs'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import { observation } from '../replica-observer.ts'
+import { MachineForm } from '../state/machine-form.ts'
 
 /** What the commands of a replica depend on. */
 export interface CommandsSetup<State, Command, Result>
@@ -22,6 +23,7 @@ export interface CommandsSetup<State, Command, Result>
   isShared(): boolean
   onThrew(index: Index, error: unknown): void
   onMissingFields(fields: readonly string[]): void
+  onWrongForm(problem: string): void
 }
 
 /** Proposes, relays and applies the commands of one replica. */
@@ -60,6 +62,8 @@ export class ReplicaCommands<State, Command, Result> {
         this.relayed.onCommand(header, outcome)
       },
       onMissingFields: setup.onMissingFields,
+      // Only the library's own machines borrow.
+      form: BORROWING_MACHINES.has(machine) ? undefined : new MachineForm(setup.onWrongForm),
     })
   }
 

@@ -6,7 +6,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Raft } from '../../consensus/raft/raft-state.ts'
 import type { ReplicaProblems } from './replica-problems.ts'
 import type { GroupMailbox, MessageProblem, ReplicaEvent } from '../replica.ts'
-import { servicesOf } from '../../../common/ports/node-services.ts'
+import { servicesBehind, servicesOf } from '../../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../../common/ports/system.ts'
 import { type ReplicaNews, replicasOfNode } from '../admin/node-replicas.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'
@@ -171,9 +171,22 @@ export class ReplicaCondition {
     this.warnOnce(`has a state that lacks some fields returned by initial() (${names}): ${advice}`)
   }
 
+  /** All replicas of a group have the same code, so one warning is enough for a process. */
+  onWrongForm(text: string): void {
+    const { mailbox, group } = this.#source
+    const services = servicesBehind(mailbox)
+    if (services === undefined) return this.warn(text)
+    this.log(text)
+    services.errors.warnOnceInProcess(`${services.cluster} ${group} ${text}`, this.#sentence(text))
+  }
+
+  #sentence(text: string): string {
+    return `node ${this.#source.mailbox.pid}: the replica of "${this.#source.group}" ${text}`
+  }
+
   #print(text: string): void {
     const { warn } = servicesOf(this.#source.mailbox) ?? systemEnvironment
-    warn?.(`node ${this.#source.mailbox.pid}: the replica of "${this.#source.group}" ${text}`)
+    warn?.(this.#sentence(text))
   }
 
   emit(event: ReplicaEvent): void {

@@ -38,6 +38,7 @@ import { HINDRANCES, type PeerPace, type Raft } from '../../consensus/raft/raft-
 import type { RaftMessage } from '../../consensus/raft/raft-message.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import { recordOf } from '../../consensus/raft/identity.ts'
+import { unmarked } from '../../../common/ports/awaited-calls.ts'
 
 /** A message that has arrived whole. */
 export type Arrival =
@@ -294,9 +295,10 @@ export class GroupLink {
         const envelope = { pid, msg, ttlMs: electionTimeoutMs }
         if (done === undefined) return mailbox.outbox.next(envelope)
         // The delivery ends with the node at the latest. Unsubscribing would cancel the envelope.
-        mailbox
-          .deliver(envelope)
-          .subscribe({ complete: () => done(true), error: () => done(false) })
+        unmarked(mailbox.deliver(envelope)).subscribe({
+          complete: () => done(true),
+          error: () => done(false),
+        })
       },
       split: (msg) => {
         const limits = this.#peers.get(pid)

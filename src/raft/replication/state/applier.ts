@@ -21,6 +21,7 @@ import type { EntryBlock, Index } from '../../consensus/raft/raft-log.ts'
 import { type SavedSession, Sessions } from '../commands/sessions.ts'
 import { decodeState, encodeState } from './state-bytes.ts'
 import type { Codec } from '../../../common/ports/codec.ts'
+import type { MachineForm } from './machine-form.ts'
 
 /** What became of a command. */
 export type CommandOutcome<Command, Result> =
@@ -41,6 +42,8 @@ export interface ApplyHandler<Command, Result> {
   onCommand(header: CommandHeader, outcome: CommandOutcome<Command, Result>): void
   /** After a snapshot or a version entry, the state lacks these fields of the initial one. */
   onMissingFields?(fields: readonly string[]): void
+  /** Checks the callbacks of an application's machine. */
+  readonly form?: MachineForm | undefined
 }
 
 /** What a session remembers of a command: its client sends the rest again. */
@@ -95,6 +98,7 @@ export class Applier<State, Command, Result> {
     handler: ApplyHandler<Command, Result>,
   ) {
     this.#state = initialState(machine, declaredVersion(machine) ?? 1)
+    handler.form?.checkResult('initial', this.#state)
     this.#machine = machine
     this.#isVersioned = declaredVersion(machine) !== undefined
     this.#codec = codec
@@ -111,7 +115,9 @@ export class Applier<State, Command, Result> {
   }
 
   hash(): number | undefined {
-    return this.#machine.hash?.(this.#state, ...this.#versionArgument(this.#membership))
+    const hash = this.#machine.hash?.(this.#state, ...this.#versionArgument(this.#membership))
+    this.#handler.form?.checkResult('hash', hash)
+    return hash
   }
 
   /** Applies the next block. @throws ClusterError if `migrate` throws */
@@ -146,9 +152,10 @@ export class Applier<State, Command, Result> {
     const sessions = this.#sessions.save()
     const lean = isLean ? LEAN_SAVES.get(this.#machine) : undefined
     const save = (lean as StateMachine<State>['save']) ?? this.#machine.save
-    return save === undefined
-      ? encodeParts(sessions, [], encodeState(PART.state, this.#state))
-      : encodeParts(sessions, save(this.#state, ...this.#versionArgument(this.#membership)))
+    if (save === undefined) return encodeParts(sessions, [], encodeState(PART.state, this.#state))
+    const parts = save(this.#state, ...this.#versionArgument(this.#membership))
+    this.#handler.form?.checkResult('save', parts)
+    return encodeParts(sessions, parts)
   }
 
   /** Begins a state that replaces the present one at `finishLoading`. */
@@ -169,7 +176,10 @@ export class Applier<State, Command, Result> {
     loading.#isBlank = false
     const { load } = this.#machine
     if (load === undefined) loading.#state = value as State
-    else load(loading.#state, value, ...this.#versionArgument(loading.#membership))
+    else {
+      const result = load(loading.#state, value, ...this.#versionArgument(loading.#membership))
+      this.#handler.form?.checkResult('load', result)
+    }
   }
 
   finishLoading(): void {
@@ -196,6 +206,7 @@ export class Applier<State, Command, Result> {
       if (this.#isBlank && migrates(this.#machine)) this.#state = initialState(this.#machine, to)
     } else if (to > from) {
       this.#state = migrated(this.#machine, this.#state, from, to)
+      this.#handler.form?.checkResult('migrate', this.#state)
       if (to === this.#machine.version) this.#checkFields()
     }
   }
@@ -238,8 +249,13 @@ export class Applier<State, Command, Result> {
   #run(position: CommandPosition, where: CommandBytes): CommandOutcome<Command, Result> {
     try {
       const command = this.#commandAt(where)
+      const { form } = this.#handler
+      const checkCommand = form?.watchCommand(this.#state, command)
+      const returned = this.#machine.apply(this.#state, command, position)
+      form?.checkResult('apply', returned)
+      checkCommand?.(returned)
       // The session remembers the result, which may be a part of the state.
-      const result = copyData(this.#machine.apply(this.#state, command, position))
+      const result = copyData(returned)
       const { index, term } = position
       // A spread with new properties after it takes 2 µs, more than the rest of a command.
       return { type: 'applied', applied: { index, term, command, result } }

@@ -4,7 +4,7 @@ import type { Index, Term } from '../../consensus/raft/raft-log.ts'
 /**
  * Defines a state and how commands change it. Every replica applies the same commands in the same
  * order, so `apply` must depend only on its arguments. It must not use clocks, random numbers or
- * I/O.
+ * I/O. All functions of a machine are synchronous.
  *
  * ```ts
  * const counter: StateMachine<{ value: number }, number, number> = {
@@ -38,7 +38,8 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    */
   migrate?(state: State, version: number): State | void
   /**
-   * Changes the state, and returns the result for the caller of `propose`.
+   * Changes the state in place, and returns the result for the caller of `propose`. Unlike that of a
+   * reducer, the result does not become the state.
    *
    * If `apply` throws, the error becomes the command's result on every replica. Changes made before
    * the throw are not rolled back, so validate a command before you change anything.

@@ -1,15 +1,19 @@
 /** Lets async code await an Observable. */
 import { type Observable, lastValueFrom } from 'rxjs'
+import { marked } from '../../../common/ports/awaited-calls.ts'
 
-/** Adds `then`: the first `await` subscribes, and each gets the last value. */
-export function awaitable<T>(source: Observable<T>): Observable<T> & PromiseLike<T> {
+/**
+ * Adds the methods of a promise: the first `await` subscribes, and each gets the last value. The
+ * result of `pipe` is an ordinary call.
+ */
+export function awaitable<T>(name: string, source: Observable<T>): Observable<T> & PromiseLike<T> {
   let promise: Promise<T> | undefined
-  const then: PromiseLike<T>['then'] = (onValue, onError) =>
-    (promise ??= lastValueFrom(source, { defaultValue: undefined as T })).then(onValue, onError)
-  return Object.assign(source, { then })
-}
-
-/** Returns whether `await` would wait for a value. */
-export function isPromiseLike(value: unknown): value is PromiseLike<unknown> {
-  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function'
+  const started = (): Promise<T> =>
+    (promise ??= lastValueFrom(source, { defaultValue: undefined as T }))
+  const methods: Pick<Promise<T>, 'then' | 'catch' | 'finally'> = {
+    then: (onValue, onError) => started().then(onValue, onError),
+    catch: (onError) => started().catch(onError),
+    finally: (onSettled) => started().finally(onSettled),
+  }
+  return Object.assign(marked(`the pipe of ${name}`, source), methods)
 }

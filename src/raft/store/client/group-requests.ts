@@ -36,6 +36,7 @@ import type { Random } from '../../../common/base/seeded-random.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { type Warn, warnerOf } from './store-access.ts'
+import { unmarked } from '../../../common/ports/awaited-calls.ts'
 
 /** After a round of all members without an answer. */
 export const PAUSE_MS = 200
@@ -230,7 +231,8 @@ export class GroupRequests {
       handler.late?.()
     }
     let lateTimer = this.#deadlines.after(scheduler, Math.ceil(lateMs), onLate, sentMs)
-    const replies = request(this.#mailbox, pid, this.#definition, sent, { timeoutMs, scheduler })
+    const options = { timeoutMs, scheduler }
+    const replies = unmarked(request(this.#mailbox, pid, this.#definition, sent, options))
     attempt.add(
       replies.pipe(map(({ msg }) => replyOf(pid, msg))).subscribe({
         next: (reply) => {

@@ -7,6 +7,7 @@ import {
   Observable,
   type ObservableInput,
   type Observer,
+  ReplaySubject,
   type SchedulerLike,
   Subject,
   Subscription,
@@ -14,10 +15,13 @@ import {
   defer,
   finalize,
   from,
+  ignoreElements,
   isObservable,
+  merge,
   startWith,
   takeUntil,
   takeWhile,
+  tap,
   timer,
 } from 'rxjs'
 import type { StoreAccess } from './store-access.ts'
@@ -29,9 +33,12 @@ import type { JobState } from '../../../common/ports/job-subscribers.ts'
 import type { Tallies } from '../../../common/ports/tallies.ts'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
 import { codeOf } from '../../../services/flow/call-meters.ts'
-import { isPromiseLike } from './awaitable.ts'
+import { isPromiseLike } from '../../../common/base/fields.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { currentContext, inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
+import { checkJobResult } from '../../../common/handlers/failure-reports.ts'
+import { servicesOf } from '../../../common/ports/node-services.ts'
+import { lockLimit } from './lock-limit.ts'
 
 /** How long closing waits for the group to confirm releases: enough for one election. */
 const RELEASE_MS = 2_500
@@ -54,6 +61,7 @@ interface Holding {
 /** Everything that one store handle holds. */
 export class Holdings {
   readonly #access: StoreAccess
+  readonly #mailbox: object
   readonly #gate: WriteGate
   readonly #scheduler: SchedulerLike
   readonly #timers: LeaseTimers
@@ -74,11 +82,11 @@ export class Holdings {
     access: StoreAccess,
     gate: WriteGate,
     scheduler: SchedulerLike,
-    pid?: Pid,
-    tallies?: Tallies,
+    mailbox: { readonly pid?: Pid } = {},
   ) {
-    this.#tallies = tallies
-    this.#signature = { pid }
+    this.#mailbox = mailbox
+    this.#tallies = servicesOf(mailbox)?.tallies
+    this.#signature = { pid: mailbox.pid }
     this.#access = access
     this.#gate = gate
     this.#scheduler = scheduler
@@ -90,8 +98,8 @@ export class Holdings {
     return this.#hold({ type: 'grant', ttlMs }, (lease, _, observer) => observer.next({ lease }))
   }
 
-  lock(name: string, ttlMs: number): Observable<HeldLock> {
-    return this.#lock({ type: 'lock', name, ttlMs }, (lock, holding, observer) => {
+  lock(name: string, ttlMs: number, waitMs = Infinity): Observable<HeldLock> {
+    return this.#lock({ type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
       holding.isBare = true
       observer.next(lock)
     })
@@ -103,12 +111,16 @@ export class Holdings {
     ttlMs: number,
     job: (lock: JobLock) => ObservableInput<T>,
     isSingleton = false,
+    waitMs = Infinity,
   ): Observable<T> {
     return this.#lock(
       { type: 'lock', name, ttlMs, ...(isSingleton && { isSingleton }) },
+      waitMs,
       (lock, holding, observer) => {
         const controller = new AbortController()
         const { signal } = controller
+        const check = (value: T): void =>
+          checkJobResult(this.#mailbox, `the job ${JSON.stringify(name)}`, value)
         const values = defer(() => {
           // The job may unsubscribe, or close the store, before it returns its promise.
           this.#running.set(holding, name)
@@ -117,7 +129,7 @@ export class Holdings {
             // Not enumerable, so that the lock can be sent or stored.
             const result = job(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock)
             if (!isObservable(result) && isPromiseLike(result)) promise = Promise.resolve(result)
-            return from(promise ?? result)
+            return promise && isSingleton ? from(promise).pipe(tap(check)) : from(promise ?? result)
           } finally {
             if (promise === undefined) this.#onSettled(holding)
             else void this.#await(promise, name, signal).then(() => this.#onSettled(holding))
@@ -170,10 +182,15 @@ export class Holdings {
     }).pipe(finalize(() => this.#abandon()))
   }
 
-  #untilEmpty(items: { readonly size: number }): Observable<unknown> {
+  #untilEmpty(items: { readonly size: number }): Observable<never> {
+    return this.#until(() => items.size === 0)
+  }
+
+  #until(isDone: () => boolean): Observable<never> {
     return this.#progress.pipe(
       startWith(undefined),
-      takeWhile(() => items.size > 0),
+      takeWhile(() => !isDone()),
+      ignoreElements(),
     )
   }
 
@@ -196,17 +213,36 @@ export class Holdings {
 
   #lock<T>(
     begin: Extract<Grant, { readonly type: 'lock' }>,
+    waitMs: number,
     use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
-    return this.#hold(begin, (lease, holding, observer) => {
-      holding.hasLease = true
-      const next = (token: number): void => {
-        holding.hasLock = true
-        use({ lease, token }, holding, observer)
-      }
-      const tokens = inSubscriberContext(this.#waiters.tokenOf(begin.name, lease))
-      holding.work.add(tokens.subscribe({ next, error: holding.fail }))
+    const { name } = begin
+    const wait = (queued?: Subject<LeaseId>, acquired?: Subject<void>): Observable<T> =>
+      this.#hold(begin, (lease, holding, observer) => {
+        holding.hasLease = true
+        const next = (token: number): void => {
+          holding.hasLock = true
+          acquired?.next()
+          use({ lease, token }, holding, observer)
+        }
+        const tokens = inSubscriberContext(this.#waiters.tokenOf(name, lease))
+        holding.work.add(tokens.subscribe({ next, error: holding.fail }))
+        queued?.next(lease)
+      })
+    if (waitMs === Infinity) return wait()
+    return defer(() => {
+      const [queued, acquired] = [new ReplaySubject<LeaseId>(1), new ReplaySubject<void>(1)]
+      const released = defer(() => this.#untilReleased())
+      const limit = lockLimit({ name, waitMs, queued, released }, this.#access, this.#scheduler)
+      return merge(wait(queued, acquired), inSubscriberContext(limit).pipe(takeUntil(acquired)))
     })
+  }
+
+  /** A job's caller goes on before the release is confirmed, and may try the same lock again. */
+  #untilReleased(): Observable<never> {
+    const isReleasing = (one: Holding): boolean => one.work.closed && !this.#running.has(one)
+    const releasing = [...this.#unreleased].filter(isReleasing)
+    return this.#until(() => !releasing.some((one) => this.#unreleased.has(one)))
   }
 
   #hold<T>(

@@ -20,6 +20,7 @@ import {
   filter,
   identity,
   map,
+  noop,
   of,
   reduce,
   repeat,
@@ -27,10 +28,10 @@ import {
   switchMap,
   take,
   takeUntil,
+  tap,
   throwError,
 } from 'rxjs'
 import type {
-  Lease,
   RejectedEntry,
   StoreReadOptions,
   StoreUpdate,
@@ -49,8 +50,9 @@ import {
 import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
 import { type Sink, emitTo } from '../../../common/handlers/sink.ts'
 import { type StoreRecord, entryOf } from '../state/store-record.ts'
-import { awaitable, isPromiseLike } from './awaitable.ts'
+import { awaitable } from './awaitable.ts'
 import {
+  type TimedWrite,
   type WriteSetup,
   checkWriteOptions,
   fullKey,
@@ -67,7 +69,7 @@ import type { KeyTurns } from './key-turns.ts'
 import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
 import type { WriteGate } from './write-gate.ts'
 import { decodeValue } from '../state/stored-value.ts'
-import { isObject } from '../../../common/base/fields.ts'
+import { isObject, isPromiseLike } from '../../../common/base/fields.ts'
 import { type MeterOf, countedWatch } from '../../replication/admin/store-meters.ts'
 import { deleteInParts } from './delete-in-parts.ts'
 import { liveMap } from './live-map.ts'
@@ -76,9 +78,15 @@ import {
   inSubscriberContext,
   mapInSubscriberContext,
 } from '../../../common/ports/subscriber-context.ts'
+import { marked } from '../../../common/ports/awaited-calls.ts'
+import { describeLoss, differencesOf } from './schema-losses.ts'
+import { remember } from '../../../common/base/remember.ts'
+import type { ExpiringWrites } from './expiring-writes.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
+/** Prefixes may be made from data. */
+const LOSSY_VIEWS_MAX = 256
 const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
 
 /** What a store shares with its views, and what is a view's own. */
@@ -87,6 +95,9 @@ export interface KeySetup extends ClientSetup, WriteSetup {
   readonly feed: ChangeFeed
   readonly gate: WriteGate
   readonly turns: KeyTurns
+  readonly expiring: ExpiringWrites
+  /** The prefixes of the views whose schema has caused a warning of `update`. */
+  readonly lossyViews: Map<string, true>
   readonly guard: LateGuard
   readonly meterOf: MeterOf
   /** Counts a stored value that does not match the schema. */
@@ -94,7 +105,7 @@ export interface KeySetup extends ClientSetup, WriteSetup {
   readonly rejected?: Sink<RejectedEntry> | undefined
 }
 
-type PutOptions = { readonly lease?: Lease | undefined }
+type PutOptions = NonNullable<Parameters<StoreView['put']>[2]>
 type Listing = Extract<StoreUpdate, { readonly type: 'state' }>
 
 /** See `StoreView`. */
@@ -106,14 +117,15 @@ export class KeyCalls implements StoreView {
   }
 
   put(key: string, value: unknown, options: PutOptions = {}): Observable<Written> {
-    checkWriteOptions(this.#setup, 'put', 'options', options, ['lease'])
-    return this.#write('put', { then: [{ put: key, value, lease: options.lease }] })
+    checkWriteOptions(this.#setup, 'put', 'options', options, ['lease', 'ttlMs'])
+    const { lease, ttlMs } = options
+    return marked('store.put', this.#write('put', { then: [{ put: key, value, lease, ttlMs }] }))
   }
 
   /** @param options there are none, but a JavaScript caller may expect a condition to work */
   delete(key: string, options?: unknown): Observable<Written> {
     if (isObject(options)) checkWriteOptions(this.#setup, 'delete', 'options', options, [])
-    return this.#write('delete', { then: [{ delete: key }] })
+    return marked('store.delete', this.#write('delete', { then: [{ delete: key }] }))
   }
 
   deletePrefix(prefix: string, options?: unknown): ReturnType<StoreView['deletePrefix']> {
@@ -125,7 +137,8 @@ export class KeyCalls implements StoreView {
     // As a callback of `map`, it gets an index.
     if (isObject(options) && 'atomic' in options) {
       checkOptions('deletePrefix', options, { optional: { atomic: A_BOOLEAN } })
-      if (options['atomic'] === false) return this.#deleteInParts(command.prefix)
+      if (options['atomic'] === false)
+        return marked('store.deletePrefix', this.#deleteInParts(command.prefix))
     }
     const unsupported = (): never => {
       const advice = 'upgrade all members, and make sure that they are all running at the same time'
@@ -146,6 +159,7 @@ export class KeyCalls implements StoreView {
       }),
       this.#setup.guard,
       (source) => mapInSubscriberContext(source, identity, this.#setup.meterOf('deletePrefix')),
+      (source) => marked('store.deletePrefix', source),
     )
   }
 
@@ -156,22 +170,23 @@ export class KeyCalls implements StoreView {
     return inSubscriberContext(guard(deleteInParts(access, fullName, remove)))
   }
 
-  /** A JavaScript caller's `lease` is honoured in either object. */
+  /** A JavaScript caller's `lease` or `ttlMs` is honoured in either object. */
   cas(
     key: string,
     condition: { readonly ifRevision: Revision } & PutOptions,
     value: unknown,
     options: PutOptions = {},
   ): Observable<TransactionResult> {
-    checkWriteOptions(this.#setup, 'cas', 'condition', condition, ['ifRevision', 'lease'])
-    checkWriteOptions(this.#setup, 'cas', 'options', options, ['lease'])
-    const { ifRevision, lease = options.lease } = condition
-    return this.#write('cas', { if: [{ key, ifRevision }], then: [{ put: key, value, lease }] })
+    checkWriteOptions(this.#setup, 'cas', 'condition', condition, ['ifRevision', 'lease', 'ttlMs'])
+    checkWriteOptions(this.#setup, 'cas', 'options', options, ['lease', 'ttlMs'])
+    const { ifRevision, lease = options.lease, ttlMs = options.ttlMs } = condition
+    const then = [{ put: key, value, lease, ttlMs }]
+    return marked('store.cas', this.#write('cas', { if: [{ key, ifRevision }], then }))
   }
 
   transact(transaction: Transaction, options?: unknown): Observable<TransactionResult> {
     if (isObject(options)) checkWriteOptions(this.#setup, 'transact', 'options', options, [])
-    return this.#write('transact', transaction)
+    return marked('store.transact', this.#write('transact', transaction))
   }
 
   update(key: string, change: (value: unknown) => unknown): ReturnType<StoreView['update']> {
@@ -192,9 +207,14 @@ export class KeyCalls implements StoreView {
     ).pipe(
       switchMap(({ records: [record] }) => {
         // Without the sink: an invalid value must not be overwritten as if it were absent.
-        const changed = change(this.#entry(record, undefined)?.value)
+        const present = this.#entry(record, undefined)?.value
+        const checkLoss = this.#watchSchema(record, present)
+        const changed = change(present)
         const value = isPromiseLike(changed) ? defer(() => changed) : of(changed)
-        return value.pipe(switchMap((next) => write(record ?? {}, next)))
+        return value.pipe(
+          tap(checkLoss),
+          switchMap((next) => write(record ?? {}, next)),
+        )
       }),
     )
     const loop = defer(() => written ?? attempt).pipe(
@@ -206,7 +226,20 @@ export class KeyCalls implements StoreView {
       take(1),
       map(({ value, revision }) => ({ value, revision })),
     )
-    return awaitable(this.#setup.guard(inSubscriberContext(turns.take(full, loop))))
+    return awaitable('store.update', this.#setup.guard(inSubscriberContext(turns.take(full, loop))))
+  }
+
+  /** @returns warns if the new value of an `update` lacks what the schema has taken from the old one */
+  #watchSchema(record: StoreRecord | undefined, decoded: unknown): (written: unknown) => void {
+    const { access, decode, prefix, lossyViews } = this.#setup
+    if (record?.value === undefined || decode === undefined || lossyViews.has(prefix)) return noop
+    const differences = differencesOf(decodeValue(record.value), decoded)
+    return (written) => {
+      const loss = describeLoss(differences, written)
+      if (loss === undefined || lossyViews.has(prefix)) return
+      remember(lossyViews, prefix, true, LOSSY_VIEWS_MAX)
+      access.warn(`update is writing "${record.key}" back after its schema has ${loss}`)
+    }
   }
 
   get(key: string, options?: StoreReadOptions): Observable<StoreEntry | undefined> {
@@ -214,7 +247,10 @@ export class KeyCalls implements StoreView {
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     if (options !== undefined) checkOptions('get', options, { optional: READ_OPTIONS })
     const page = access.read(query, options?.read ?? 'linearizable')
-    return mapInSubscriberContext(page, this.#firstEntry, meterOf('get'), guard)
+    return marked(
+      'store.get',
+      mapInSubscriberContext(page, this.#firstEntry, meterOf('get'), guard),
+    )
   }
 
   readonly #firstEntry = ({ records }: Page): StoreEntry | undefined =>
@@ -235,7 +271,11 @@ export class KeyCalls implements StoreView {
       limit: isFiltered ? Infinity : limit,
     }
     const listing = this.#list(query, read, limit)
-    return mapInSubscriberContext(listing, ({ entries }) => entries, this.#setup.meterOf('list'))
+    const meter = this.#setup.meterOf('list')
+    return marked(
+      'store.list',
+      mapInSubscriberContext(listing, ({ entries }) => entries, meter),
+    )
   }
 
   watch(prefix: string, options: Parameters<StoreView['watch']>[1] = {}): Observable<StoreChange> {
@@ -322,7 +362,10 @@ export class KeyCalls implements StoreView {
   #write(call: string, transaction: Transaction): Observable<TransactionResult> {
     const { access, gate, guard, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
-    const written = gate.pass(access.propose(command), maxPending)
+    const written =
+      command.then.some(expires) || command.else.some(expires)
+        ? this.#setup.expiring.propose(call, command, maxPending)
+        : gate.pass(access.propose(command), maxPending)
     return mapInSubscriberContext(written, outcomeOf, this.#setup.meterOf(call), guard)
   }
 
@@ -368,6 +411,10 @@ export class KeyCalls implements StoreView {
     const hasMore = record.begin > 0 && following?.begin === record.begin
     return hasMore ? Object.assign(change, { hasMore }) : change
   }
+}
+
+function expires({ ttlMs }: TimedWrite): boolean {
+  return ttlMs !== undefined
 }
 
 function outcomeOf({ result }: { readonly result: unknown }): TransactionResult {

@@ -36,13 +36,16 @@ import { metersFor } from '../../replication/admin/store-meters.ts'
 import { promiseOf } from '../../../common/base/promise-of.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
+import { marked, markedProperty } from '../../../common/ports/awaited-calls.ts'
+import { ExpiringWrites } from './expiring-writes.ts'
 
 const JOB_TTL_MS = 5_000
 const TTL_OPTIONS = { ttlMs: numberFrom({ min: 1 }) }
+const WAIT_OPTIONS = { waitMs: numberFrom({ min: 0 }) }
 const VIEW_OPTIONS = { optional: { schema: A_SCHEMA, rejected: A_SINK } }
 
 type Job<T> = (lock: JobLock) => ObservableInput<T>
-type JobOptions = { readonly ttlMs?: number | undefined }
+type JobOptions = NonNullable<Parameters<Store['withLock']>[2]>
 
 /** A store through any access. */
 export class StoreClient extends KeyCalls implements Store {
@@ -69,6 +72,8 @@ export class StoreClient extends KeyCalls implements Store {
       guard: lateGuard(services?.late, () => this.#subscriptions.closed),
       ...options,
       ...shared,
+      expiring: new ExpiringWrites(access, shared.gate, options.scheduler),
+      lossyViews: new Map<string, true>(),
       access,
       prefix: '',
       meterOf: metersFor(mailbox, access.group),
@@ -79,15 +84,12 @@ export class StoreClient extends KeyCalls implements Store {
     this.#holdingGuard = lateGuard(services?.late, () => this.#released !== undefined)
     this.#setup = setup
     this.#pid = mailbox.pid
-    this.#holdings = new Holdings(
-      access,
-      setup.gate,
-      setup.scheduler,
-      mailbox.pid,
-      services?.tallies,
-    )
+    this.#holdings = new Holdings(access, setup.gate, setup.scheduler, mailbox)
     this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
-    this.closing = this.#holdingGuard(inSubscriberContext(this.#closing))
+    this.closing = markedProperty(
+      'store.closing',
+      this.#holdingGuard(inSubscriberContext(this.#closing)),
+    )
     this.#subscriptions.add(
       access.ended.subscribe({ error: (error) => this.#holdings.fail(error) }),
     )
@@ -120,23 +122,27 @@ export class StoreClient extends KeyCalls implements Store {
 
   lease(ttlMs: number): Observable<Lease> {
     checkArgument('lease', 'ttlMs', ttlMs, TTL_OPTIONS.ttlMs)
-    return this.#holdingGuard(this.#holdings.lease(ttlMs))
+    return marked('store.lease', this.#holdingGuard(this.#holdings.lease(ttlMs)))
   }
 
-  lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock> {
+  lock(name: string, options: Parameters<Store['lock']>[1]): Observable<HeldLock> {
     fullKey('lock', '', name)
-    checkOptions('lock', options, { required: TTL_OPTIONS })
-    return this.#holdingGuard(this.#holdings.lock(name, options.ttlMs))
+    checkOptions('lock', options, { required: TTL_OPTIONS, optional: WAIT_OPTIONS })
+    return marked(
+      'store.lock',
+      this.#holdingGuard(this.#holdings.lock(name, options.ttlMs, options.waitMs)),
+    )
   }
 
   singleton<T>(name: string, project: Job<T>, options: JobOptions = {}): Observable<T> {
     checkArgument('singleton', 'project', project, A_FUNCTION)
-    return this.#job('singleton', name, project, options).pipe(retryAfter('LOCK_LOST'))
+    const values = this.#job('singleton', name, project, options)
+    return marked('store.singleton', values.pipe(retryAfter('LOCK_LOST')))
   }
 
   withLock<T>(name: string, job: Job<T>, options: JobOptions = {}): Observable<T> & PromiseLike<T> {
     checkArgument('withLock', 'job', job, A_FUNCTION)
-    return awaitable(this.#job('withLock', name, job, options))
+    return awaitable('store.withLock', this.#job('withLock', name, job, options))
   }
 
   close(): Promise<void> {
@@ -156,9 +162,10 @@ export class StoreClient extends KeyCalls implements Store {
 
   #job<T>(call: string, name: string, job: Job<T>, options: JobOptions): Observable<T> {
     fullKey(call, '', name)
-    checkOptions(call, options, { optional: TTL_OPTIONS })
-    const { ttlMs = JOB_TTL_MS } = options
-    return this.#holdingGuard(this.#holdings.job(name, ttlMs, job, call === 'singleton'))
+    const isSingleton = call === 'singleton'
+    checkOptions(call, options, { optional: { ...TTL_OPTIONS, ...(!isSingleton && WAIT_OPTIONS) } })
+    const { ttlMs = JOB_TTL_MS, waitMs } = options
+    return this.#holdingGuard(this.#holdings.job(name, ttlMs, job, isSingleton, waitMs))
   }
 
   #announceClosing(): void {

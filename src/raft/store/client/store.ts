@@ -60,7 +60,12 @@ export interface TransactionResult extends Written {
 
 /** One write in a transaction. */
 export type TransactionWrite<Value = unknown> =
-  | { readonly put: string; readonly value: Value; readonly lease?: Lease | undefined }
+  | {
+      readonly put: string
+      readonly value: Value
+      readonly lease?: Lease | undefined
+      readonly ttlMs?: number | undefined
+    }
   | { readonly delete: string }
 
 /**
@@ -138,19 +143,26 @@ export interface StoreCalls<Value = unknown, Input = Value> {
    * `propose`.
    *
    * @param options.lease the key is deleted when this lease ends
+   * @param options.ttlMs the key is deleted this many milliseconds after the write, or up to 1.5 s
+   *   later, even if this store has closed. At most `maxLeaseMs`. A later write replaces the time
    */
   put(
     key: string,
     value: Input,
-    options?: { readonly lease?: Lease | undefined },
+    options?: { readonly lease?: Lease | undefined; readonly ttlMs?: number | undefined },
   ): Observable<Written>
   /** Emits the entry for a key, or undefined if the key does not exist. */
   get(key: string, options?: StoreReadOptions): Observable<StoreEntry<Value> | undefined>
-  /** Sets a key only if it has the given revision. Revision 0 means that the key must not exist. */
+  /**
+   * Sets a key only if it has the given revision. Revision 0 means that the key must not exist.
+   *
+   * @param options as for `put`
+   */
   cas(
     key: string,
     condition: { readonly ifRevision: Revision },
     value: Input,
+    options?: { readonly lease?: Lease | undefined; readonly ttlMs?: number | undefined },
   ): Observable<TransactionResult>
   /** Removes a key. Removing a key that does not exist is not an error. */
   delete(key: string): Observable<Written>
@@ -195,8 +207,14 @@ export interface StoreCalls<Value = unknown, Input = Value> {
    * A lock alone is not safe, because a stalled process may believe that it still holds a lock that
    * has passed to another process. Pass the fencing token to the resource that you write to, and
    * have that resource reject smaller tokens.
+   *
+   * @param options.waitMs how long to wait for the lock before erroring with `LOCK_BUSY`; 0 only
+   *   tries it. If the group does not answer, the error is `REQUEST_TIMEOUT`. Default: Infinity
    */
-  lock(name: string, options: { readonly ttlMs: number }): Observable<HeldLock>
+  lock(
+    name: string,
+    options: { readonly ttlMs: number; readonly waitMs?: number | undefined },
+  ): Observable<HeldLock>
   /**
    * Runs the job that `project` returns for only one subscriber in the cluster at a time. When the
    * job ends, the next subscriber takes over. This uses a lock, so the caveats of `lock` apply.
@@ -225,8 +243,8 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
    * `get` and `put`, with whatever `change` throws, or with `INVALID_ARGUMENT` if `change` returns
    * undefined.
    *
-   * @param change receives the current value, or undefined if the key is missing. It may run
-   *   several times
+   * @param change receives the current value as the schema has decoded it, or undefined if the key
+   *   is missing. It returns the value to store, and may run several times
    */
   update(
     key: string,
@@ -280,7 +298,14 @@ export interface Store<Value = unknown, Input = Value>
   /**
    * Runs a job on only one subscriber in the cluster at a time, and rejoins the queue if the lock
    * is lost. The job's `signal` is aborted when the job has to stop. A job that returns a promise
-   * keeps the lock until the promise settles.
+   * ends when the promise settles, whatever it has started, and keeps the lock until then. This one
+   * lasts until its `signal` aborts:
+   *
+   *     store.singleton('mail', async ({ signal }) => {
+   *       const consumer = await startConsumer()
+   *       if (!signal.aborted) await once(signal, 'abort')
+   *       await consumer.stop()
+   *     }).subscribe()
    *
    * @param options.ttlMs how long the lock outlives a dead process. Default: 5,000
    */
@@ -305,11 +330,13 @@ export interface Store<Value = unknown, Input = Value>
    * It errors with the job's error, `LOCK_LOST` or `CLOSED`. Locks are not reentrant.
    *
    * @param options.ttlMs how long the lock outlives a dead process. Default: 5,000
+   * @param options.waitMs how long to wait for the lock before erroring with `LOCK_BUSY`; 0 only
+   *   tries it. If the group does not answer, the error is `REQUEST_TIMEOUT`. Default: Infinity
    */
   withLock<T>(
     name: string,
     job: (lock: JobLock) => ObservableInput<T>,
-    options?: { readonly ttlMs?: number | undefined },
+    options?: { readonly ttlMs?: number | undefined; readonly waitMs?: number | undefined },
   ): Observable<T> & PromiseLike<T>
   /**
    * Returns a view of the keys under a prefix. The view uses its own schema instead of the store's,

@@ -6,6 +6,7 @@ import {
   checkArgument,
   integerFrom,
   invalidArgument,
+  numberFrom,
 } from '../../../common/model/check-arguments.ts'
 import type { Condition, Lease, Transaction, TransactionWrite } from './store.ts'
 import type { LeaseId, StoreCommand, StoreCondition, StoreWrite } from '../state/store-command.ts'
@@ -22,6 +23,7 @@ const WRITES_MAX = 100
 /** With more keys and values than this, a command may be too complex in its decoded form. */
 const SURELY_SIMPLE = 64_000
 const A_REVISION = integerFrom({ min: 0 })
+const A_TTL = numberFrom({ min: 1, max: Number.MAX_SAFE_INTEGER })
 const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
 const A_LEASE: Rule = {
   ...integerFrom({ min: 0 }),
@@ -30,7 +32,10 @@ const A_LEASE: Rule = {
 
 /** Names that ask for a different write, with what to use instead. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
-  [/^(ttl|expir|lease|maxAge|ephemeral|[ep]x$)/i, 'to make a key expire, put it with a lease'],
+  [
+    /^(ttl|expir|lease|maxAge|ephemeral|[ep]x$)/i,
+    'to make a key expire, put it with ttlMs or a lease',
+  ],
   [
     /^(if|when|where|unless|only|cond|compare|check|expect|prev|rev(ision)?$|exists|overwrite|[nx]x$)/i,
     'for a conditional write, use cas or transact({ if: [{ key, ifRevision }], then })',
@@ -40,6 +45,15 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
 ]
 
 const codec = messagePack()
+
+/** A write whose `ttlMs` has yet to be replaced by a lease. */
+export type TimedWrite = StoreWrite & { readonly ttlMs?: number }
+
+/** A transaction as its caller has asked for it. */
+export interface WriteCommand extends Extract<StoreCommand, { readonly type: 'transact' }> {
+  readonly then: readonly TimedWrite[]
+  readonly else: readonly TimedWrite[]
+}
 
 /** What a command is built with. */
 export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
@@ -59,7 +73,7 @@ export function writeCommand(
   transaction: Transaction,
   setup: WriteSetup,
   version: number,
-): StoreCommand {
+): WriteCommand {
   checkWriteOptions(setup, call, 'transaction', transaction, ['if', 'then', 'else'])
   const { if: conditions = [], then, else: otherwise = [] } = transaction
   checkArgument(call, 'if', conditions, AN_ARRAY)
@@ -74,12 +88,14 @@ export function writeCommand(
     checkArgument(call, 'ifRevision', condition.ifRevision, A_REVISION)
     return { key: fullKey(call, setup.prefix, condition.key), revision: condition.ifRevision }
   }
-  const writeOf = (write: TransactionWrite): StoreWrite => {
-    checkWriteOptions(setup, call, 'write', write, ['put', 'value', 'lease', 'delete'])
+  const writeOf = (write: TransactionWrite): TimedWrite => {
+    checkWriteOptions(setup, call, 'write', write, ['put', 'value', 'lease', 'ttlMs', 'delete'])
     if ('delete' in write) {
       if ('put' in write && write.put !== undefined) {
         throw invalidArgument(call, ['write: expected put or delete, got both'])
       }
+      if ('ttlMs' in write && write.ttlMs !== undefined)
+        throw invalidArgument(call, ['ttlMs: a deletion cannot expire'])
       return { type: 'delete', key: fullKey(call, setup.prefix, write.delete) }
     }
     if (!('put' in write)) {
@@ -90,7 +106,11 @@ export function writeCommand(
     const { data, count } = encodeWritten(call, write.value, setup)
     values += count
     const put = { type: 'put', key, data, bytes: data.length } as const
-    return lease === undefined ? put : Object.assign(put, { lease })
+    const { ttlMs } = write
+    if (ttlMs === undefined) return lease === undefined ? put : Object.assign(put, { lease })
+    checkArgument(call, 'ttlMs', ttlMs, A_TTL)
+    if (lease !== undefined) throw invalidArgument(call, ['expected ttlMs or lease, got both'])
+    return Object.assign(put, { ttlMs })
   }
   const command = {
     type: 'transact',
@@ -120,7 +140,8 @@ export function checkWriteOptions(
     if (known.includes(name) || fields[name] === undefined) continue
     // A condition may be spread from an entry.
     if (name === 'revision' && known.includes('ifRevision')) continue
-    const missing = known.filter((one) => !(one in fields))
+    // Fields such as `atMs` are close to `ttlMs`, and only draw a warning.
+    const missing = known.filter((one) => !(one in fields) && one !== 'ttlMs')
     const closest = name === 'id' ? undefined : closestName(name, missing)
     const advice =
       closest === undefined
@@ -192,7 +213,7 @@ export function encodeWritten(
   throw invalidArgument(call, [`value: expected up to ${maxValueBytes} bytes, got ${data.length}`])
 }
 
-function decoded(write: StoreWrite): StoreWrite {
+function decoded(write: TimedWrite): TimedWrite {
   if (write.type === 'delete') return write
   const { data, ...put } = write
   return { ...put, value: decodeValue(data as Uint8Array) }

@@ -103,7 +103,7 @@ export class LocalAccess implements StoreAccess {
       }
       return { records: state.find(query.key), revision }
     }
-    return this.#replica.read(look, { mode })
+    return this.#replica.query(look, { mode })
   }
 
   changes(prefixes: readonly string[], first: Revision, wait: boolean): Observable<ChangeBatch> {
@@ -118,7 +118,7 @@ export class LocalAccess implements StoreAccess {
     const transfer = defer(() => {
       const { role, voters } = this.#replica.status.value
       // The new leader must apply the notice of leaving while it still has a link to this node.
-      const applied = this.#replica.read(() => undefined)
+      const applied = this.#replica.query(() => undefined)
       return role === 'leader' && voters.length > 1
         ? concat(this.#replica.transfer(), applied)
         : EMPTY

@@ -134,7 +134,7 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
       watchers: StoreClient.watchersOf(client),
       watchingClients: server.countWatching(),
     }),
-    locks: (after) => replica.read((state) => locks.page(state, after)),
+    locks: (after) => replica.query((state) => locks.page(state, after)),
   }
   return Object.assign(client, { replica })
 }

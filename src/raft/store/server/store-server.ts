@@ -182,7 +182,7 @@ export class StoreServer {
       }
       return { read }
     }
-    return replica.read(look, { mode: request.mode })
+    return replica.query(look, { mode: request.mode })
   }
 
   /** Returns undefined if none of the answer fits. */
@@ -228,7 +228,7 @@ export class StoreServer {
       if (rest !== undefined) this.#source.retain(revision + 1)
       return { entries: records.map(plainEntry), revision, rest }
     }
-    return replica.read((state) => ({ read: queries.map((one) => answer(state, one)) }), { mode })
+    return replica.query((state) => ({ read: queries.map((one) => answer(state, one)) }), { mode })
   }
 
   /** A client has several requests in flight, whose replies share its queue. */

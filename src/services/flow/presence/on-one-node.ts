@@ -22,6 +22,8 @@ import { currentContext } from '../../../common/ports/subscriber-context.ts'
 import { type Flow, flowOf } from '../flow.ts'
 import { type PresenceUpdate, presence, track } from '../track.ts'
 import { JobQueue, PLACES, type Place } from './job-queue.ts'
+import { marked } from '../../../common/ports/awaited-calls.ts'
+import { checkJobResult } from '../../../common/handlers/failure-reports.ts'
 
 /** On NATS nothing confirms a presence entry, so a node waits for those that are on their way. */
 const BUS_SETTLE_MS = 1_000
@@ -34,6 +36,15 @@ const BUS_SETTLE_MS = 1_000
  *     onOneNode(node, 'report', () => interval(60_000).pipe(concatMap(sendReport)))
  *       .pipe(tap({ error: console.error }), retry({ delay: 5_000 }))
  *       .subscribe()
+ *
+ * An async job ends when its promise settles, whatever it has started. This one lasts until its
+ * `signal` aborts:
+ *
+ *     onOneNode(node, 'mail', async ({ signal }) => {
+ *       const consumer = await startConsumer()
+ *       if (!signal.aborted) await once(signal, 'abort')
+ *       await consumer.stop()
+ *     }).subscribe()
  *
  * Subscribers wait in line. The next subscriber takes over when the job ends, when the current
  * subscriber unsubscribes or its node closes, or 5 s after that node becomes unreachable. When the
@@ -54,7 +65,10 @@ export function onOneNode<T>(
   const flow = flowOf('onOneNode', node)
   checkArgument('onOneNode', 'name', name, A_TEXT)
   checkArgument('onOneNode', 'job', job, A_FUNCTION)
-  return flow.whileOpen((subscriber) => new Candidate(node, flow, name, job, subscriber).start())
+  const values = flow.whileOpen<T>((subscriber) =>
+    new Candidate(node, flow, name, job, subscriber).start(),
+  )
+  return marked('onOneNode', values)
 }
 
 type Job<T> = Parameters<typeof onOneNode<T>>[2]
@@ -180,7 +194,10 @@ class Candidate<T> {
     })
     run.add(
       values.subscribe({
-        next: (value) => signal.aborted || subscriber.next(value),
+        next: (value) => {
+          if (promise) checkJobResult(this.#node, `the job ${JSON.stringify(this.#name)}`, value)
+          if (!signal.aborted) subscriber.next(value)
+        },
         error: (error: unknown) => {
           isReported = !signal.aborted
           if (isReported) subscriber.error(error)

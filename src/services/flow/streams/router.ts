@@ -198,8 +198,8 @@ export class Router implements RecordIndex {
     }
     const advice =
       id.kind === 'request'
-        ? ': check that a node calls handle() with { offer: true } and is not draining'
-        : ''
+        ? ': check that a node calls handle() with { offer: true } and subscribes to it, and is not draining'
+        : ': check that a node calls serve() and subscribes to it'
     return new ClusterError('NOT_SERVED', `no reachable node offered ${service} ${within}${advice}`)
   }
 

@@ -21,9 +21,10 @@ describe('a call that no provider takes', () => {
   it('names the service, and for a request the option that it needs', () =>
     cluster((on) => {
       expect([on(1, open, 300), on(1, ask, 300)].map(failureOf)).toEqual([
-        'NOT_SERVED: no reachable node offered stream "numbers" within 200 ms',
+        'NOT_SERVED: no reachable node offered stream "numbers" within 200 ms: ' +
+          'check that a node calls serve() and subscribes to it',
         'NOT_SERVED: no reachable node offered request "work" within 200 ms: ' +
-          'check that a node calls handle() with { offer: true } and is not draining',
+          'check that a node calls handle() with { offer: true } and subscribes to it, and is not draining',
       ])
     }))
 

@@ -1,0 +1,129 @@
+/**
+ * Notices a state machine whose callbacks have the wrong form: async ones, and an `apply` that
+ * returns the next state as a reducer does. Both are judged by the values that they return.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { isDate, isMap, isPromise, isSet } from '../../../common/base/built-ins.ts'
+import { isObject } from '../../../common/base/fields.ts'
+
+/** A reducer shows at its first command that changes anything. */
+const COMMANDS_MAX = 100
+/** All checks of a replica together look at this many values, which takes about 50 ms. */
+const VALUES_MAX = 500_000
+
+const SYNCHRONOUS = {
+  initial: 'initial: () => ({ total: 0 })',
+  apply: 'apply: (state, by) => (state.total += by)',
+  save: 'save: (map) => [...map]',
+  load: 'load: (map, [key, value]) => map.set(key, value)',
+  migrate: 'migrate: (state) => ({ ...state, tags: [] })',
+  hash: 'hash: (state) => state.total',
+}
+const IN_PLACE =
+  'its result only goes to the caller of propose, so change the state in place, as in ' +
+  `${SYNCHRONOUS.initial}, ${SYNCHRONOUS.apply}`
+
+/** The checks of one replica. */
+export class MachineForm {
+  readonly #warn: (problem: string) => void
+  readonly #promising = new Set<string>()
+  #commandsLeft = COMMANDS_MAX
+  #valuesLeft = VALUES_MAX
+
+  /** @param warn gets the rest of a sentence about the replica */
+  constructor(warn: (problem: string) => void) {
+    this.#warn = warn
+  }
+
+  checkResult(callback: keyof typeof SYNCHRONOUS, result: unknown): void {
+    if (!isObject(result) || !isPromise(result) || this.#promising.has(callback)) return
+    this.#promising.add(callback)
+    this.#warn(
+      `has a state machine whose ${callback} returns a promise, which is never awaited, so the ` +
+        `replicas may differ: remove async, as in ${SYNCHRONOUS[callback]}, and await ` +
+        'what it needs before openReplica or propose',
+    )
+  }
+
+  /** Call it before `apply`, and the result, if there is one, with what `apply` has returned. */
+  watchCommand(state: unknown, command: unknown): ((result: unknown) => void) | undefined {
+    if (this.#commandsLeft <= 0) return undefined
+    this.#commandsLeft--
+    const before = unlessThrown(() => this.#valuesOf(state))
+    if (before === undefined) return undefined
+    const isUnchanged = (after: unknown[] | undefined): boolean =>
+      after?.length === before.length && after.every((value, at) => Object.is(value, before[at]))
+    const isReduced = (result: unknown): boolean =>
+      isNextState(result, state, () => this.#valuesOf(command) ?? []) &&
+      isUnchanged(this.#valuesOf(state))
+    return (result) => {
+      if (unlessThrown(() => isReduced(result)) !== true) return
+      this.#commandsLeft = 0
+      const what = isObject(state) ? 'a changed copy of the state' : `a new ${typeof state}`
+      this.#warn(`has an apply that returns ${what}, while the state stays as it was: ${IN_PLACE}`)
+    }
+  }
+
+  /** Lists all keys and values at any depth. Ends the checks if there are too many. */
+  #valuesOf(root: unknown): unknown[] | undefined {
+    const values = [root]
+    const seen = new Set<unknown>()
+    for (const value of values) {
+      if (!isObject(value) || seen.has(value)) continue
+      seen.add(value)
+      for (const [key, item] of entriesOf(value)) {
+        values.push(key, item)
+        if (--this.#valuesLeft > 0) continue
+        this.#commandsLeft = 0
+        return undefined
+      }
+    }
+    return values
+  }
+}
+
+/** A getter in the state may throw, which must not fail a command on this replica alone. */
+function unlessThrown<T>(look: () => T): T | undefined {
+  try {
+    return look()
+  } catch {
+    return undefined
+  }
+}
+
+/** Returns whether a result has the type and the keys of the state, but other values. */
+function isNextState(result: unknown, state: unknown, partsOfCommand: () => unknown[]): boolean {
+  if (state === null || state === undefined || typeof result !== typeof state) return false
+  if (Object.is(result, state)) return false
+  if (!isObject(state)) return true
+  if (!isObject(result) || Object.getPrototypeOf(result) !== Object.getPrototypeOf(state))
+    return false
+  const [present, next] = [new Map(entriesOf(state)), new Map(entriesOf(result))]
+  const fits = ([key, value]: Entry): boolean => next.has(key) && isAlike(value, next.get(key))
+  if (![...present].every(fits)) return false
+  const added = [...next].filter(([key]) => !present.has(key))
+  if (added.length === 0) return !isDeepStrictEqual(result, state)
+  // A collection grows by what the command names. Other keys are those of an ordinary result.
+  const parts = new Set(partsOfCommand())
+  const isList = Array.isArray(state)
+  return added.every(([key, value]) => !isMissing(value) && parts.has(isList ? value : key))
+}
+
+/** A summary may have the keys of the state, with counts in place of its collections. */
+function isAlike(a: unknown, b: unknown): boolean {
+  return typeof a === typeof b || isMissing(a) || isMissing(b)
+}
+
+function isMissing(value: unknown): boolean {
+  return value === null || value === undefined
+}
+
+type Entry = readonly [key: unknown, value: unknown]
+
+function entriesOf(value: object): Iterable<Entry> {
+  if (isMap(value) || isSet(value) || Array.isArray(value)) return value.entries()
+  if (isDate(value)) return [['time', value.getTime()]]
+  if (ArrayBuffer.isView(value))
+    return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).entries()
+  return Object.entries(value)
+}

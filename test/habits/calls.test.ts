@@ -1,0 +1,369 @@
+/** What each public call does if it is awaited or returned from an async function. */
+import { existsSync, mkdirSync, statSync } from 'node:fs'
+import * as rxjs from 'rxjs'
+import {
+  NEVER,
+  type Observable,
+  firstValueFrom as first,
+  identity,
+  isObservable,
+  map,
+  of,
+  retry,
+} from 'rxjs'
+import { describe, expect, it, vi } from 'vitest'
+import { z } from 'zod'
+import { tempFolder } from '../../harness/temp-folder.js'
+import { StateFolder } from '../../src/common/files/state-folder.ts'
+import { warnedCalls } from '../../src/common/ports/awaited-calls.ts'
+import * as dashboard from '../../src/dashboard.ts'
+import * as discovery from '../../src/discovery.ts'
+import * as rx from '../../src/index.ts'
+import { ClusterClient } from '../../src/nestjs.ts'
+import * as raft from '../../src/raft.ts'
+import { read } from '../guards/sources.ts'
+import { COUNTER, collectWarnings, nextTurn, openNodes, opened, replicaOn, storeOn } from './kit.ts'
+
+const Ask = rx.defineRequest({ name: 'ask', request: z.any(), reply: z.any() })
+const Rows = rx.defineStream({ name: 'rows', request: z.any(), value: z.any() })
+const News = rx.defineTopic({ name: 'news', value: z.any() })
+const Kept = rx.defineTopic({ name: 'kept', value: z.any(), retain: 1 })
+const Online = rx.definePresence({ name: 'online', value: z.any() })
+
+async function setUp() {
+  const [node, peer] = await openNodes(2)
+  const folder = tempFolder()
+  const [store, replica] = [storeOn(node), replicaOn(node, COUNTER)]
+  const state = await opened(rx.durableState(node, folder, 0))
+  const log = await opened(rx.durableLog<number>(node, folder))
+  return { node, peer, folder, store, replica, state, log, channel: node.channel('side') }
+}
+
+type Parts = Awaited<ReturnType<typeof setUp>>
+/** A key names the call, and may go on after a space. */
+type Rows<Result = unknown> = Record<string, (parts: Parts) => Result>
+
+/** Nothing happens without a subscriber. */
+const WARNS: Rows = {
+  request: ({ node }) => rx.request(node, { pid: 2, msg: 1 }),
+  'request by pid': ({ node }) => rx.request(node, 2, Ask, 1),
+  'request to oneOf': ({ node }) => rx.request(node, rx.oneOf(), Ask, 1),
+  observe: ({ node }) => rx.observe(node, 2, Rows, 1),
+  handle: ({ node }) => rx.handle(node, Ask, () => 1),
+  serve: ({ node }) => rx.serve(node, Rows, () => [1]),
+  synced: ({ node }) => rx.synced(node),
+  onOneNode: ({ node }) => rx.onOneNode(node, 'job', () => NEVER),
+  replyWith: ({ node }) =>
+    node.inbox.pipe(
+      rx.replyWith(node, () => 1),
+      map(identity),
+    ),
+  'replyWith without a source': ({ node }) => rx.replyWith(node, () => 1),
+  track: ({ node }) => of(1).pipe(rx.track(node, Online, 'ann'), retry(1)),
+  'track without a source': ({ node }) => rx.track(node, Online, 'ann'),
+  quorum: ({ node }) => node.inbox.pipe(rx.quorum(1), rxjs.timeout(100)),
+  majority: ({ node }) =>
+    node.inbox.pipe(rx.majority(node.peers), rx.retryBackoff({ count: 1, baseMs: 1 })),
+  durableState: ({ node }) => rx.durableState(node, tempFolder(), 0),
+  durableLog: ({ node }) => rx.durableLog(node, tempFolder()),
+  serveDashboard: ({ node }) => dashboard.serveDashboard(node),
+  whileLeader: ({ replica }) => raft.whileLeader(replica, () => NEVER),
+  'ClusterClient send': ({ node }) => new ClusterClient({ node, service: 's' }).send('go', 1),
+  'node.deliver': ({ node }) => node.deliver({ pid: 2, msg: 1 }),
+  'node.deliver to all': ({ node }) => node.deliver({ pid: rx.BROADCAST, msg: 1 }),
+  'node.ready': ({ node }) => node.ready(),
+  'node.bound': ({ node }) => node.bound(),
+  'node.askMembers': ({ node }) => node.askMembers({ endpoint: 'inproc://seed' }),
+  'node.closing': ({ node }) => node.closing,
+  'node.closed': ({ node }) => node.closed,
+  'channel.deliver': ({ channel }) => channel.deliver({ pid: 2, msg: 1 }),
+  'channel.ready': ({ channel }) => channel.ready(),
+  'channel.closed': ({ channel }) => channel.closed,
+  'withSelf deliver': ({ node }) => rx.withSelf(node).deliver({ pid: 1, msg: 1 }),
+  'typed deliver': ({ node }) => rx.typed(node, z.any()).deliver({ pid: 2, msg: 1 }),
+  'replica.propose': ({ replica }) => replica.propose(1),
+  'replica.read': ({ replica }) => replica.read(identity),
+  'replica.change': ({ replica }) => replica.change({ remove: [2] }),
+  'replica.transfer': ({ replica }) => replica.transfer(),
+  'replica.snapshot': ({ replica }) => replica.snapshot(),
+  'store.put': ({ store }) => store.put('k', 1),
+  'store.put with a time': ({ store }) => store.put('k', 1, { ttlMs: 1_000 }),
+  'store.view put': ({ store }) => store.view('a/').put('k', 1),
+  'store.get': ({ store }) => store.get('k'),
+  'store.list': ({ store }) => store.list(''),
+  'store.cas': ({ store }) => store.cas('k', { ifRevision: 0 }, 1),
+  'store.transact': ({ store }) => store.transact({ then: [] }),
+  'store.delete': ({ store }) => store.delete('k'),
+  'store.deletePrefix': ({ store }) => store.deletePrefix('k'),
+  'store.deletePrefix in parts': ({ store }) => store.deletePrefix('k', { atomic: false }),
+  'store.lease': ({ store }) => store.lease(1_000),
+  'store.lock': ({ store }) => store.lock('l', { ttlMs: 1_000 }),
+  'store.singleton': ({ store }) => store.singleton('l', () => NEVER),
+  'store.closing': ({ store }) => store.closing,
+  'store.update after pipe': ({ store }) => store.update('k', () => 1).pipe(retry(1)),
+  'store.withLock after pipe': ({ store }) => store.withLock('l', () => of(1)).pipe(retry(1)),
+}
+
+const hasKey = async ({ store }: Parts) => (await first(store.get('k'))) !== undefined
+
+/** Each returns the call, and how to tell right after `await` that it has had its effect. */
+const TAKES_EFFECT: Rows<readonly [call: unknown, hasEffect: () => unknown]> = {
+  'store.update': (parts) => [parts.store.update('k', () => 1), () => hasKey(parts)],
+  'store.withLock': (parts) => [
+    parts.store.withLock('l', () => parts.store.put('k', 1)),
+    () => hasKey(parts),
+  ],
+  'state.save': ({ state, folder }) => [
+    state.save(1),
+    () => existsSync(`${folder}/protocol.state`),
+  ],
+  'log.append': ({ log }) => untilEmitted(log.append([1])),
+  'log.truncateAfter': ({ log }) => (log.append([1]), untilEmitted(log.truncateAfter(0))),
+  'log.dropBefore': ({ log }) => untilEmitted(log.dropBefore(5)),
+  'node.close': ({ node }) => [node.close(), () => untilEmitted(node.closed)[1]()],
+}
+
+function untilEmitted(source: Observable<unknown>) {
+  let hasEmitted = false
+  source.subscribe(() => (hasEmitted = true))
+  return [source, () => hasEmitted] as const
+}
+
+const OBSERVES: Rows = {
+  listen: ({ node }) => rx.listen(node, News),
+  'listen to a retained topic': ({ node }) => rx.listen(node, Kept),
+  retainedMap: ({ node }) => rx.retainedMap(node, Kept),
+  presence: ({ node }) => rx.presence(node, Online),
+  presenceList: ({ node }) => rx.presenceList(node, Online),
+  providers: ({ node }) => rx.providers(node, Ask),
+  iterate: ({ node }) => rx.iterate(node, 2, Rows, 1),
+  heartbeat: () => rx.heartbeat(1_000, identity),
+  detectFailures: ({ node }) => node.inbox.pipe(rx.detectFailures()),
+  fixed: () => discovery.fixed([]),
+  'store.watch': ({ store }) => store.watch(''),
+  'store.watchAll': ({ store }) => store.watchAll(''),
+  'store.watchMap': ({ store }) => store.watchMap(),
+  ...streamsOf('node', 'inbox outbox peers links deadLetters events'),
+  ...streamsOf('channel', 'inbox outbox peers links deadLetters'),
+  ...streamsOf('replica', 'status peers applied events'),
+}
+
+function streamsOf(owner: keyof Parts, names: string): Rows {
+  const rowOf = (name: string) => [
+    `${owner}.${name}`,
+    (parts: Parts) => Reflect.get(parts[owner] as object, name),
+  ]
+  return Object.fromEntries(names.split(' ').map(rowOf))
+}
+
+const OTHERS = {
+  'sources of peers, which only observe': 'configFile dns seeds steady union',
+  'operators that only transform their source': `bounded boundedMergeMap broadcast byPeer byType decodeMessage
+    dedupe fromPeer groupByPeer ofType retryBackoff suspect toPeer publish`,
+  promises: `createNode joinCluster backupReplica backupStore inspectReplica recoverReplica restoreReplica
+    restoreStore store.close replica.close`,
+  'done when they return': `clearRetained connectStore createValve definePresence defineRequest defineStream
+    defineTopic expectErrors fileStorage health instrument ipv4Address ipv4Pid isClusterError logTo
+    memoryTransport metricsText natsTransport oneOf openNode openReplica openStore ordinalPid parseRecording
+    pause publishOne renderRecording reply subjectToken node.addPeer node.removePeer node.delPeer
+    node.consumeReplies node.ignoreReplies node.stats node.channel node.recording node.pause
+    channel.consumeReplies channel.ignoreReplies channel.stats channel.pause log.at log.slice`,
+  'constants and classes': `BROADCAST CLUSTER_NODE CLUSTER_STORE ClusterContext ClusterError
+    ClusterHealthIndicator ClusterModule ClusterServer DEFAULT_LIMITS ERROR_CODES MemoryNetwork`,
+  'not part of the API': `replica.saveState replica.upkeep replica.submit replica.query replica.report
+    replica.closing replica.restored replica.repairs replica.standing`,
+}
+
+const HABITS: Record<string, (call: () => unknown) => Promise<unknown>> = {
+  awaited: async (call) => void (await call()),
+  returned: (call) => (async () => call())().then(() => undefined),
+  'in Promise.all': async (call) => void (await Promise.all([call(), 0])),
+}
+
+describe.each(Object.entries(HABITS))('a call that is %s', (_, habit) => {
+  it('causes one warning with the line of the user, also after pipe, if nobody subscribes', async () => {
+    const parts = await setUp()
+    const warnings = collectWarnings()
+    for (const [name, call] of Object.entries(WARNS)) {
+      const piped = () => {
+        const result = call(parts)
+        return isObservable(result)
+          ? result.pipe(retry(1), (source) => rxjs.defer(() => source))
+          : result
+      }
+      for (const form of [() => call(parts), piped]) {
+        warnedCalls.clear()
+        for (let round = 0; round < 2; round++) await habit(form).then(nextTurn)
+        expect(warnings.splice(0), name).toEqual([
+          expect.stringMatching(/was awaited or .*\n.*calls\.test\.ts:\d+/),
+        ])
+      }
+    }
+    expect(await first(parts.store.list(''))).toEqual([])
+    expect(await first(parts.replica.read(identity))).toEqual({ total: 0 })
+    expect(parts.peer.stats().received).toBe(0)
+  })
+
+  it.each(Object.entries(TAKES_EFFECT))('has the effect of %s', async (_, row) => {
+    const parts = await setUp()
+    const warnings = collectWarnings()
+    const [call, hasEffect] = row(parts)
+    await habit(() => call)
+    expect(await hasEffect()).toBe(true)
+    await nextTurn()
+    expect(warnings).toEqual([])
+  })
+
+  it('is left alone if it only observes', async () => {
+    const parts = await setUp()
+    const warnings = collectWarnings()
+    for (const [name, call] of Object.entries(OBSERVES)) {
+      await habit(() => call(parts)).then(nextTurn)
+      expect([warnings, 'then' in (call(parts) as object)], name).toEqual([[], false])
+    }
+  })
+})
+
+it('every export, and every method and stream of a handle, has a row', async () => {
+  const parts = await setUp()
+  // The simulator's own functions return no calls.
+  const entries = read('test/api.txt')
+    .split(/^\/\/ dist\//m)
+    .filter((entry) => !entry.startsWith('testing'))
+  const exported = entries.flatMap((entry) => entry.match(/(?<=^\/\/ value )\w+/gm) ?? [])
+  const members = (['node', 'channel', 'store', 'replica', 'state', 'log'] as const).flatMap(
+    (owner) => callsOf(parts[owner]).map((name) => `${owner}.${name}`),
+  )
+  const rows = [WARNS, TAKES_EFFECT, OBSERVES].flatMap(Object.keys).map((key) => key.split(' ')[0])
+  const listed = [...rows, ...Object.values(OTHERS).flatMap((names) => names.split(/\s+/))]
+  expect(new Set(listed)).toEqual(new Set([...exported, ...members]))
+})
+
+function callsOf(handle: object): string[] {
+  const names: string[] = []
+  for (let level = handle; level !== Object.prototype; level = Object.getPrototypeOf(level)) {
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(level)))
+      if (name !== 'constructor' && (typeof value === 'function' || isObservable(value)))
+        names.push(name)
+  }
+  return names
+}
+
+describe('a call that passes through a promise', () => {
+  it('runs once, without a warning, for whoever subscribes in that turn or has before', async () => {
+    const [node, peer] = await openNodes(2)
+    const warnings = collectWarnings()
+    let runs = 0
+    rx.handle(peer, Ask, () => ++runs).subscribe()
+    rx.handle(node, Ask, () => rx.request(node, 2, Ask, 0).pipe(map(({ msg }) => msg))).subscribe()
+    const build = async () => rx.request(node, 2, Ask, 0)
+    expect((await first((await build()).pipe(retry(1)))).msg).toBe(1)
+    expect((await first(rxjs.from(build()).pipe(rxjs.mergeAll()))).msg).toBe(2)
+    expect((await first(rx.request(peer, 1, Ask, 0))).msg).toBe(3)
+    const started = await build()
+    await first(started)
+    await started
+    await first(rxjs.of({ pid: 2 }).pipe(await (async () => rx.quorum(1))()))
+    await nextTurn()
+    expect([runs, warnings]).toEqual([4, []])
+  })
+
+  it('keeps a then of the application, the class of a Subject, and the msgId of receipts', async () => {
+    const [node] = await openNodes(2)
+    const call = node.bound()
+    expect(
+      await Object.assign(call, { then: (done: (value: string) => void) => done('own') }),
+    ).toBe('own')
+    expect(node.bound().pipe(() => new rxjs.Subject())).toBeInstanceOf(rxjs.Subject)
+    expect(node.deliver({ pid: 2, msg: 1, msgId: 7 }).msgId).toBe(7)
+  })
+
+  it('warns even if the process exits in the same turn', async () => {
+    const [node] = await openNodes(1)
+    collectWarnings()
+    const others = process.listeners('exit')
+    await node.bound()
+    const emit = vi.spyOn(process, 'emit').mockReturnValue(true as never)
+    for (const listener of process.listeners('exit')) if (!others.includes(listener)) listener(0)
+    const { calls } = emit.mock
+    emit.mockRestore()
+    expect(calls).toMatchObject([
+      ['warning', { name: 'ClusterWarning', message: expect.stringMatching(/^bound was/) }],
+    ])
+  })
+})
+
+it('update and withLock have catch and finally, which share one run', async () => {
+  const { store } = await setUp()
+  const failing = store.withLock('l', () =>
+    Promise.reject(new Error('no')),
+  ) as unknown as Promise<never>
+  expect(await failing.catch(({ message }) => message)).toBe('no')
+  const update = store.update('k', (count = 0) => Number(count) + 1) as unknown as Promise<unknown>
+  const onSettled = vi.fn()
+  expect([await update.finally(onSettled), await update]).toMatchObject([
+    { value: 1 },
+    { value: 1 },
+  ])
+  expect(onSettled).toHaveBeenCalledOnce()
+})
+
+describe('a durable change', () => {
+  it('is waited for after pipe too, whose operators still need a subscriber', async () => {
+    const { state, folder } = await setUp()
+    const warnings = collectWarnings()
+    expect(await first(await state.save(1).pipe(map((value) => value + 1)))).toBe(2)
+    await nextTurn()
+    expect(warnings).toEqual([])
+    const { ino } = statSync(`${folder}/protocol.state`)
+    await state.save(2).pipe(map(() => expect.unreachable()))
+    expect(statSync(`${folder}/protocol.state`).ino).not.toBe(ino)
+    await nextTurn()
+    expect(warnings).toEqual([
+      expect.stringMatching(/^the pipe of a durable change .*\n.*calls\.test\.ts/),
+    ])
+  })
+
+  it('throws at await if its write fails, and health names its state', async () => {
+    const { node, state, folder } = await setUp()
+    mkdirSync(`${folder}/protocol.state.new`)
+    const failed = { code: 'STORAGE_FAILED' }
+    const change = state.save(1)
+    await expect((async () => change)()).rejects.toMatchObject(failed)
+    await expect((async () => change.pipe(retry(1)))()).rejects.toMatchObject(failed)
+    expect(rx.health(node).problems?.map(({ text }) => text).join()).toContain(
+      'The stream of durableState “protocol” has ended',
+    )
+  })
+
+  it('is on the disk when close() resolves, even if it begins during the close', async () => {
+    const [node] = await openNodes(1)
+    const folder = tempFolder()
+    const [state, log] = [
+      await opened(rx.durableState(node, folder, 0)),
+      await opened(rx.durableLog(node, folder)),
+    ]
+    state.save(1)
+    const closed = node.close()
+    const [, hasAppended] = untilEmitted(log.append([1]))
+    await closed
+    expect([existsSync(`${folder}/protocol.state`), hasAppended()]).toEqual([true, true])
+  })
+
+  it('holds close() for no longer than closeTimeoutMs, and then warns', async () => {
+    const [node] = await openNodes(1, { closeTimeoutMs: 20 })
+    const warnings = collectWarnings()
+    const { files } = StateFolder.of(tempFolder())
+    const stalled = new Proxy(files, {
+      get: (target, key) =>
+        key === 'rename'
+          ? () => {}
+          : (Reflect.get(target, key).bind?.(target) ?? Reflect.get(target, key)),
+    })
+    ;(await opened(rx.durableState(node, stalled, 0))).save(1)
+    await node.close()
+    expect(warnings).toContainEqual(
+      expect.stringContaining('protocol.state was still being written when close() timed out'),
+    )
+  })
+})
