@@ -1,5 +1,6 @@
-/** Fails a simulation that ends with a byte, slot or turn counter which nothing accounts for. */
+/** Fails a simulation that ends with a byte, slot or turn counter which nothing accounts for, or with a broken feed. */
 import { findFlow } from '../src/services/flow/flow.ts'
+import { violationsOf } from '../src/services/flow/retained/retained-topics.ts'
 import type { ClusterNode } from '../src/node/cluster-node.ts'
 import type { NodeLoopback } from '../src/node/sending/node-loopback.ts'
 import { servicesOf } from '../src/common/ports/node-services.ts'
@@ -16,6 +17,7 @@ function* idleCountersOf(node: ClusterNode): Iterable<readonly [string, number]>
   // Looking for the flow would create it.
   if (flow === undefined && calls === undefined) return
   const { mesh } = findFlow(node)!
+  for (const text of violationsOf(findFlow(node)!)) yield [text, 1]
   for (const part of [...mesh.features, ...mesh.associations]) yield* part.idleCounters?.() ?? []
 }
 

@@ -2,6 +2,8 @@
 import * as t from 'io-ts'
 import { EMPTY, type Observable, defer, finalize, ignoreElements, interval, merge, mergeMap, takeUntil, takeWhile, tap, timer } from 'rxjs'
 import { type ClusterNode, type RetainedMap, type TopicMessage, clearRetained, defineTopic, listen, publishOne, retainedMap } from '../../../src/index.ts'
+import { findFlow } from '../../../src/services/flow/flow.ts'
+import { violationsOf } from '../../../src/services/flow/retained/retained-topics.ts'
 import { DEFAULT_KINDS, type Scenario } from '../../../src/testing.ts'
 
 /** `n` counts a publisher's messages of one subject. `after` is the last that its node had received. */
@@ -167,6 +169,7 @@ export const retainedScenario: Scenario = {
   },
   checks: (world, { healedMs }) => {
     const all = () => world.pids.filter((pid) => world.alive(pid)).map((pid) => ({ pid, state: states.get(world.node(pid)) as State }))
+    world.always('the feeds keep their invariants', () => all().flatMap(({ pid }) => violationsOf(findFlow(world.node(pid))!))[0] ?? true)
     for (let atMs = 8_000; atMs < UNTIL_MS - RECOVERY_MS + 2_000; atMs += 400) {
       world.at(atMs, () => all().forEach(({ pid, state }) => state.isClosed && world.restart(pid)))
     }

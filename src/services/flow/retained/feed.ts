@@ -41,21 +41,33 @@ type FeedState = 'loading' | 'live' | 'catching-up'
 /** A live entry, or a step that keeps its place among them: a join, or the report of a gap. */
 type Held = Entry | (() => void)
 
-/** To pass an entry is to keep and emit it, if it is above the mark of its publisher and subject. */
+/**
+ * To pass an entry is to keep and emit it, if it is above the mark of its publisher and subject.
+ * Each field states what holds between two calls, and `violations` checks that.
+ */
 export class Feed {
   readonly pattern: string
-  /** The nodes that the next round asks, and those that the running round is asking. */
+  /** The nodes that the next round asks. While `needsRound`, a round is due or running. */
   readonly wanted = new Set<Pid>()
+  /** The nodes that the running round asks. It is defined exactly while the feed is in a round. */
   #asking: ReadonlySet<Pid> | undefined
+  /** It never turns false again. Until it is true, the feed has no listener and no mark. */
   #isLoaded = false
   readonly #host: FeedHost
+  /** Only subjects of the history have marks, so `retainBytes` bounds them. */
   readonly #marks = new Marks()
   readonly #progress: Progress
   readonly #listeners = new Set<Listener>()
+  /** Undefined, or the same as `#listeners`. Queued emissions share it, so it never changes. */
   #listed: readonly Listener[] | undefined
-  /** The publishers whose entries are held, because an earlier one is missing. */
+  /** The publishers whose entries are held, because an earlier one is missing. A round clears it. */
   readonly #gaps = new Set<Pid>()
+  /**
+   * In the order of arrival, and so by stamp for each publisher. In a loaded feed, it has only
+   * entries of the publishers in `#gaps`, and is empty without a gap.
+   */
   #held: Held[] = []
+  /** The size of the held entries. Without the last of them, it is below `retainBytes`. */
   #heldBytes = 0
 
   constructor(host: FeedHost, pattern: string, clock: number) {
@@ -180,6 +192,29 @@ export class Feed {
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true
     return heldEntries.some((entry) => this.#isOrphan(round, entry))
+  }
+
+  /** For tests: names each invariant of the fields that does not hold. */
+  *violations(round: 'none' | 'due' | 'running'): Iterable<string> {
+    const { history, retention } = this.#host
+    const [held, marked] = [entriesAmong(this.#held), this.#marks.subjects]
+    const sizes = held.map(sizeOf)
+    const stamps = new Map<Incarnation, number>()
+    if ((round === 'running') !== (this.#asking !== undefined)) yield 'it asks outside a round'
+    if (round === 'none' && this.#isLoaded && this.needsRound) yield 'its round is not due'
+    if (!this.#isLoaded && this.#listeners.size + marked.length > 0) yield 'it passes while loading'
+    if (!marked.every((subject) => history.has(subject))) yield 'a mark has no subject'
+    const listed = this.#listed ?? [...this.#listeners]
+    if (listed.some((one) => !this.#listeners.has(one))) yield 'a listener has not left'
+    if (listed.length !== this.#listeners.size) yield 'a listener is left out'
+    if (this.#isLoaded && this.#gaps.size === 0 && this.#held.length > 0) yield 'it holds a step'
+    if (sizes.reduce((sum, size) => sum + size, 0) !== this.#heldBytes) yield 'it miscounts bytes'
+    if (this.#heldBytes - (sizes.at(-1) ?? 0) >= retention.bytes) yield 'it holds too much'
+    for (const { pid, incarnation, stamp } of held) {
+      if (!this.#holds(pid)) yield 'it holds an entry without a gap'
+      if (stamp > 0 && stamp <= (stamps.get(incarnation) ?? 0)) yield 'it holds out of order'
+      if (stamp > 0) stamps.set(incarnation, stamp)
+    }
   }
 
   #holds(pid: Pid): boolean {

@@ -1,5 +1,5 @@
 /** Tracks which nodes keep a topic, which do not, and which are unknown. */
-import { BehaviorSubject, ReplaySubject, count, noop, take } from 'rxjs'
+import { BehaviorSubject, ReplaySubject, count, take } from 'rxjs'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -64,8 +64,6 @@ export class Keepers {
     })
     const peers = node.peers.subscribe(() => shared.later(() => this.#survey()))
     for (const subscription of [closings, updates, peers]) life.add(subscription)
-    const changed = (pid: Pid): void => this.#probe(pid)
-    flow.mesh.features.push({ opened: noop, received: () => false, lost: noop, changed })
   }
 
   get unknown(): Pid[] {
@@ -137,7 +135,7 @@ export class Keepers {
     if (this.#surveyors.size === 0) return
     for (const pid of this.unknown) {
       flow.mesh.reach(pid)
-      this.#probe(pid)
+      this.probe(pid)
     }
     for (const onChanged of this.#surveyors) onChanged()
     if (this.#isSurveyDue || this.unknown.length === 0) return
@@ -149,7 +147,7 @@ export class Keepers {
   }
 
   /** Finds out whether an unknown peer is empty. A peer with entries will turn up as present. */
-  #probe(pid: Pid): void {
+  probe(pid: Pid): void {
     const { node, flow, life } = this.#shared
     const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))
     if (!isWanted || life.closed || !this.#isUnknown(pid) || this.#probing.has(pid)) return

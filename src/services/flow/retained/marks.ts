@@ -30,6 +30,10 @@ export class Marks {
   /** By publisher, the highest of its retired marks. */
   #retired: Stamps | undefined
 
+  get subjects(): string[] {
+    return [...this.#subjects.keys()]
+  }
+
   copyFrom(other: Marks, subjects: readonly string[]): void {
     this.#floor = other.#floor && new Map(other.#floor)
     this.#retired = other.#retired && new Map(other.#retired)

@@ -203,6 +203,18 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     return this.#keepers.revealVersion()
   }
 
+  /** For tests: names each invariant of a feed that does not hold. */
+  *violations(): Iterable<string> {
+    for (const [pattern, { feed }] of this.#followed) {
+      for (const text of feed.violations(this.#rounds.stateOf(feed)))
+        yield `the feed of "${pattern}" in topic "${this.name}": ${text}`
+    }
+  }
+
+  onPeerChanged(pid: Pid): void {
+    this.#keepers.probe(pid)
+  }
+
   /** @throws ClusterError `OVERLOADED` */
   #follow(pattern: string): Followed & { readonly stop: () => void } {
     const followed = this.#followed.get(pattern) ?? this.#open(pattern)

@@ -1,10 +1,11 @@
 /** The retained topics of a node, built on plain topics, one stream and one presence. */
 import { Subscription } from 'rxjs'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { delayOf } from '../../../common/ports/long-timer.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { runtime, runtimeScheduler } from '../../../common/ports/runtime.ts'
-import type { Emitter } from '../association/association.ts'
+import type { Emitter, Feature } from '../association/association.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Flow } from '../flow.ts'
@@ -19,7 +20,7 @@ const RETAIN_BYTES = 32 * 2 ** 20
 const RETAIN_MS = 24 * 3_600_000
 const ALL = new WeakMap<Flow, RetainedTopics>()
 
-class RetainedTopics implements Shared, Emitter {
+class RetainedTopics implements Shared, Emitter, Feature {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
   readonly backlog: Backlog
@@ -39,6 +40,7 @@ class RetainedTopics implements Shared, Emitter {
     if (failures.length > 0) throw failures[0]
     flow.whileOpen(() => this.life).subscribe()
     flow.mesh.emitters.push(this)
+    flow.mesh.features.push(this)
   }
 
   topicOf(call: string, definition: TopicDefinition): RetainedTopic {
@@ -81,6 +83,22 @@ class RetainedTopics implements Shared, Emitter {
     return type === MESSAGE.publish ? Infinity : this.backlog.sinceMs
   }
 
+  opened(): void {}
+
+  received(): boolean {
+    return false
+  }
+
+  lost(): void {}
+
+  changed(pid: Pid): void {
+    for (const topic of this.#topics.values()) topic.onPeerChanged(pid)
+  }
+
+  *violations(): Iterable<string> {
+    for (const topic of this.#topics.values()) yield* topic.violations()
+  }
+
   /** Takes the snapshot and reads the clock at once, and encodes on demand. */
   #answer([name, pattern, sums, more]: Question): Iterable<Fetched> {
     const { mesh } = this.flow
@@ -108,6 +126,11 @@ export function retainedTopicOf(
   const all = ALL.get(flow) ?? new RetainedTopics(node, flow)
   ALL.set(flow, all)
   return all.topicOf(call, definition)
+}
+
+/** For tests: names each invariant of a node's retained topics that does not hold. */
+export function violationsOf(flow: Flow): string[] {
+  return [...(ALL.get(flow)?.violations() ?? [])]
 }
 
 /** Returns what carries a topic, retained or not. The node begins to retain at the first use. */

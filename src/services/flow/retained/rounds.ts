@@ -73,6 +73,12 @@ export class Rounds {
     return incarnation === this.#host.keepers.get(pid) && fetched >= version
   }
 
+  stateOf(feed: Feed): 'none' | 'due' | 'running' {
+    const member = this.#members.get(feed)
+    if (member?.isInRound === true) return 'running'
+    return member !== undefined && this.#due.has(member) ? 'due' : 'none'
+  }
+
   #wake(): void {
     if (this.#isScheduled || this.#due.size === 0 || this.#running >= ROUNDS_MAX) return
     this.#isScheduled = true
