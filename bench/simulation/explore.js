@@ -16,6 +16,7 @@ const SCENARIOS = {
   handlers: 'test/scenarios/flow/handlers-scenario.ts#handlersScenario',
   retained: 'test/scenarios/flow/retained-scenario.ts#retainedScenario',
   'retained-map': 'test/scenarios/flow/retained-scenario.ts#retainedMapScenario',
+  'retained-instances': 'test/scenarios/flow/retained-instances.ts#retainedInstancesScenario',
   'async-calls': 'test/scenarios/async/calls.ts#callsScenario',
   'async-locks': 'test/scenarios/async/locks.ts#locksScenario',
   'async-one-node': 'test/scenarios/async/one-node.ts#oneNodeScenario',

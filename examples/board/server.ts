@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
-import { type TopicDefinition, joinCluster, publishOne, retainedMap } from 'rx-cluster'
-import { type Observable, filter, firstValueFrom, fromEvent, merge, startWith, takeUntil, timeout } from 'rxjs'
+import { joinCluster, publishOne, retainedMap } from 'rx-cluster'
+import { type Observable, firstValueFrom, fromEvent, merge, startWith, takeUntil } from 'rxjs'
 import { Chat, Line, Prices, Visit, priceFeed, visitsOf } from './room.ts'
 
 const page = readFileSync(new URL('page.html', import.meta.url))
@@ -11,13 +11,9 @@ const node = await joinCluster({ cluster: 'board', host: '127.0.0.1', port, port
 const visit = visitsOf(node)
 // Messages to a killed instance become dead letters. Its successor fetches them, so ignore those.
 node.deadLetters.subscribe(({ reason }) => reason.startsWith('peer-') || console.warn(`lost: ${reason}`))
-async function keep(topic: TopicDefinition): Promise<void> {
-  const kept = retainedMap(node, topic)
-  kept.subscribe()
-  const complete = kept.pipe(filter((update) => update.complete), timeout(30_000))
-  await firstValueFrom(complete).catch(() => console.warn(`Some of ${topic.name} may be missing.`))
-}
-await Promise.all([keep(Chat), keep(Prices)])
+const maps = [retainedMap(node, Chat), retainedMap(node, Prices)]
+merge(...maps).subscribe()
+await Promise.all(maps.map((kept) => firstValueFrom(kept.whenComplete())))
 priceFeed(node).subscribe()
 
 function sendEvents(response: ServerResponse, events: Observable<unknown>): void {

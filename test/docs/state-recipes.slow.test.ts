@@ -4,7 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Cron } from 'croner'
 import { type Observable, firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { type ClusterNode, retainedMap } from '../../src/index.ts'
+import { z } from 'zod'
+import { type ClusterNode, defineTopic, joinCluster, publishOne, retainedMap } from '../../src/index.ts'
 import { simulateAsync } from '../../src/testing.ts'
 import { cluster } from '../services/flow/cluster.ts'
 import { removeBlocks, writeBlocks } from './code-blocks.ts'
@@ -17,7 +18,7 @@ async function recipeOf(page: string, name: string) {
 }
 
 const { onSchedule } = await recipeOf('instances', 'onSchedule')
-const { Prices, auction, bid } = await recipeOf('shared-state', 'auction')
+const { Devices, deviceStates, report } = await recipeOf('shared-state', 'deviceStates')
 
 it.each(['0 6 * * *', '0 6 1 * *'].flatMap((schedule) => ['fails', 'hangs', 'succeeds'].map((outcome) => [schedule, outcome])))(
   'each tick of "%s" runs once, if a deploy follows a run that %s',
@@ -55,33 +56,71 @@ it.each(['0 6 * * *', '0 6 1 * *'].flatMap((schedule) => ['fails', 'hangs', 'suc
   },
 )
 
-it('the owner of a lot refuses a lower bid, also after each step of a deploy and after kills', () =>
-  simulateAsync({ peers: 3, connected: true, protocol: async (node) => auction(node).subscribe() }, async (world) => {
-    const offer = async (lot: string, amount: number) => (await world.as(1, (node) => firstValueFrom<{ msg: boolean }>(bid(node, lot, amount)))).msg
+const readingsAt = (node: ClusterNode, name: string) =>
+  firstValueFrom(retainedMap(node, Devices)).then(({ values }) => [...(values.values() as Iterable<{ name: string; readings: object }>)].find((one) => one.name === name)?.readings)
+
+it('the owner of a device keeps all its readings, also through each step of a deploy and through kills', () =>
+  simulateAsync({ peers: 3, connected: true, protocol: async (node) => deviceStates(node).subscribe() }, async (world) => {
+    const names = ['pump', 'old valve', 'a.b', '>']
     for (const [step, pid] of [1, 2, 3, 1, 2, 3, 1].entries()) {
       await world.sleep(3_000)
-      for (const lot of ['clock', 'old vase', 'rug', '>']) {
-        const answers = [0, 50, 20].map((more) => offer(lot, 50 * step + more))
-        expect(await Promise.all(answers)).toEqual([false, true, false])
+      for (const name of names) {
+        const answers = ['x', 'y'].map((key) => world.as(1, (node) => firstValueFrom(report(node, name, { [key + step]: step }))))
+        expect(await Promise.all(answers)).toMatchObject([{ msg: true }, { msg: true }])
       }
       await world.sleep(100)
       if (step < 3) await world.node(pid).close()
       else world.crash(pid)
       world.restart(pid)
     }
+    for (const name of names) expect(Object.keys((await world.as(2, (node) => readingsAt(node, name))) ?? {})).toHaveLength(14)
   }))
 
-it('an owner that was frozen can overwrite a confirmed bid, as the manual warns', () =>
+it('an owner that was frozen can overwrite a confirmed report, as the manual warns', () =>
   cluster((on, world) => {
-    for (const pid of world.pids) on(pid, auction, 500)
-    const offer = (pid: number, amount: number) => on(pid, (node): Observable<{ pid: number; msg: boolean }> => bid(node, 'clock', amount), 500).values[0]
-    const owner = offer(1, 10)!.pid
+    for (const pid of world.pids) on(pid, deviceStates, 500)
+    const send = (pid: number, readings: object) => on(pid, (node): Observable<{ pid: number; msg: boolean }> => report(node, 'pump', readings), 500).values[0]
+    const owner = send(1, { a: 1 })!.pid
     const other = (owner % 3) + 1
     world.pause(owner)
-    offer(other, 20)
+    send(other, { b: 2 })
     world.run(13_000)
-    expect(offer(other, 50)?.msg).toBe(true)
+    expect(send(other, { c: 3 })?.msg).toBe(true)
     world.resume(owner)
     world.run(10_000)
-    expect(on(other, (node) => retainedMap(node, Prices)).values[0]?.values.get('clock')).toBe(20)
+    expect(on(other, (node) => retainedMap(node, Devices)).values[0]?.values.get('pump')).toEqual({ name: 'pump', readings: { a: 1, b: 2 } })
   }))
+
+const anyValueOf = (name: string) => defineTopic({ name, value: z.unknown(), retain: 1, retainMs: Infinity })
+
+it.each(['is behind a partition', 'cannot read the values'])('an instance that %s serves and runs its job, but writes no default', async (why) => {
+  const [AnyDevices, AnyRuns] = [anyValueOf('devices'), anyValueOf('last-run')]
+  const isApart = why === 'is behind a partition'
+  const [state, lastRun] = isApart ? [{ name: 'pump', readings: { a: 1 } }, 7] : ['of another release', 'of another release']
+  const nodes = new Map<number, ClusterNode>()
+  let runs = 0
+  const protocol = async (_: ClusterNode, { pid, restarts }: { pid: number; restarts: number }) => {
+    const node = await joinCluster({ cluster: 'shop', dns: 'shop.test' })
+    nodes.set(pid, node)
+    if (pid === 1) {
+      publishOne(node, AnyDevices, 'pump', state)
+      publishOne(node, AnyRuns, 'report', lastRun)
+    } else if (restarts > 0) {
+      deviceStates(node).subscribe()
+      onSchedule(node, 'report', { nextRun: (last: Date) => new Date(last.getTime() + 200_000) }, async () => void runs++)
+    }
+  }
+  await simulateAsync({ peers: 2, protocol }, async (world) => {
+    const valueOf = async (topic: typeof AnyRuns, subject: string) => (await world.as(1, () => firstValueFrom(retainedMap(nodes.get(1)!, topic)))).values.get(subject)
+    await world.sleep(5_000)
+    if (isApart) world.partition([1], [2])
+    world.crash(2)
+    world.restart(2)
+    await world.sleep(80_000)
+    expect(await world.as(2, () => firstValueFrom(report(nodes.get(2), 'pump', { b: 2 })))).toMatchObject({ msg: false })
+    const ownRuns = await world.as(2, () => firstValueFrom(retainedMap(nodes.get(2)!, AnyRuns, 'report')))
+    expect([ownRuns.values.get('report'), await valueOf(AnyDevices, 'pump')]).toEqual([isApart ? undefined : lastRun, state])
+    await world.sleep(200_000)
+    expect(runs).toBe(1)
+  })
+})

@@ -1,7 +1,7 @@
 /** The recipes of docs/how-to/browsers.md, each with the client that its users have. */
 import 'reflect-metadata'
 import { once } from 'node:events'
-import { request } from 'node:http'
+import { createServer, request } from 'node:http'
 import { connect } from 'node:net'
 import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
 import { createTRPCClient, httpSubscriptionLink, retryLink } from '@trpc/client'
@@ -11,6 +11,8 @@ import { webSocket } from 'rxjs/webSocket'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { Chat, type Line } from '../../examples/browsers/lines.ts'
+import { mapFrom } from '../../examples/browsers/map-page.ts'
+import { sendMap } from '../../examples/browsers/map.ts'
 import * as nest from '../../examples/browsers/nest.ts'
 import { linesFrom } from '../../examples/browsers/page.ts'
 import * as sse from '../../examples/browsers/sse.ts'
@@ -18,7 +20,7 @@ import * as trpc from '../../examples/browsers/trpc.ts'
 import * as ws from '../../examples/browsers/web-socket.ts'
 import { freePortRange } from '../../harness/port-range.js'
 import { freePorts } from '../../harness/ports.js'
-import { type ClusterNode, createNode, publishOne } from '../../src/index.ts'
+import { type ClusterNode, clearRetained, createNode, publishOne, retainedMap } from '../../src/index.ts'
 import { SKIP_NOTE, hasNginx, startNginx } from '../nginx.ts'
 import { startNode } from '../processes.ts'
 
@@ -51,8 +53,8 @@ const overTrpc = (port: number, room: string) =>
   })
 
 /** Subscribes as a page does, until the end of the test. */
-function collect(lines: Observable<Line>): Line[] {
-  const seen: Line[] = []
+function collect<T = Line>(lines: Observable<T>): T[] {
+  const seen: T[] = []
   vi.stubGlobal('EventSource', EventSource)
   const subscription = lines.subscribe((line) => seen.push(line))
   onTestFinished(() => (subscription.unsubscribe(), void vi.unstubAllGlobals()))
@@ -170,6 +172,29 @@ describe.each([
     subscription.unsubscribe()
     await expect.poll(isListening, PATIENCE).toBe(false)
   })
+})
+
+it('a page gets a new Map for each change, and loses a subject that was cleared while it reconnected', async () => {
+  const [port] = (await freePorts(1)) as [number]
+  const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://browsers-${port}-${pid}` }))
+  const [first, second] = [await createNode({ peers }, 1), await createNode({ peers }, 2)]
+  let live = retainedMap(first, Chat)
+  const server = createServer((_, response) => sendMap(response, live)).listen(port, '127.0.0.1')
+  onTestFinished(async () => void (server.close().closeAllConnections(), await second.close()))
+  for (const subject of 'ab') publishOne(second, Chat, subject, 'old')
+  const seen = collect(mapFrom<string>(`http://127.0.0.1:${port}/`))
+  const page = () => expect.poll(() => Object.fromEntries(seen.at(-1) ?? []), PATIENCE)
+  await page().toEqual({ a: 'old', b: 'old' })
+  const earlier = seen.at(-1)
+  publishOne(second, Chat, 'a', 'new')
+  await page().toEqual({ a: 'new', b: 'old' })
+  expect(earlier?.get('a')).toBe('old')
+  await first.close()
+  clearRetained(second, Chat, 'b')
+  live = retainedMap(second, Chat)
+  await page().toEqual({ a: 'new' })
+  clearRetained(second, Chat, 'a')
+  await page().toEqual({})
 })
 
 it('NestJS ends its event streams in a shutdown, and lets a running request finish', async () => {

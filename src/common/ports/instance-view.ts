@@ -1,4 +1,5 @@
-/** What an instance of `joinCluster` knows of the members beyond its links, for monitoring. */
+/** What an instance of `joinCluster` knows of the members beyond its links. */
+import type { BehaviorSubject } from 'rxjs'
 import { remember } from '../base/remember.ts'
 import { PORT_MAX, parseHostEndpoint } from '../model/endpoint.ts'
 import type { Peer } from '../model/peer.ts'
@@ -20,6 +21,8 @@ export interface MissingMember {
 export interface InstanceView {
   readonly hosts: Hosts
   missing(): readonly MissingMember[]
+  /** The addresses of `missing`, and those that have been silent since the start, in order. */
+  readonly unreached: BehaviorSubject<readonly string[]>
 }
 
 /** The hosts of instances whose pids are hashes, and so tell an operator nothing. */

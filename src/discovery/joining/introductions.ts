@@ -79,6 +79,8 @@ export class Introductions implements Greeter {
   readonly changes: Subject<void> = new Subject()
   /** Emits the DNS name of each process that is a peer and has another name than this node. */
   readonly otherNames: Subject<string> = new Subject()
+  /** Emits the endpoint of every question, when it is asked. */
+  readonly asked: Subject<string> = new Subject()
   /** Emits the outcome of every question. */
   readonly outcomes: Subject<Outcome> = new Subject()
   /** Emits each process that a member has a link to, and this node has not. */
@@ -188,6 +190,7 @@ export class Introductions implements Greeter {
     const delay = (error: ClusterError): Observable<unknown> =>
       isRefusal(error) ? timer(REFUSAL_RETRY_MS, scheduler) : throwError(() => error)
     const greeting = { endpoint: this.endpoint, profile: this.#ownProfile(lead ?? {}) }
+    this.asked.next(endpoint)
     return internalsOf(this.#node)
       .ask(endpoint, greeting, peer)
       .pipe(

@@ -51,6 +51,11 @@ export class LostPeers {
     )
   }
 
+  /** Returns whether an endpoint is a port of this host that is still being asked after its scan. */
+  isNeighbour(endpoint: string): boolean {
+    return this.#lost.get(endpoint)?.lead?.lead === 'scanned'
+  }
+
   /** Keeps asking an endpoint now and then, until something answers there. */
   keepAsking(endpoint: string, lead?: Lead): void {
     const sinceMs = this.#lost.get(endpoint)?.sinceMs ?? this.#parts.environment.monotonicMs()

@@ -11,6 +11,7 @@ import { MissingMembers } from './missing-members.ts'
 import { Notices } from './notices.ts'
 import { type Progress, SINCE_MEMBER_MS, SINCE_START_MS, phaseOf, refusalOf } from './phase.ts'
 import { type Round, Search } from './search.ts'
+import { Unreached } from './unreached.ts'
 
 /** Processes that start together find each other within this time. */
 const ALONE_MS = 2_000
@@ -38,6 +39,7 @@ export function joinMembers(
   const search = new Search(parts)
   const notices = new Notices(parts, search)
   const missing = new MissingMembers(parts, search.listing)
+  const unreached = new Unreached(parts, search, missing)
   const hasTwoSecrets = (node.stats().secrets?.length ?? 0) > 1
   const time = { sinceStartMs: 0, sinceMemberMs: -1 }
   let round: Round | undefined
@@ -67,6 +69,7 @@ export function joinMembers(
     // This host is scanned only in the first round, whose result the join still needs.
     round = { ...next, neighbours: (round ?? next).neighbours }
     missing.prune()
+    unreached.prune()
     changes.next()
     if (introductions.hasJoined || !refusalOf(progress())) notices.refusals(next)
     if (introductions.hasJoined) noteIfAlone()
@@ -144,7 +147,12 @@ export function joinMembers(
       refuseTwin()
       introductions.hasJoined = true
       const internals = internalsOf(node)
-      internals.instance = { hosts: introductions.hosts, missing: () => missing.lasting }
+      unreached.update()
+      internals.instance = {
+        hosts: introductions.hosts,
+        missing: () => missing.lasting,
+        unreached: unreached.addresses,
+      }
       running.add(() => (internals.instance = undefined))
       notices.joined(progress(), missing.named)
       if (time.sinceStartMs >= SINCE_START_MS.patience) noteIfAlone()

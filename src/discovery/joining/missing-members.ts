@@ -51,6 +51,7 @@ export class MissingMembers {
 
   /** The lost peers that are still listed, and the listed strangers that no deploy explains. */
   get lasting(): readonly MissingMember[] {
+    if (this.#absences.size === 0) return []
     const { settings, environment } = this.#parts
     const { patience } = SINCE_START_MS
     const seeds = new Set(settings.seeds.map(formatEndpoint))
@@ -65,6 +66,22 @@ export class MissingMembers {
         failure?.type === 'refused' || (failure?.type === 'silent' && !seeds.has(endpoint))
       return end === 'lost' || (isThere && environment.monotonicMs() - sinceMs >= patience)
     })
+  }
+
+  /** The listed or named addresses that are silent, and never had a peer. */
+  get silent(): readonly MissingMember[] {
+    if (this.#absences.size === 0) return []
+    const wanted = new Set(this.#listing.wanted.map(formatEndpoint))
+    return this.#select(
+      (one, endpoint) =>
+        one.end === undefined &&
+        one.failure?.type === 'silent' &&
+        (wanted.has(endpoint) || this.#isNamed(one)),
+    )
+  }
+
+  has(endpoint: string): boolean {
+    return this.#absences.has(endpoint)
   }
 
   /** Forgets the addresses that nobody lists any more, because they may be given out again. */

@@ -24,6 +24,8 @@ export class Roster {
   readonly lost: Subject<Peer & { readonly incarnation: Incarnation | undefined }> = new Subject()
   /** Emits a peer that has said goodbye. */
   readonly left: Subject<Peer> = new Subject()
+  /** Emits every second. */
+  readonly ticked: Subject<void> = new Subject()
   readonly isPermanent: (pid: Pid) => boolean
   readonly #node: ClusterNode
   readonly #peers: PeersSubject
@@ -126,6 +128,7 @@ export class Roster {
         this.doubted.next(peer)
       }
     }
+    this.ticked.next()
   }
 
   #forget(pid: Pid): void {

@@ -49,6 +49,8 @@ export class Flow {
   readonly listeners: Listeners
   readonly jobs: RunningJobs = new RunningJobs()
   readonly meters: CallMeters
+  /** Present once a topic is retained: what `closing` waits for after the last message. */
+  handover: { whenDone(onDone: () => void): void; end(): void } | undefined
   readonly #topics: TopicCarrier
   readonly #fanOut: TopicCarrier
   readonly #rendezvous: Rendezvous
@@ -136,15 +138,18 @@ export class Flow {
 
   /**
    * Drains the services, which may still use everything else; then ends the rest, sends what is
-   * queued, and says goodbye. Unsubscribing skips the waiting.
+   * queued or owed, and says goodbye. Unsubscribing skips the waiting.
    */
   closing(): Observable<never> {
     return new Observable((subscriber) => {
       const { environment } = this.mesh
+      const finish = (): void => this.mesh.whenFlushed(() => subscriber.complete())
       const flush = (): void =>
         this.jobs.whenIdle(() => {
           this.#end()
-          this.#rendezvous.whenFound(() => this.mesh.whenFlushed(() => subscriber.complete()))
+          this.#rendezvous.whenFound(() =>
+            this.handover ? this.handover.whenDone(finish) : finish(),
+          )
         })
       // Later than the application's own reactions to `node.closing`, such as `until`.
       environment.microtask(() => {
@@ -155,6 +160,7 @@ export class Flow {
       return () => {
         this.#end()
         this.#rendezvous.close()
+        this.handover?.end()
         this.directory.close()
         this.providers.warnOfUndrained()
         this.jobs.abandon(environment)

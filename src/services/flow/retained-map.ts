@@ -17,13 +17,14 @@ import { flowOf } from './flow.ts'
 import type { RetainedUpdate } from './retained/map-update.ts'
 import { MapView } from './retained/map-view.ts'
 import { retainedTopicOf } from './retained/retained-topics.ts'
+import { type WhenCompleteOptions, whenComplete } from './retained/when-complete.ts'
 import { A_PATTERN } from './topics/subjects.ts'
 
 /** Options for `retainedMap`. */
 export interface RetainedMapOptions {
   /**
-   * Receives each value that does not match the schema. Its subject counts as absent. If omitted, the
-   * first such value causes a warning.
+   * Receives each value that does not match the schema. Its subject is then in the map's
+   * `rejected`, and not in `values`. If omitted, the first such value causes a warning.
    */
   readonly rejected?: Sink<RejectedMessage> | undefined
 }
@@ -38,11 +39,34 @@ export interface RetainedMap<T = unknown> extends Observable<RetainedUpdate<T>> 
   readonly values: ReadonlyMap<string, T>
   /** Whether the map is subscribed to and loaded, and every peer has answered. */
   readonly complete: boolean
+  /**
+   * The subjects whose current value does not match the schema. They exist, so write no default.
+   *
+   * @throws ClusterError `CLOSED` like `values`
+   */
+  readonly rejected: ReadonlySet<string>
+  /**
+   * With `joinCluster`, the addresses of members that this node has not reached. A subject that the
+   * map lacks may exist there, even if the map is `complete`.
+   *
+   * @throws ClusterError `CLOSED` like `values`
+   */
+  readonly unreached: readonly string[]
+  /**
+   * Emits true once the map is `complete` and `unreached` is empty. After `timeoutMs`, it warns of
+   * the nodes that are missing and emits false. It also emits false if the node closes.
+   *
+   *     prices.subscribe()
+   *     await firstValueFrom(prices.whenComplete())
+   *
+   * It subscribes to the map only while it waits, so keep a subscription of your own to read `values`.
+   */
+  whenComplete(options?: WhenCompleteOptions): Observable<boolean>
 }
 
 /**
  * Follows the current value of each subject of a retained topic that matches a pattern. It first emits
- * when it has loaded, and then whenever values are set or removed, or `waitingFor` changes.
+ * when it has loaded, and then whenever values are set or removed, or another field changes.
  *
  *     const Prices = defineTopic({ name: 'prices', value: z.number(), retain: 1, retainMs: Infinity })
  *     const prices = retainedMap(node, Prices)
@@ -83,14 +107,20 @@ export function retainedMap<Value extends AnySchema>(
     if (!view?.isOpen) view = new MapView(topic(), pattern, decoderOf(value), reject)
     view.add(subscriber)
   })
-  const values = (): RetainedMap['values'] => {
-    if (view?.isOpen) return view.values
+  const openView = (): MapView => {
+    if (view?.isOpen) return view
     const problem = flow.isEnded
       ? `node ${flow.mesh.pid} is closed`
       : `the map of topic "${name}" has no subscriber: keep a subscription while you read it`
     throw new ClusterError('CLOSED', `${call}: ${problem}`)
   }
-  const complete = (): boolean => view?.isOpen === true && topic().waitingFor(pattern)?.length === 0
-  const getters = { values: { get: values }, complete: { get: complete } }
-  return Object.defineProperties(updates, getters) as RetainedMap<OutputOf<Value>>
+  return Object.defineProperties(updates, {
+    values: { get: () => openView().values },
+    rejected: { get: () => openView().rejected },
+    unreached: { get: () => openView().unreached },
+    complete: { get: () => view?.isOpen === true && view.isComplete },
+    whenComplete: {
+      value: (given: WhenCompleteOptions = {}) => whenComplete(updates, flow.mesh, name, given),
+    },
+  }) as RetainedMap<OutputOf<Value>>
 }

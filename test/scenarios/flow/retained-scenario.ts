@@ -4,7 +4,7 @@ import { EMPTY, type Observable, defer, finalize, ignoreElements, interval, merg
 import { type ClusterNode, type RetainedMap, type TopicMessage, clearRetained, defineTopic, listen, publishOne, retainedMap } from '../../../src/index.ts'
 import { findFlow } from '../../../src/services/flow/flow.ts'
 import { violationsOf } from '../../../src/services/flow/retained/retained-topics.ts'
-import { DEFAULT_KINDS, type Scenario } from '../../../src/testing.ts'
+import { DEFAULT_KINDS, type Scenario, type World } from '../../../src/testing.ts'
 
 /** `n` counts a publisher's messages of one subject. `after` is the last that its node had received. */
 const Value = t.type({ name: t.string, n: t.number, all: t.number, after: t.string, padding: t.string })
@@ -78,10 +78,11 @@ function watchMap(node: ClusterNode, topic: Topic, pattern: string, { maps }: St
     const { map, copy } = view
     maps.add(view)
     return map.pipe(
-      tap(({ values, changes, complete, waitingFor }) => {
-        assert(changes.length > 0 || view.told !== `${waitingFor}`, 'a map emits no news')
+      tap(({ values, changes, complete, waitingFor, unreached }) => {
+        const told = `${waitingFor}${unreached}`
+        assert(changes.length > 0 || view.told !== told, 'a map emits no news')
         assert(complete === (waitingFor.length === 0) && complete === map.complete, 'a map contradicts itself')
-        view.told = `${waitingFor}`
+        view.told = told
         for (const change of changes) {
           if (change.type === 'remove') assert(copy.delete(change.subject) && change.reason === 'cleared', `${change.subject} is removed wrongly`)
           else {
@@ -106,6 +107,10 @@ class State {
   readonly received = new Map<string, string>()
 }
 const states = new WeakMap<ClusterNode, State>()
+
+/** A node that runs the protocol. `run` runs work in its process. */
+export const memberOf = (node: ClusterNode, run: (work: (node: ClusterNode) => unknown) => void) => ({ pid: node.pid, state: states.get(node) as State, run })
+type Member = ReturnType<typeof memberOf>
 
 function watch(node: ClusterNode, topic: Topic, pattern: string, view: View, state?: State) {
   return listen(node, topic, pattern, { missed: ({ pid }) => view.missed(pid) }).pipe(
@@ -168,54 +173,58 @@ export const retainedScenario: Scenario = {
     ).pipe(ignoreElements())
   },
   checks: (world, { healedMs }) => {
-    const all = () => world.pids.filter((pid) => world.alive(pid)).map((pid) => ({ pid, state: states.get(world.node(pid)) as State }))
+    const all = () => world.pids.filter((pid) => world.alive(pid)).map((pid) => memberOf(world.node(pid), (work) => world.as(pid, work)))
     world.always('the feeds keep their invariants', () => all().flatMap(({ pid }) => violationsOf(findFlow(world.node(pid))!))[0] ?? true)
     for (let atMs = 8_000; atMs < UNTIL_MS - RECOVERY_MS + 2_000; atMs += 400) {
       world.at(atMs, () => all().forEach(({ pid, state }) => state.isClosed && world.restart(pid)))
     }
-    if (healedMs === undefined) return
-    world.at(healedMs, () => all().forEach(({ state }) => (state.isStopped = true)))
-    world.at(healedMs + 2_000, () => all().forEach(({ state }) => (state.isStopped = true)))
-    /** What each listener that stays has emitted, before the last listeners come and make their nodes fetch. */
-    const stayed: { pid: number; topic: Topic; pattern: string; names: Map<string, string[]> }[] = []
-    const maps: (MapView & { pid: number })[] = []
-    const last: { pid: number; topic: Topic; view: View }[] = []
-    world.at(healedMs + RECOVERY_MS - 6_000, () => {
-      for (const { pid, state } of all()) {
-        for (const view of state.maps) maps.push({ ...view, pid, copy: new Map(view.copy) })
-        for (const { view, ...one } of state.views) stayed.push({ pid, ...one, names: new Map(view.bySubject) })
-        for (const topic of TOPICS) {
-          const view = new View(topic)
-          last.push({ pid, topic, view })
-          world.as(pid, (node) => watch(node, topic, '>', view).subscribe())
-        }
+    if (healedMs !== undefined) checkAgreement(world, all, healedMs, RECOVERY_MS)
+  },
+}
+
+/** Stops the publishers at `healedMs`, and requires that all nodes agree at the end of the recovery. */
+export function checkAgreement(world: World, all: () => Member[], healedMs: number, recoveryMs: number): void {
+  world.at(healedMs, () => all().forEach(({ state }) => (state.isStopped = true)))
+  world.at(healedMs + 2_000, () => all().forEach(({ state }) => (state.isStopped = true)))
+  /** What each listener that stays has emitted, before the last listeners come and make their nodes fetch. */
+  const stayed: { pid: number; topic: Topic; pattern: string; names: Map<string, string[]> }[] = []
+  const maps: (MapView & { pid: number })[] = []
+  const last: { pid: number; topic: Topic; view: View }[] = []
+  world.at(healedMs + recoveryMs - 6_000, () => {
+    for (const { pid, state, run } of all()) {
+      for (const view of state.maps) maps.push({ ...view, pid, copy: new Map(view.copy) })
+      for (const { view, ...one } of state.views) stayed.push({ pid, ...one, names: new Map(view.bySubject) })
+      for (const topic of TOPICS) {
+        const view = new View(topic)
+        last.push({ pid, topic, view })
+        run((node) => watch(node, topic, '>', view).subscribe())
       }
-    })
-    world.at(healedMs + RECOVERY_MS - 1_000, () =>
-      world.always('the nodes agree', () => {
-        for (const { pid, topic, view } of last) {
-          for (const subject of SUBJECTS) {
-            const names = view.bySubject.get(subject) ?? []
-            const first = last.find((one) => one.topic === topic)?.view.bySubject.get(subject) ?? []
-            if (`${names}` !== `${first}`) return `node ${pid} replays ${names}, and another ${first}`
-            const published = all().reduce((sum, { state }) => sum + (state.published.get(`${topic.name} ${subject}`) ?? 0), 0)
-            if (subject !== CLEARED && names.length < Math.min(published, topic.retain ?? 0)) return `node ${pid} replays only [${names}] of ${subject}`
-            for (const one of maps.filter((other) => other.topic === topic && matches(other.pattern, subject))) {
-              if (one.told !== '') return `a map of node ${one.pid} still waits for ${one.told}`
-              const name = one.copy.get(subject)?.name
-              if (name !== names.at(-1)) return `${names} is retained, but a map of node ${one.pid} has ${name}`
-            }
-            for (const one of stayed.filter((other) => other.topic === topic && matches(other.pattern, subject))) {
-              const heard = one.names.get(subject) ?? []
-              const lacks = topic === Last ? names.length > 0 && heard.at(-1) !== names[0] : names.some((name) => !heard.some((other) => isAtOrAfter(other, name)))
-              if (lacks) return `${names} is retained, but a listener of node ${one.pid} has got ${heard.slice(-5)}`
-            }
+    }
+  })
+  world.at(healedMs + recoveryMs - 1_000, () =>
+    world.always('the nodes agree', () => {
+      for (const { pid, topic, view } of last) {
+        for (const subject of SUBJECTS) {
+          const names = view.bySubject.get(subject) ?? []
+          const first = last.find((one) => one.topic === topic)?.view.bySubject.get(subject) ?? []
+          if (`${names}` !== `${first}`) return `node ${pid} replays ${names}, and another ${first}`
+          const published = all().reduce((sum, { state }) => sum + (state.published.get(`${topic.name} ${subject}`) ?? 0), 0)
+          if (subject !== CLEARED && names.length < Math.min(published, topic.retain ?? 0)) return `node ${pid} replays only [${names}] of ${subject}`
+          for (const one of maps.filter((other) => other.topic === topic && matches(other.pattern, subject))) {
+            if (one.told !== '') return `a map of node ${one.pid} still waits for ${one.told}`
+            const name = one.copy.get(subject)?.name
+            if (name !== names.at(-1)) return `${names} is retained, but a map of node ${one.pid} has ${name}`
+          }
+          for (const one of stayed.filter((other) => other.topic === topic && matches(other.pattern, subject))) {
+            const heard = one.names.get(subject) ?? []
+            const lacks = topic === Last ? names.length > 0 && heard.at(-1) !== names[0] : names.some((name) => !heard.some((other) => isAtOrAfter(other, name)))
+            if (lacks) return `${names} is retained, but a listener of node ${one.pid} has got ${heard.slice(-5)}`
           }
         }
-        return true
-      }),
-    )
-  },
+      }
+      return true
+    }),
+  )
 }
 
 /** The same with maps, and with faults that last until peers are lost. */

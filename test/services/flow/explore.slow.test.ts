@@ -1,8 +1,9 @@
-/** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, `handlers`, `retained` or `retained-map`. */
+/** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, `handlers`, `retained`, `retained-map` or `retained-instances`. */
 import { expect, it } from 'vitest'
 import { explore } from '../../../src/testing.ts'
 import { flowScenario } from '../../scenarios/flow/flow-scenario.ts'
 import { handlersScenario } from '../../scenarios/flow/handlers-scenario.ts'
+import { retainedInstancesScenario } from '../../scenarios/flow/retained-instances.ts'
 import { retainedMapScenario, retainedScenario } from '../../scenarios/flow/retained-scenario.ts'
 import { withBus } from './simulated-bus.ts'
 
@@ -43,6 +44,7 @@ it.each([
   ['on a bus', { connect: 'lazy', idleMs: 400 }, 4, retainedScenario],
   ['with maps', {}, 4, retainedMapScenario],
   ['with maps on a bus', { connect: 'lazy', idleMs: 400 }, 2, retainedMapScenario],
+  ['with maps on instances whose pids change', {}, 3, retainedInstancesScenario],
 ] as const)('retained topics converge under faults and deploys, %s', async (_, more, count, base) => {
   if ('connect' in more) withBus()
   const seeds = Number(process.env['SEEDS'] ?? count)

@@ -52,6 +52,12 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
     }
   }
 
+  hasEntry(name: string, key: string, pid: Pid): boolean {
+    this.#index(name)
+    const records = this.#rooms.get(idOf(name, key))?.records ?? []
+    return [...records].some(({ owner }) => owner.pid === pid)
+  }
+
   added(record: DirectoryRecord, former?: DirectoryRecord): void {
     this.#applyAll(record, { before: former, after: record })
   }

@@ -23,6 +23,8 @@ export interface Entry extends Origin {
   /** The stamp of the publisher's former entry of this subject; 0 if it knows none. */
   readonly previous: number
   readonly isClearing: boolean
+  /** Of a clearing: whether it has come from another keeper's history. */
+  readonly isFetched?: boolean
   /** When the message was published, on this node's monotonic clock. */
   readonly bornMs: number
   readonly cell: Bytes

@@ -9,15 +9,17 @@ import {
   last,
   map,
   mergeMap,
+  take,
   tap,
   timeout,
+  toArray,
 } from 'rxjs'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { tryDecode } from '../association/packet.ts'
 import { type Entry, entryOf } from './entry.ts'
-import { type Fetched, type Question, entriesOfAll, sumsOf } from './fetch.ts'
+import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 
 /** A node that sends nothing for this long is asked again later, and no longer holds up listeners. */
 const SILENCE_MS = 5_000
@@ -56,14 +58,33 @@ export class Exchange {
     this.#onEntry = onEntry
   }
 
-  /** Emits the head of the peer's first answer, once the peer has answered for all patterns. */
-  ask(pid: Pid): Observable<Fetched> {
-    const { limits } = this.#mesh.peers.get(pid) ?? this.#mesh
-    const [first = [], ...others] = batchesOf(
-      this.#patterns,
-      limits.maxMessageBytes - QUESTION_BYTES,
+  /**
+   * Asks how many entries a peer would send. A count of 0 is a whole answer. Any other is a lower
+   * bound, and only 1 from a node before 0.7.0.
+   */
+  count(pid: Pid): Observable<{ readonly head: Fetched; readonly count: number }> {
+    const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
+    const [name, pattern, sums, more, fineSums] = this.#questionOf(pid, first)
+    return defer(() => this.#host.fetch(pid, [name, pattern, sums, more, fineSums, true])).pipe(
+      timeout({ each: SILENCE_MS, scheduler: this.#mesh.environment.scheduler }),
+      take(2),
+      toArray(),
+      map(([head, ...entries]) => {
+        if (head === undefined) throw new ClusterError('REPLY_INVALID', 'the answer is empty')
+        const isWhole = others.length === 0 && (more === undefined || head[4] !== undefined)
+        return { head, count: Math.max(head[5] ?? entries.length, isWhole ? 0 : 1) }
+      }),
     )
-    return this.#fetch(pid, first).pipe(
+  }
+
+  /**
+   * Emits the head of the peer's first answer, once the peer has answered for all patterns.
+   *
+   * @param patienceMs how long to wait for that head
+   */
+  ask(pid: Pid, patienceMs: number = SILENCE_MS): Observable<Fetched> {
+    const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
+    return this.#fetch(pid, first, patienceMs).pipe(
       concatMap((head) => {
         const takesBatches = head[4] !== undefined
         return from(takesBatches ? others : this.#patterns.slice(1).map((one) => [one])).pipe(
@@ -80,10 +101,10 @@ export class Exchange {
   }
 
   /** Emits the head of one answer, when that answer has ended. */
-  #fetch(pid: Pid, patterns: readonly string[]): Observable<Fetched> {
+  #fetch(pid: Pid, patterns: readonly string[], first = SILENCE_MS): Observable<Fetched> {
     let head: Fetched | undefined
-    return defer(() => this.#host.fetch(pid, this.#questionOf(patterns))).pipe(
-      timeout({ each: SILENCE_MS, scheduler: this.#mesh.environment.scheduler }),
+    return defer(() => this.#host.fetch(pid, this.#questionOf(pid, patterns))).pipe(
+      timeout({ first, each: SILENCE_MS, scheduler: this.#mesh.environment.scheduler }),
       map((value) => {
         if (head !== undefined) this.#read(pid, value)
         return (head ??= value)
@@ -92,14 +113,22 @@ export class Exchange {
     )
   }
 
-  #questionOf(patterns: readonly string[]): Question {
-    const key = patterns.join(' ')
+  /** Returns the bytes that a question to a peer has for patterns and fine checksums. */
+  #roomAt(pid: Pid): number {
+    return (this.#mesh.peers.get(pid) ?? this.#mesh).limits.maxMessageBytes - QUESTION_BYTES
+  }
+
+  #questionOf(pid: Pid, patterns: readonly string[]): Question {
+    const key = `${this.#roomAt(pid)} ${patterns.join(' ')}`
     const known = this.#questions.get(key)
     if (known !== undefined) return known
     const own = entriesOfAll(this.#host, patterns)
     for (const entry of own) this.described.add(entry)
     const start = [this.#host.name, patterns[0] as string, sumsOf(own)] as const
-    const question: Question = patterns.length > 1 ? [...start, patterns.slice(1).join(' ')] : start
+    const more = patterns.length > 1 ? patterns.slice(1).join(' ') : undefined
+    const fineSums = fineSumsOf(own, this.#roomAt(pid) - Buffer.byteLength(key))
+    const plain: Question = more === undefined ? start : [...start, more]
+    const question: Question = fineSums === undefined ? plain : [...start, more, fineSums]
     this.#questions.set(key, question)
     return question
   }
@@ -112,7 +141,8 @@ export class Exchange {
       cell && Array.isArray(fields)
         ? entryOf({ pid, incarnation }, fields, cell, pace.nowMs - ageMs)
         : undefined
-    if (entry !== undefined && entry.stamp > 0) this.#onEntry(entry)
+    if (entry !== undefined && entry.stamp > 0)
+      this.#onEntry(entry.isClearing ? { ...entry, isFetched: true } : entry)
     else this.#mesh.listen().badMessage(sender, 'a retained message is malformed')
   }
 }

@@ -92,6 +92,11 @@ export class Feed {
     )
   }
 
+  /** The retained entries that have come live, and wait for a round. */
+  get heldEntries(): Entry[] {
+    return entriesAmong(this.#held).filter(({ stamp }) => stamp > 0)
+  }
+
   /** Loads without a round, by copying the matching part of a loaded feed that covers this one. */
   copyFrom(wider: Feed): void {
     const tokens = this.pattern.split('.')
@@ -183,8 +188,8 @@ export class Feed {
   /** Passes what a round has brought, and what was held. @returns whether others may lack some of it */
   finish(round: Round): boolean {
     const isFirst = !this.#isLoaded
+    const { heldEntries } = this
     const held = this.#release()
-    const heldEntries = entriesAmong(held).filter(({ stamp }) => stamp > 0)
     this.#progress.advance(round, heldEntries)
     const fetched = round.entries.filter((entry) => !this.#progress.comesLive(entry))
     const hasNews = this.#passInOrder(round, new Backfill(fetched, heldEntries), held, isFirst)

@@ -10,22 +10,31 @@ import { A_PATTERN } from '../topics/subjects.ts'
 import type { Entry } from './entry.ts'
 
 const BUCKETS_MAX = 64
+/**
+ * A subject that changes during a fetch costs its whole bucket. So a history that fills all buckets
+ * also gets finer checksums: half a byte for each entry, and up to 16 KiB.
+ */
+const FINE = { entriesMin: 16 * BUCKETS_MAX, entriesPerBucket: 8, bucketsMax: 4_096 }
 /** The bytes that a fetched entry needs in addition to its cell. */
 export const FETCHED_EXTRA_BYTES = 96
 
 /**
  * `sums` describes what the caller has, so that equal parts are not sent. `more` has further
- * patterns, separated by spaces, which a node of 0.5.0 ignores.
+ * patterns, separated by spaces, which a node of 0.5.0 ignores. `fineSums` replaces `sums`, and
+ * `isCounting` asks for a head alone; nodes before 0.7.0 ignore both.
  */
 export type Question = readonly [
   topic: string,
   pattern: string,
   sums: readonly number[],
-  more?: string,
+  more?: string | undefined,
+  fineSums?: Uint8Array | undefined,
+  isCounting?: true,
 ]
 /**
  * The first value of an answer is its head, which has the provider's clock and no cell. A head with a
- * `version`, as in `KEEPERS`, tells that `more` was understood. The other values are entries.
+ * `version`, as in `KEEPERS`, tells that `more` was understood. `count` answers `isCounting` with
+ * the number of entries that differ. The other values are entries.
  */
 export type Fetched = readonly [
   Pid,
@@ -33,6 +42,7 @@ export type Fetched = readonly [
   ageMsOrClock: number,
   cell?: Uint8Array | undefined,
   version?: number,
+  count?: number,
 ]
 
 /** The key is a topic. The value is a version, which grows when its node may have entries that others lack. */
@@ -54,14 +64,16 @@ export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = 
     value[2].length <= BUCKETS_MAX &&
     (value[3] === undefined ||
       (typeof value[3] === 'string' &&
-        value[3].split(' ').every((pattern) => A_PATTERN.accepts(pattern)))),
+        value[3].split(' ').every((pattern) => A_PATTERN.accepts(pattern)))) &&
+    (value[4] === undefined || (isBytes(value[4]) && value[4].length % 4 === 0)),
   value: (value): value is Fetched =>
     Array.isArray(value) &&
     isPid(value[0]) &&
     typeof value[1] === 'string' &&
     isCount(value[2]) &&
     (value[3] === undefined || isBytes(value[3])) &&
-    (value[4] === undefined || isCount(value[4])),
+    (value[4] === undefined || isCount(value[4])) &&
+    (value[5] === undefined || isCount(value[5])),
 }
 
 /** Returns each entry that matches any of the patterns, once. */
@@ -83,6 +95,23 @@ export function sumsOf(
     sums[at] = ((sums[at] as number) + fnv1a(`${incarnation} ${stamp}`)) >>> 0
   }
   return sums
+}
+
+/** Returns the `fineSums` of a question, unless the entries are few or the room is too small. */
+export function fineSumsOf(entries: readonly Entry[], roomBytes: number): Uint8Array | undefined {
+  const wanted = Math.ceil(entries.length / FINE.entriesPerBucket)
+  const count = Math.min(wanted, FINE.bucketsMax, Math.floor(roomBytes / 4))
+  if (entries.length <= FINE.entriesMin || count <= BUCKETS_MAX) return undefined
+  const bytes = Buffer.alloc(4 * count)
+  sumsOf(entries, count).forEach((sum, at) => bytes.writeUInt32BE(sum, 4 * at))
+  return bytes
+}
+
+/** Returns the finest checksums of a question. */
+export function sumsIn([, , sums, , fine]: Question): readonly number[] {
+  if (fine === undefined) return sums
+  const view = new DataView(fine.buffer, fine.byteOffset, fine.length)
+  return Array.from({ length: fine.length / 4 }, (_, at) => view.getUint32(4 * at))
 }
 
 /** Returns the entries of the buckets whose checksums differ. */

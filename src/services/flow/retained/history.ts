@@ -6,8 +6,8 @@ import { SubjectIndex } from './subject-index.ts'
 /** The bytes that a subject counts as, in addition to its entries. */
 const SUBJECT_BYTES = 768
 /**
- * Confirmed clearings are dropped above this share of the limit. A node that fetches them has yet to
- * confirm them itself, and needs the rest for what is published meanwhile.
+ * Confirmed clearings are dropped above this share of the limit. A node of 0.6.0 that fetches them
+ * has yet to confirm them itself, and needs the rest for what is published meanwhile.
  */
 const CLEARINGS_SHARE = 0.75
 
@@ -22,6 +22,15 @@ export interface Retention {
 /** Why a subject has another last entry, or none. */
 export type Cause = 'added' | 'expired' | 'evicted'
 
+/**
+ * How much a clearing is still needed:
+ * - `unconfirmed`: a reachable keeper may lack it, so it is as valuable as a message.
+ * - `spare`: the reachable keepers have it, or it came from one that sees to that. A lost keeper
+ *   may lack it, so it goes only when the history is full.
+ * - `confirmed`: no keeper has what it removes.
+ */
+type Need = 'unconfirmed' | 'spare' | 'confirmed'
+
 /** Watches a history, and must not change it. */
 export interface HistoryObserver {
   changed?(subject: string, last: Entry | undefined, former: Entry | undefined, cause: Cause): void
@@ -34,7 +43,7 @@ class Slot {
   readonly subject: string
   readonly entries: Entry[] = []
   readonly written: Link<Slot> = new Link(this)
-  /** The slot's place among the unconfirmed or the confirmed clearings. */
+  /** The slot's place among the clearings with the same need. */
   cleared: Link<Slot> | undefined
 
   constructor(subject: string) {
@@ -42,7 +51,7 @@ class Slot {
   }
 }
 
-/** A full history drops confirmed clearings first, and then the subjects written least recently. */
+/** A full history drops confirmed and spare clearings first, and then the subjects written least recently. */
 export class History {
   bytes = 0
   /** No entry expires before this time. */
@@ -51,8 +60,11 @@ export class History {
   /** Built for the first pattern that needs it, since most topics have none. */
   #index: SubjectIndex | undefined
   readonly #written = new Chain<Slot>()
-  readonly #unconfirmed = new Chain<Slot>()
-  readonly #confirmed = new Chain<Slot>()
+  readonly #clearings: Record<Need, Chain<Slot>> = {
+    unconfirmed: new Chain(),
+    spare: new Chain(),
+    confirmed: new Chain(),
+  }
   readonly #retention: Retention
   readonly #observer: HistoryObserver
 
@@ -66,8 +78,8 @@ export class History {
     return this.#slots.size
   }
 
-  get hasUnconfirmed(): boolean {
-    return this.#unconfirmed.first !== undefined
+  hasClearings(need: Need): boolean {
+    return this.#clearings[need].first !== undefined
   }
 
   subjects(pattern = '>'): string[] {
@@ -115,7 +127,9 @@ export class History {
     this.nextExpiryMs = Math.min(this.nextExpiryMs, this.#expiryOf(entry))
     if (entry.isClearing) {
       this.#remove(slot, 0, at)
-      this.#unconfirmed.append((slot.cleared ??= new Link(slot)))
+      this.#clearings[entry.isFetched ? 'spare' : 'unconfirmed'].append(
+        (slot.cleared ??= new Link(slot)),
+      )
     }
     const first = entries[0]?.isClearing === true ? 1 : 0
     this.#remove(slot, first, entries.length - first - this.#retention.count)
@@ -123,15 +137,15 @@ export class History {
     this.#makeRoom()
   }
 
-  /** Returns the clearings that another node may still need. */
-  unconfirmed(): Entry[] {
-    return this.#unconfirmed.toArray().map(({ entries }) => entries[0] as Entry)
+  clearings(need: Need): Entry[] {
+    return this.#clearings[need].toArray().map(({ entries }) => entries[0] as Entry)
   }
 
-  /** Notes that no node has what a clearing removes, so the clearing may be dropped. */
-  confirm(clearing: Entry): void {
+  /** Notes that no reachable keeper has what a clearing removes. @param byAll whether none is lost */
+  confirm(clearing: Entry, byAll: boolean): void {
     const slot = this.#slots.get(clearing.subject)
-    if (slot?.cleared && slot.entries[0] === clearing) this.#confirmed.append(slot.cleared)
+    if (slot?.cleared && slot.entries[0] === clearing)
+      this.#clearings[byAll ? 'confirmed' : 'spare'].append(slot.cleared)
   }
 
   expire(nowMs: number): void {
@@ -183,8 +197,10 @@ export class History {
 
   #makeRoom(): void {
     const { bytes } = this.#retention
-    while (this.#confirmed.first !== undefined && this.bytes > CLEARINGS_SHARE * bytes)
-      this.#removeFirst(this.#confirmed.first)
+    const { confirmed, spare } = this.#clearings
+    while (confirmed.first !== undefined && this.bytes > CLEARINGS_SHARE * bytes)
+      this.#removeFirst(confirmed.first)
+    while (spare.first !== undefined && this.bytes > bytes) this.#removeFirst(spare.first)
     while (this.bytes > bytes) {
       const slot = this.#written.first as Slot
       this.#observer.evicted?.(slot.entries[0] as Entry, false)

@@ -1,5 +1,5 @@
 /** Tracks which nodes keep a topic, which do not, and which are unknown. */
-import { BehaviorSubject, ReplaySubject, count, take } from 'rxjs'
+import { BehaviorSubject, ReplaySubject, type Subscription, count, merge, take } from 'rxjs'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -11,7 +11,7 @@ import type { Shared } from './shared.ts'
 /** Changes within this time are announced together. */
 const ANNOUNCE_MS = 500
 const SURVEY_MS = 1_000
-/** How long a lost keeper is expected back. Clearings cannot be confirmed meanwhile. */
+/** How long a lost keeper is expected back. Meanwhile, clearings go only from a full history. */
 const LOST_MS = 600_000
 
 /** The changes of one update of the presence. */
@@ -30,6 +30,7 @@ export class Keepers {
   /** Emits once the reachable keepers are known. */
   readonly listed = new ReplaySubject<void>()
   readonly #shared: Shared
+  readonly #life: Subscription
   readonly #name: string
   readonly #empty = new Set<Pid>()
   /** The keepers that have vanished without closing, each with the time until which it counts. */
@@ -44,9 +45,15 @@ export class Keepers {
   #isSurveyDue = false
 
   /** @throws ClusterError `OVERLOADED` */
-  constructor(shared: Shared, name: string, onChange: (change: KeepersChange) => void) {
-    const { node, flow, life } = shared
+  constructor(
+    shared: Shared,
+    life: Subscription,
+    name: string,
+    onChange: (change: KeepersChange) => void,
+  ) {
+    const { node, flow } = shared
     this.#shared = shared
+    this.#life = life
     this.#name = name
     const failures: unknown[] = []
     const entry = this.#announced.pipe(track(node, KEEPERS, name))
@@ -62,12 +69,19 @@ export class Keepers {
       this.listed.complete()
       this.#survey()
     })
-    const peers = node.peers.subscribe(() => shared.later(() => this.#survey()))
+    const peers = merge(node.peers, shared.unreached).subscribe(() =>
+      shared.later(() => this.#survey()),
+    )
     for (const subscription of [closings, updates, peers]) life.add(subscription)
   }
 
   get unknown(): Pid[] {
     return [...this.#shared.node.peers.value.keys()].filter((pid) => this.#isUnknown(pid))
+  }
+
+  /** Whether `present` has the reachable keepers. */
+  get isListed(): boolean {
+    return this.#isListed
   }
 
   /** Whether `present` has all keepers, so none was lost recently. */
@@ -77,7 +91,7 @@ export class Keepers {
     return this.#isListed && this.#lost.size === 0
   }
 
-  /** Asks the unknown peers, and calls back when `unknown` may have changed. @returns stops that */
+  /** Asks the unknown peers, and calls back when `unknown` or `unreached` may have changed. @returns stops that */
   survey(onChanged: () => void): () => void {
     if (this.#surveyors.add(onChanged).size === 1) this.#shared.later(() => this.#survey())
     return () => void this.#surveyors.delete(onChanged)
@@ -86,7 +100,7 @@ export class Keepers {
   /** Tells the other keepers soon that this node may have entries which they lack. */
   announce(): void {
     if (this.#version === this.#announced.value)
-      this.#shared.after(ANNOUNCE_MS, () => this.#announced.next(this.revealVersion()))
+      this.#shared.after(this.#life, ANNOUNCE_MS, () => this.#announced.next(this.revealVersion()))
     if (this.#isRevealed) this.#version++
     this.#isRevealed = false
   }
@@ -128,8 +142,8 @@ export class Keepers {
   }
 
   #survey(): void {
-    const { node, flow, life } = this.#shared
-    if (life.closed || !this.#isListed) return
+    const { node, flow } = this.#shared
+    if (this.#life.closed || !this.#isListed) return
     for (const pid of this.#empty)
       if (!node.peers.value.has(pid) && !this.present.has(pid)) this.#empty.delete(pid)
     if (this.#surveyors.size === 0) return
@@ -140,7 +154,7 @@ export class Keepers {
     for (const onChanged of this.#surveyors) onChanged()
     if (this.#isSurveyDue || this.unknown.length === 0) return
     this.#isSurveyDue = true
-    this.#shared.after(SURVEY_MS, () => {
+    this.#shared.after(this.#life, SURVEY_MS, () => {
       this.#isSurveyDue = false
       this.#survey()
     })
@@ -148,7 +162,7 @@ export class Keepers {
 
   /** Finds out whether an unknown peer is empty. A peer with entries will turn up as present. */
   probe(pid: Pid): void {
-    const { node, flow, life } = this.#shared
+    const [{ node, flow }, life] = [this.#shared, this.#life]
     const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))
     if (!isWanted || life.closed || !this.#isUnknown(pid) || this.#probing.has(pid)) return
     const end = (isEmpty: boolean): void => {

@@ -17,8 +17,18 @@ export interface RetainedUpdate<T = unknown> {
   readonly values: ReadonlyMap<string, T>
   /** The last change of each subject since the previous update. The first update sets all values. */
   readonly changes: readonly RetainedChange<T>[]
+  /**
+   * The subjects whose current value does not match the schema. They exist, but are not in `values`.
+   * This set is live, too.
+   */
+  readonly rejected: ReadonlySet<string>
   /** Whether every peer has answered, so that `waitingFor` is empty. */
   readonly complete: boolean
   /** The peers that have not answered yet or are out of reach, and so may have other values. */
   readonly waitingFor: readonly Pid[]
+  /**
+   * With `joinCluster`, the addresses of members that this node has not reached. They are not peers,
+   * so `complete` ignores them, but they may have other values.
+   */
+  readonly unreached: readonly string[]
 }

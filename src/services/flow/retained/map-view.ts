@@ -14,21 +14,24 @@ interface Reader {
   readonly context: Context
   /** By subject, the change for the next update, and whether the reader knows the subject. */
   readonly pending: Map<string, { readonly change: RetainedChange; readonly isKnown: boolean }>
-  /** The `waitingFor` of the last update, as text; undefined before the first update. */
+  /** What the last update said the map does not know, as text; undefined before the first update. */
   told: string | undefined
 }
 
 /** The values change with the history, at once. Subscribers are told later, within the time slice. */
 export class MapView implements Watcher {
   readonly values = new Map<string, unknown>()
+  readonly rejected = new Set<string>()
   readonly #topic: RetainedTopic
   readonly #pattern: string
   readonly #decode: Decode<unknown>
-  readonly #rejected: Sink<RejectedMessage>
+  readonly #onRejected: Sink<RejectedMessage>
   readonly #readers = new Set<Reader>()
   /** The readers for which no update is queued. */
   readonly #idle = new Set<Reader>()
   readonly #stop: () => void
+  /** How often `rejected` has changed. */
+  #rejections = 0
 
   /** @throws ClusterError `OVERLOADED` */
   constructor(
@@ -40,13 +43,21 @@ export class MapView implements Watcher {
     this.#topic = topic
     this.#pattern = pattern
     this.#decode = decode
-    this.#rejected = rejected
+    this.#onRejected = rejected
     this.#stop = topic.watch(pattern, this)
   }
 
   /** A view ends with its last subscriber. */
   get isOpen(): boolean {
     return this.#readers.size > 0
+  }
+
+  get isComplete(): boolean {
+    return this.#topic.waitingFor(this.#pattern)?.length === 0
+  }
+
+  get unreached(): readonly string[] {
+    return this.#topic.shared.unreached.value
   }
 
   add(subscriber: Subscriber<RetainedUpdate>): void {
@@ -63,6 +74,7 @@ export class MapView implements Watcher {
   changed(subject: string, last: Entry | undefined, cause: Cause): void {
     const change = this.#changeOf(subject, last, cause)
     const wasThere = this.values.has(subject)
+    this.#setRejected(subject, change.type === 'remove' && change.reason === 'rejected')
     if (change.type === 'set') this.values.set(subject, change.value)
     else if (!this.values.delete(subject)) return
     for (const { pending, told } of this.#readers) {
@@ -80,6 +92,14 @@ export class MapView implements Watcher {
     this.#idle.clear()
   }
 
+  #setRejected(subject: string, isRejected: boolean): void {
+    if (isRejected === this.rejected.has(subject)) return
+    if (isRejected) this.rejected.add(subject)
+    else this.rejected.delete(subject)
+    this.#rejections++
+    this.refresh()
+  }
+
   #changeOf(subject: string, last: Entry | undefined, cause: Cause): RetainedChange {
     if (last === undefined || last.isClearing)
       return { type: 'remove', subject, reason: cause === 'added' ? 'cleared' : cause }
@@ -92,7 +112,7 @@ export class MapView implements Watcher {
     const error = (thrown: unknown): void =>
       [...this.#readers].forEach(({ subscriber }) => subscriber.error(thrown))
     shared.later(
-      () => this.isOpen && emitOrFail({ error }, this.#rejected, { envelope, ...decoded }),
+      () => this.isOpen && emitOrFail({ error }, this.#onRejected, { envelope, ...decoded }),
     )
     return { type: 'remove', subject, reason: 'rejected' }
   }
@@ -107,15 +127,17 @@ export class MapView implements Watcher {
     if (subscriber.closed) return
     this.#idle.add(reader)
     const waitingFor = this.#topic.waitingFor(this.#pattern)
-    if (waitingFor === undefined || (pending.size === 0 && told === `${waitingFor}`)) return
-    const { values } = this
+    const { values, rejected, unreached } = this
+    const unknown = `${waitingFor} ${unreached} ${this.#rejections}`
+    if (waitingFor === undefined || (pending.size === 0 && told === unknown)) return
     const changes: RetainedChange[] =
       told === undefined
         ? Array.from(values, ([subject, value]) => ({ type: 'set', subject, value }))
         : Array.from(pending.values(), ({ change }) => change)
     pending.clear()
-    reader.told = `${waitingFor}`
+    reader.told = unknown
     const complete = waitingFor.length === 0
-    context.runInAsyncScope(() => subscriber.next({ values, changes, complete, waitingFor }))
+    const update = { values, changes, rejected, complete, waitingFor, unreached }
+    context.runInAsyncScope(() => subscriber.next(update))
   }
 }

@@ -2,6 +2,7 @@
 import { type Observable, Subscription, noop, switchMap } from 'rxjs'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Association } from '../association/association.ts'
 import { type Bytes, excessOf } from '../association/cells.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { TopicDefinition } from '../definitions.ts'
@@ -39,7 +40,7 @@ interface Followed {
   users: number
 }
 
-/** A retained topic lasts from its first use until the node closes. */
+/** A retained topic lasts from its first use until the node closes, or `Upkeep` releases it. */
 export class RetainedTopic implements RoundsHost, UpkeepHost {
   readonly name: string
   readonly self: Origin
@@ -47,6 +48,8 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
   readonly history: History
   readonly losses: Losses
   readonly shared: Shared
+  readonly life = new Subscription()
+  users = 0
   readonly #keepers: Keepers
   readonly #rounds: Rounds
   readonly #upkeep: Upkeep
@@ -61,7 +64,7 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
 
   /** @throws ClusterError `OVERLOADED` */
   constructor(shared: Shared, definition: TopicDefinition, retention: Retention) {
-    const { mesh, listeners } = shared.flow
+    const { mesh, listeners, publishers } = shared.flow
     this.shared = shared
     this.name = definition.name
     this.self = mesh
@@ -72,24 +75,43 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
       evicted: (entry, isTooLarge) => this.losses.evicted(entry, isTooLarge),
     })
     this.#rounds = new Rounds(this, mesh)
-    this.#keepers = new Keepers(shared, this.name, (change) => this.#onKeepers(change))
+    this.#keepers = new Keepers(shared, this.life, this.name, (change) => this.#onKeepers(change))
     this.#upkeep = new Upkeep(this, this.#keepers)
     listeners.taps.set(this.name, (origin, fields, cell) => this.#onCell(origin, fields, cell))
+    publishers.dropTaps.set(this.name, (to, subject) => this.#onDropped(to, subject))
+    this.life.add(() => {
+      // A closing node may still drop its first messages.
+      if (shared.flow.isEnded) return
+      listeners.taps.delete(this.name)
+      publishers.dropTaps.delete(this.name)
+    })
+    this.#upkeep.afterUse()
   }
 
   get keepers(): ReadonlyMap<Pid, Incarnation> {
     return this.#keepers.present
   }
 
+  /** Keeps the topic from being released. @returns calls `end`, and lets go */
+  hold(end: () => void): () => void {
+    this.users++
+    this.#upkeep.afterUse()
+    return () => {
+      end()
+      this.users--
+      this.#upkeep.afterUse()
+    }
+  }
+
   listen(pattern: string, listener: Listener): () => void {
     const { feed, stop } = this.#follow(pattern)
     let isActive = true
     this.shared.later(() => feed.join(listener, () => isActive))
-    return () => {
+    return this.hold(() => {
       isActive = false
       feed.leave(listener)
       stop()
-    }
+    })
   }
 
   /** Shows a watcher the present entries at once, and then the changes. @returns stops that */
@@ -99,11 +121,11 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     watchers.add(watcher)
     for (const subject of this.history.subjects(pattern))
       watcher.changed(subject, this.history.last(subject), 'added')
-    return () => {
+    return this.hold(() => {
       watchers.delete(watcher)
       stopSurvey()
       stop()
-    }
+    })
   }
 
   /** Returns the nodes that may have more of a watched pattern; undefined until it has loaded. */
@@ -192,7 +214,9 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
   }
 
   fetch(pid: Pid, question: Question): Observable<Fetched> {
-    return observe(this.shared.node, pid, FETCH, question, { graceMs: 0 })
+    // A node before 0.7.0 does not count, but begins to send its entries.
+    const demand = question[5] ? 2 : undefined
+    return observe(this.shared.node, pid, FETCH, question, { graceMs: 0, demand })
   }
 
   witness(stamp: number): void {
@@ -244,7 +268,7 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
       this.#matching.count(pattern, followed, -1)
       this.#upkeep.sweepSoon()
     })
-    this.shared.life.add(followed.life)
+    this.life.add(followed.life)
     // Later, because the caller may be a listener of a wider feed that is halfway through a step.
     this.shared.later(() => followed.life.closed || this.#load(followed))
     return followed
@@ -262,12 +286,12 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
   /** Fetches once the publishers know the new patterns, and so send what their snapshots lack. */
   #fetchOpened(): void {
     const opened = this.#opened.splice(0)
-    if (this.shared.life.closed) return
+    if (this.life.closed) return
     const fetching = this.shared.flow.listeners
       .whenKnown(this.name)
       .pipe(switchMap(() => this.#keepers.listed))
       .subscribe(() => opened.forEach(({ feed, life }) => this.#rounds.add(feed, life)))
-    this.shared.life.add(fetching)
+    this.life.add(fetching)
   }
 
   #refresh({ pattern }: Feed): void {
@@ -299,6 +323,17 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     this.#upkeep.afterWrite()
   }
 
+  /** @param subject undefined if any of this node's own messages may be affected */
+  #onDropped(to: Association, subject: string | undefined): void {
+    const { handover, clock } = this.shared
+    const isOwn = ({ incarnation }: Entry): boolean => incarnation === this.self.incarnation
+    const dropped = subject === undefined ? this.entriesOf('>').filter(isOwn) : [{ subject }]
+    for (const one of dropped) {
+      if (this.history.has(one.subject))
+        handover.owe(to, this.name, one.subject, clock, this.retention.count)
+    }
+  }
+
   #onChanged(
     subject: string,
     last: Entry | undefined,
@@ -306,7 +341,10 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     cause: Cause,
   ): void {
     if (former !== undefined) this.losses.replaced(former, last, cause)
-    if (last === undefined) this.#ownStamps.delete(subject)
+    if (last === undefined) {
+      this.#ownStamps.delete(subject)
+      this.shared.handover.forget(this.name, subject)
+    }
     for (const { feed, watchers } of this.#matching.match(subject)) {
       if (last === undefined) feed.forgetSubject(subject)
       for (const watcher of watchers) watcher.changed(subject, last, cause)

@@ -1,18 +1,23 @@
 /** The retained topics of a node, built on plain topics, one stream and one presence. */
-import { Subscription } from 'rxjs'
+import { BehaviorSubject, Subscription } from 'rxjs'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { delayOf } from '../../../common/ports/long-timer.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import { servicesOf } from '../../../common/ports/node-services.ts'
 import { runtime, runtimeScheduler } from '../../../common/ports/runtime.ts'
-import type { Emitter, Feature } from '../association/association.ts'
+import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Flow } from '../flow.ts'
 import { serve } from '../serve.ts'
+import { DEMAND } from '../stream-call.ts'
+import { serviceId } from '../streams/service-id.ts'
 import { Backlog } from '../topics/backlog.ts'
 import type { TopicCarrier } from '../topics/topic-carrier.ts'
-import { FETCH, type Fetched, type Question, differing, entriesOfAll } from './fetch.ts'
+import { FETCH, type Fetched, type Question, differing, entriesOfAll, sumsIn } from './fetch.ts'
+import { Handover } from './handover.ts'
+import type { Retention } from './history.ts'
 import { RetainedTopic } from './retained-topic.ts'
 import type { Shared } from './shared.ts'
 
@@ -24,7 +29,9 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
   readonly backlog: Backlog
+  readonly handover: Handover
   readonly life = new Subscription()
+  readonly unreached: BehaviorSubject<readonly string[]>
   clock = 0
   readonly #topics = new Map<string, RetainedTopic>()
   readonly #later: (() => void)[] = []
@@ -34,10 +41,19 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.node = node
     this.flow = flow
     this.backlog = new Backlog(flow.mesh.pace)
+    this.unreached =
+      servicesOf(node)?.instance?.unreached ?? new BehaviorSubject<readonly string[]>([])
     const failures: unknown[] = []
-    const served = serve(node, FETCH, ({ msg }) => this.#answer(msg))
-    this.life.add(served.subscribe({ error: (error: unknown) => failures.push(error) }))
+    // The stream outlasts `life`, for the handover. It completes when the node has closed.
+    flow.providers.lasting.add(serviceId('stream', FETCH.name).wire)
+    const served = serve(node, FETCH, ({ pid, msg }) => this.#answer(pid, msg))
+    served.subscribe({ error: (error: unknown) => failures.push(error) })
     if (failures.length > 0) throw failures[0]
+    const handover = (this.handover = new Handover(flow))
+    flow.handover = {
+      whenDone: (onDone) => handover.whenDone(onDone),
+      end: () => handover.end([...this.#topics.keys()]),
+    }
     flow.whileOpen(() => this.life).subscribe()
     flow.mesh.emitters.push(this)
     flow.mesh.features.push(this)
@@ -47,8 +63,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     const { name, retain = 1, retainBytes = RETAIN_BYTES, retainMs = RETAIN_MS } = definition
     const topic =
       this.#topics.get(name) ??
-      new RetainedTopic(this, definition, { count: retain, bytes: retainBytes, ageMs: retainMs })
-    this.#topics.set(name, topic)
+      this.#open(definition, { count: retain, bytes: retainBytes, ageMs: retainMs })
     const { count, bytes, ageMs } = topic.retention
     if (count === retain && bytes === retainBytes && ageMs === retainMs) return topic
     throw invalidArgument(call, [
@@ -73,9 +88,9 @@ class RetainedTopics implements Shared, Emitter, Feature {
     })
   }
 
-  after(delayMs: number, work: () => void): Subscription {
+  after(life: Subscription, delayMs: number, work: () => void): Subscription {
     const timer = delayOf(delayMs, this.flow.mesh.environment.scheduler).subscribe(work)
-    this.life.add(timer)
+    life.add(timer)
     return timer
   }
 
@@ -89,7 +104,9 @@ class RetainedTopics implements Shared, Emitter, Feature {
     return false
   }
 
-  lost(): void {}
+  lost(association: Association, loss: Loss): void {
+    this.handover.lost(association, loss)
+  }
 
   changed(pid: Pid): void {
     for (const topic of this.#topics.values()) topic.onPeerChanged(pid)
@@ -99,19 +116,40 @@ class RetainedTopics implements Shared, Emitter, Feature {
     for (const topic of this.#topics.values()) yield* topic.violations()
   }
 
+  #open(definition: TopicDefinition, retention: Retention): RetainedTopic {
+    const topic = new RetainedTopic(this, definition, retention)
+    this.#topics.set(topic.name, topic)
+    // A closing node still answers from its histories.
+    topic.life.add(() => this.flow.isEnded || this.#topics.delete(topic.name))
+    this.life.add(topic.life)
+    return topic
+  }
+
   /** Takes the snapshot and reads the clock at once, and encodes on demand. */
-  #answer([name, pattern, sums, more]: Question): Iterable<Fetched> {
-    const { mesh } = this.flow
+  #answer(asker: Pid, question: Question): Iterable<Fetched> {
+    const [name, pattern, , more, , isCounting] = question
+    const { flow, handover, clock } = this
+    const { mesh } = flow
     const topic = this.#topics.get(name)
     const patterns = [...new Set([pattern, ...(more?.split(' ') ?? [])])]
-    const entries = differing(topic === undefined ? [] : entriesOfAll(topic, patterns), sums)
+    const entries = differing(topic ? entriesOfAll(topic, patterns) : [], sumsIn(question))
     const version = topic?.versionOfAnswer() ?? 0
-    const head = [mesh.pid, mesh.incarnation, this.clock] as const
+    const head = [mesh.pid, mesh.incarnation, clock] as const
+    const to = mesh.peers.get(asker)?.association ?? mesh.self
+    const subjects = (): string[] => patterns.flatMap((one) => topic?.history.subjects(one) ?? [])
     return (function* () {
+      if (isCounting) yield [...head, undefined, version, entries.length]
       // A version that tells nothing is left out, so that a recording of 0.5.0 replays alike.
-      yield more === undefined && version === 0 ? head : [...head, undefined, version]
-      for (const { pid, incarnation, bornMs, cell } of entries)
+      else yield more === undefined && version === 0 ? head : [...head, undefined, version]
+      if (isCounting && entries.length > 0) return
+      for (const [at, { pid, incarnation, bornMs, cell }] of entries.entries()) {
         yield [pid, incarnation, Math.max(0, Math.ceil(mesh.pace.nowMs - bornMs)), cell.memory]
+        // The demand for this entry proves that an earlier one has arrived.
+        const arrived = at >= DEMAND ? entries[at - DEMAND] : undefined
+        if (arrived !== undefined && arrived === topic?.history.last(arrived.subject))
+          handover.settle(to, name, arrived.subject, clock)
+      }
+      handover.answered(to, name, subjects, clock)
     })()
   }
 }
@@ -142,9 +180,10 @@ export function carrierOf(
 ): TopicCarrier {
   if (definition.retain === undefined) return flow.topicsOf(definition)
   let topic: RetainedTopic | undefined
-  const open = (): RetainedTopic => (topic ??= retainedTopicOf(call, node, flow, definition))
+  const open = (): RetainedTopic =>
+    topic?.life.closed === false ? topic : (topic = retainedTopicOf(call, node, flow, definition))
   return {
-    announce: () => flow.publishers.announce(open().name),
+    announce: () => open().hold(flow.publishers.announce(definition.name)),
     publish: (_name, subject, value, headers) => open().publish(subject, { value, headers }),
     listen: (_name, pattern, listener) => open().listen(pattern, listener),
   }

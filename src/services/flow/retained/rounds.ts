@@ -1,5 +1,5 @@
 /** Decides when the feeds of one topic fetch. Feeds that want the same nodes share a round. */
-import { EMPTY, type Observable, Subscription, catchError, from, mergeMap, tap, timer } from 'rxjs'
+import { Subscription, from, mergeMap, timer } from 'rxjs'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -10,6 +10,7 @@ import type { Feed, FeedHost } from './feed.ts'
 import { type Fetched, entriesOfAll } from './fetch.ts'
 import { History } from './history.ts'
 import type { Losses } from './losses.ts'
+import { fetchOneCopy, outcomeOf } from './one-copy.ts'
 
 /** Bounds the memory for answers, of which each round holds up to `retainBytes`. */
 const ROUNDS_MAX = 32
@@ -113,19 +114,35 @@ export class Rounds {
       evicted: (entry, isTooLarge) =>
         host.history.has(entry.subject) || host.losses.evicted(entry, isTooLarge),
     })
-    const exchange = new Exchange(host, this.#mesh, patterns, (entry) => found.add(entry))
+    const exchanges: Exchange[] = []
+    const exchangeOf = (side: ExchangeHost): Exchange => {
+      exchanges.push(new Exchange(side, this.#mesh, patterns, (entry) => found.add(entry)))
+      return exchanges.at(-1) as Exchange
+    }
+    const merged = (): History =>
+      this.#merge(patterns, found, new Set(exchanges.flatMap(({ described }) => [...described])))
+    const renew = (): Exchange => {
+      // The other keepers have what has been published meanwhile, too.
+      for (const { feed } of members) for (const entry of feed.heldEntries) found.add(entry)
+      const known = merged()
+      return exchangeOf({
+        name: host.name,
+        entriesOf: (pattern) => known.of(pattern, this.#mesh.pace.nowMs),
+        fetch: (pid, question) => host.fetch(pid, question),
+      })
+    }
+    const exchange = exchangeOf(host)
+    const isNew = host.history.size === 0 || members.some(({ feed }) => feed.state === 'loading')
+    const outcomes =
+      isNew && asked.size > 1
+        ? fetchOneCopy(asked, exchange, renew, this.#mesh.environment.scheduler)
+        : from(asked).pipe(mergeMap((pid) => outcomeOf(exchange, pid)))
     const heads = new Map<Pid, Fetched>()
-    const ask = (pid: Pid): Observable<unknown> =>
-      exchange.ask(pid).pipe(
-        tap((head) => heads.set(pid, head)),
-        catchError((error: unknown) => {
-          this.#warnOf(pid, error)
-          return EMPTY
-        }),
-      )
-    const complete = (): void =>
-      this.#finish(members, this.#merge(patterns, found, exchange.described), asked, heads)
-    const round = from(asked).pipe(mergeMap(ask)).subscribe({ complete })
+    const round = outcomes.subscribe({
+      next: (one) =>
+        'head' in one ? heads.set(one.pid, one.head) : this.#warnOf(one.pid, one.error),
+      complete: () => this.#finish(members, merged(), asked, heads),
+    })
     endWithLast(members, round)
     round.add(() => {
       this.#running--

@@ -1,16 +1,20 @@
 /** What the retained topics of a node share. */
-import type { Subscription } from 'rxjs'
+import type { BehaviorSubject, Subscription } from 'rxjs'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import type { Flow } from '../flow.ts'
 import type { Backlog } from '../topics/backlog.ts'
+import type { Handover } from './handover.ts'
 
 /** The node, its clocks, and the queue of what waits for subscribers. */
 export interface Shared {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
   readonly backlog: Backlog
+  readonly handover: Handover
   /** Ends when the node closes. */
   readonly life: Subscription
+  /** See `InstanceView.unreached`. It stays empty without `joinCluster`. */
+  readonly unreached: BehaviorSubject<readonly string[]>
   /** The highest stamp that this node has given or received. */
   clock: number
   wallMs(): number
@@ -18,6 +22,6 @@ export interface Shared {
   nextStamp(): number
   /** Runs work in order, after the code of the application that is running. */
   later(work: () => void): void
-  /** Runs work after a delay, unless the node has closed. */
-  after(delayMs: number, work: () => void): Subscription
+  /** Runs work after a delay, unless `life` has ended. */
+  after(life: Subscription, delayMs: number, work: () => void): Subscription
 }

@@ -1,5 +1,5 @@
-/** Removes expired entries and unfollowed subjects from a history, and confirms its clearings. */
-import { Subscription, from, mergeMap } from 'rxjs'
+/** Removes expired entries and unfollowed subjects, confirms clearings, and releases an idle topic. */
+import { EMPTY, Subscription, catchError, from, mergeMap } from 'rxjs'
 import { type Entry, compareEntries } from './entry.ts'
 import { Exchange, type ExchangeHost } from './exchange.ts'
 import type { Feed } from './feed.ts'
@@ -14,10 +14,16 @@ const BYTES_PER_PAUSE_MS = 2 ** 15
 /** Clearings are confirmed in batches, and sooner in a history that is more than half full. */
 const CONFIRM_MS = 1_000
 const CONFIRM_SOON_MS = 20
+/** As long as a subject outlives its last listener, so that a reader that returns finds the topic. */
+const RELEASE_MS = 2 * SWEEP_MS
 
 /** What the upkeep needs of its topic. */
 export interface UpkeepHost extends ExchangeHost {
   readonly shared: Shared
+  /** Ending it releases the topic. */
+  readonly life: Subscription
+  /** The listeners, maps and subscriptions of `publish`. */
+  readonly users: number
   readonly history: History
   readonly retention: Retention
   readonly losses: Losses
@@ -28,11 +34,11 @@ export interface UpkeepHost extends ExchangeHost {
 class Chore {
   #atMs = Infinity
   #timer = Subscription.EMPTY
-  readonly #shared: Shared
+  readonly #host: UpkeepHost
   readonly #work: () => void
 
-  constructor(shared: Shared, work: () => void) {
-    this.#shared = shared
+  constructor(host: UpkeepHost, work: () => void) {
+    this.#host = host
     this.#work = work
   }
 
@@ -40,11 +46,17 @@ class Chore {
     if (atMs >= this.#atMs) return
     this.#atMs = atMs
     this.#timer.unsubscribe()
-    const delayMs = Math.max(1, Math.ceil(atMs - this.#shared.flow.mesh.pace.nowMs))
-    this.#timer = this.#shared.after(delayMs, () => {
+    const { shared, life } = this.#host
+    const delayMs = Math.max(1, Math.ceil(atMs - shared.flow.mesh.pace.nowMs))
+    this.#timer = shared.after(life, delayMs, () => {
       this.#atMs = Infinity
       this.#work()
     })
+  }
+
+  cancel(): void {
+    this.#atMs = Infinity
+    this.#timer.unsubscribe()
   }
 }
 
@@ -55,6 +67,7 @@ export class Upkeep {
   readonly #expiry: Chore
   readonly #sweep: Chore
   readonly #confirmation: Chore
+  readonly #release: Chore
   /** The next expiry and the next confirmation do not begin before these times. */
   #expireFromMs = 0
   #confirmFromMs = 0
@@ -64,20 +77,30 @@ export class Upkeep {
   constructor(host: UpkeepHost, keepers: Keepers) {
     this.#host = host
     this.#keepers = keepers
-    this.#expiry = new Chore(host.shared, () => this.#expire())
-    this.#sweep = new Chore(host.shared, () => this.#forgetUnwanted())
-    this.#confirmation = new Chore(host.shared, () => this.#confirmClearings())
+    this.#expiry = new Chore(host, () => this.#expire())
+    this.#sweep = new Chore(host, () => this.#forgetUnwanted())
+    this.#confirmation = new Chore(host, () => this.#confirmClearings())
+    this.#release = new Chore(host, () => host.life.unsubscribe())
   }
 
   afterWrite(): void {
     const { history, retention, losses } = this.#host
     losses.measure(history)
     this.#expiry.runBy(Math.max(history.nextExpiryMs, this.#expireFromMs))
-    if (!history.hasUnconfirmed) return
-    if (this.#keepers.present.size === 0 && this.#keepers.areAllPresent)
-      return history.unconfirmed().forEach((clearing) => history.confirm(clearing))
-    const delayMs = history.bytes > retention.bytes / 2 ? CONFIRM_SOON_MS : CONFIRM_MS
+    this.afterUse()
+    if (!history.hasClearings('unconfirmed') && !history.hasClearings('spare')) return
+    const { present, isListed, areAllPresent } = this.#keepers
+    if (present.size === 0 && isListed)
+      for (const clearing of this.#dueClearings()) history.confirm(clearing, areAllPresent)
+    const isUrgent = history.bytes > retention.bytes / 2 && history.hasClearings('unconfirmed')
+    const delayMs = isUrgent ? CONFIRM_SOON_MS : CONFIRM_MS
     this.#confirmation.runBy(Math.max(this.#nowMs + delayMs, this.#confirmFromMs))
+  }
+
+  afterUse(): void {
+    const { users, history } = this.#host
+    if (users + history.size > 0) this.#release.cancel()
+    else this.#release.runBy(this.#nowMs + RELEASE_MS)
   }
 
   sweepSoon(): void {
@@ -105,6 +128,13 @@ export class Upkeep {
     this.afterWrite()
   }
 
+  /** Asking for a spare clearing again is of no use while a lost keeper is awaited. */
+  #dueClearings(): Entry[] {
+    const { history } = this.#host
+    const spare = this.#keepers.areAllPresent ? history.clearings('spare') : []
+    return [...spare, ...history.clearings('unconfirmed')]
+  }
+
   /** Asks all keepers for the cleared subjects, and confirms each clearing that no entry precedes. */
   #confirmClearings(): void {
     const host = this.#host
@@ -113,8 +143,11 @@ export class Upkeep {
       this.#confirmFromMs = hasProgressed ? 0 : this.#nowMs + CONFIRM_MS
       this.afterWrite()
     }
-    if (!this.#keepers.areAllPresent || !history.hasUnconfirmed) return end(false)
-    const clearings = new Map(history.unconfirmed().map((entry) => [entry.subject, entry]))
+    if (!this.#keepers.isListed) return end(false)
+    const clearings = new Map(this.#dueClearings().map((entry) => [entry.subject, entry]))
+    if (clearings.size === 0) return end(true)
+    const { areAllPresent } = this.#keepers
+    let hasFailed = false
     const exchange = new Exchange(host, shared.flow.mesh, [...clearings.keys()], (entry) => {
       const clearing = clearings.get(entry.subject)
       if (clearing && compareEntries(entry, clearing) < 0) clearings.delete(entry.subject)
@@ -124,14 +157,18 @@ export class Upkeep {
       host.feedsCovering(subject).every(({ state }) => state === 'live')
     const complete = (): void => {
       const confirmed = [...clearings.values()].filter(isSettled)
-      for (const clearing of confirmed) history.confirm(clearing)
-      end(confirmed.length > 0)
+      for (const clearing of confirmed) history.confirm(clearing, areAllPresent && !hasFailed)
+      end(confirmed.length > 0 && !hasFailed)
     }
     this.#confirmFromMs = Infinity
+    // A keeper that fails counts as out of reach, and is asked again.
+    const fail = (): typeof EMPTY => {
+      hasFailed = true
+      return EMPTY
+    }
     const answers = from([...this.#keepers.present.keys()]).pipe(
-      mergeMap((pid) => exchange.ask(pid)),
+      mergeMap((pid) => exchange.ask(pid).pipe(catchError(fail))),
     )
-    // A keeper that fails is asked again. If that lasts, the evictions that follow are reported.
-    shared.life.add(answers.subscribe({ complete, error: () => end(false) }))
+    host.life.add(answers.subscribe({ complete }))
   }
 }

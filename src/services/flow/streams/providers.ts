@@ -60,6 +60,8 @@ type Refusal = readonly [code: string, message: string, mayWait?: true]
 
 /** The provider's side of streams. */
 export class Providers implements Feature {
+  /** The wire names of the streams that a closing node serves to its end, without waiting for them. */
+  readonly lasting = new Set<string>()
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
@@ -115,7 +117,7 @@ export class Providers implements Feature {
   /** Serves while subscribed, and completes once drained. */
   provide(service: Service): Observable<never> {
     return new Observable((subscriber) => {
-      if (this.#isClosing) return this.#mesh.late.end(() => subscriber.complete())
+      if (this.#refuses(service.id.wire)) return this.#mesh.late.end(() => subscriber.complete())
       const { id, offer, slots, until = NEVER } = service
       const name = id.wire
       const others = this.#active.get(name) ?? []
@@ -157,6 +159,7 @@ export class Providers implements Feature {
   close(onDrained: () => void): void {
     this.#isClosing = true
     for (const provider of [...this.#active.values()].flat()) {
+      if (this.lasting.has(provider.service.id.wire)) continue
       if (provider.service.id.kind === 'request') {
         this.#stopOffering(provider)
         for (const stream of provider.streams) this.#awaited.add(stream)
@@ -265,6 +268,10 @@ export class Providers implements Feature {
       yield [`slots of ${service.id.wire}`, running - ofInbox]
       yield [`abandoned calls of ${service.id.wire}`, abandoned]
     }
+  }
+
+  #refuses(name: string): boolean {
+    return this.#isClosing && !this.lasting.has(name)
   }
 
   #find(name: string, channel?: unknown): Provider | undefined {
@@ -380,7 +387,7 @@ export class Providers implements Feature {
     const { pid, limits } = this.#mesh
     const isOwn = association.pid === pid
     const provider = this.#find(name, isOwn ? channel : undefined)
-    if (provider === undefined || (!isOwn && (this.#isClosing || !provider.service.offer))) {
+    if (provider === undefined || (!isOwn && (this.#refuses(name) || !provider.service.offer))) {
       // Only the service's wire name is known.
       const service = name
         .slice(0, 300)

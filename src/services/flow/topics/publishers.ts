@@ -24,6 +24,8 @@ interface Announced {
 /** The publishers of a node. */
 export class Publishers implements Feature, TopicSender {
   readonly rendezvous: Rendezvous
+  /** By retained topic, the function that notes a dropped message, or several of any subjects. */
+  readonly dropTaps = new Map<string, (to: Association, subject?: string) => void>()
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
@@ -75,7 +77,7 @@ export class Publishers implements Feature, TopicSender {
     const { codec, limits } = this.#mesh
     const isFinding = this.rendezvous.isFinding(topic)
     this.#counters.published++
-    const nodes = this.#listenersOf(topic, subject)
+    const nodes = this.listenersOf(topic, subject)
     if (!isFinding && nodes.length === 0) {
       this.#counters.unheard++
       return
@@ -84,7 +86,7 @@ export class Publishers implements Feature, TopicSender {
       headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
     const cell = codec.tryEncode(fields, limits)
     if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
-    if (!isFinding) return this.#queueFor(nodes, topic, cell)
+    if (!isFinding) return this.#queueFor(nodes, topic, subject, cell)
     this.#keep({ topic, subject, cell }, value)
   }
 
@@ -96,18 +98,24 @@ export class Publishers implements Feature, TopicSender {
   }
 
   send({ topic, subject, cell }: Published, only?: Association | 'peers'): boolean {
-    const nodes = this.#listenersOf(topic, subject).filter((node) =>
+    const nodes = this.listenersOf(topic, subject).filter((node) =>
       only === 'peers' ? node.pid !== this.#mesh.pid : node === (only ?? node),
     )
-    this.#queueFor(nodes, topic, cell)
+    this.#queueFor(nodes, topic, subject, cell)
     return nodes.length > 0
   }
 
   reportDropped(topic: string, count: number, to?: Association): void {
     if (!this.#nodes.has(topic)) return
     for (const node of to ? [to] : this.#queues.keys()) {
-      if (!this.rendezvous.isStale(node.pid)) this.#queues.get(node)?.drop(topic, count)
+      if (this.rendezvous.isStale(node.pid)) continue
+      this.#queues.get(node)?.drop(topic, count)
+      this.dropTaps.get(topic)?.(node)
     }
+  }
+
+  queueOf(to: Association): TopicQueue | undefined {
+    return this.#queues.get(to)
   }
 
   uses(pid: Pid): boolean {
@@ -149,13 +157,20 @@ export class Publishers implements Feature, TopicSender {
     reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
   }
 
-  #listenersOf(topic: string, subject: string): readonly Association[] {
+  listenersOf(topic: string, subject: string): readonly Association[] {
     return this.#nodes.get(topic)?.match(subject) ?? []
   }
 
-  #queueFor(nodes: readonly Association[], topic: string, cell: Published['cell']): void {
+  #queueFor(
+    nodes: readonly Association[],
+    topic: string,
+    subject: string,
+    cell: Published['cell'],
+  ): void {
     for (const node of nodes) {
-      if (!this.rendezvous.isStale(node.pid)) this.#queues.get(node)?.push(topic, cell)
+      if (this.rendezvous.isStale(node.pid)) continue
+      if (this.#queues.get(node)?.push(topic, cell) === false)
+        this.dropTaps.get(topic)?.(node, subject)
     }
   }
 

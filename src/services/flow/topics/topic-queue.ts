@@ -71,16 +71,37 @@ export class TopicQueue implements OrderedWriter {
     return this.#queue.length === 0 ? this.#shares.size : 0
   }
 
-  push(topic: string, cell: EncodedMessage): void {
+  has(topic: string): boolean {
+    return this.#shares.has(topic)
+  }
+
+  /** Counts a topic's cells that are queued or in flight. It decodes the latter, and so is slow. */
+  unconfirmed(topic: string): number {
+    let count = 0
+    for (let at = 0, run; (run = this.#runs.at(at)); at++)
+      if (run.share.topic === topic) count += run.count
+    for (let at = 0, packet; (packet = this.#inFlight.at(at)); at++) {
+      for (const cell of splitCells(packet.cells) ?? []) {
+        const fields = this.#mesh.codec.decode(cell) as unknown[]
+        if ((fields[6] ?? fields[0]) === topic) count++
+      }
+    }
+    return count
+  }
+
+  /** @returns false if there was no room */
+  push(topic: string, cell: EncodedMessage): boolean {
     const problem = this.#shortageOf(topic) ?? excessOf(cell, this.#association.carrier.limits)
     if (problem !== undefined) {
       this.drop(topic, 1)
-      return this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
+      this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
+      return problem.reason !== 'queue-full'
     }
     if (this.#dropped.size > 0) this.#queueDropped(topic)
     this.#enqueue(topic, cell)
     if (this.#isHeld) this.written()
     else this.#association.feed(this)
+    return true
   }
 
   /** Tells the peer that it misses messages. */

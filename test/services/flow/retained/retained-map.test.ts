@@ -99,7 +99,7 @@ describe('a map', () => {
       { retain: 3, retainMs: 3_000 },
     ))
 
-  it('takes a value that fails the schema as absent, and errors if the sink throws', () =>
+  it('removes a value that fails the schema, and errors if the sink throws', () =>
     lots(({ set, open }) => {
       const rejected: unknown[] = []
       set(1, 'a', 1)
@@ -117,6 +117,47 @@ describe('a map', () => {
         ['text'],
         'strict',
       ])
+    }))
+
+  it('names the subjects that it cannot read, from the first update until they are written or cleared', () =>
+    lots(({ on, world, Topic, set, clear }) => {
+      for (const subject of 'ab') set(1, subject, 'text')
+      const live = world.as(2, (node) => rx.retainedMap(node, Topic, '>', { rejected: () => {} }))
+      const { values } = on(2, () => live.pipe(map(({ rejected }) => [...rejected].join(''))), 1_000)
+      for (const step of [() => set(1, 'c', 'text'), () => set(2, 'a', 1), () => clear(1, 'b')]) {
+        step()
+        world.run(100)
+      }
+      expect([values[0], ...values.slice(-3)]).toEqual(['ab', 'abc', 'bc', 'c'])
+      set(2, 'a', 'text')
+      expect([[...live.rejected], live.values.size, live.unreached]).toEqual([['c', 'a'], 0, []])
+    }))
+
+  it('waits until it is complete, or for a limit, a signal or the end of its node', () =>
+    lots(({ on, world, open }) => {
+      const { live } = open(1)
+      const wait = (options?: rx.WhenCompleteOptions) => on(1, () => live.whenComplete(options))
+      expect(wait()).toMatchObject({ values: [true], end: 'complete' })
+      open(2)
+      world.partition([1], [2, 3])
+      world.run(20_000)
+      const abortion = new AbortController()
+      const [plain, long, aborted] = [wait(), wait({ timeoutMs: Infinity }), wait({ signal: abortion.signal })]
+      abortion.abort(new Error('enough'))
+      world.run(29_000)
+      expect([plain.values, aborted.end]).toEqual([[], 'enough'])
+      world.run(1_000)
+      expect([plain.values, plain.end, long.values]).toEqual([[false], 'complete', []])
+      world.heal()
+      world.run(20_000)
+      expect(long.values).toEqual([true])
+      world.crash(2)
+      world.run(20_000)
+      const closed = wait()
+      world.as(1, (node) => void node.close())
+      world.run(6_000)
+      expect(closed).toMatchObject({ values: [false], end: 'complete' })
+      expect(() => live.whenComplete({ timeoutMs: -1 })).toThrow('timeoutMs')
     }))
 
   it('gives a late subscriber all values, and can be read only while it has one', () =>
@@ -257,7 +298,7 @@ describe('a listener that a loaded pattern covers', () => {
     }))
 })
 
-it('a node that comes or goes causes one exchange with each peer, however many patterns there are', () =>
+it('a node that comes or goes causes one exchange with each peer, and a new one a count, however many patterns there are', () =>
   lots(({ on, world, Topic, set }) => {
     const asked = vi.fn()
     const { request } = FETCH
@@ -277,9 +318,47 @@ it('a node that comes or goes causes one exchange with each peer, however many p
     for (const user of upTo(100)) set(1, `user.${user}.name`, user)
     world.run(5_000)
     expect(exchanges(() => expect(listen(2, '*').values).toHaveLength(100))).toBe(0)
-    expect(exchanges(() => listen(3))).toBe(4)
+    expect(exchanges(() => listen(3))).toBe(6)
     expect(exchanges(() => world.as(3, (node) => void node.close()))).toBe(2)
   }))
+
+describe('a new node among ten', () => {
+  const COUNT = 2_000
+  const copiesAt = (world: World) =>
+    Number(/^rx_cluster_stream_values_received_total\S* (\d+)/m.exec(rx.metricsText(world.node(10)))?.[1]) / COUNT
+
+  it.each(['all is quiet', 'values change', 'the first keepers have little', 'its source is frozen'])(
+    'fetches about one copy if %s',
+    (kind) =>
+      lots(
+        ({ world, set, open }) => {
+          const isNarrow = (pid: number) => pid < 4 && kind === 'the first keepers have little'
+          for (const pid of upTo(9)) open(pid + 1, isNarrow(pid + 1) ? `s.${pid}` : '>', 0)
+          world.run(500)
+          for (const index of upTo(COUNT)) set(9, `s.${index}`, 0)
+          world.run(1_000)
+          const { live } = open(10, '>', 0)
+          if (kind === 'its source is frozen') {
+            // It has sent its count.
+            world.runUntil(() => copiesAt(world) * COUNT >= 8.5, 1_000)
+            world.pause(1)
+            world.run(1_500)
+            expect(copiesAt(world)).toBeGreaterThanOrEqual(1)
+            world.resume(1)
+          }
+          for (const index of upTo(100)) {
+            if (kind === 'values change') for (const more of upTo(3)) set(9, `s.${3 * index + more}`, 1)
+            world.run(1)
+          }
+          world.run(1_000)
+          expect([live.complete, live.values.size]).toEqual([true, COUNT])
+          expect(copiesAt(world)).toBeLessThan(kind === 'its source is frozen' ? 1.6 : 1.25)
+        },
+        {},
+        { peers: 10 },
+      ),
+  )
+})
 
 describe('the limits', () => {
   it('an eviction is emitted, counted, and warned of once', () =>
@@ -338,9 +417,12 @@ describe('the limits', () => {
     ),
   )
 
-  it('a clearing that a lost keeper lacks outlasts older values, and reaches it', () =>
+  it.each([
+    ['reaches it while there is room', 'a', {}],
+    ['goes before older values when the topic is full', 'ab', { gone: 1 }],
+  ])('a clearing that a lost keeper lacks %s', (_, added, afar) =>
     lots(
-      ({ world, set, clear, open, warnings }) => {
+      ({ world, set, clear, open }) => {
         const [near, , far] = [open(1), open(2), open(3, 'gone')]
         for (const subject of ['old', 'gone']) set(1, subject, 1)
         world.run(100)
@@ -348,16 +430,29 @@ describe('the limits', () => {
         world.run(70_000)
         clear(1, 'gone')
         world.run(5_000)
-        for (const subject of 'ab') set(1, subject, 1)
+        for (const subject of added) set(1, subject, 1)
         world.heal()
         world.run(20_000)
-        expect([near.read(), far.read(), warnings.splice(0).length]).toEqual([
-          { a: 1, b: 1 },
-          {},
-          1,
-        ])
+        expect([Object.keys(near.read()), far.read()]).toEqual([['old', ...added], afar])
       },
       { retainBytes: 4_096 },
+    ))
+
+  it('a crash costs no value, neither on the other nodes nor on one that joins a topic full of clearings', () =>
+    lots(
+      ({ world, set, open, churn, metric }) => {
+        const maps = [1, 2, 3].map((pid) => open(pid))
+        for (const index of upTo(30)) set(1, `long.${index}`, 1)
+        world.crash(3)
+        world.run(15_000)
+        churn(1, 100)
+        maps[2] = open(4, '>', 0)
+        churn(1, 100)
+        expect(maps.map(({ live }) => live.values.size)).toEqual([30, 30, 30])
+        expect([1, 2, 4].map((pid) => metric(pid, 'evictions_total'))).toEqual([0, 0, 0])
+      },
+      { retainBytes: 52_000 },
+      { peers: 4 },
     ))
 
   it('a keeper that was lost ten minutes ago no longer holds up clearings', () =>

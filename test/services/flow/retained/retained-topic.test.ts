@@ -1,5 +1,6 @@
 /** What a node keeps of a retained topic, for how long, and whom it tells. */
 import * as t from 'io-ts'
+import { NEVER, of } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
@@ -112,6 +113,39 @@ describe('a subject', () => {
       },
       { peers: 1 },
     ))
+})
+
+describe('a topic', () => {
+  const entries = (world: World) => world.node(1).stats().flow?.presences
+
+  it.each([
+    ['a listener', (node: rx.ClusterNode) => rx.listen(node, Lines)],
+    ['a map', (node: rx.ClusterNode) => rx.retainedMap(node, Lines)],
+    ['a publish', (node: rx.ClusterNode) => NEVER.pipe(rx.publish(node, Lines, 'a'))],
+  ])('is released 20 s after %s has left, and leaves nothing', (_, use) =>
+    retaining(({ on, world }) => {
+      const flow = flowOf('test', world.node(1))
+      const { subscription } = on(2, use as never, 60_000)
+      const own = on(1, use as never, 60_000)
+      for (const one of [subscription, own.subscription]) one?.unsubscribe()
+      world.run(19_900)
+      expect(entries(world)).toBe(2)
+      world.run(200)
+      expect([entries(world), flow.listeners.taps.size, flow.publishers.dropTaps.size]).toEqual([0, 0, 0])
+    }),
+  )
+
+  it('stays while it has a message, and works again after its release', () =>
+    retaining(({ on, world, hear }) => {
+      const publishing = of(1).pipe(rx.publish(world.node(1), Lines, 'a'))
+      on(1, () => publishing, 79_000)
+      expect(entries(world)).toBe(1)
+      world.run(2_000)
+      expect(entries(world)).toBe(0)
+      const early = hear(2)
+      on(1, () => publishing)
+      expect([early, hear(3)].map(({ values }) => values.length)).toEqual([1, 1])
+    }))
 })
 
 it('a publisher follows its subjects, and all once it has more than 256', () =>

@@ -70,22 +70,31 @@ function setUp(keepers = [2]) {
   return { time, host, events, follow, take, answer }
 }
 
-it('the first round asks all keepers, and merges their entries with its own in order', () => {
+it('the first round asks all keepers for a count, then one and then the others for entries, and merges their entries with its own in order', () => {
   const { time, host, events, follow, take, answer } = setUp([2, 3])
   const own = entry(5, 2)
   host.history.add(own)
   const { feed, listener } = follow('a')
   for (const pid of [1, 4]) feed.want(pid)
-  const fetches = take()
-  expect(fetches.map(({ pid, question }) => [pid, question])).toEqual(
-    [2, 3, 4].map((pid) => [pid, ['lines', 'a', sumsOf([own])]]),
+  const counts = take()
+  expect(counts.map(({ pid, question }) => [pid, question])).toEqual(
+    [2, 3, 4].map((pid) => [pid, ['lines', 'a', sumsOf([own]), undefined, undefined, true]]),
   )
   host.history.forget('a')
   host.history.add(entry(5, 4, 2))
-  answer(fetches[0], fetched(2, 3, 250), fetched(2, 8, 60_000))
-  answer(fetches[1], fetched(3, 1), fetched(2, 3))
+  // These keepers answer as 0.6.0 does.
+  answer(counts[0], fetched(2, 3, 250))
+  answer(counts[1], fetched(3, 1))
+  answer(counts[2])
+  const first = take()
+  answer(first[0], fetched(2, 3, 250), fetched(2, 8, 60_000))
+  const others = take()
+  expect([...first, ...others].map(({ pid, question }) => [pid, question[2]])).toEqual([
+    [2, sumsOf([own])],
+    [3, sumsOf([own, entry(2, 3), entry(5, 4)])],
+  ])
   expect(listener.take()).toBe('')
-  answer(fetches[2])
+  answer(others[0], fetched(3, 1), fetched(2, 3))
   // Node 4 is no keeper, so others cannot ask it.
   expect([listener.take(), host.clock, events]).toEqual(['(1) (2) (3) (4) ready', 4, ['caught up']])
   expect([host.entriesOf()[2]?.bornMs, take(), time.tasks.size]).toEqual([750, [], 0])

@@ -1,0 +1,54 @@
+/** Waits, up to a limit, until a map has heard from everyone. */
+import { type Observable, defaultIfEmpty, defer, filter, map, take, takeUntil, tap } from 'rxjs'
+import { A_SIGNAL, untilAborted } from '../../../common/handlers/call-signal.ts'
+import { checkOptions, numberFrom } from '../../../common/model/check-arguments.ts'
+import { delayOf } from '../../../common/ports/long-timer.ts'
+import { inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
+import type { Mesh } from '../association/mesh.ts'
+import type { RetainedUpdate } from './map-update.ts'
+
+/** `joinCluster` forgets a crashed instance after about 22 s, and CoreDNS caches for 30 s. */
+const TIMEOUT_MS = 30_000
+const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }), signal: A_SIGNAL } }
+
+/** Options for `whenComplete` of a `retainedMap`. */
+export interface WhenCompleteOptions {
+  /** How long to wait, in milliseconds, or Infinity. Default: 30,000. */
+  readonly timeoutMs?: number | undefined
+  /** Ends the wait, which then errors with the signal's reason. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** See `RetainedMap.whenComplete`. */
+export function whenComplete(
+  updates: Observable<RetainedUpdate>,
+  { pid, environment }: Mesh,
+  topic: string,
+  options: WhenCompleteOptions,
+): Observable<boolean> {
+  checkOptions('whenComplete', options, OPTIONS)
+  const { timeoutMs = TIMEOUT_MS, signal } = options
+  const result = defer(() => {
+    let last: RetainedUpdate | undefined
+    const warn = (): void =>
+      environment.warn?.(
+        `the map of topic "${topic}" on node ${pid} may lack values, because ${doubtOf(last)} ` +
+          `after ${timeoutMs} ms: check that the other nodes are running and reachable`,
+      )
+    return updates.pipe(
+      tap((update) => (last = update)),
+      filter(({ complete, unreached }) => complete && unreached.length === 0),
+      take(1),
+      map(() => true),
+      takeUntil(delayOf(timeoutMs, environment.scheduler).pipe(tap(warn))),
+      defaultIfEmpty(false),
+    )
+  })
+  return untilAborted(result, signal).pipe(inSubscriberContext)
+}
+
+function doubtOf(update: RetainedUpdate | undefined): string {
+  if (update === undefined) return 'it is still loading'
+  const silent = [...update.waitingFor.map((pid) => `node ${pid}`), ...update.unreached]
+  return `it is still waiting for ${silent.join(', ')}`
+}
