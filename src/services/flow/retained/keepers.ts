@@ -1,6 +1,6 @@
 /** Tracks which nodes keep a topic, which do not, and which are unknown. */
 import { BehaviorSubject, ReplaySubject, type Subscription, count, merge, take } from 'rxjs'
-import { isClusterError } from '../../../common/model/cluster-error.ts'
+import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { observe } from '../observe.ts'
@@ -58,7 +58,12 @@ export class Keepers {
     const failures: unknown[] = []
     const entry = this.#announced.pipe(track(node, KEEPERS, name))
     life.add(entry.subscribe({ error: (error: unknown) => failures.push(error) }))
-    if (failures.length > 0) throw failures[0]
+    const [failure] = failures
+    if (isClusterError(failure, 'OVERLOADED')) {
+      const advice = 'Each retained topic takes one entry, so prefer one topic with many subjects'
+      throw new ClusterError('OVERLOADED', `${failure.message}. ${advice}`)
+    }
+    if (failures.length > 0) throw failure
     const closings = flow.presences.withdrawn.subscribe((record) => {
       if (record.name === KEEPERS.name && record.key === name) this.#empty.add(record.owner.pid)
     })

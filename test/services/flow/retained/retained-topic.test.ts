@@ -135,6 +135,15 @@ describe('a topic', () => {
     }),
   )
 
+  it('says that it needs a presence entry if none is left', () =>
+    retaining(
+      ({ on }) => {
+        const maps = upTo(3).map((at) => on(1, (node) => rx.retainedMap(node, { ...Lines, name: `${at}` })))
+        expect(maps[2]?.error?.message).toContain('prefer one topic with many subjects')
+      },
+      { limits: { maxDirectoryEntries: 2 } },
+    ))
+
   it('stays while it has a message, and works again after its release', () =>
     retaining(({ on, world, hear }) => {
       const publishing = of(1).pipe(rx.publish(world.node(1), Lines, 'a'))
