@@ -106,7 +106,7 @@ export const retainedInstancesScenario: Scenario = {
     })),
   protocol: (_node, _local, commands) => commands,
   checks: (world, plan) => {
-    const fleet = new Fleet(world as SimWorld)
+    const fleet = new Fleet(world as unknown as SimWorld)
     for (const atMs of [0, 1_000, 1_500]) world.at(atMs, () => fleet.start(2))
     for (const { atMs, name, args } of plan.commands) world.at(atMs, () => fleet.step(name, args as number))
     world.at(HEALED_MS, () => fleet.step('heal', 0))
