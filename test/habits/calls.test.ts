@@ -61,6 +61,9 @@ const WARNS: Rows = {
   'replyWith without a source': ({ node }) => rx.replyWith(node, () => 1),
   track: ({ node }) => of(1).pipe(rx.track(node, Online, 'ann'), retry(1)),
   'track without a source': ({ node }) => rx.track(node, Online, 'ann'),
+  publish: ({ node }) => of(1).pipe(rx.publish(node, News, 'a'), retry(1)),
+  'publish without a source': ({ node }) => rx.publish(node, News, 'a'),
+  'retainedMap whenComplete': ({ node }) => rx.retainedMap(node, Kept).whenComplete(),
   quorum: ({ node }) => node.inbox.pipe(rx.quorum(1), rxjs.timeout(100)),
   majority: ({ node }) =>
     node.inbox.pipe(rx.majority(node.peers), rx.retryBackoff({ count: 1, baseMs: 1 })),
@@ -159,7 +162,7 @@ function streamsOf(owner: keyof Parts, names: string): Rows {
 const OTHERS = {
   'sources of peers, which only observe': 'configFile dns seeds steady union',
   'operators that only transform their source': `bounded boundedMergeMap broadcast byPeer byType decodeMessage
-    dedupe fromPeer groupByPeer ofType retryBackoff suspect toPeer publish`,
+    dedupe fromPeer groupByPeer ofType retryBackoff suspect toPeer`,
   promises: `createNode joinCluster backupReplica backupStore inspectReplica recoverReplica restoreReplica
     restoreStore store.close replica.close`,
   'done when they return': `clearRetained connectStore createValve definePresence defineRequest defineStream

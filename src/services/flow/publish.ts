@@ -10,8 +10,10 @@ import {
 } from '../../common/model/check-arguments.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { countFailure } from '../../common/handlers/failure-reports.ts'
 import { traceHandler } from '../../common/handlers/trace-calls.ts'
 import { type Sink, emitOrFail } from '../../common/handlers/sink.ts'
+import { markedOperator } from '../../common/ports/awaited-calls.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
@@ -77,11 +79,13 @@ export function publish<Value extends AnySchema, T extends InputOf<Value> = Inpu
     if (to !== subject) checkArgument('publish', 'subject', to, A_SUBJECT)
     send(to, value)
   }
-  return (source) =>
-    flow.whileOpen((subscriber) => {
+  return markedOperator('publish', (source) =>
+    flow.whileOpen<T>((subscriber) => {
       subscriber.add(announce())
-      return source.pipe(tap(sendValue)).subscribe(subscriber)
-    })
+      const counted = countFailure<T>(node, `publish ${definition.name}`)
+      return source.pipe(tap(sendValue), counted).subscribe(subscriber)
+    }),
+  )
 }
 
 /**

@@ -2,6 +2,7 @@
 import { type Observable, defaultIfEmpty, defer, filter, map, take, takeUntil, tap } from 'rxjs'
 import { A_SIGNAL, untilAborted } from '../../../common/handlers/call-signal.ts'
 import { checkOptions, numberFrom } from '../../../common/model/check-arguments.ts'
+import { marked } from '../../../common/ports/awaited-calls.ts'
 import { delayOf } from '../../../common/ports/long-timer.ts'
 import { inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
 import type { Mesh } from '../association/mesh.ts'
@@ -44,7 +45,7 @@ export function whenComplete(
       defaultIfEmpty(false),
     )
   })
-  return untilAborted(result, signal).pipe(inSubscriberContext)
+  return marked('whenComplete', untilAborted(result, signal).pipe(inSubscriberContext))
 }
 
 function doubtOf(update: RetainedUpdate | undefined): string {
