@@ -11,7 +11,6 @@ import {
   Observable,
   type Operator,
   type OperatorFunction,
-  type Subscriber,
   type Subscription,
   lastValueFrom,
 } from 'rxjs'
@@ -31,7 +30,7 @@ const suspects = new Map<object, { readonly name: string; readonly site: Error }
 const durableResults = new WeakSet<object>()
 let isCheckScheduled = false
 
-/** Its fields are not private, because a proxy or a multicast of RxJS 6 inherits from it. */
+/** Its fields are not private, so that it works behind a proxy, as other Observables do. */
 class MarkedCall<T> extends Observable<T> {
   readonly callName: string
   readonly inner: Observable<T>
@@ -42,9 +41,10 @@ class MarkedCall<T> extends Observable<T> {
   isSubscribed = false
 
   constructor(name: string, inner: Observable<T>, change?: Observable<unknown>) {
-    super(subscribeToInner as (subscriber: Subscriber<T>) => Subscription)
+    super()
     this.callName = name
-    this.inner = inner
+    // RxJS follows `source` if its own `subscribe` is applied to this.
+    this.inner = this.source = inner
     this.change = change
   }
 
@@ -62,6 +62,13 @@ class MarkedCall<T> extends Observable<T> {
     Object.defineProperty(this, 'then', field)
   }
 
+  /** Goes straight to the call: a subscription of its own would cost a tenth of a local read. */
+  override subscribe(next?: unknown, error?: unknown, complete?: unknown): Subscription {
+    this.isSubscribed = true
+    if (suspects.size > 0) suspects.delete(this)
+    return this.inner.subscribe(next as never, error as never, complete as never)
+  }
+
   /** Keeps the mark of an operator such as `quorum` in the pipe of an unmarked source. */
   override lift<R>(operator?: Operator<T, R>): Observable<R> {
     return new MarkedCall(this.callName, super.lift(operator), this.change)
@@ -73,12 +80,6 @@ class MarkedCall<T> extends Observable<T> {
     if (piped?.constructor !== Observable) return piped
     return new MarkedCall(this.callName, piped, this.change)
   }
-}
-
-function subscribeToInner<T>(this: MarkedCall<T>, subscriber: Subscriber<T>): Subscription {
-  this.isSubscribed = true
-  if (suspects.size > 0) suspects.delete(this)
-  return this.inner.subscribe(subscriber)
 }
 
 /** Marks the result of a public call that has an effect or a single result. */

@@ -23,6 +23,8 @@ import { traceHandler } from '../../common/handlers/trace-calls.ts'
 import { reportHandlerFailure } from '../../common/handlers/failure-reports.ts'
 import { type CallMeter, isLibraryCall } from '../flow/call-meters.ts'
 
+const SENT = { toIncarnation: ALREADY_SENT }
+
 /** What `replyWith` and `handle` have in common. */
 export interface AnswerOptions {
   /** Receives each request whose handler failed. */
@@ -152,7 +154,8 @@ export class Answer {
     }
     handlers.observer?.replied?.(this.#replier.name)
     const takesMore = this.#sink.send(outgoing)
-    subscriber.next(this.#sink.isOfCall ? { ...outgoing, toIncarnation: ALREADY_SENT } : outgoing)
+    if (this.#sink.isOfCall) Object.assign(outgoing, SENT)
+    subscriber.next(outgoing)
     return takesMore && this.#isOpen
   }
 
