@@ -15,9 +15,13 @@ const USAGE_PRELUDE = [
   "import { serve, definePresence, defineTopic, listen, presence, publish, track } from 'rx-cluster'",
   "import { configFile, dns, fixed, seeds, steady, union } from 'rx-cluster/discovery'",
   "declare const node: import('rx-cluster').ClusterNode",
-  "declare const Vote: t.Type<{ type: 'vote'; term: number }>",
   'declare const save: (message: unknown) => Promise<void>',
 ].join(';')
+
+/** The samples use io-ts up to 0.5.0, and zod after that. */
+const IO_TS_PRELUDE = "declare const Vote: t.Type<{ type: 'vote'; term: number }>"
+const ZOD_PRELUDE =
+  "import { z } from 'zod';declare const Vote: z.ZodObject<{ type: z.ZodLiteral<'vote'>; term: z.ZodNumber }>"
 
 /** Only `check:package` installs this package. */
 const NEST_TESTING = `declare module '@nestjs/testing' {
@@ -70,7 +74,8 @@ function writeSamples(cwd, path) {
   for (const [index, { groups: { kind, file, code } = {} }] of samples.entries()) {
     const target = join(cwd, 'samples', path, file ?? `${index + 1}.ts`)
     mkdirSync(dirname(target), { recursive: true })
-    writeFileSync(target, `${kind === ' usage' ? USAGE_PRELUDE : ''}\n${code}`)
+    const prelude = `${USAGE_PRELUDE};${/\bz\./.test(code ?? '') ? ZOD_PRELUDE : IO_TS_PRELUDE}`
+    writeFileSync(target, `${kind === ' usage' ? prelude : ''}\n${code}`)
   }
   return samples.length
 }
