@@ -37,6 +37,7 @@ const NAMES = [
   'resources/churn',
   'resources/peers',
   'resources/replicas',
+  'ageing/ageing',
   'codec/codec',
   'codec/decode',
   'raft/raft',
