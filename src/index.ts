@@ -159,6 +159,7 @@ export type { WhenCompleteOptions } from './services/flow/retained/when-complete
 export * from './services/flow/serve.ts'
 export * from './services/flow/track.ts'
 export type { PublishOptions } from './services/flow/outgoing-headers.ts'
+export { originalError } from './services/flow/streams/handler-error.ts'
 export { type Valve, createValve } from './services/flow/streams/valve.ts'
 export * from './services/flow/topics/subject-token.ts'
 export type { Missed, TopicMessage } from './services/flow/topics/topic-carrier.ts'

@@ -56,6 +56,7 @@ import { logToNest } from './log-to-nest.ts'
 import { usersOf } from './node-users.ts'
 import { PatternMeters } from './pattern-meters.ts'
 import { INTERNAL_ERROR, ReplyWriter } from './replies.ts'
+import { RequestLimit } from './request-limit.ts'
 import { PING, type Packet, SERVICE_RULES, defineService, parsePacket } from './service.ts'
 
 /** Options for `ClusterServer`. */
@@ -66,6 +67,12 @@ export interface ClusterServerOptions {
   readonly service: string
   /** How long `close` waits for running handlers, in milliseconds. Default: 10,000. */
   readonly gracePeriod?: number | undefined
+  /**
+   * How many message handlers run at once, such as the size of their database pool. Further requests
+   * wait at this instance, where they can be shed. A handler counts until its promise has settled
+   * and its Observable has ended. Events and health checks do not wait. Default: no limit.
+   */
+  readonly concurrency?: number | undefined
   /**
    * How many event handlers run at once for each calling node, or `Infinity`. Further events wait
    * in order. Default: 1,000.
@@ -82,6 +89,7 @@ const OPTIONS = {
   required: SERVICE_RULES,
   optional: {
     gracePeriod: countFrom({ min: 0 }),
+    concurrency: countFrom({ min: 1 }),
     maxConcurrentEvents: countFrom({ min: 1 }),
     shed: A_BOOLEAN,
   },
@@ -112,6 +120,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
   readonly #options: ClusterServerOptions
   /** Also counts cancelled handlers, until their promises settle. */
   readonly #running = new BehaviorSubject(0)
+  readonly #limit: RequestLimit | undefined
   readonly #events = new Set<Subscription>()
   readonly #queues: EventQueues
   readonly #meters: PatternMeters
@@ -126,6 +135,8 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
     super()
     checkOptions('ClusterServer', options, OPTIONS)
     this.#options = options
+    const { concurrency = Infinity } = options
+    this.#limit = concurrency < Infinity ? new RequestLimit(concurrency) : undefined
     this.#queues = new EventQueues(options.maxConcurrentEvents ?? 1_000)
     this.#meters = new PatternMeters(options.node, 'provider', options.service)
     logToNest(options.node)
@@ -145,6 +156,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
       defersAccept: true,
       waitsIfBusy: true,
       slots: { concurrency: Infinity, running: 0 },
+      limit: this.#limit,
       buffering: BUFFERING,
       until,
       run: (request, served) => {
@@ -262,7 +274,7 @@ export class ClusterServer extends Server implements CustomTransportStrategy {
           return call.end()
         }
         const context = new ClusterContext([request.pid, pattern, metadata, served])
-        void this.#run(handler, data, context, call, subscriber)
+        void this.#run(handler, data, context, call, subscriber, this.#limit?.begin())
       })
     return traceHandler(node, request, answer, this.#nameOf(pattern, handler))
   }

@@ -90,6 +90,7 @@ export function callSetup(
     idempotent: false,
     attempts: { left: ATTEMPTS_MAX },
     history,
+    errand: undefined,
     decode: decoderOf(isText),
     demand: DEMAND,
     demandBytes: DEMAND_BYTES,

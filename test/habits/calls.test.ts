@@ -166,7 +166,7 @@ const OTHERS = {
   promises: `createNode joinCluster backupReplica backupStore inspectReplica recoverReplica restoreReplica
     restoreStore store.close replica.close`,
   'done when they return': `clearRetained connectStore createValve definePresence defineRequest defineStream
-    defineTopic expectErrors fileStorage health instrument ipv4Address ipv4Pid isClusterError logTo
+    defineTopic expectErrors fileStorage health instrument ipv4Address ipv4Pid isClusterError logTo originalError
     memoryTransport metricsText natsTransport oneOf openNode openReplica openStore ordinalPid parseRecording
     pause publishOne renderRecording reply subjectToken node.addPeer node.removePeer node.delPeer
     node.consumeReplies node.ignoreReplies node.stats node.channel node.recording node.pause

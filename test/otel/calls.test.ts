@@ -8,7 +8,7 @@ import {
   NodeTracerProvider,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node'
-import { throwError } from 'rxjs'
+import { NEVER, throwError } from 'rxjs'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { ClusterClient, ClusterServer } from '../../src/nestjs.ts'
@@ -77,6 +77,18 @@ it('names a stream, and records its error', async () => {
   await vi.waitFor(() =>
     expect(spans()).toEqual(['numbers: numbers DOWN', 'numbers: numbers REMOTE_ERROR']),
   )
+})
+
+it.each([2, rx.oneOf()])('marks a call to %j that a timeout signal ends, and not one that is cancelled', async (target) => {
+  instrumentBoth({ tracer, spanNames: 'call' })
+  const Hang = rx.defineRequest({ name: 'hang', request: Number.isInteger as never, reply: Number.isInteger as never })
+  const hanging = rx.handle(server, Hang, () => NEVER, { offer: true }).subscribe()
+  const cancelled = new AbortController()
+  const calls = [AbortSignal.timeout(20), cancelled.signal].map((signal) => outcomeOf(rx.request(caller, target, Hang, 1 as never, { signal })))
+  cancelled.abort()
+  await Promise.all(calls)
+  hanging.unsubscribe()
+  expect(spans().filter((span) => span !== 'hang: hang' && !span.endsWith('NOT_SERVED'))).toEqual(['hang: hang TimeoutError'])
 })
 
 it('marks the spans of a Nest message and event that throw', async () => {

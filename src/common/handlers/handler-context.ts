@@ -9,8 +9,16 @@ export function remainingMsOf(signal: AbortSignal): number | undefined {
   return contexts.get(signal)?.remainingMs
 }
 
+/** Returns the context of the handler whose signal this is, if it has a deadline. */
+export function contextOf(signal: AbortSignal): CallContext | undefined {
+  return contexts.get(signal)
+}
+
 /** Creates the signal lazily: it costs more than a small request, and few handlers read it. */
 export class CallContext implements HandlerContext {
+  /** Whether the handler has its result, or its caller has left. */
+  hasEnded = false
+  #onEnded: ((wasLeft: boolean) => void)[] | undefined
   #controller: AbortController | undefined
   #isAborted = false
   #clock: Pick<Environment, 'monotonicMs'> | undefined
@@ -34,8 +42,19 @@ export class CallContext implements HandlerContext {
     this.#deadlineMs = deadlineMs
   }
 
+  whenEnded(listener: (wasLeft: boolean) => void): void {
+    ;(this.#onEnded ??= []).push(listener)
+  }
+
+  end(wasLeft: boolean): void {
+    if (this.hasEnded) return
+    this.hasEnded = true
+    if (this.#onEnded !== undefined) for (const listener of this.#onEnded) listener(wasLeft)
+  }
+
   abort(): void {
     this.#isAborted = true
+    this.end(true)
     this.#controller?.abort()
   }
 }

@@ -17,7 +17,15 @@ export type StartCall<T> = (
 /** Publishes each subscription on the diagnostics channel of requests, which may add headers. */
 export function traceCall<T>(
   mailbox: object,
-  { target, name, value, headers }: Pick<FlowRequest, 'target' | 'name' | 'value' | 'headers'>,
+  {
+    target,
+    name,
+    value,
+    headers,
+    signal,
+  }: Pick<FlowRequest, 'target' | 'name' | 'value' | 'headers'> & {
+    readonly signal?: AbortSignal | undefined
+  },
   start: StartCall<T>,
   called: string = name,
 ): Observable<T> {
@@ -27,7 +35,7 @@ export function traceCall<T>(
     const envelope = { pid, msg: { request: name, value }, headers }
     return traceSubscriptions(
       OPERATIONS.request,
-      { mailbox, envelope, name: called },
+      { mailbox, envelope, name: called, signal },
       (traced, fail) =>
         new Observable<T>((inner) => start(inner, plainHeaders(traced.headers), fail)),
     ).subscribe(subscriber)

@@ -102,6 +102,8 @@ export class ClusterError extends Error {
    * error has no such list.
    */
   readonly issues: readonly string[]
+  /** The name of the request or stream that has failed. `CLOSED`, and other errors, have none. */
+  declare readonly service?: string
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })
@@ -127,6 +129,12 @@ nameErrors(ClusterError, 'ClusterError')
 
 // Of the prototype, so that no inspection of an error shows it.
 Object.defineProperty(ClusterError.prototype, IS_CLUSTER_ERROR, { value: true })
+
+/** Names the request or stream in the error of a call. Many calls may share one `CLOSED`. */
+export function withService<E>(error: E, service: string): E {
+  const isOwn = isClusterError(error) && error.code !== 'CLOSED'
+  return isOwn ? Object.assign(error, { service }) : error
+}
 
 /** Sets the `name` of the errors of a class. */
 export function nameErrors(of: { readonly prototype: Error }, name: string): void {

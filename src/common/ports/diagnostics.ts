@@ -12,6 +12,7 @@ import type {
   OperationMessage,
   SendMessage,
 } from '../model/diagnostic-message.ts'
+import { textProperty } from '../base/thrown-text.ts'
 import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../model/envelope.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import type { Receipts } from './mailbox.ts'
@@ -59,14 +60,23 @@ export type FailOperation = (error: unknown) => void
  */
 export function traceSubscriptions<E extends object, T>(
   channels: Operations<E>,
-  { mailbox, envelope, name }: Pick<OperationMessage<E>, 'mailbox' | 'envelope' | 'name'>,
+  {
+    mailbox,
+    envelope,
+    name,
+    signal,
+  }: Pick<OperationMessage<E>, 'mailbox' | 'envelope' | 'name'> & {
+    readonly signal?: AbortSignal | undefined
+  },
   source: (envelope: E, fail: FailOperation) => Observable<T>,
 ): Observable<T> {
   const traced = new Observable<T>((subscriber) => {
     const message: OperationMessage<E> = { mailbox, envelope, ...(name && { name }) }
     const subscribe = (): void => {
       const fail: FailOperation = (error) => publishError(channels, message, error)
-      source(withHeaders(message), fail).pipe(publishEnd(channels, message)).subscribe(subscriber)
+      source(withHeaders(message), fail)
+        .pipe(publishEnd(channels, message, signal))
+        .subscribe(subscriber)
     }
     channels.start.runStores(message, () => {
       if (message.run === undefined) subscribe()
@@ -99,9 +109,15 @@ export function traceDelivery(
 function publishEnd<E extends object, T>(
   channels: Operations<E>,
   message: OperationMessage<E>,
+  signal?: AbortSignal,
 ): MonoTypeOperatorFunction<T> {
   return tap({
     error: (error: unknown) => publishError(channels, message, error),
+    unsubscribe: () => {
+      // A signal ends its call by unsubscribing. That of `AbortSignal.timeout` is no cancellation.
+      const reason: unknown = signal?.reason
+      if (textProperty(reason, 'name') === 'TimeoutError') publishError(channels, message, reason)
+    },
     finalize: () => {
       channels.asyncStart.publish(message)
       channels.asyncEnd.publish(message)

@@ -13,6 +13,7 @@ import { isLibraryCall } from './call-meters.ts'
 import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
 import { flowOf } from './flow.ts'
 import { ATTEMPTS_MAX } from './streams/call-setup.ts'
+import { errandOf } from './streams/errand.ts'
 import { serviceId } from './streams/service-id.ts'
 import type { OpenValve, Valve } from './streams/valve.ts'
 
@@ -76,7 +77,13 @@ export function streamOf<Value extends AnySchema>(
   const service = serviceId('stream', definition.name)
   const history = { wasTooLate: false }
   const decode = decoderOf(definition.value)
-  const traced = { target, name: definition.name, value, headers: options.headers }
+  const traced = {
+    target,
+    name: definition.name,
+    value,
+    headers: options.headers,
+    signal: options.signal,
+  }
   return traceCall(node, traced, (subscriber, headers) => {
     const meter = isLibraryCall(definition.name)
       ? undefined
@@ -93,6 +100,7 @@ export function streamOf<Value extends AnySchema>(
         idempotent,
         attempts: { left: maxAttempts },
         history,
+        errand: errandOf(options.signal, service, timeoutMs),
         decode,
         demand,
         demandBytes,

@@ -1,7 +1,7 @@
 /** The end of a request that has a definition: decodes its reply, and counts its outcome. */
 import { Observable, type Observer, type Subscriber, type TeardownLogic } from 'rxjs'
 import type { CallMeter } from '../flow/call-meters.ts'
-import { ClusterError } from '../../common/model/cluster-error.ts'
+import { ClusterError, withService } from '../../common/model/cluster-error.ts'
 import type { Envelope } from '../../common/model/envelope.ts'
 import type { RequestDefinition } from './request-definition.ts'
 
@@ -59,7 +59,7 @@ class ReplyReader implements Observer<Envelope> {
 
   error(error: unknown): void {
     this.#takeMeter()?.fail(this.#startMs, error)
-    this.#subscriber.error(error)
+    this.#subscriber.error(withService(error, this.#definition.name))
   }
 
   complete(): void {

@@ -11,6 +11,7 @@ import { contextForOneRun } from '../../common/ports/subscriber-context.ts'
 import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests, type RequestHandle, type Requester } from './pending-requests.ts'
 import { remoteError } from '../flow/streams/handler-error.ts'
+import { serviceId } from '../flow/streams/service-id.ts'
 import type { Deadlines } from '../flow/streams/deadlines.ts'
 import { unmarked } from '../../common/ports/awaited-calls.ts'
 
@@ -129,7 +130,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
   }
 
   #onErrorReply(pid: Pid, cause: ReplyError): void {
-    const error = remoteError(pid, cause)
+    const { name } = this.#options
+    const error = remoteError(pid, cause, name === undefined ? name : serviceId('request', name))
     if (cause.refused !== true) return this.onError(error)
     // The reply may have overtaken the receipt.
     this.#delivery?.unsubscribe()

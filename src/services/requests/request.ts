@@ -357,7 +357,7 @@ function send(
   const start = (subscriber: Subscriber<Envelope>): void => {
     const own = withoutForeignId(outgoing)
     if (!OPERATIONS.request.hasSubscribers) return replyTo(own, subscriber)
-    const operation = { mailbox, envelope: own, name }
+    const operation = { mailbox, envelope: own, name, signal: options.signal }
     const replies = (envelope: OutgoingEnvelope): Observable<Envelope> =>
       new Observable((traced) => replyTo(envelope, traced))
     traceSubscriptions(OPERATIONS.request, operation, replies).subscribe(subscriber)

@@ -12,6 +12,7 @@ import { GRACE_MS } from '../flow/association/association.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
 import type { Flow } from '../flow/flow.ts'
 import type { Attempts, History } from '../flow/streams/call-setup.ts'
+import { errandOf } from '../flow/streams/errand.ts'
 import type { ServiceId } from '../flow/streams/service-id.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 import type { Envelope, ReplyError } from '../../common/model/envelope.ts'
@@ -66,6 +67,7 @@ export function serviceRequest(
           idempotent,
           attempts: shared ?? { left: maxAttempts },
           history,
+          errand: errandOf(request.signal, service, timeoutMs),
           decode: undefined,
           demand: 1,
           demandBytes: 1,

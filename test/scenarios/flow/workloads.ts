@@ -26,6 +26,8 @@ interface Load {
   readonly inFlight?: number
   /** Returns the duration of a handler that starts now, if not that of its job. */
   readonly slowMs?: (nowMs: number) => number | undefined
+  /** A gateway stands between: for each job it makes so many calls in a row, and then works itself. */
+  readonly gateway?: { readonly calls: number; readonly afterMs: number }
 }
 
 interface Dice {
@@ -90,6 +92,26 @@ export const WORKLOADS = {
     const leavesMs = timeoutMs * between(0.2, 0.6)
     return { jobs: arrivals(between(1.2, 3), leavesMs / 6, (12 * leavesMs) / timeoutMs, () => ({ leavesMs })) }
   },
+  'batch with an RxJS timeout': ({ slots, callers, timeoutMs, between, atOnce }) => {
+    const leavesMs = timeoutMs * between(0.2, 0.6)
+    const jobs = atOnce(200, () => leavesMs * between(0.1, 0.2)).map((job) => ({ ...job, leavesMs }))
+    return { jobs, inFlight: Math.ceil((slots * between(4, 9)) / callers) }
+  },
+  'calls in a row': ({ timeoutMs, between, arrivals }) => {
+    const [calls, ms] = [Math.floor(between(2, 5)), timeoutMs * between(0.03, 0.1)]
+    return { jobs: arrivals(between(0.5, 1.4), calls * ms, 6, () => ({ ms: ms * between(0.5, 1.5) })), gateway: { calls, afterMs: 0 } }
+  },
+  'work after a call': ({ timeoutMs, between, arrivals }) => {
+    const ms = timeoutMs * between(0.08, 0.2)
+    const gateway = { calls: 1, afterMs: timeoutMs * between(0.1, 0.5) }
+    return { jobs: arrivals(between(0.5, 1.4), ms, 5, () => ({ ms: ms * between(0.5, 1.5) })), gateway }
+  },
+  'switchMap before a gateway': ({ timeoutMs, between, arrivals }) => {
+    const [ms, gapMs, spread] = [timeoutMs * between(0.03, 0.1), timeoutMs * between(0.1, 0.3), between(0, 1) ** 2]
+    const word = () => ({ gapsMs: Array.from({ length: between(1, 8) }, () => gapMs * between(1 - spread, 1 + spread)) })
+    const gateway = { calls: Math.floor(between(1, 3)), afterMs: timeoutMs * between(0, 0.2) }
+    return { jobs: arrivals(between(0.1, 0.5) / gateway.calls, ms, 4, word), gateway }
+  },
 } satisfies Record<string, (dice: Dice) => Load>
 
 export type Kind = keyof typeof WORKLOADS
@@ -119,24 +141,36 @@ function deafTimer(ms: number): PromiseLike<number> {
 }
 
 function run(build: Build, kind: Kind, seed: number, options: { shed?: false }) {
-  const { jobs, inFlight, slowMs, providers, concurrency, callers, isDeaf } = draw(kind, seed)
+  const { jobs, inFlight, slowMs, gateway, providers, concurrency, callers, isDeaf } = draw(kind, seed)
   const isNumber = (value: unknown): value is number => typeof value === 'number'
   const Work = build.defineRequest({ name: 'work', request: isNumber, reply: isNumber })
+  const Page = build.defineRequest({ name: 'page', request: isNumber, reply: isNumber })
   let [answered, failed, running, startMs] = [0, 0, callers, 0]
   const call = (node: Library.ClusterNode, { ms, timeoutMs, leavesMs, gapsMs = [] }: Job) =>
     rx.concat(rx.of(0), ...gapsMs.map((gapMs) => rx.timer(gapMs))).pipe(
-      rx.switchMap(() => build.request(node, build.oneOf(), Work, ms, { timeoutMs })),
+      rx.switchMap(() => build.request(node, build.oneOf(), gateway ? Page : Work, ms, { timeoutMs })),
       leavesMs === undefined ? rx.identity : rx.timeout(leavesMs),
       rx.tap({ complete: () => answered++ }),
       rx.catchError(() => (failed++, rx.EMPTY)),
     )
-  build.simulate({ seed, peers: providers + callers, connected: true }, (world) => {
+  build.simulate({ seed, peers: providers + callers + (gateway ? 1 : 0), connected: true }, (world) => {
     for (let pid = 1; pid <= providers; pid++) {
       const work = ({ msg }: { msg: number }) => {
         const ms = slowMs?.(world.nowMs - startMs) ?? msg
         return isDeaf ? deafTimer(ms) : rx.timer(ms)
       }
       world.as(pid, (node) => build.handle(node, Work, work, { offer: true, concurrency, ...options }).subscribe())
+    }
+    if (gateway !== undefined) {
+      world.as(providers + callers + 1, (node) => {
+        const page = ({ msg }: { msg: number }, _: unknown, { signal }: Library.HandlerContext) =>
+          rx.range(0, gateway.calls).pipe(
+            rx.concatMap(() => build.request(node, build.oneOf(), Work, msg, { signal })),
+            rx.last(),
+            rx.concatMap(() => rx.timer(gateway.afterMs)),
+          )
+        build.handle(node, Page, page, { offer: true, ...options }).subscribe()
+      })
     }
     world.run(100)
     startMs = world.nowMs

@@ -15,16 +15,23 @@ export type Availability = (offer: Offer) => 'ready' | 'full' | 'away'
 export class Balancer {
   readonly offers = new Map<Pid, Offer>()
   readonly #outliers = new Outliers()
-  readonly results: CallResults = new CallResults(this.offers, this.#outliers)
+  readonly results: CallResults
   readonly #environment: Pick<Environment, 'random'>
   #lastOrder = 0
 
-  constructor(environment: Pick<Environment, 'random'>) {
+  constructor(environment: Pick<Environment, 'random' | 'monotonicMs'>) {
+    this.results = new CallResults(this.offers, this.#outliers, environment)
     this.#environment = environment
   }
 
   get ejected(): number {
     return this.#outliers.ejected.size
+  }
+
+  /** One provider with `shed: false` keeps all calls, and their order. */
+  get allowsShedding(): boolean {
+    for (const offer of this.offers.values()) if (!offer.allowsShedding) return false
+    return true
   }
 
   add(record: DirectoryRecord): void {
@@ -50,10 +57,12 @@ export class Balancer {
   /**
    * Chooses the offer with the least load; ties rotate. A slow provider gets the calls for which the
    * others have no room, and a failing one gets calls only if no other is reachable. One that the
-   * call has tried gets it only if no other is free.
+   * call has tried gets it only if no other is free, and one that has rejected it only if no other
+   * could take it later.
    */
   choose(availability: Availability, nowMs: number, setup: CallSetup): Offer | undefined {
     this.results.judgeOpenStreams(nowMs)
+    const avoided = this.#avoidedBy(setup, availability)
     let best: Offer | undefined
     let bestRank = Infinity
     let bestLoad = Infinity
@@ -61,7 +70,7 @@ export class Balancer {
     for (const offer of this.offers.values()) {
       const state = availability(offer)
       if (state !== 'away' && offer.reputation.ejectedAs !== 'failing') hasWorking = true
-      if (state !== 'ready' || !offer.hasFreeSlot) continue
+      if (state !== 'ready' || !offer.hasFreeSlot || avoided?.has(offer) === true) continue
       const rank = this.#rankOf(offer, nowMs, setup)
       const load = this.#loadOf(offer, nowMs)
       if (best && (rank - bestRank || load - bestLoad || offer.order - best.order) >= 0) continue
@@ -83,6 +92,16 @@ export class Balancer {
     if (best.turns > 0) best.turns--
     this.#outliers.started(best.reputation, nowMs, isProbe)
     return best
+  }
+
+  #avoidedBy({ history }: CallSetup, availability: Availability): WeakSet<Offer> | undefined {
+    const rejectedBy = history?.rejectedBy
+    if (rejectedBy === undefined) return undefined
+    for (const offer of this.offers.values()) {
+      const isUsable = availability(offer) !== 'away' && offer.reputation.ejectedAs === undefined
+      if (isUsable && !rejectedBy.has(offer)) return rejectedBy
+    }
+    return undefined
   }
 
   /**

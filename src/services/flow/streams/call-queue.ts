@@ -1,5 +1,6 @@
 /** The calls of one service that wait for a provider. */
 import type { Call } from './call.ts'
+import type { Errand } from './errand.ts'
 import { REFUSALS_PER_ARRIVAL, isLongWait } from './shedding.ts'
 
 /**
@@ -8,23 +9,32 @@ import { REFUSALS_PER_ARRIVAL, isLongWait } from './shedding.ts'
  */
 export const OVERTAKES_MAX = 20
 
-/** A call that a provider has sent back goes in front of those that were never sent. */
+/**
+ * A call that a provider has sent back goes in front of those that were never sent. Under overload,
+ * the calls of handlers that have waited long come next: work that has begun is finished first.
+ */
 export class CallQueue {
   /** How many stale calls may still be shed in favour of newer calls. */
   refusals = 0
   /** The call that has arrived last. It may have left since. */
   latest: Call | undefined
+  /** Whether a call has waited here that some providers must not get, so that later ones may pass it. */
+  hasRejected = false
   readonly #returned = new Set<Call>()
+  readonly #begun = new Set<Call>()
   readonly #unsent = new Set<Call>()
   readonly #retries = new Set<Call>()
+  /** The calls in `#unsent` of each handler. They move ahead with a later one, to keep their order. */
+  readonly #unsentOf = new Map<Errand, Set<Call>>()
   #overtakes = 0
 
   get size(): number {
-    return this.#returned.size + this.#unsent.size + this.#retries.size
+    return this.#returned.size + this.#begun.size + this.#unsent.size + this.#retries.size
   }
 
   *[Symbol.iterator](): Iterator<Call> {
     yield* this.#returned
+    yield* this.#begun
     for (const call of this.#retries) {
       if (this.#overtakes < OVERTAKES_MAX) break
       yield call
@@ -33,13 +43,27 @@ export class CallQueue {
     yield* this.#retries
   }
 
-  /** The parts of the queue, each with its oldest call first. */
+  /** The parts of the queue, each with its oldest call first, in the order in which they are shed. */
   get parts(): readonly Iterable<Call>[] {
-    return [this.#returned, this.#unsent, this.#retries]
+    return [this.#returned, this.#unsent, this.#retries, this.#begun]
   }
 
-  add(call: Call): this {
-    ;(call.wasSent ? this.#returned : call.isRetry ? this.#retries : this.#unsent).add(call)
+  /** @param hasBegun whether the call goes ahead of the first calls of other handlers */
+  add(call: Call, hasBegun = false): this {
+    const { errand, history } = call.setup
+    this.hasRejected ||= history?.rejectedBy !== undefined
+    if (call.wasSent) this.#returned.add(call)
+    else if (call.isRetry) this.#retries.add(call)
+    else if (errand === undefined) this.#unsent.add(call)
+    else if (hasBegun) {
+      for (const one of [...(this.#unsentOf.get(errand) ?? []), call]) {
+        this.delete(one)
+        this.#begun.add(one)
+      }
+    } else {
+      this.#unsent.add(call)
+      this.#unsentOf.set(errand, (this.#unsentOf.get(errand) ?? new Set<Call>()).add(call))
+    }
     return this
   }
 
@@ -58,6 +82,12 @@ export class CallQueue {
   }
 
   delete(call: Call): void {
-    if (!this.#unsent.delete(call) && !this.#returned.delete(call)) this.#retries.delete(call)
+    if (!this.#unsent.delete(call)) {
+      if (!this.#returned.delete(call) && !this.#begun.delete(call)) this.#retries.delete(call)
+      return
+    }
+    const { errand } = call.setup
+    const others = errand && this.#unsentOf.get(errand)
+    if (others?.delete(call) === true && others.size === 0) this.#unsentOf.delete(errand as Errand)
   }
 }

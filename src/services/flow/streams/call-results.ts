@@ -1,14 +1,15 @@
 /** Learns from the calls of one service whether it is overloaded, and which providers are outliers. */
 import { ChurnSet } from '../../../common/base/churn-map.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Environment } from '../../../common/ports/environment.ts'
 import type { OneOf } from '../../../common/ports/flow-port.ts'
 import type { CallSetup } from './call-setup.ts'
+import { AT_DEADLINE, type Errand } from './errand.ts'
+import { HiddenTimeout } from './hidden-timeout.ts'
 import type { Offer } from './offer.ts'
 import type { Outliers, Timing } from './outliers.ts'
 import { type Ending, NO_EVIDENCE, type Shedding, learn } from './shedding.ts'
 
-/** An inner call that has inherited the deadline fails a timer's tick before that deadline. */
-const AT_DEADLINE = 0.99
 /** A stream that is still open is judged between these ages. */
 const [JUDGED_MS_MIN, JUDGED_MS_MAX] = [250, 30_000]
 const JUDGE_EVERY_MS = 50
@@ -27,6 +28,7 @@ export interface Placement {
   readonly timeoutMs: number
   /** How long the call has waited for a slot, up to its timeout; undefined if it is never shed. */
   readonly waitedMs: number | undefined
+  readonly errand: Errand | undefined
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
@@ -36,31 +38,37 @@ export interface Placement {
   stopFollowing: (() => void) | undefined
 }
 
+type Clock = Pick<Environment, 'monotonicMs'>
+
 interface PlacedCall {
   readonly setup: CallSetup
   readonly isSheddable: boolean
   readonly waitedMs: number
+  readonly priorMs: number
 }
 
 /** The results that one caller has seen. */
 export class CallResults {
   shedding: Shedding = NO_EVIDENCE
+  readonly #hiddenTimeout = new HiddenTimeout()
   readonly #offers: ReadonlyMap<Pid, Offer>
   readonly #outliers: Outliers
+  readonly #clock: Clock
   /** The streams that are not yet judged, oldest first. */
   readonly #open = new ChurnSet<Placement>()
   #judgedMs = 0
   /** How long the recent failures have taken. */
   #failureAgeMs = 0
 
-  constructor(offers: ReadonlyMap<Pid, Offer>, outliers: Outliers) {
+  constructor(offers: ReadonlyMap<Pid, Offer>, outliers: Outliers, clock: Clock) {
+    this.#clock = clock
     this.#offers = offers
     this.#outliers = outliers
   }
 
   /** Notes that a call goes to an offer. */
   place(call: PlacedCall, offer: Offer, nowMs: number): Placement {
-    const { service, target, timeoutMs } = call.setup
+    const { service, target, timeoutMs, errand } = call.setup
     // Some keys fail or take longer than others, whichever provider has them.
     const isKeyed = (target as OneOf).key !== undefined
     const placement: Placement = {
@@ -69,12 +77,15 @@ export class CallResults {
       startMs: nowMs,
       timeoutMs,
       waitedMs: call.isSheddable ? Math.min(call.waitedMs, timeoutMs) : undefined,
+      errand,
       isAccepted: false,
       isKeyed,
       isCounted: false,
       isTimed: false,
       stopFollowing: undefined,
     }
+    if (errand !== undefined && !isKeyed)
+      errand.waitedMs = Math.max(errand.waitedMs, call.priorMs + (placement.waitedMs ?? 0))
     if (service.kind === 'stream' && !isKeyed && this.#offers.size > 1) this.#open.add(placement)
     return placement
   }
@@ -109,9 +120,19 @@ export class CallResults {
     this.#time(placement, ageMs, outcome === 'done' ? 'answered' : 'cancelled')
   }
 
-  /** Notes that the caller of a cancelled call has given up. */
-  left(placement: Placement, nowMs: number): void {
-    this.#learn(placement, 'left', nowMs)
+  /**
+   * Notes that the caller of a cancelled call has left.
+   *
+   * @param isReplaced whether another call has followed at once
+   * @returns whether the caller may have run out of time
+   */
+  left(placement: Placement, isReplaced: boolean, nowMs: number): boolean {
+    // The end of its handler counts instead.
+    if (placement.errand?.isAwaited === true) return false
+    const ageMs = (placement.waitedMs ?? 0) + nowMs - placement.startMs
+    const isCounted = this.#hiddenTimeout.left(ageMs) || !isReplaced
+    if (isCounted) this.#learn(placement, 'left', nowMs)
+    return isCounted
   }
 
   /**
@@ -135,12 +156,21 @@ export class CallResults {
   }
 
   #learn(placement: Placement, end: Ending['type'] | 'failed', nowMs: number): void {
-    const { waitedMs, timeoutMs, startMs, isAccepted } = placement
+    const { waitedMs, timeoutMs, startMs, isAccepted, errand } = placement
     if (waitedMs === undefined || isAccepted) return
     const ranMs = nowMs - startMs
     const isOver = end !== 'answered' && waitedMs + ranMs >= AT_DEADLINE * timeoutMs
     const type = isOver ? 'timed-out' : end === 'failed' ? 'answered' : end
+    if (type === 'answered' && errand?.hasBegun === true) return errand.awaitEnd(this.#onErrandEnd)
+    if (type === 'answered') this.#hiddenTimeout.answered(waitedMs + ranMs)
     this.shedding = learn(this.shedding, { type, timeoutMs, waitedMs, ranMs }, nowMs)
+  }
+
+  /** This node cannot see whether the caller of a handler has replaced its call. */
+  readonly #onErrandEnd = (ending: Ending, ageMs: number): void => {
+    if (ending.type === 'answered') this.#hiddenTimeout.answered(ageMs)
+    if (ending.type === 'left' && !this.#hiddenTimeout.left(ageMs)) return
+    this.shedding = learn(this.shedding, ending, this.#clock.monotonicMs())
   }
 
   #count(placement: Placement, durationMs: number, hasFailed: boolean): void {

@@ -5,6 +5,8 @@ import type { Decode } from '../../../common/handlers/decode-with.ts'
 import type { FlowRequest } from '../../../common/ports/flow-port.ts'
 import type { Bytes } from '../association/cells.ts'
 import type { CallMeter } from '../call-meters.ts'
+import type { Errand } from './errand.ts'
+import type { Offer } from './offer.ts'
 import type { ServiceId } from './service-id.ts'
 import type { OpenValve } from './valve.ts'
 
@@ -23,6 +25,8 @@ export interface Attempts {
 export interface History {
   /** Whether the last one was shed or has timed out, and no other has begun since. */
   wasTooLate: boolean
+  /** The providers that have found the request invalid, since its last success. */
+  rejectedBy?: WeakSet<Offer> | undefined
 }
 
 /** A call, as the application has described it. */
@@ -34,6 +38,8 @@ export interface CallSetup extends Omit<FlowRequest, 'name'> {
   readonly idempotent: boolean
   readonly attempts: Attempts
   readonly history: History | undefined
+  /** Set if a handler has passed its signal. */
+  readonly errand: Errand | undefined
   /** Checks the values of a stream. A request emits its one value as an envelope. */
   readonly decode: Decode<unknown> | undefined
   readonly demand: number

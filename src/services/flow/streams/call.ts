@@ -1,6 +1,6 @@
 /** The subscriber's end of one stream: emits its values, and renews the demand. */
 import type { SchedulerLike, Subscriber, Unsubscribable } from 'rxjs'
-import { ClusterError } from '../../../common/model/cluster-error.ts'
+import { ClusterError, withService } from '../../../common/model/cluster-error.ts'
 import type { Decode } from '../../../common/handlers/decode-with.ts'
 import { type EncodedMessage, NotDecodableError } from '../../../common/ports/codec.ts'
 import {
@@ -45,6 +45,8 @@ export class Call {
   readonly subscriber: Subscriber<unknown>
   /** Whether it repeats a call that was shed or has timed out. */
   readonly isRetry: boolean
+  /** How long the earlier calls of its handler have waited for this service. */
+  readonly priorMs: number
   /** The async context of the subscription. A packet or a valve may have that of another caller. */
   readonly context: Context
   /** Dropped with the first value. */
@@ -101,6 +103,7 @@ export class Call {
     this.context = contextOf(setup)
     this.#limit = setup.demand
     this.#byteLimit = setup.demandBytes
+    this.priorMs = setup.errand?.waitedMs ?? 0
     this.isRetry = setup.history?.wasTooLate === true
     if (setup.history !== undefined) setup.history.wasTooLate = false
     setup.meter?.wait(1)
@@ -194,7 +197,7 @@ export class Call {
   /** Gives the subscriber an error at once. */
   fail(error: ClusterError): void {
     this.outcome = error
-    this.subscriber.error(error)
+    this.subscriber.error(withService(error, this.setup.service.name))
   }
 
   /** Collects a value that comes in parts. @returns all its bytes so far */

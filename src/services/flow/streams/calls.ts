@@ -253,10 +253,10 @@ export class Calls implements Feature, CallSender {
     else if (type === END && typeof third === 'string') {
       const rest = values.length > 0 && tryDecode(this.#mesh.codec, values[0])
       const error = toReplyError({ ...(isObject(rest) && rest), code: second, message: third })
-      if (second === 'REQUEST_INVALID') this.#noteTried(call, pid)
+      if (second === 'REQUEST_INVALID') this.#noteRejection(call, pid)
       call.setup.meter?.onFailedAnswer(pid, call.id, error)
       this.#release(call, 'failed')
-      this.#fail(call, remoteError(pid, error))
+      this.#fail(call, remoteError(pid, error, call.setup.service))
     } else if (type === REFUSE && call.received === 0 && fourth === true) {
       this.#release(call, 'cancelled')
       this.shed(call, second)
@@ -267,7 +267,8 @@ export class Calls implements Feature, CallSender {
   }
 
   #onValues(call: Call, values: readonly Bytes[]): string | undefined {
-    const { service, policy } = call.setup
+    const { service, policy, history } = call.setup
+    if (history?.rejectedBy !== undefined && values.length > 0) history.rejectedBy = undefined
     const last = values.at(-1)
     if (last !== undefined && policy?.isFailure(last) === true) call.hasFailed = true
     if (service.kind === 'stream') {
@@ -327,6 +328,14 @@ export class Calls implements Feature, CallSender {
   #noteStart(call: Call): void {
     call.setup.attempts.left--
     this.#noteTried(call, (call.association as Association).pid)
+  }
+
+  /** During a deploy, another provider may know the new schema already. */
+  #noteRejection(call: Call, pid: Pid): void {
+    const { setup, placement } = call
+    this.#noteTried(call, pid)
+    if (setup.history === undefined || placement === undefined) return
+    ;(setup.history.rejectedBy ??= new WeakSet()).add(placement.offer)
   }
 
   #noteTried({ setup: { attempts } }: Call, pid: Pid): void {

@@ -1,10 +1,13 @@
-/** Distinguishes callers that give up from those that replace their call, as `switchMap` does. */
+/** Callers that leave before their answer. */
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { Call } from './call.ts'
 import { isLongWait } from './shedding.ts'
 
-/** Reports a departure to both queues that the call has passed, unless a new call follows at once. */
+/**
+ * Reports a departure to both queues that the call has passed. One that a new call follows at once
+ * may be a change of mind, so it counts only with the evidence of `HiddenTimeout`.
+ */
 export class Departures {
   readonly #mesh: Pick<Mesh, 'environment' | 'pace'>
   /** The calls that were left in this task, each with the count of `Pace.begun` at that moment. */
@@ -22,8 +25,8 @@ export class Departures {
     const { environment, pace } = this.#mesh
     this.#left.set(call, pace.begun)
     environment.microtask(() => {
-      if (!this.#left.delete(call)) return
-      placement.results.left(placement, environment.monotonicMs())
+      const isReplaced = !this.#left.delete(call)
+      if (!placement.results.left(placement, isReplaced, environment.monotonicMs())) return
       if (!association.isEnded) association.send([MESSAGE.cancel, id, 'left'])
     })
   }

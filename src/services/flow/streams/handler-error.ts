@@ -7,6 +7,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { isRefusal } from '../../../common/handlers/reply-error.ts'
 import type { MessageLimits } from '../../../common/ports/flow-port.ts'
 import { CellCodec } from '../association/cells.ts'
+import { type ServiceId, quoteService } from './service-id.ts'
 
 /** A longer text is cut: it is for people, and travels with each failure. */
 const TEXT_LENGTH_MAX = 1_000
@@ -34,11 +35,30 @@ export function replyErrorOf(error: unknown, limits: MessageLimits = DATA_LIMITS
   return { ...fields, message: `${message} (the data of this error was not sent: ${why})` }
 }
 
-/** Returns the error of a handler, as its caller gets it. */
-export function remoteError(pid: Pid, cause: ReplyError): ClusterError {
+/** Returns the error of a handler, as its caller gets it. A plain envelope has no service. */
+export function remoteError(pid: Pid, cause: ReplyError, service?: ServiceId): ClusterError {
   const { code, message } = cause
-  const text = `peer ${pid} replied with the error ${code}: ${message}`
+  const call = service === undefined ? '' : `${quoteService(service)} failed: `
+  const text = `${call}peer ${pid} replied with the error ${code}: ${message}`
   return new ClusterError('REMOTE_ERROR', text, { cause })
+}
+
+/**
+ * Returns the error that the innermost handler has thrown, however many handlers have passed it on.
+ * The result is undefined for anything but a `REMOTE_ERROR`. `data` is not checked, so parse it
+ * with your schema.
+ *
+ *     if (originalError(error)?.code === 'OUT_OF_STOCK') showAlternatives()
+ */
+export function originalError(
+  error: unknown,
+):
+  | { readonly code: string | number; readonly message: string; readonly data?: unknown }
+  | undefined {
+  if (!isClusterError(error, 'REMOTE_ERROR') || !isReplyError(error.cause)) return undefined
+  const { data, cause } = error.cause
+  const { code, message } = cause ?? error.cause
+  return { code, message, ...(data !== undefined && { data }) }
 }
 
 function originOf(passed: ReplyError): ReplyError['cause'] {

@@ -45,6 +45,8 @@ interface Provider {
   readonly context: ReturnType<typeof currentContext>
   shedding: Shedding
   readonly abandoned: AbandonedCalls
+  /** The calls that wait for the service's `limit`, where they hold up no others. */
+  readonly limited: { readonly starts: Starts; readonly lanes: WeakMap<Caller, Lane> } | undefined
   ref: number
 }
 
@@ -118,7 +120,7 @@ export class Providers implements Feature {
   provide(service: Service): Observable<never> {
     return new Observable((subscriber) => {
       if (this.#refuses(service.id.wire)) return this.#mesh.late.end(() => subscriber.complete())
-      const { id, offer, slots, until = NEVER } = service
+      const { id, offer, slots, limit, until = NEVER } = service
       const name = id.wire
       const others = this.#active.get(name) ?? []
       if (offer && others[0]?.service.offer === true) {
@@ -127,6 +129,9 @@ export class Providers implements Feature {
           'subscribe only once'
         throw invalidArgument(id.kind === 'request' ? 'handle' : 'serve', [problem])
       }
+      const { environment, pace } = this.#mesh
+      const starts = limit && new Starts(environment, pace, limit.hasRoom)
+      subscriber.add(limit?.freed.subscribe(() => starts?.wake()))
       const provider: Provider = {
         service,
         subscriber,
@@ -134,6 +139,7 @@ export class Providers implements Feature {
         context: currentContext(),
         shedding: NO_EVIDENCE,
         abandoned: new AbandonedCalls(service, subscriber, this.#mesh),
+        limited: starts && { starts, lanes: new WeakMap() },
         ref: 0,
       }
       this.#active.set(name, offer ? [provider, ...others] : [...others, provider])
@@ -145,8 +151,7 @@ export class Providers implements Feature {
         provider.ref = this.#directory.add(
           service.shed === false ? { ...record, headers: NEVER_SHED } : record,
         )
-        const { scheduler } = this.#mesh.environment
-        if (slots.concurrency < Infinity) slots.line = new Line(name, slots, scheduler)
+        if (slots.concurrency < Infinity) slots.line = new Line(name, slots, environment.scheduler)
       }
       return until.pipe(take(1)).subscribe({
         next: () => this.#drain(provider),
@@ -316,30 +321,39 @@ export class Providers implements Feature {
         ? { ms: extra, isRetry: isRetry === true, service: provider }
         : undefined
     const arrivedMs = this.#mesh.environment.monotonicMs()
+    const limited = service.limit?.appliesTo(request) === true ? provider.limited : undefined
+    const starts = limited?.starts ?? this.#starts
+    const lane = limited ? (limited.lanes.get(caller) ?? new Lane(caller.lane)) : caller.lane
+    limited?.lanes.set(caller, lane)
     service.meter?.start(arrivedMs)
     const stream = this.#createStream(provider, caller, request, graceMs, () => {
       const endMs = this.#mesh.environment.monotonicMs()
       if (service.meter !== undefined) countEnd(service.meter, start, endMs, request)
-      this.#starts.ended(start, endMs)
+      starts.ended(start, endMs)
     })
     // The timeout of a stream ends when it is accepted.
     if (isCount(extra) && service.id.kind === 'request')
       stream.context.setDeadline(this.#mesh.environment, arrivedMs + extra)
     const start: Start = {
       stream,
-      lane: caller.lane,
+      lane,
       arrivedMs,
       budget,
       startMs: undefined,
       unreadMs: 0,
-      run: () => runHandler(provider, request, stream),
+      run: () => {
+        // Until then, the caller's timeout limits the wait.
+        if (limited) this.#deferAccept(stream)
+        runHandler(provider, request, stream)
+      },
       shed: (waitedMs) => this.#shed(service, stream, waitedMs),
     }
     stream.demand(limit, byteLimit)
-    if (service.defersAccept === true) this.#deferAccept(stream)
-    else if (service.id.kind === 'stream') stream.accept()
+    if (service.defersAccept === true) {
+      if (!limited) this.#deferAccept(stream)
+    } else if (service.id.kind === 'stream') stream.accept()
     service.meter?.wait(1)
-    this.#starts.push(start)
+    starts.push(start)
     return true
   }
 

@@ -14,7 +14,7 @@ import type { Outcome, Placement } from './call-results.ts'
 import { type Offer, PENALTY_MS } from './offer.ts'
 import { streamsMaxOf } from './providers.ts'
 import { quoteService } from './service-id.ts'
-import { isStale } from './shedding.ts'
+import { isOverloaded, isStale } from './shedding.ts'
 
 /** The first calls wait this long for all offers, or they would all go to the quickest peer. */
 const FIRST_SYNC_MS_MAX = 1_000
@@ -79,10 +79,16 @@ export class Router implements RecordIndex {
     }
     const queue = this.#queues.get(name)
     if (queue === undefined && this.#try(call)) return
-    this.#queues.set(name, (queue ?? new CallQueue()).add(call))
-    const mayShed = this.#balancers.get(name)?.results.shedding.overload !== undefined
+    const balancer = this.#balancers.get(name)
+    const mayShed = balancer?.results.shedding.overload !== undefined
+    const hasBegun =
+      mayShed &&
+      call.setup.errand?.hasBegun === true &&
+      isOverloaded(balancer.results.shedding, this.#mesh.environment.monotonicMs()) &&
+      balancer.allowsShedding
+    this.#queues.set(name, (queue ?? new CallQueue()).add(call, hasBegun))
     if (mayShed && !call.wasSent) queue?.arrived(call)
-    if (mayShed || this.#inLine.size > 0) this.#schedule()
+    if (mayShed || queue?.hasRejected === true || this.#inLine.size > 0) this.#schedule()
   }
 
   /** Notes that a call waits no longer, or has left its provider. @param refusal the reason */
@@ -275,21 +281,22 @@ export class Router implements RecordIndex {
     })
   }
 
-  /** Sends the calls of a queue in order. */
+  /** Sends the calls of a queue in order. One that waits for particular providers holds up no other. */
   #sendWaiting(queue: CallQueue, balancer: Balancer | undefined): void {
     if (queue.refusals > 0 && balancer?.results.shedding.overload) this.#shedStale(queue, balancer)
     for (const call of queue) {
-      if (!this.#try(call)) return
-      queue.sent(call)
-      this.#dequeue(call)
+      if (this.#try(call)) {
+        queue.sent(call)
+        this.#dequeue(call)
+      } else if (call.setup.history?.rejectedBy === undefined) return
     }
   }
 
   /** Sheds stale calls from the front while a fresh one waits, and leaves a call for each free slot. */
   #shedStale(queue: CallQueue, balancer: Balancer): void {
+    if (!balancer.allowsShedding) return
     let free = 0
     for (const offer of balancer.offers.values()) {
-      if (!offer.allowsShedding) return
       const isUsable =
         this.#availability(offer) === 'ready' && offer.reputation.ejectedAs !== 'failing'
       if (isUsable)

@@ -376,6 +376,7 @@ export class ServedStream implements Writer, Demand {
   #end(): void {
     if (this.#phase !== 'running') return
     this.#phase = 'ending'
+    this.context.end(false)
     this.#peer.association.schedule(this)
     if (this.#isRequest) this.#settle()
   }

@@ -6,6 +6,14 @@ import type { Buffering, ServedStream } from './served-stream.ts'
 import type { ServiceId } from './service-id.ts'
 import type { CallSlots } from './slots.ts'
 
+/** A limit on the handlers that run at once, which the service counts itself. */
+export interface HandlerLimit {
+  appliesTo(request: Envelope): boolean
+  hasRoom(): boolean
+  /** Emits when a handler has ended. */
+  readonly freed: Observable<unknown>
+}
+
 /** One subscription of `serve` or `handle`. */
 export interface Service {
   readonly id: ServiceId
@@ -23,6 +31,8 @@ export interface Service {
   /** Counts its calls, unless they are the library's, or `run` counts them. */
   readonly meter?: CallMeter | undefined
   readonly slots: CallSlots
+  /** Makes some of its calls wait at the provider, where its callers cannot tell them apart. */
+  readonly limit?: HandlerLimit | undefined
   readonly buffering: Buffering
   readonly until: Observable<unknown> | undefined
   /**

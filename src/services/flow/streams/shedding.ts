@@ -17,7 +17,7 @@ const REGAIN = 0.025
 /** A reserve that has only just sufficed would fail the next call, by jitter alone. */
 const HEADROOM = 0.1
 /** Callers with one hidden timeout leave at ages that differ by less than this share. */
-const SAME_AGE = 0.1
+export const SAME_AGE = 0.1
 
 /** With only one refusal for each arrival, a queue would never shrink. */
 export const REFUSALS_PER_ARRIVAL = 2

@@ -59,7 +59,12 @@ export class Lane {
   /** The calls that have not started, in their order. */
   readonly waiting: Queue = new RingQueue()
   /** By id, the latest calls that started after a long wait. Only their `cancel` shows a miss. */
-  readonly late = new Map<number, LateStart>()
+  readonly late: Map<number, LateStart>
+
+  /** @param sibling a lane of the same caller in other `Starts`: a `cancel` names only its call */
+  constructor(sibling?: Lane) {
+    this.late = sibling?.late ?? new Map()
+  }
 }
 
 /** Callers take turns, so one that sends too much loses only its own calls. */
@@ -67,6 +72,7 @@ export class Starts {
   readonly #environment: Environment
   readonly #pace: Pace
   readonly #intake: Intake
+  readonly #hasRoom: (() => boolean) | undefined
   /** The queues of the lanes in which calls wait. */
   readonly #queues = new RingQueue<Queue>()
   readonly #retries: Queue = new RingQueue()
@@ -75,11 +81,15 @@ export class Starts {
   #refusals = 0
   /** Whether `#run` is running or due. */
   #isBusy = false
+  /** Whether calls wait for `hasRoom`. Then `#isBusy` holds too, until `wake`. */
+  #isFull = false
   /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
   #deferredMs = 0
   #extra = 0
 
-  constructor(environment: Environment, pace: Pace) {
+  /** @param hasRoom limits the starts further; call `wake` when it may have become true */
+  constructor(environment: Environment, pace: Pace, hasRoom?: () => boolean) {
+    this.#hasRoom = hasRoom
     this.#environment = environment
     this.#pace = pace
     this.#intake = new Intake(environment)
@@ -99,6 +109,14 @@ export class Starts {
       )
       if (isBehind) this.#refusals += REFUSALS_PER_ARRIVAL
     }
+    // Calls that have ended leave the queue, even while all handlers hang.
+    this.wake()
+  }
+
+  wake(): void {
+    if (!this.#isFull) return
+    this.#isFull = false
+    this.#environment.microtask(() => this.#run(undefined))
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
@@ -152,6 +170,8 @@ export class Starts {
           if (queue.length === 0 && queue !== this.#retries) this.#queues.shift()
           continue
         }
+        this.#isFull = this.#hasRoom?.() === false
+        if (this.#isFull) break
         const hasTime = hasStarted && nowMs < extraUntilMs
         mustRead = !hasTime && start.budget !== undefined && this.#intake.isDue(nowMs)
         if (mustRead) break
@@ -171,7 +191,7 @@ export class Starts {
       if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
       else this.#refusals = 0
       if (mustRead) this.#intake.whenRead(this.#resume)
-      else if (this.#isBusy) this.#pace.defer(this.#resume)
+      else if (this.#isBusy && !this.#isFull) this.#pace.defer(this.#resume)
     }
   }
 

@@ -12,7 +12,7 @@ const COMPARED = {} as Reputation['failing']
 
 function setUp(count = 3) {
   const dice = { next: 0.5 }
-  const balancer = new Balancer({ random: () => dice.next })
+  const balancer = new Balancer({ random: () => dice.next, monotonicMs: () => 0 })
   for (const index of upTo(count)) balancer.add(recordOf(index + 1))
   const states: Record<number, ReturnType<Availability>> = {}
   const choose = (setup = REQUEST, nowMs = 0) =>

@@ -25,7 +25,7 @@ function setUp({ pids = [2, 3], silentMs = Infinity } = {}) {
     answeredLate: (ms) => void noted.push(`late ${ms}`),
     restore: () => void noted.push('restored'),
   }
-  const results = new CallResults(offers, outliers as Outliers)
+  const results = new CallResults(offers, outliers as Outliers, { monotonicMs: () => 0 })
   const place = (kind: 'stream' | 'request', { key, ...call }: Record<string, unknown> = {}) => {
     const setup = setupOf(kind, { target: { key } })
     return results.place(

@@ -1,0 +1,31 @@
+/** The `concurrency` of a `ClusterServer`. */
+import { Subject } from 'rxjs'
+import type { Envelope } from '../common/model/envelope.ts'
+import type { HandlerLimit } from '../services/flow/streams/service.ts'
+import { PING, parsePacket } from './service.ts'
+
+/** Slots would not do: their queue is at the callers, where events would wait behind requests. */
+export class RequestLimit implements HandlerLimit {
+  readonly freed: Subject<void> = new Subject()
+  #free: number
+
+  constructor(concurrency: number) {
+    this.#free = concurrency
+  }
+
+  appliesTo({ msg }: Envelope): boolean {
+    const packet = parsePacket(msg)
+    return packet !== undefined && packet.isEvent !== true && packet.pattern !== PING
+  }
+
+  readonly hasRoom = (): boolean => this.#free > 0
+
+  /** Counts a handler. @returns what to call when it has ended */
+  begin(): () => void {
+    this.#free--
+    return () => {
+      this.#free++
+      this.freed.next()
+    }
+  }
+}
