@@ -21,6 +21,7 @@ import * as discovery from '../../src/discovery.ts'
 import * as rx from '../../src/index.ts'
 import { ClusterClient } from '../../src/nestjs.ts'
 import * as raft from '../../src/raft.ts'
+import { simulateAsync } from '../../src/testing.ts'
 import { read } from '../guards/sources.ts'
 import { COUNTER, collectWarnings, nextTurn, openNodes, opened, replicaOn, storeOn } from './kit.ts'
 
@@ -369,4 +370,11 @@ describe('a durable change', () => {
       expect.stringContaining('protocol.state was still being written when close() timed out'),
     )
   })
+})
+
+it('a call that is awaited in a simulation causes its warning when the run ends', async () => {
+  const warnings = collectWarnings()
+  const protocol = async (node: rx.ClusterNode) => void (await node.deliver({ pid: 2, msg: 1 }))
+  await simulateAsync({ peers: 2, protocol }, (world) => world.run(10))
+  expect(warnings).toEqual([expect.stringMatching(/^deliver was awaited/)])
 })

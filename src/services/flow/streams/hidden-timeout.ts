@@ -7,8 +7,8 @@
  */
 import { SAME_AGE } from './shedding.ts'
 
-/** Fewer harm the `switchMap` workloads of `bench -- shedding`, in which one call of five is kept. */
-const DEPARTURES = 24
+/** With 32, one of 1,000 `switchMap` workloads of `bench -- shedding` loses a call. */
+const DEPARTURES = 48
 
 /** The ages at which the callers of one service have left. */
 export class HiddenTimeout {

@@ -1,6 +1,7 @@
 /** `simulateAsync`: the same simulation, for code with promises and the timers of Node.js. */
 import { syncBuiltinESMExports } from 'node:module'
 import { type Rule, A_FUNCTION, checkArgument } from '../../../common/model/check-arguments.ts'
+import { warnOfAwaitedCalls } from '../../../common/ports/awaited-calls.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { runtime } from '../../../common/ports/runtime.ts'
 import { simulation } from '../../../common/ports/stand-ins.ts'
@@ -97,6 +98,7 @@ function drive<T>(
     syncBuiltinESMExports()
     observation.observer = undefined
     world.warn()
+    warnOfAwaitedCalls()
     if (world.waits.hasAny) quarantine()
     settle?.()
   }

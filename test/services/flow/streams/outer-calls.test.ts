@@ -52,7 +52,7 @@ describe('departures', () => {
   const jittered = (length: number, ms: number) => upTo(length).map((at) => ms + ((at * 7) % 30))
 
   it('at one age show a timeout, despite late timers and a few early ones', () => {
-    expect(verdictsOf([...jittered(20, 1_000), 500, ...jittered(20, 1_000)]).indexOf(true)).toBe(25)
+    expect(verdictsOf([...jittered(20, 1_000), 500, ...jittered(40, 1_000)]).indexOf(true)).toBe(49)
   })
 
   it('show none while calls are answered later', () => {
@@ -62,7 +62,7 @@ describe('departures', () => {
   })
 
   it('show a timeout that was shortened', () => {
-    expect(verdictsOf([...jittered(500, 2_000), ...jittered(80, 1_000)]).at(-1)).toBe(true)
+    expect(verdictsOf([...jittered(500, 2_000), ...jittered(150, 1_000)]).at(-1)).toBe(true)
   })
 })
 
