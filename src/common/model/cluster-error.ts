@@ -103,7 +103,7 @@ export class ClusterError extends Error {
    */
   readonly issues: readonly string[]
   /** The name of the request or stream that has failed. `CLOSED`, and other errors, have none. */
-  declare readonly service?: string
+  declare readonly service?: string | undefined
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })

@@ -70,7 +70,7 @@ describe('the rule', () => {
 })
 
 describe('CallQueue', () => {
-  const callOf = (name: string) => ({ name, wasSent: name[0] === 's', isRetry: name.includes('r') }) as unknown as Call
+  const callOf = (name: string) => ({ name, setup: {}, wasSent: name[0] === 's', isRetry: name.includes('r') }) as unknown as Call
   function sendAll(queue: CallQueue): string {
     let order = ''
     for (let [call] = queue; call !== undefined; [call] = queue) {
