@@ -7,6 +7,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { isRefusal } from '../../../common/handlers/reply-error.ts'
 import type { MessageLimits } from '../../../common/ports/flow-port.ts'
 import { CellCodec } from '../association/cells.ts'
+import { isLibraryCall } from '../call-meters.ts'
 import { type ServiceId, quoteService } from './service-id.ts'
 
 /** A longer text is cut: it is for people, and travels with each failure. */
@@ -38,7 +39,8 @@ export function replyErrorOf(error: unknown, limits: MessageLimits = DATA_LIMITS
 /** Returns the error of a handler, as its caller gets it. A plain envelope has no service. */
 export function remoteError(pid: Pid, cause: ReplyError, service?: ServiceId): ClusterError {
   const { code, message } = cause
-  const call = service === undefined ? '' : `${quoteService(service)} failed: `
+  const call =
+    service === undefined || isLibraryCall(service.name) ? '' : `${quoteService(service)} failed: `
   const text = `${call}peer ${pid} replied with the error ${code}: ${message}`
   return new ClusterError('REMOTE_ERROR', text, { cause })
 }
