@@ -1,6 +1,6 @@
 /**
  * Runs instances as workers of `node:cluster`. They share the HTTP port, and each joins by itself.
- * SIGHUP replaces them one at a time.
+ * SIGHUP replaces them one at a time. prometheus.yaml has the ports of their metrics.
  *
  *     CLUSTER_HOST=127.0.0.1 WORKERS=4 node cluster.js
  */

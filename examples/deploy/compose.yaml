@@ -4,7 +4,7 @@
 #   sudo chown 1000 cluster.secret
 #   docker compose up --scale orders=3
 #
-# The image has express.js, package.json and node_modules in its working directory.
+# The Dockerfile builds the image.
 services:
   orders:
     image: registry.example/orders:1

@@ -5,6 +5,7 @@
 //   pm2 reload orders
 //
 // To span machines, replace CLUSTER_HOST by CLUSTER_DNS and RX_CLUSTER_SECRET_FILE.
+// prometheus.yaml has the ports of their metrics.
 module.exports = {
   apps: [
     {
@@ -12,9 +13,14 @@ module.exports = {
       script: 'express.js',
       exec_mode: 'cluster',
       instances: 4,
-      // Give another cluster on this host its own name, and a first port at least 64 away.
-      // A running cluster must keep both: instances that differ in either never meet.
-      env: { CLUSTER_NAME: 'orders.production', CLUSTER_HOST: '127.0.0.1', CLUSTER_PORT: '7200' },
+      // Give another cluster on this host its own name, and first ports at least 64 away.
+      // A running cluster must keep its name and CLUSTER_PORT: instances that differ never meet.
+      env: {
+        CLUSTER_NAME: 'orders.production',
+        CLUSTER_HOST: '127.0.0.1',
+        CLUSTER_PORT: '7200',
+        METRICS_PORT: '9464',
+      },
       // A reload stops the old process only when the new one has joined and listens.
       wait_ready: true,
       listen_timeout: 65_000,

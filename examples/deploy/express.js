@@ -1,6 +1,10 @@
 /** The same service as `fastify.js`, behind Express. */
-import { defineTopic, health, joinCluster, listen, metricsText, publish } from 'rx-cluster'
-import { Subject, interval, takeUntil } from 'rxjs'
+import workers from 'node:cluster'
+import { createServer } from 'node:http'
+import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
+import { serveDashboard } from 'rx-cluster/dashboard'
+import { connectStore } from 'rx-cluster/raft'
+import { Subject, firstValueFrom, interval, takeUntil } from 'rxjs'
 import express from 'express'
 
 /** A client that reads slower is disconnected, and can connect again. */
@@ -8,10 +12,19 @@ const UNREAD_BYTES_MAX = 1_000_000
 /** How long requests may take to finish after SIGTERM. */
 const HTTP_DRAIN_MS = 3_000
 
+// Process 1 of a container ignores a signal that has no handler, and joining may take a minute.
+let onSignal = () => process.exit()
+// pm2 sends SIGINT.
+for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => onSignal())
+
 const { CLUSTER_DNS: dns, CLUSTER_HOST: host, CLUSTER_PORT = 7200, HOST, PORT = 8080 } = process.env
 // Instances with different names never meet, so a running cluster must keep its name.
 const { CLUSTER_NAME: cluster = 'orders' } = process.env
-const node = await joinCluster({ cluster, dns, host, port: Number(CLUSTER_PORT) })
+const { CLUSTER_SEEDS, METRICS_PORT = 9464, STORE_MEMBERS } = process.env
+const seeds = CLUSTER_SEEDS?.split(',')
+const node = await joinCluster({ cluster, dns, seeds, host, port: Number(CLUSTER_PORT) })
+logTo(node, { info: console.info, warn: console.warn, error: console.error })
+serveDashboard(node, { name: 'orders' }).subscribe()
 // Discards broadcasts, which would otherwise back up at their senders.
 node.inbox.subscribe()
 // Unlike a broadcast, a topic also reaches the clients of the instance that publishes.
@@ -52,6 +65,19 @@ app.get('/events', (request, response) => {
   response.on('close', () => events.unsubscribe())
 })
 
+if (STORE_MEMBERS) {
+  const members = STORE_MEMBERS.split(',').map(Number)
+  const store = connectStore(node, { group: 'store', members })
+  app.put('/values/:key', express.json({ strict: false }), (request, response, next) => {
+    const written = firstValueFrom(store.put(request.params.key, request.body ?? null))
+    written.then(() => response.sendStatus(204), next)
+  })
+  app.get('/values/:key', (request, response, next) => {
+    const read = firstValueFrom(store.get(request.params.key))
+    read.then((entry) => (entry ? response.json(entry.value) : response.sendStatus(404)), next)
+  })
+}
+
 app.get('/metrics', (request, response) => {
   response.type('text/plain; version=0.0.4').send(metricsText(node, { peers: true }))
 })
@@ -61,6 +87,16 @@ app.get('/readyz', (request, response) => {
   const state = health(node, { min: 0 })
   response.status(state.ready ? 200 : 503).json(state)
 })
+
+// Workers share PORT, where each scrape would reach another one. So each also has a port of its own.
+const metrics = createServer((request, response) => {
+  response.setHeader('content-type', 'text/plain; version=0.0.4')
+  response.end(metricsText(node, { peers: true }))
+})
+if (workers.isWorker) {
+  const offset = new URL(await firstValueFrom(node.bound())).port - CLUSTER_PORT
+  metrics.listen({ host: HOST, port: Number(METRICS_PORT) + offset, exclusive: true })
+}
 
 const server = app.listen(Number(PORT), HOST)
 // Tells pm2 or cluster.js that this process can replace another.
@@ -73,6 +109,8 @@ function stop() {
   // A connection that has sent no request is not idle, and would keep the server open.
   setTimeout(() => server.closeAllConnections(), HTTP_DRAIN_MS).unref()
   server.close(async () => {
+    // The next worker that gets this node's port needs this one too.
+    metrics.close()
     await node.close()
     const { flow, deadLetters } = node.stats()
     console.log(
@@ -83,5 +121,4 @@ function stop() {
   server.closeIdleConnections()
 }
 
-// pm2 sends SIGINT.
-process.once('SIGTERM', stop).once('SIGINT', stop)
+onSignal = stop

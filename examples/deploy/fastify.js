@@ -9,19 +9,31 @@
  *     curl -N localhost:8082/events
  *     curl localhost:8081/events -H 'content-type: application/json' -d '{"lamps":9}'
  */
+import workers from 'node:cluster'
+import { createServer } from 'node:http'
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
+import { serveDashboard } from 'rx-cluster/dashboard'
+import { connectStore } from 'rx-cluster/raft'
 import Fastify from 'fastify'
-import { Subject, interval, takeUntil } from 'rxjs'
+import { Subject, firstValueFrom, interval, takeUntil } from 'rxjs'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
 /** How long requests may take to finish after SIGTERM. */
 const HTTP_DRAIN_MS = 3_000
 
+// Process 1 of a container ignores a signal that has no handler, and joining may take a minute.
+let onSignal = () => process.exit()
+// pm2 sends SIGINT.
+for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => onSignal())
+
 const { CLUSTER_DNS: dns, CLUSTER_HOST: host, CLUSTER_PORT = 7200, HOST, PORT = 8080 } = process.env
 // Instances with different names never meet, so a running cluster must keep its name.
 const { CLUSTER_NAME: cluster = 'orders' } = process.env
-const node = await joinCluster({ cluster, dns, host, port: Number(CLUSTER_PORT) })
+const { CLUSTER_SEEDS, METRICS_PORT = 9464, STORE_MEMBERS } = process.env
+const seeds = CLUSTER_SEEDS?.split(',')
+const node = await joinCluster({ cluster, dns, seeds, host, port: Number(CLUSTER_PORT) })
+serveDashboard(node, { name: 'orders' }).subscribe()
 // Discards broadcasts, which would otherwise back up at their senders.
 node.inbox.subscribe()
 // Unlike a broadcast, a topic also reaches the clients of the instance that publishes.
@@ -59,6 +71,20 @@ app.get('/events', (request, reply) => {
   raw.on('close', () => events.unsubscribe())
 })
 
+if (STORE_MEMBERS) {
+  const members = STORE_MEMBERS.split(',').map(Number)
+  const store = connectStore(node, { group: 'store', members })
+  app.put('/values/:key', async (request, reply) => {
+    await firstValueFrom(store.put(request.params.key, request.body ?? null))
+    return reply.code(204).send()
+  })
+  app.get('/values/:key', async (request, reply) => {
+    const entry = await firstValueFrom(store.get(request.params.key))
+    if (entry === undefined) return reply.code(404).send()
+    return reply.type('application/json').send(JSON.stringify(entry.value))
+  })
+}
+
 app.get('/metrics', (request, reply) =>
   reply.type('text/plain; version=0.0.4').send(metricsText(node, { peers: true })),
 )
@@ -69,11 +95,23 @@ app.get('/readyz', (request, reply) => {
   return reply.code(state.ready ? 200 : 503).send(state)
 })
 
+// Workers share PORT, where each scrape would reach another one. So each also has a port of its own.
+const metrics = createServer((request, response) => {
+  response.setHeader('content-type', 'text/plain; version=0.0.4')
+  response.end(metricsText(node, { peers: true }))
+})
+if (workers.isWorker) {
+  const offset = new URL(await firstValueFrom(node.bound())).port - CLUSTER_PORT
+  metrics.listen({ host: HOST, port: Number(METRICS_PORT) + offset, exclusive: true })
+}
+
 async function stop() {
   draining.next()
   // A connection that has sent no request is not idle, and would keep the server open.
   setTimeout(() => app.server.closeAllConnections(), HTTP_DRAIN_MS).unref()
   await app.close()
+  // The next worker that gets this node's port needs this one too.
+  metrics.close()
   await node.close()
   const { flow, deadLetters } = node.stats()
   console.log(
@@ -82,8 +120,7 @@ async function stop() {
   process.exit()
 }
 
-// pm2 sends SIGINT.
-process.once('SIGTERM', stop).once('SIGINT', stop)
+onSignal = stop
 
 const everyAddress = process.env.POD_IP?.includes(':') ? '::' : '0.0.0.0'
 await app.listen({ host: HOST ?? everyAddress, port: Number(PORT) })

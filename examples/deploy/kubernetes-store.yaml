@@ -1,30 +1,20 @@
-# A store of three replicas, each on its own volume. Pod store-0 has pid 1.
+# A store of three replicas, each on its own volume. Pod store-0 has pid 1. They join the cluster of
+# kubernetes.yaml, so apply both in one namespace, with one secret.
 #
 #   rx-cluster keygen --shared --out cluster.secret
-#   kubectl create secret generic store-cluster --from-file=cluster.secret
-#   kubectl apply -f kubernetes-store.yaml
-#   kubectl exec store-0 -- node_modules/.bin/rx-cluster store status /etc/store/cluster.json --wait
+#   kubectl create secret generic orders-cluster --from-file=cluster.secret
+#   kubectl apply -f kubernetes-store.yaml -f kubernetes.yaml
+#   kubectl exec store-0 -- sh -c 'exec node_modules/.bin/rx-cluster store status join:$CLUSTER_NAME@$POD_IP --wait'
 #
-# The image has store.js, package.json and node_modules in its working directory.
+# The Dockerfile builds the image.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: store
+  name: orders-store
 data:
-  # Each pod has an occasional client for the command line. Add the nodes that use connectStore.
-  # In a new installation, add the namespace to the name of the cluster. A running one must keep it.
-  cluster.json: |
-    {
-      "cluster": "store",
-      "peers": [
-        { "pid": 1, "endpoint": "tcp://store-0.store:7000", "bind": "tcp://*:7000" },
-        { "pid": 2, "endpoint": "tcp://store-1.store:7000", "bind": "tcp://*:7000" },
-        { "pid": 3, "endpoint": "tcp://store-2.store:7000", "bind": "tcp://*:7000" },
-        { "pid": 1000, "endpoint": "tcp://store-0.store:7100", "bind": "tcp://*:7100", "occasional": true },
-        { "pid": 1001, "endpoint": "tcp://store-1.store:7100", "bind": "tcp://*:7100", "occasional": true },
-        { "pid": 1002, "endpoint": "tcp://store-2.store:7100", "bind": "tcp://*:7100", "occasional": true }
-      ]
-    }
+  # The replicas and the pods of kubernetes.yaml read these when they start.
+  STORE_MEMBERS: '1,2,3'
+  CLUSTER_SEEDS: tcp://store-0.store:7200,tcp://store-1.store:7200,tcp://store-2.store:7200
 ---
 apiVersion: v1
 kind: Service
@@ -36,7 +26,7 @@ spec:
   publishNotReadyAddresses: true
   selector: { app: store }
   ports:
-    - { name: cluster, port: 7000 }
+    - { name: cluster, port: 7200 }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -47,8 +37,8 @@ spec:
   replicas: 3
   # Founding needs all pods at once, and a restart of all needs a majority. Updates still roll.
   podManagementPolicy: Parallel
-  # Peers reach a new pod only when their DNS cache (30 s) expires. A rollout must wait for that.
-  minReadySeconds: 60
+  # Lets the clients find a replica's new address before the next one stops.
+  minReadySeconds: 10
   selector: { matchLabels: { app: store } }
   template:
     metadata:
@@ -73,32 +63,35 @@ spec:
         - name: store
           image: registry.example/store:1
           command: [node, store.js]
+          envFrom: [{ configMapRef: { name: orders-store } }]
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: CLUSTER_CONFIG, value: /etc/store/cluster.json }
+            - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            # The same as in kubernetes.yaml. A running cluster must keep its name.
+            - { name: CLUSTER_NAME, value: 'orders.$(POD_NAMESPACE)' }
             # A subfolder, because the root of a volume may have lost+found.
             - { name: STORE_DIR, value: /var/lib/store/replica }
-            - { name: STORE_MEMBERS, value: '1,2,3' }
             - { name: RX_CLUSTER_SECRET_FILE, value: /run/secrets/store/cluster.secret }
           ports:
-            - { name: cluster, containerPort: 7000 }
+            - { name: cluster, containerPort: 7200 }
             - { name: http, containerPort: 8080 }
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
+          # Joining may wait up to a minute, for example for a name server.
+          startupProbe:
+            { httpGet: { path: /livez, port: 8080 }, periodSeconds: 1, failureThreshold: 75 }
           livenessProbe: { httpGet: { path: /livez, port: 8080 }, timeoutSeconds: 5 }
           # A pod with a new volume stays unready, which halts rollouts and evictions, until you run
           # `rx-cluster store member replace`.
           readinessProbe: { httpGet: { path: /readyz, port: 8080 }, periodSeconds: 2 }
           volumeMounts:
             - { name: data, mountPath: /var/lib/store }
-            - { name: config, mountPath: /etc/store, readOnly: true }
             - { name: secret, mountPath: /run/secrets/store, readOnly: true }
       volumes:
-        - name: config
-          configMap: { name: store }
         - name: secret
-          secret: { secretName: store-cluster, defaultMode: 0440 }
+          secret: { secretName: orders-cluster, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -123,9 +116,10 @@ spec:
   # and the name server on port 53, by UDP and TCP.
   policyTypes: [Ingress]
   ingress:
-    # Label the pods that use connectStore before you apply this. The replicas connect to them too.
+    # Label any other pods that use connectStore. All members of a cluster connect to each other.
     - from:
         - podSelector: { matchLabels: { app: store } }
+        - podSelector: { matchLabels: { app: orders } }
         - podSelector: { matchLabels: { store-client: 'true' } }
-      ports: [{ protocol: TCP, port: 7000 }, { protocol: TCP, port: 7100 }]
+      ports: [{ protocol: TCP, port: 7200, endPort: 7263 }]
     - ports: [{ protocol: TCP, port: 8080 }]

@@ -4,8 +4,8 @@
 #   kubectl create secret generic orders-cluster --from-file=cluster.secret
 #   kubectl apply -f kubernetes.yaml
 #
-# The image has fastify.js, package.json and node_modules in its working directory.
-# Clients use the Service orders-http.
+# The Dockerfile builds the image. Clients use the Service orders-http.
+# kubernetes-store.yaml adds a store, which the pods use from their next start.
 apiVersion: v1
 kind: Service
 metadata:
@@ -52,6 +52,8 @@ spec:
         - name: orders
           image: registry.example/orders:1
           command: [node, fastify.js]
+          # Names the members of the store, if kubernetes-store.yaml is applied.
+          envFrom: [{ configMapRef: { name: orders-store, optional: true } }]
           env:
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -108,6 +110,9 @@ spec:
   policyTypes: [Ingress]
   ingress:
     # A command such as the dashboard listens at the end of the range.
-    - from: [{ podSelector: { matchLabels: { app: orders } } }]
+    - from:
+        - podSelector: { matchLabels: { app: orders } }
+        - podSelector: { matchLabels: { app: store } }
+        - podSelector: { matchLabels: { store-client: 'true' } }
       ports: [{ protocol: TCP, port: 7200, endPort: 7263 }]
     - ports: [{ protocol: TCP, port: 8080 }]

@@ -1,13 +1,20 @@
 /** One replica of a store, with probes and metrics. Other nodes use it with `connectStore`. */
 import { createServer } from 'node:http'
-import { createNode, health, logTo, metricsText } from 'rx-cluster'
+import { createNode, health, joinCluster, logTo, metricsText } from 'rx-cluster'
+import { serveDashboard } from 'rx-cluster/dashboard'
 import { configFile, ordinalPid } from 'rx-cluster/discovery'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 
+// Process 1 of a container ignores a signal that has no handler, and joining may take a minute.
+let onSignal = () => process.exit()
+process.once('SIGTERM', () => onSignal())
+
+const { CLUSTER_CONFIG, CLUSTER_PID, HOST, PORT = 8080 } = process.env
 // A replica owns a folder, so its pid is fixed. That of a pod is its ordinal plus 1.
-const { CLUSTER_CONFIG = 'cluster.json', CLUSTER_PID, HOST } = process.env
-const node = await createNode(CLUSTER_CONFIG, CLUSTER_PID ? Number(CLUSTER_PID) : ordinalPid())
-configFile(CLUSTER_CONFIG).subscribe(node.peers)
+const pid = CLUSTER_PID ? Number(CLUSTER_PID) : ordinalPid()
+const node = await (CLUSTER_CONFIG ? createNode(CLUSTER_CONFIG, pid) : join())
+if (CLUSTER_CONFIG) configFile(CLUSTER_CONFIG).subscribe(node.peers)
+serveDashboard(node, { name: 'store' }).subscribe()
 // Discards the broadcasts of the store's clients, which would otherwise back up at their senders.
 node.inbox.subscribe()
 logTo(node, { info: console.info, warn: console.warn, error: console.error })
@@ -28,7 +35,15 @@ const server = createServer(({ url }, response) => {
     response.statusCode = url === '/livez' || state.ready ? 200 : 503
     response.setHeader('content-type', 'application/json').end(JSON.stringify(state))
   } else response.writeHead(404).end()
-}).listen(8080, HOST)
+}).listen(Number(PORT), HOST)
+
+/** Joins the cluster of `express.js` or `fastify.js`, with the same variables. */
+function join() {
+  const { CLUSTER_NAME: cluster = 'orders', CLUSTER_DNS: dns, CLUSTER_HOST: host } = process.env
+  const { CLUSTER_SEEDS, CLUSTER_PORT = 7200 } = process.env
+  const seeds = CLUSTER_SEEDS?.split(',')
+  return joinCluster({ cluster, dns, seeds, host, port: Number(CLUSTER_PORT), pid })
+}
 
 /** @param {number} exitCode */
 async function stop(exitCode) {
@@ -40,6 +55,6 @@ async function stop(exitCode) {
   console.log(JSON.stringify({ type: 'closed', pid: node.pid }))
 }
 
-process.once('SIGTERM', () => void stop(0))
+onSignal = () => void stop(0)
 // A replica whose disk has failed needs a restart. The log has the cause.
 store.replica.status.subscribe({ error: () => void stop(1) })

@@ -216,6 +216,14 @@ it('names a DNS name that does not resolve, and closes despite an unused connect
   )
 })
 
+it.each(['express.js', 'fastify.js', 'store.js'])('%s stops in order at SIGTERM while it is joining', async (file) => {
+  nameServer.failing.add('A')
+  const variables = { ...joining, ...SECRET, CLUSTER_DNS: 'orders.test', CLUSTER_PID: '1', NAME_SERVER: nameServerAddress }
+  const one = start(['node', file], `${network}.155`, variables)
+  await expect.poll(() => one.output, { timeout: 30_000 }).toContain('cannot look up')
+  expect(await one.kill('SIGTERM')).toMatchObject({ code: 0 })
+})
+
 it('takes more broadcasts than its inbox buffers, though no client has listened yet', async () => {
   const hostOf = (pid: number): string => `${network}.${170 + pid}`
   const peers = [1, 2].map((pid) => ({ pid, endpoint: `tcp://${hostOf(pid)}:7000` }))
@@ -267,8 +275,10 @@ it('starts in a pod with an IPv6 address', async ({ skip }) => {
 
 it('cluster.js: workers join each other, through a reload and a kill', async () => {
   const host = `${network}.165`
+  const metricsPort = await freePortRange(8)
   const primary = start(['node', 'cluster.js'], host, {
     ...joining,
+    METRICS_PORT: `${metricsPort}`,
     CLUSTER_HOST: host,
     WORKERS: '2',
   })
@@ -295,6 +305,11 @@ it('cluster.js: workers join each other, through a reload and a kill', async () 
   // The youngest: an old one may still be exiting.
   process.kill(Number(workers.at(-1)), 'SIGKILL')
   await expect.poll(state, { timeout: 50_000 }).toEqual([3, 2, 2])
+  const scrapedPid = (pid: number) =>
+    fetch(`http://${host}:${metricsPort + pid - Number(joining.CLUSTER_PORT)}/metrics`)
+      .then(async (response) => Number(/pid="(\d+)"/.exec(await response.text())?.[1]), String)
+  const pids = [...watcher.links.value].filter(([, { state }]) => state === 'up').map(([one]) => one)
+  await expect.poll(() => Promise.all(pids.map(scrapedPid)), { timeout: 20_000 }).toEqual(pids)
   expect(await primary.terminate()).toMatchObject({ code: 0 })
 }, 150_000)
 

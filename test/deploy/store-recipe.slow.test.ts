@@ -1,7 +1,8 @@
 /** `kubernetes-store.yaml`: pods are processes on loopback addresses, and volumes are folders. */
 import { Instance, USER } from './instance.ts'
-import { chmod, chown, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, chown, mkdir, readFile, rm } from 'node:fs/promises'
 import { commandHere, directory } from '../cli/command.ts'
+import { freePortRange } from '../../harness/port-range.js'
 import { expect, it } from 'vitest'
 import { join } from 'node:path'
 import { parseAllDocuments } from 'yaml'
@@ -33,7 +34,7 @@ function metricsOfClient(): string {
   return text
 }
 
-it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_000 }, async () => {
+it('bootstraps, serves the instances of kubernetes.yaml, rolls, and holds a pod with a new volume back', { timeout: 240_000 }, async () => {
   const documents = parseAllDocuments(await read('kubernetes-store.yaml'), { version: '1.1' })
   const [map, service, set, budget] = documents.map((one) => one.toJSON())
   const {
@@ -50,33 +51,40 @@ it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_0
 
   await using files = await directory()
   await chmod(files.path, 0o755)
-  const [config, secret] = [join(files.path, 'cluster.json'), join(files.path, 'cluster.secret')]
-  const names = new RegExp(
-    `${set.metadata.name}-(\\d)\\.${service.metadata.name}(:\\d+"), "bind": "tcp://\\*\\2`,
-    'g',
-  )
-  const local = map.data['cluster.json'].replaceAll(names, `${network}$1$2`)
-  expect(local).not.toMatch(/\*|store-/)
-  // As it is by default between machines.
-  await writeFile(config, JSON.stringify({ ...JSON.parse(local), hardened: true }))
+  const secret = join(files.path, 'cluster.secret')
+  const port = await freePortRange(64)
+  const names = new RegExp(`${set.metadata.name}-(\\d)\\.${service.metadata.name}:7200`, 'g')
+  const shared = { ...map.data, CLUSTER_SEEDS: map.data.CLUSTER_SEEDS.replaceAll(names, `${network}$1:${port}`), CLUSTER_PORT: `${port}` }
+  expect(shared.CLUSTER_SEEDS).not.toMatch(/store-/)
+  const orders = parseAllDocuments(await read('kubernetes.yaml'), { version: '1.1' }).map((one) => one.toJSON())
+  const [client] = orders.find(({ kind }) => kind === 'Deployment').spec.template.spec.containers
+  const variableOf = ({ env }: { env: { name: string }[] }, wanted: string) => env.find(({ name }) => name === wanted) as any
+  expect(variableOf(client, 'CLUSTER_NAME')).toEqual(variableOf(container, 'CLUSTER_NAME'))
+  expect(variableOf(client, 'RX_CLUSTER_SECRET').valueFrom.secretKeyRef.name).toBe(volumes[0].secret.secretName)
+  expect([client.envFrom, container.envFrom]).toEqual([
+    [{ configMapRef: { name: map.metadata.name, optional: true } }],
+    [{ configMapRef: { name: map.metadata.name } }],
+  ])
+  const [policy, ordersPolicy] = [documents.at(-1)!.toJSON(), orders.at(-1)].map(({ spec }) => spec.ingress[0])
+  expect([new Set(policy.from), policy.ports]).toEqual([new Set(ordersPolicy.from), ordersPolicy.ports])
   await commandHere('keygen', '--shared', '--out', secret)
   const mount = async (path: string, mode: number) => {
     if (USER) await chown(path, 0, securityContext.fsGroup)
     await chmod(path, mode)
   }
-  await mount(secret, volumes[1].secret.defaultMode)
+  await mount(secret, volumes[0].secret.defaultMode)
   const pods: Instance[] = []
   using _ = { [Symbol.dispose]: () => pods.forEach(({ child }) => child.kill('SIGKILL')) }
   const start = async (ordinal: number) => {
     const volume = join(files.path, `data-${ordinal}`)
     await mkdir(join(volume, 'lost+found'), { recursive: true })
     await mount(volume, 0o2775)
-    const env: Record<string, string> = {}
+    const env: Record<string, string> = { ...shared }
     for (let { name, value = `store-${ordinal}` } of container.env) {
       for (const one of container.volumeMounts) {
         value = value.replace(one.mountPath, one.name === 'data' ? volume : files.path)
       }
-      env[name] = value
+      env[name] = name === 'POD_IP' ? `${network}${ordinal}` : value.replace('$(POD_NAMESPACE)', 'shop')
     }
     return (pods[ordinal] = new Instance(container.command, `${network}${ordinal}`, env))
   }
@@ -85,7 +93,7 @@ it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_0
     commandHere(
       'store',
       ...words.split(' '),
-      config,
+      `join:orders.shop@${network}5:${port}`,
       ...args,
       '--secret',
       secret,
@@ -94,7 +102,17 @@ it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_0
     )
 
   for (const ordinal of [0, 1, 2]) await start(ordinal)
+  const ofClients = { ...shared, CLUSTER_NAME: 'orders.shop', RX_CLUSTER_SECRET_FILE: secret }
+  const clients = ['fastify.js', 'express.js'].map((file, index) => new Instance(['node', file], `${network}${5 + index}`, ofClients))
+  pods.push(...clients)
   await Promise.all(pods.map((pod) => pod.ready(path)))
+  for (const [writer, reader] of [clients, clients.toReversed()] as [Instance, Instance][]) {
+    const key = `/values/${writer.child.pid}`
+    expect((await fetch(writer.url(key))).status).toBe(404)
+    const put = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '"lamp"' }
+    expect((await fetch(writer.url(key), put)).status).toBe(204)
+    expect(await (await fetch(reader.url(key))).json()).toBe('lamp')
+  }
   for (const ordinal of [2, 1, 0]) {
     expect(await pods[ordinal]!.terminate()).toMatchObject({ code: 0 })
     expect((await store('put', `${ordinal}`, 'written')).out).toMatch(/^revision/)
@@ -109,6 +127,7 @@ it('bootstraps, rolls, and holds a pod with a new volume back', { timeout: 240_0
     await pod.ready(path)
   }
   expect((await store('list')).out.match(/written/g)).toHaveLength(3)
+  for (const one of clients) expect(await (await fetch(one.url('/values/1'))).json()).toBe('written')
 
   const metrics = (await (await fetch(pods[0]!.url('/metrics'))).text()).replaceAll('_seconds', '')
   const ofClient = metricsOfClient()

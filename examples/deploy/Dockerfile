@@ -1,0 +1,14 @@
+# One image for the service and the store; the manifests choose the program. Build it in a project
+# that has the recipes' programs, "type": "module", and a lockfile with the packages that they import.
+#
+#   docker build -t registry.example/orders:1 -t registry.example/store:1 .
+FROM node:22-slim
+ENV NODE_ENV=production
+WORKDIR /app
+COPY package.json package-lock.json ./
+RUN npm ci --omit=dev
+COPY *.js ./
+# A number, so that Kubernetes can verify runAsNonRoot.
+USER 1000:1000
+# Not `npm start`, which does not pass SIGTERM on.
+CMD ["node", "fastify.js"]
