@@ -19,7 +19,7 @@ export class NameServer {
   #socket = createSocket('udp4')
 
   /** Listens. @returns {Promise<string>} its address, as `dns.setServers` takes it */
-  async start() {
+  async start(host = '127.0.0.1', ownPort = 0) {
     this.#socket.on('message', (message, { port, address }) => {
       const { id, questions = [] } = decode(message)
       const answers = questions.flatMap(({ name, type }) => this.#cached(name, type))
@@ -30,9 +30,9 @@ export class NameServer {
       const reply = encode({ type: 'response', id, questions, ...result })
       this.#socket.send(reply, port, address)
     })
-    this.#socket.bind(0, '127.0.0.1')
+    this.#socket.bind(ownPort, host)
     await once(this.#socket, 'listening')
-    return `127.0.0.1:${this.#socket.address().port}`
+    return `${host}:${this.#socket.address().port}`
   }
 
   #cached(name, type) {

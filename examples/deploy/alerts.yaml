@@ -38,13 +38,30 @@ groups:
           severity: warning
         annotations:
           summary: 'A peer of node {{ $labels.pid }} is connected, but does not respond'
+      - alert: PathDown
+        expr: rx_cluster_paths_down > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Topics, services and jobs of node {{ $labels.pid }} do not reach a peer whose link is up: see the dashboard'
+      - alert: LookUpFails
+        expr: rx_cluster_look_up_failing == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pid }} cannot look up its members: check the name servers, and that the name is that of a headless Service'
+      # `increase` extrapolates over a young series, so rules that count to three also check the total.
       # A deploy restarts each node once. The second half finds crashes that are five minutes apart,
       # as under the back-off of Kubernetes.
       - alert: PeerRestartsOften
         expr: |
           max by (cluster, peer) (
-            increase(rx_cluster_peer_restarts_total[10m]) > 2.5
-            or increase(rx_cluster_peer_restarts_total[20m]) > 2.5 and increase(rx_cluster_links_lost_total[20m]) > 2.5
+            (
+              increase(rx_cluster_peer_restarts_total[10m]) > 2.5
+              or increase(rx_cluster_peer_restarts_total[20m]) > 2.5 and increase(rx_cluster_links_lost_total[20m]) > 2.5
+            ) and rx_cluster_peer_restarts_total > 2
           )
         labels:
           severity: critical
@@ -54,7 +71,7 @@ groups:
       - alert: LinkFlaps
         expr: |
           max by (cluster, peer) (
-            increase(rx_cluster_links_lost_total[10m]) > 2.5
+            increase(rx_cluster_links_lost_total[10m]) > 2.5 and rx_cluster_links_lost_total > 2
             unless increase(rx_cluster_links_lost_total[10m]) - increase(rx_cluster_peer_restarts_total[10m]) < 2.5
           )
         labels:
@@ -145,7 +162,7 @@ groups:
         annotations:
           summary: 'Topic {{ $labels.topic }} loses retained messages on node {{ $labels.pid }}: raise retainBytes'
       - alert: JobFails
-        expr: increase(rx_cluster_jobs_failed_total[10m]) > 2.5
+        expr: increase(rx_cluster_jobs_failed_total[10m]) > 2.5 and rx_cluster_jobs_failed_total > 2
         labels:
           severity: warning
         annotations:
@@ -313,6 +330,10 @@ groups:
             increase(rx_cluster_store_locks_lost_total[15m])
             or label_replace(increase(rx_cluster_store_leases_lost_total[15m]), "what", "lease", "", "")
           ) > 2.5
+          and sum by (cluster, group) (
+            max_over_time(rx_cluster_store_locks_lost_total[15m])
+            or label_replace(max_over_time(rx_cluster_store_leases_lost_total[15m]), "what", "lease", "", "")
+          ) > 2
         labels:
           severity: warning
         annotations:

@@ -67,7 +67,7 @@ export class WatchedCluster {
 
   /**
    * @param {string} directory
-   * @param {'small-disk' | 'tls' | 'instances' | undefined} needs
+   * @param {'small-disk' | 'tls' | 'instances' | 'dns' | undefined} needs
    */
   constructor(directory, needs) {
     this.directory = directory
@@ -76,7 +76,7 @@ export class WatchedCluster {
 
   /** @param {any} harness */
   async start(harness) {
-    if (this.#needs === 'instances') return this.#startInstances(harness)
+    if (this.#needs === 'instances' || this.#needs === 'dns') return this.#startInstances(harness)
     const pids = [...PIDS, DASHBOARD_PID]
     const isTls = this.#needs === 'tls'
     const ports = await freePorts(pids.length + 1)
@@ -98,7 +98,7 @@ export class WatchedCluster {
 
   /** @param {any} harness */
   async #startInstances(harness) {
-    const instances = (this.instances = new Instances(this.directory))
+    const instances = (this.instances = new Instances(this.directory, this.#needs === 'dns'))
     await instances.start(harness)
     instances.children.forEach((child, index) => this.#nodes.set(`node-${index + 1}`, child))
     await this.#openDashboard(instances.target, instances.through)

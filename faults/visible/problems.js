@@ -8,7 +8,7 @@ import { valuesOf } from './alerts.js'
  * @property {(scrape: import('./alerts.js').Scrape) => boolean} isInMetrics
  * @property {RegExp} sentence on the first screen of the dashboard
  * @property {string | string[]} alert
- * @property {'small-disk' | 'tls' | 'instances'} [needs]
+ * @property {'small-disk' | 'tls' | 'instances' | 'dns'} [needs]
  * @property {RegExp} [growing] a gauge that keeps rising while the problem lasts
  * @property {number} [witness] a node whose `health` must have the sentence too
  * @property {RegExp} [witnessed] what the witness says instead, because it sees only its own side
@@ -215,6 +215,24 @@ export const PROBLEMS = {
     alert: ['ClusterSplit', 'JobRunsTwice'],
     witness: 2,
     witnessed: /cannot reach a member .*pod1/,
+  },
+  'silent-dns': {
+    needs: 'dns',
+    plant: (cluster) => cluster.instances.silenceNameServer(),
+    isInMetrics: above(0, 'look_up_failing'),
+    sentence: /cannot look up the members at “shop.test” \(no name server answered\)/,
+    alert: 'LookUpFails',
+    witness: 1,
+    isReady: true,
+  },
+  'large-packets': {
+    needs: 'instances',
+    plant: (cluster) => cluster.instances.narrowPath(3),
+    isInMetrics: above(0, 'paths_down'),
+    sentence: /connection for topics, services and jobs between .*pod3.* has failed/,
+    alert: 'PathDown',
+    witness: 3,
+    isReady: true,
   },
   'job-nowhere': {
     plant: async (cluster) => {

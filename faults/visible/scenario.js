@@ -42,7 +42,7 @@ export async function run({ problem }) {
     const { needs } = PROBLEMS[name] ?? {}
     const obstacle =
       (needs === 'small-disk' && !canMount() && 'unshare cannot mount a tmpfs here') ||
-      (needs === 'instances' && networkAbsence())
+      ((needs === 'instances' || needs === 'dns') && networkAbsence())
     if (obstacle) {
       console.error(`  ${name} is skipped: ${obstacle}`)
       skipped.push(name)

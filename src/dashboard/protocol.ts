@@ -7,7 +7,7 @@ import type { EnvelopeHeaders } from '../common/model/envelope.ts'
 import type { LinkState, Peer } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { CallStats, DeadLetterCount } from '../common/model/stats.ts'
-import type { MissingMember } from '../common/ports/instance-view.ts'
+import type { LookUpFailure, MissingMember } from '../common/ports/instance-view.ts'
 import type { JobReport } from '../common/ports/job-subscribers.ts'
 import type { TallyReport } from '../common/ports/tallies.ts'
 import type { LockReport, ReplicaReport, ReplicaWarning } from '../raft/replication/admin/report.ts'
@@ -31,6 +31,15 @@ export type LinkStatus = readonly [
 
 /** The envelopes that wait for a slow peer. The channel is null for the node's own inbox. */
 export type Backlog = readonly [pid: Pid, channel: string | null, count: number]
+
+/** A peer whose connection for streams and topics has failed while the main link is up. */
+export interface DeadPath {
+  readonly pid: Pid
+  /** Whether the connection stands and carries nothing. Otherwise it cannot be opened. */
+  readonly isStalled: boolean
+  readonly reason: string | undefined
+  readonly ageMs: number
+}
 
 /** The process of a node. */
 export interface ProcessStatus {
@@ -127,6 +136,8 @@ export interface NodeStatus {
   readonly tallies?: readonly TallyReport[]
   readonly jobs?: readonly JobReport[] | undefined
   readonly missing?: readonly MissingMember[] | undefined
+  readonly lookUp?: LookUpFailure | undefined
+  readonly deadPaths?: readonly DeadPath[]
   /** Messages of topics that publishers have dropped for this node. */
   readonly missed?: number
   /** The pids that a second process has claimed since the previous status, and where if known. */

@@ -12,6 +12,7 @@ import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import type { Links } from '../common/model/peer.ts'
 import { BACKLOG_REPORTS, type Backlog } from './protocol.ts'
 import { CallReports, hungProviders } from './call-reports.ts'
+import { deadPaths } from './dead-paths.ts'
 import { shorten } from './preview.ts'
 import type { LinkStatus, NodeStatus, ReplicaSummary } from './protocol.ts'
 
@@ -62,6 +63,8 @@ export class StatusReader {
     const periodMs = atMs - this.#reportedMs
     this.#reportedMs = atMs
     const { certificate } = stats
+    // What waits for a connection that has failed says nothing about its consumer.
+    const failing = new Set(deadPaths(this.#flow, node.links.value, 1).map(({ pid }) => pid))
     return {
       ...presentOf(node, this.#allowsPayloads, all),
       atMs,
@@ -76,7 +79,9 @@ export class StatusReader {
       services: [],
       jobs: services.tallies?.jobs.report().filter(({ count }) => count > 0),
       calls: this.#calls.flatMap((reports) => reports.next(hungProviders(this.#flow))),
-      backlogs: this.#backlogs.next(stats, node.links.value),
+      backlogs: this.#backlogs
+        .next(stats, node.links.value)
+        .filter(([pid, channel]) => channel !== FLOW_CHANNEL || !failing.has(pid)),
       lost: deadOf(stats, (reason) => reason !== 'expired' && reason !== 'cancelled'),
       expired: deadOf(stats, (reason) => reason === 'expired'),
       missed: stats.flow?.missed ?? 0,
@@ -99,7 +104,7 @@ export function presentOf(
   node: ClusterNode,
   allowsPayloads: boolean,
   all: readonly Stats[] = [],
-): Pick<NodeStatus, 'links' | 'replicas' | 'tallies' | 'missing'> {
+): Pick<NodeStatus, 'links' | 'replicas' | 'tallies' | 'missing' | 'lookUp' | 'deadPaths'> {
   const { tallies, watchers, instance } = servicesOf(node) as NodeServices
   const links = [...node.links.value]
     .filter(([pid, { occasional }]) => occasional !== true && !watchers.has(pid))
@@ -112,6 +117,8 @@ export function presentOf(
   return {
     links,
     missing: instance?.missing(),
+    lookUp: instance?.lookUp(),
+    deadPaths: deadPaths(findFlow(node), node.links.value),
     replicas: replicasOf(node, allowsPayloads),
     tallies: tallies?.report().filter(({ type, episode }) => episode ?? TOTALS.has(type)) ?? [],
   }

@@ -71,6 +71,8 @@ export interface Setup {
     readonly greeter: AdmissionParts['greeter']
     /** Called when a peer has connected to this node. */
     readonly onCall: () => void
+    /** Returns whether a caller that is no peer is left waiting, instead of being refused. */
+    readonly isExpected: (endpoint: string) => boolean
     readonly hasChosenPid: boolean
     /** Whether the node tries another port if this one is in use. */
     readonly hasOtherPorts: boolean
@@ -161,6 +163,7 @@ class OpenNode implements ClusterNode {
       incarnation,
       admitsOthers: admit !== undefined || joining !== undefined,
       onCall: joining?.onCall,
+      isExpected: joining?.isExpected,
       pool,
       listener,
       codec,

@@ -23,6 +23,9 @@ export interface Snapshot {
   readonly jobs: readonly JobReport[]
   /** How many members an instance misses; undefined for any other node. */
   readonly missing: number | undefined
+  /** Whether the look-ups of an instance keep failing; undefined for any other node. */
+  readonly isLookUpFailing: boolean | undefined
+  readonly deadPaths: number
   /** See `hungProviders`. */
   readonly hung: ReadonlyMap<Pick<CallStats, 'kind' | 'name'>, boolean>
   readonly storeCalls: readonly CallStats[]

@@ -4,6 +4,7 @@ import type { LinkState } from '../common/model/peer.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { hungProviders } from '../dashboard/call-reports.ts'
+import { deadPaths } from '../dashboard/dead-paths.ts'
 import { findFlow } from '../services/flow/flow.ts'
 import { TALLY_METRICS } from './tally-metrics.ts'
 import { CALL_METRICS, STORE_CALL_METRICS } from './call-metrics.ts'
@@ -69,6 +70,13 @@ export const NODE_METRICS: readonly Metric[] = [
       ),
   },
   {
+    name: 'rx_cluster.look_up.failing',
+    type: 'gauge',
+    help: 'Whether this instance keeps failing to look up the DNS name of its members',
+    read: ({ isLookUpFailing }) =>
+      isLookUpFailing === undefined ? [] : [{ value: +isLookUpFailing }],
+  },
+  {
     name: 'rx_cluster.jobs.subscribers',
     type: 'gauge',
     help: 'Subscribers of onOneNode and singleton by state',
@@ -124,6 +132,12 @@ export const NODE_METRICS: readonly Metric[] = [
 
 /** The metrics of streams, topics and presence. They have no values until the first use. */
 export const FLOW_METRICS: readonly Metric[] = [
+  {
+    name: 'rx_cluster.paths.down',
+    type: 'gauge',
+    help: 'Peers whose connection for topics and services has failed while the main link is up',
+    read: (snapshot) => (snapshot.stats.flow ? [{ value: snapshot.deadPaths }] : []),
+  },
   ofFlow('gauge', 'streams.served', 'Streams that this node is serving', 'streamsServed'),
   ofFlow('gauge', 'streams.observed', 'Streams that this node is subscribed to', 'streamsObserved'),
   ofFlow('counter', 'streams.refused', 'Streams that this node refused', 'streamsRefused'),
@@ -229,13 +243,16 @@ function withChannels(metric: Metric): Metric {
 export function takeSnapshot(node: MeasuredNode): Snapshot {
   const links = [...node.links.value.values()].filter(({ occasional }) => !occasional)
   const stats = node.stats()
+  const instance = servicesOf(node.links)?.instance
   return {
     stats,
     links,
     replicas: replicaReports(node),
     tallies: servicesOf(node.links)?.tallies?.report() ?? [],
     jobs: servicesOf(node.links)?.tallies?.jobs.report() ?? [],
-    missing: servicesOf(node.links)?.instance?.missing().length,
+    missing: instance?.missing().length,
+    isLookUpFailing: instance && instance.lookUp() !== undefined,
+    deadPaths: deadPaths(stats.flow && findFlow(node.links), node.links.value).length,
     hung: hungProviders(stats.calls && findFlow(node.links)),
     storeCalls: storeMetersOf(node.links)?.stats() ?? [],
     // Only the codes that the application expects, so that a released series keeps its labels.

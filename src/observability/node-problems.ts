@@ -19,6 +19,12 @@ export interface HealthProblem {
   /** The kind of problem, such as `no-leader` or `peer-restarted`. Later releases may add more. */
   readonly type: string
   readonly severity: 'error' | 'warning'
+  /** The nodes that have the problem. Absent if it concerns none in particular. */
+  readonly pids?: readonly Pid[] | undefined
+  /** What the problem is about, such as the name of a service, a job or a group. */
+  readonly subject?: string | undefined
+  /** Tells the cases of one type apart, such as `slow` and `stuck`. Later releases may add more. */
+  readonly cause?: string | undefined
   /** One or two sentences for a person. */
   readonly text: string
   /** What to do about it, if that is known. */
@@ -63,8 +69,17 @@ export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): Health
   }
   const calls = groupBy(callsOf(node.pid, samples), keyOf)
   observer.log.update(allProblems(evidence, calls, { hosts: instance?.hosts.names() }), nowMs)
-  return observer.log.present.map(({ type, tone, text, next, sinceMs }) => {
-    const severity = tone === 'bad' ? 'error' : 'warning'
-    return { type, severity, text, ...(next && { next }), ageMs: Math.round(nowMs - sinceMs) }
+  return observer.log.present.map((problem) => {
+    const { type, tone, pids, about, name: subject = about, cause, text, next, sinceMs } = problem
+    return {
+      type,
+      severity: tone === 'bad' ? 'error' : 'warning',
+      ...(pids.length > 0 && { pids }),
+      ...(subject && { subject }),
+      ...(cause && { cause }),
+      text,
+      ...(next && { next }),
+      ageMs: Math.round(nowMs - sinceMs),
+    }
   })
 }

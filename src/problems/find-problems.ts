@@ -8,11 +8,13 @@ import { type Agreement, missingMembers } from './rules/agreement.ts'
 import { diagnoseCalls } from './rules/calls.ts'
 import { diagnoseGroups } from './rules/groups.ts'
 import { diagnoseLinks, diagnoseProcesses } from './rules/nodes.ts'
+import { diagnosePaths } from './rules/paths.ts'
 import { diagnoseTallies } from './rules/tallies.ts'
 import { wordAgreement } from './wording/agreement.ts'
 import { wordCalls } from './wording/calls.ts'
 import { wordGroup } from './wording/groups.ts'
 import { wordNode } from './wording/nodes.ts'
+import { wordPath } from './wording/paths.ts'
 import { wordTally } from './wording/tallies.ts'
 
 /** An observer's own knowledge, besides the reports of the nodes. */
@@ -39,6 +41,7 @@ export function allProblems(
   return [
     ...worded(disagreements, wordAgreement, hosts),
     ...worded(diagnoseLinks(evidence), wordNode, hosts),
+    ...worded(diagnosePaths(nodes), wordPath, hosts),
     ...worded(diagnoseGroups(nodes, groups), wordGroup, hosts),
     ...worded(diagnoseTallies(witnesses), wordTally, hosts),
     ...worded(diagnoseProcesses(evidence), wordNode, hosts),

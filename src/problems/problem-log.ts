@@ -9,7 +9,9 @@ const FLAPPING_TIMES = 3
 
 interface Known extends DatedProblem {
   readonly times: number
+  /** When its first and its latest occurrence were seen. `sinceMs` may be the same for all. */
   readonly firstMs: number
+  readonly lastMs: number
 }
 
 /** The problems of one observer. All times are on its clock. */
@@ -35,8 +37,9 @@ export class ProblemLog {
       const earlier = nowMs < (ended?.untilMs ?? -Infinity) + RETURN_MS ? ended : undefined
       const sinceMs = held?.sinceMs ?? nowMs - (problem.ageMs ?? 0)
       const times = held?.times ?? (earlier?.times ?? 0) + 1
-      const firstMs = (held ?? earlier)?.firstMs ?? sinceMs
-      this.#present.set(key, { ...problem, sinceMs, times, firstMs })
+      const firstMs = (held ?? earlier)?.firstMs ?? nowMs
+      const lastMs = held?.lastMs ?? nowMs
+      this.#present.set(key, { ...problem, sinceMs, times, firstMs, lastMs })
       before.delete(key)
       this.#past.delete(key)
     }
@@ -46,8 +49,8 @@ export class ProblemLog {
   }
 }
 
-function shown({ times, firstMs, ...problem }: Known): DatedProblem {
+function shown({ times, firstMs, lastMs, ...problem }: Known): DatedProblem {
   if (times < FLAPPING_TIMES) return problem
-  const span = duration(Math.max(1_000, problem.sinceMs - firstMs))
+  const span = duration(Math.max(1_000, lastMs - firstMs))
   return { ...problem, text: `${problem.text} This comes and goes: ${times} times in ${span}.` }
 }

@@ -6,6 +6,10 @@ export interface Diagnosis<Detail> {
   /** With `subject`, or else with `pids`, the type identifies a problem for as long as it lasts. */
   readonly type: string
   readonly subject?: string | undefined
+  /** The subject as `health` gives it, if `subject` has more parts than one name. */
+  readonly name?: string | undefined
+  /** Tells the cases of one type apart. `health` gives it to programs, so a released one stays. */
+  readonly cause?: string | undefined
   readonly tone: 'bad' | 'warn'
   /** The nodes that have the problem. */
   readonly pids: readonly Pid[]

@@ -195,6 +195,17 @@ it('compose.yaml: instances find each other by the name of the service', async (
   expect(await ended).toMatchObject({ code: 0, published: 2, deadLetters: [] })
 })
 
+it('finds the instances by a short name, in the search domain of the machine', async () => {
+  const hosts = [140, 141].map((last) => `${network}.${last}`)
+  nameServer.addresses.set('orders.shop.svc.test', hosts)
+  const variables = { ...joining, ...SECRET, NAME_SERVER: nameServerAddress, LOCALDOMAIN: 'shop.svc.test svc.test' }
+  const names = ['orders', 'orders.shop']
+  const pods = hosts.map((host, index) => start(['node', 'express.js'], host, { ...variables, CLUSTER_DNS: names[index] }))
+  for (const one of pods) await one.ready().then(() => one.connected(1))
+  for (const { output } of pods) expect(output).toContain('as "orders.shop.svc.test"')
+  for (const { output } of pods) expect(output).not.toContain('have formed one cluster')
+})
+
 it('names a DNS name that does not resolve, and closes despite an unused connection', async () => {
   const variables = {
     ...joining,
@@ -305,8 +316,9 @@ it('cluster.js: workers join each other, through a reload and a kill', async () 
   // The youngest: an old one may still be exiting.
   process.kill(Number(workers.at(-1)), 'SIGKILL')
   await expect.poll(state, { timeout: 50_000 }).toEqual([3, 2, 2])
+  const portOf = (pid: number) => Number(new URL(watcher.peers.value.get(pid)!.endpoint).port)
   const scrapedPid = (pid: number) =>
-    fetch(`http://${host}:${metricsPort + pid - Number(joining.CLUSTER_PORT)}/metrics`)
+    fetch(`http://${host}:${metricsPort + portOf(pid) - Number(joining.CLUSTER_PORT)}/metrics`)
       .then(async (response) => Number(/pid="(\d+)"/.exec(await response.text())?.[1]), String)
   const pids = [...watcher.links.value].filter(([, { state }]) => state === 'up').map(([one]) => one)
   await expect.poll(() => Promise.all(pids.map(scrapedPid)), { timeout: 20_000 }).toEqual(pids)

@@ -58,9 +58,9 @@ it('bootstraps, serves the instances of kubernetes.yaml, rolls, and holds a pod 
   expect(shared.CLUSTER_SEEDS).not.toMatch(/store-/)
   const orders = parseAllDocuments(await read('kubernetes.yaml'), { version: '1.1' }).map((one) => one.toJSON())
   const [client] = orders.find(({ kind }) => kind === 'Deployment').spec.template.spec.containers
-  const variableOf = ({ env }: { env: { name: string }[] }, wanted: string) => env.find(({ name }) => name === wanted) as any
+  const variableOf = ({ env }: { env: { name: string }[] }, wanted: string) => env.find(({ name }) => name === wanted)
   expect(variableOf(client, 'CLUSTER_NAME')).toEqual(variableOf(container, 'CLUSTER_NAME'))
-  expect(variableOf(client, 'RX_CLUSTER_SECRET').valueFrom.secretKeyRef.name).toBe(volumes[0].secret.secretName)
+  expect(variableOf(client, 'RX_CLUSTER_SECRET')).toMatchObject({ valueFrom: { secretKeyRef: { name: volumes[0].secret.secretName } } })
   expect([client.envFrom, container.envFrom]).toEqual([
     [{ configMapRef: { name: map.metadata.name, optional: true } }],
     [{ configMapRef: { name: map.metadata.name } }],

@@ -140,3 +140,33 @@ tests:
           - { labels: '{alertname="JobRunsNowhere",cluster="bad"}', value: 1 }
           - { labels: '{alertname="CallsStuck",cluster="bad"}', value: 1 }
           - { labels: '{alertname="PeerRestartsOften",cluster="bad"}', value: 2 }
+  - name: two events in a young series are not three
+    interval: 15s
+    input_series:
+      - { series: 'rx_cluster_peer_restarts_total{peer="2"}', values: '_x40 0 0 1 2x20' }
+      - { series: 'rx_cluster_links_lost_total{peer="3"}', values: '_x41 0 1 2x20' }
+      - { series: 'rx_cluster_peer_restarts_total{peer="4"}', values: '_x43 0 2x20' }
+      - { series: 'rx_cluster_links_lost_total{peer="5"}', values: '_x43 0 2x20' }
+      - { series: 'rx_cluster_jobs_failed_total{pid="1"}', values: '_x43 0 2x20' }
+      - { series: 'rx_cluster_store_locks_lost_total{pid="1"}', values: '_x43 0 2x20' }
+      - { series: 'rx_cluster_peer_restarts_total{peer="6"}', values: '_x44 0 2x20' }
+      - { series: 'rx_cluster_links_lost_total{peer="7"}', values: '_x44 0 2x20' }
+      - { series: 'rx_cluster_peer_restarts_total{peer="8"}', values: '_x42 0 2x20' }
+      - { series: 'rx_cluster_links_lost_total{peer="9"}', values: '_x42 0 2x20' }
+      - { series: 'rx_cluster_jobs_failed_total{pid="2"}', values: '_x42 0 2x20' }
+      - { series: 'rx_cluster_store_locks_lost_total{group="s"}', values: '_x42 0 2x20' }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS[15m])', eval_time: 15m, exp_samples: [] }
+  - name: a dead path and a failing look-up fire once they last
+    interval: 1m
+    input_series:
+      - { series: 'rx_cluster_paths_down{pid="1"}', values: '0 1x5' }
+      - { series: 'rx_cluster_paths_down{pid="2"}', values: '0x6' }
+      - { series: 'rx_cluster_look_up_failing{pid="1"}', values: '0x2 1 0x2' }
+      - { series: 'rx_cluster_look_up_failing{pid="2"}', values: '0 1x5' }
+    promql_expr_test:
+      - expr: count by (alertname, pid) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="PathDown",pid="1"}', value: 1 }
+          - { labels: '{alertname="LookUpFails",pid="2"}', value: 1 }

@@ -1,5 +1,5 @@
 /** What `health` and a dashboard say of simulated instances. Host 9 is the dashboard. */
-import { NEVER, of, repeat, throwError, timer } from 'rxjs'
+import { NEVER, map, of, repeat, throwError, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { serveDashboard } from '../../src/dashboard.ts'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
@@ -41,11 +41,13 @@ it('shows a split for as long as it lasts, also while DNS fails', () => {
     expect(after(90_000).problems).toMatchObject([
       { type: 'cluster-split', text: text(`nodes ${nameOf(all[0])}, ${nameOf(all[1])}`) },
       { type: 'job-runs-twice', about: 'report' },
+      { type: 'look-up-failed', about: 'shop.test', tone: 'warn' },
     ])
-    expect(problemsOf(all[0])).toMatchObject([{ type: 'members-missing', text: text(`${nameOf(all[2])} at ${at(3)}`) }])
+    expect(problemsOf(all[0])).toMatchObject([{ type: 'members-missing', text: text(`${nameOf(all[2])} at ${at(3)}`) }, { type: 'look-up-failed', cause: 'no-answer' }])
     expect(health(all[0].node).ready).toBe(true)
     expect(metricsText(all[0].node)).toMatch(/state="known"} 2\n.*state="missing"} 2\n/)
     world.heal()
+    deployment.lookUp = () => of(['node-1'])
     expect([after(30_000).problems, all.flatMap(problemsOf)]).toEqual([[], []])
   })
 })
@@ -167,4 +169,72 @@ it('shows the port only where a host has several instances, and no service of th
     expect(nodes.map(({ host }) => host).sort()).toEqual(['pod-1:7200', 'pod-1:7201', 'pod-2'])
     expect(services).toEqual([])
   })
+})
+
+it('shows a name that does not resolve for as long as that lasts, and stays ready', () => {
+  deploy((deployment, world) => {
+    const { lookUp } = deployment
+    deployment.lookUp = () => throwError(() => new Error('queryA ENOTFOUND shop.test'))
+    const one = deployment.join(1)
+    const gauge = () => /look_up_failing\S+ (\d)$/m.exec(metricsText(one.node))?.[1]
+    world.run(30_000)
+    expect([problemsOf(one), gauge(), one.warnings]).toEqual([[], '0', [text('headless Service')]])
+    world.run(570_000)
+    const fields = { type: 'look-up-failed', severity: 'error', pids: [one.node.pid], subject: 'shop.test', cause: 'not-found' }
+    expect(problemsOf(one)).toMatchObject([{ ...fields, next: text('headless Service'), ageMs: expect.closeTo(600_000, -3) }])
+    expect([health(one.node, { min: 0 }).ready, gauge()]).toEqual([true, '1'])
+    Object.assign(deployment, { lookUp, listed: [1] })
+    world.run(8_000)
+    expect([problemsOf(one), gauge()]).toEqual([[], '0'])
+  })
+})
+
+it('names the silent name server in the error of a command, and headless Services when it starts alone', () => {
+  deploy((deployment, world) => {
+    deployment.listed = [7]
+    deployment.partition([1, 9])
+    const one = deployment.join(1)
+    world.run(6_000)
+    expect(one.warnings.at(-1)).toMatch(/running alone.*headless Service/)
+    deployment.lookUp = () => NEVER
+    expect(deployment.join(9, { isClient: true }).error?.message).toContain('no name server answered')
+  })
+})
+
+it('does not miss a member that left in order before this one came, although DNS still lists it', () => {
+  deploy((deployment, world) => {
+    const [, two] = deployment.joinAll([1, 2])
+    deployment.close(two)
+    world.run(100)
+    deployment.partition([1, 3])
+    deployment.listed = [1, 2, 3]
+    const three = deployment.join(3)
+    for (let second = 0; second < 90; second++) expect((world.run(1_000), problemsOf(three))).toEqual([])
+  })
+})
+
+it('keeps blaming the secret while a process with another one restarts', () => {
+  deploy((deployment, world) => {
+    const [one] = deployment.joinAll([1])
+    deployment.listed = [1, 2]
+    const stranger = deployment.join(2, { clusterSecret: secretOf(2), minPeers: 0 })
+    world.run(20_000)
+    deployment.kill(stranger)
+    deployment.partition([1])
+    world.run(40_000)
+    expect(problemsOf(one)).toMatchObject([{ type: 'members-missing', cause: 'refused', next: text('secrets') }])
+  })
+})
+
+it.each([1, 2, 3, 4, 5])('refuses no member that calls while it joins in place of a killed process (seed %i)', (seed) => {
+  deploy((deployment, world) => {
+    const [one, two] = deployment.joinAll([1, 2])
+    const refusals: unknown[] = []
+    one.node.events.subscribe((event) => event.type === 'refused-by-peer' && refusals.push(event))
+    deployment.kill(two)
+    deployment.lookUp = () => timer(2_500, one.local.scheduler).pipe(map(() => ['node-1', 'node-2']))
+    deployment.join(2)
+    world.run(1_000)
+    expect([refusals, deployment.areOneCluster()]).toEqual([[], true])
+  }, seed)
 })

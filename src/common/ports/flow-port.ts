@@ -18,6 +18,7 @@ export interface FlowLink {
   readonly reason: string | undefined
   /** Whether the peer is silent although its connection stands. */
   readonly isUnresponsive: boolean
+  readonly isMainUp: boolean
   /** The process that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
   readonly accepts: MessageLimits

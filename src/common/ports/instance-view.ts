@@ -18,9 +18,20 @@ export interface MissingMember {
   readonly ageMs: number
 }
 
+/** The look-ups of the option `dns`, while they keep failing. */
+export interface LookUpFailure {
+  readonly name: string
+  readonly reason: string
+  readonly advice: string
+  /** Whether no name server has answered. Otherwise the name has no records. */
+  readonly isUnanswered: boolean
+  readonly ageMs: number
+}
+
 export interface InstanceView {
   readonly hosts: Hosts
   missing(): readonly MissingMember[]
+  lookUp(): LookUpFailure | undefined
   /** The addresses of `missing`, and those that have been silent since the start, in order. */
   readonly unreached: BehaviorSubject<readonly string[]>
 }

@@ -31,6 +31,8 @@ export function matrixOf({ nodes, problems }: ClusterView): Cell[][] {
       if (state === undefined) {
         return cell(split.has(from.pid) && split.has(to.pid) ? 'down' : 'none', 'not a peer')
       }
+      if (from.status.deadPaths?.some(({ pid }) => pid === to.pid))
+        return cell('down', 'down for topics, services and jobs', true)
       if (state !== 'down' && state !== 'unresponsive') return cell(state, state)
       const isOneWay = links[column]?.get(from.pid)?.[1] === 'up'
       const text = `${state}${isOneWay ? ' one way' : ''}${reason ? ` (${reason})` : ''}`

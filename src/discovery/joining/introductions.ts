@@ -85,6 +85,8 @@ export class Introductions implements Greeter {
   readonly outcomes: Subject<Outcome> = new Subject()
   /** Emits each process that a member has a link to, and this node has not. */
   readonly heardOf: Subject<Peer> = new Subject()
+  /** Emits each endpoint whose process has said goodbye to a member, and is no peer of this node. */
+  readonly heardLeft: Subject<string> = new Subject()
   readonly hosts = new Hosts()
   /** Owns the questions that no caller waits for. */
   readonly running: Subscription = new Subscription()
@@ -96,7 +98,8 @@ export class Introductions implements Greeter {
   #ownQuestions = 0
   readonly #node: ClusterNode
   readonly #place: OwnPlace
-  readonly #profile: Omit<Profile, 'hasJoined'>
+  readonly #settings: JoinSettings
+  readonly #hostName: string | undefined
   readonly #roster: Roster
   readonly #environment: Environment
   readonly #asking = new Map<string, Observable<Outcome>>()
@@ -105,7 +108,8 @@ export class Introductions implements Greeter {
   constructor({ node, place, settings, roster, environment, hostName }: IntroductionParts) {
     this.#node = node
     this.#place = place
-    this.#profile = { ...profileOf(settings), host: hostName }
+    this.#settings = settings
+    this.#hostName = hostName
     if (!isClient(node.pid)) this.hosts.add({ pid: node.pid, endpoint: this.endpoint }, hostName)
     this.#roster = roster
     this.#environment = environment
@@ -141,7 +145,11 @@ export class Introductions implements Greeter {
   profileFor(asker: Peer, text: string): string {
     if (this.#isApart(asker, parseProfile(text))) return this.#ownProfile({ verdict: 'apart' })
     const isPeer = this.#roster.peers.get(asker.pid)?.endpoint === asker.endpoint
-    return this.#ownProfile(isPeer ? { verdict: 'peer' } : {})
+    const left = this.#roster.departed
+    return this.#ownProfile({
+      ...(isPeer && { verdict: 'peer' }),
+      ...(left.length > 0 && { left }),
+    })
   }
 
   /**
@@ -177,6 +185,12 @@ export class Introductions implements Greeter {
     )
   }
 
+  /** Returns whether the process at an endpoint may be answering a question of this node now. */
+  isExpected(endpoint: string): boolean {
+    // A newcomer asks seeds by their names, and is called in place of its predecessor.
+    return !this.hasJoined || [...this.#asking.keys()].some((key) => key.startsWith(`${endpoint} `))
+  }
+
   /** Asks a peer: over its link, or else as a process that may have been replaced meanwhile. */
   askPeer({ pid, endpoint }: Peer): Observable<Outcome> {
     const incarnation = internalsOf(this.#node).incarnationOf(pid)
@@ -205,6 +219,10 @@ export class Introductions implements Greeter {
         }),
         tap((outcome) => this.outcomes.next(outcome)),
       )
+  }
+
+  get #profile(): Omit<Profile, 'hasJoined'> {
+    return { ...profileOf(this.#settings), host: this.#hostName }
   }
 
   #ownProfile(more: Partial<Profile>): string {
@@ -257,6 +275,10 @@ export class Introductions implements Greeter {
       isClient(listener.pid) ? undefined : this.#add(listener, profile)
     const problem = profile?.verdict === 'peer' ? answer.withConnection(add) : add()
     if (problem !== undefined) return { type: 'refused', endpoint, reason: problem }
+    for (const left of profile?.left ?? []) {
+      this.#roster.hasLeft(left)
+      if (!this.isKnown(left)) this.heardLeft.next(left)
+    }
     for (const other of others) if (this.#isNews(other)) this.heardOf.next(other)
     this.#follow(others)
     return { type: 'answered', endpoint, pid: listener.pid }

@@ -22,7 +22,9 @@ import type { Pid } from '../../common/model/pid.ts'
 import { NODE_RULES } from '../../node/check-node-options.ts'
 import type { NodeOptions } from '../../node/node-options.ts'
 import type { LimitOptions } from '../../common/model/limits.ts'
+import { systemEnvironment } from '../../common/ports/system.ts'
 import { PERMANENT_PID_MAX, isPermanent } from './pids.ts'
+import { SearchingResolver } from '../search-domains.ts'
 
 /**
  * Options for `joinCluster`. Without `dns` and `seeds`, the node joins the processes on this host.
@@ -34,9 +36,10 @@ export interface JoinOptions
   /** The name of the cluster. Nodes with different names refuse each other. */
   readonly cluster: string
   /**
-   * The full DNS name that lists the addresses of the members, such as a headless Service. A name
-   * such as `_cluster._tcp.orders.service.consul` is looked up as SRV records, which also supply
-   * the ports.
+   * The DNS name that lists the addresses of the members, such as a headless Service. A name such
+   * as `_cluster._tcp.orders.service.consul` is looked up as SRV records, which also supply the
+   * ports. If a name of up to three labels does not exist, it is tried in the system's search
+   * domains, unless it ends with a dot.
    */
   readonly dns?: string | undefined
   /**
@@ -155,13 +158,8 @@ const RULES = {
 export function joinSettings(options: JoinOptions): JoinSettings {
   checkOptions('joinCluster', options, RULES)
   const { cluster, dns, seeds = [], host, endpoint, pid, minPeers, scheme, ...others } = options
-  const {
-    port = JOIN_PORT,
-    portCount,
-    graceMs = GRACE_MS,
-    resolver = systemResolver,
-    ...rest
-  } = others
+  const { port = JOIN_PORT, portCount, graceMs = GRACE_MS, resolver, ...rest } = others
+  const { environment = systemEnvironment } = rest
   const { clusterSecret, clusterSecretFile, ...shared } = rest
   if (endpoint && portCount !== undefined) {
     const issue = 'portCount: cannot be used with endpoint, which maps a single port'
@@ -180,7 +178,7 @@ export function joinSettings(options: JoinOptions): JoinSettings {
     isPermanent,
     minPeers,
     graceMs,
-    resolver,
+    resolver: resolver ?? new SearchingResolver(systemResolver, (text) => environment.warn?.(text)),
     secrets: { clusterSecret, clusterSecretFile },
     shared,
   }

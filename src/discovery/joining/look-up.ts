@@ -23,6 +23,17 @@ export function isUnanswered({ cause }: { readonly cause?: unknown }): boolean {
   return !/ENOTFOUND|ENODATA|EBADNAME|NXDOMAIN|it has no records/.test(text)
 }
 
+/** What `dns` must name. An ordinary Service has one address, which is that of no member. */
+export const LISTING_ADVICE =
+  'the name must list every member, even before it is ready, as a headless Service of Kubernetes ' +
+  'does with publishNotReadyAddresses'
+
+/** Returns what to do about a failed look-up. */
+export function adviceFor(error: { readonly cause?: unknown }): string {
+  const suspect = isUnanswered(error) ? 'the name servers of this machine' : 'the spelling'
+  return `check ${suspect}; ${LISTING_ADVICE}`
+}
+
 /** Returns whether a name has SRV records, which name a process instead of a host. */
 export function isService(name: string): boolean {
   return name.startsWith('_')
@@ -54,10 +65,7 @@ export function lookUp(
       found.map((one): HostEndpoint => ({ scheme, host: hostOf(one.name), port: one.port })),
     ),
     catchError((cause: unknown) => {
-      const advice = isUnanswered({ cause })
-        ? 'check the name servers of this machine'
-        : 'pass the fully qualified name, and make sure that DNS also lists processes that are ' +
-          'not ready yet'
+      const advice = adviceFor({ cause })
       const message = `cannot look up the members at "${name}" (${messageOf(cause)}): ${advice}`
       throw new ClusterError('DISCOVERY_FAILED', message, { cause })
     }),

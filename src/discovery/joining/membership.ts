@@ -151,6 +151,7 @@ export function joinMembers(
       internals.instance = {
         hosts: introductions.hosts,
         missing: () => missing.lasting,
+        lookUp: () => search.listing.lastingFailure,
         unreached: unreached.addresses,
       }
       running.add(() => (internals.instance = undefined))

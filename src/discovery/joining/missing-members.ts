@@ -20,6 +20,8 @@ interface Absence {
   /** When a member last reported a link to the endpoint. */
   namedMs?: number
   failure?: Failure
+  /** The latest refusal. A process with another secret keeps restarting, and is silent meanwhile. */
+  refusal?: Failure
 }
 
 export class MissingMembers {
@@ -35,6 +37,10 @@ export class MissingMembers {
     this.#listing = listing
     roster.lost.subscribe(({ pid, endpoint }) => this.#begin(endpoint, { pid, end: 'lost' }))
     roster.left.subscribe(({ pid, endpoint }) => this.#begin(endpoint, { pid, end: 'left' }))
+    introductions.heardLeft.subscribe((endpoint) => {
+      // A peer that this node has lost may be the next process at that address.
+      if (this.#absences.get(endpoint)?.end === undefined) this.#begin(endpoint, { end: 'left' })
+    })
     introductions.outcomes.subscribe((outcome) => this.#onOutcome(outcome))
     introductions.heardOf.subscribe(({ pid, endpoint }) => {
       const known = this.#absences.get(endpoint)
@@ -110,6 +116,8 @@ export class MissingMembers {
     if (outcome.type === 'answered' || outcome.type === 'apart') this.#absences.delete(endpoint)
     else if (known !== undefined) known.failure = outcome
     else if (outcome.type !== 'closed') this.#begin(endpoint, { failure: outcome })
+    const absence = this.#absences.get(endpoint)
+    if (absence !== undefined && outcome.type === 'refused') absence.refusal = outcome
   }
 
   #begin(endpoint: string, fields: Omit<Absence, 'sinceMs'>): Absence {
@@ -127,15 +135,15 @@ export class MissingMembers {
     const isSettled = (pid: Pid): boolean =>
       roster.peers.has(pid) || internalsOf(node).peers.wasRemoved(pid)
     return [...this.#absences].flatMap(([endpoint, absence]) => {
-      const { pid, failure, sinceMs } = absence
+      const { pid, refusal, failure, sinceMs } = absence
       if (!holds(absence, endpoint) || introductions.isKnown(endpoint)) return []
       if (pid !== undefined && isSettled(pid)) return []
       const ageMs = Math.round(environment.monotonicMs() - sinceMs)
       return {
         endpoint,
         pid,
-        reason: failure?.reason,
-        isRefusing: failure?.type === 'refused',
+        reason: (refusal ?? failure)?.reason,
+        isRefusing: refusal !== undefined,
         ageMs,
       }
     })

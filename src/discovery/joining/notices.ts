@@ -13,6 +13,7 @@ import {
   refusalsAmong,
   turnedAway,
 } from './phase.ts'
+import { LISTING_ADVICE } from './look-up.ts'
 import { isClient } from './pids.ts'
 import type { Round, Search } from './search.ts'
 
@@ -73,7 +74,8 @@ export class Notices {
       return
     const reason = isUnreached ? describeFailures(listed) : 'no name server has answered'
     const problem = `node ${this.#parts.node.pid} is running alone because it could not reach any other member`
-    this.#say('alone', 'NO_ANSWER', `${problem}: ${reason}`)
+    const advice = this.#parts.settings.dns === undefined ? '' : `. Check dns: ${LISTING_ADVICE}`
+    this.#say('alone', 'NO_ANSWER', `${problem}: ${reason}${advice}`)
   }
 
   /** A cache may list an address for a while after it has passed to another cluster. */

@@ -101,6 +101,7 @@ function openAt(
     joining: {
       greeter: () => introductions,
       onCall: () => introductions.changes.next(),
+      isExpected: (endpoint) => introductions.isExpected(endpoint),
       hasChosenPid: !settings.isPermanent(config.pid),
       hasOtherPorts: settings.portCount > 1,
     },

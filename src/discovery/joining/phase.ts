@@ -143,7 +143,8 @@ export function refusalOf(
   if (!isClient(pid) || !isIdle) return undefined
   const ports = `no member is listening on ports ${port} to ${port + portCount - 1} of this host`
   const failures = [...listed, ...neighbours.filter(({ type }) => type === 'apart')]
-  const reason = failures.length > 0 ? describeFailures(failures) : ports
+  const reason =
+    failures.length > 0 ? describeFailures(failures) : (round.lookUpError?.message ?? ports)
   return new ClusterError('NO_ANSWER', `cannot reach the cluster "${cluster}": ${reason}`)
 }
 

@@ -1,6 +1,7 @@
 /** What two joining nodes tell each other in a question and its answer, so that clusters stay apart. */
 import { formatEndpoint } from '../../common/model/endpoint.ts'
 import type { JoinSettings } from './join-options.ts'
+import { SearchingResolver } from '../search-domains.ts'
 
 const SOURCES_MAX = 32
 
@@ -24,10 +25,15 @@ export interface Profile {
   readonly incarnation?: string | undefined
   /** In an answer: whether the asker is a peer now, or belongs to another cluster. */
   readonly verdict?: 'peer' | 'apart' | undefined
+  /** In an answer: the endpoints whose processes have lately said goodbye. */
+  readonly left?: readonly string[] | undefined
 }
 
 /** Returns the part of a profile that follows from the options. */
-export function profileOf({ dns: name, seeds, port }: JoinSettings): Omit<Profile, 'hasJoined'> {
+export function profileOf(settings: JoinSettings): Omit<Profile, 'hasJoined'> {
+  const { resolver, seeds, port } = settings
+  // One short name stands for another cluster in each namespace.
+  const name = (resolver instanceof SearchingResolver && resolver.form) || settings.dns
   const dns = name?.toLowerCase().replace(/\.$/, '')
   const listed = [...(dns === undefined ? [] : [dns]), ...seeds.map(formatEndpoint).sort()]
   const sources = listed.length > 0 ? listed.slice(0, SOURCES_MAX) : [`port ${port} of its host`]
@@ -38,9 +44,11 @@ export function profileOf({ dns: name, seeds, port }: JoinSettings): Omit<Profil
 export function parseProfile(text: string | undefined): Profile | undefined {
   try {
     const profile = JSON.parse(text ?? '{}') as Profile
-    const { sources, dns = '', host = '', port } = profile
+    const { sources, dns = '', host = '', left = [], port } = profile
     const hasTexts =
-      Array.isArray(sources) && [...sources, dns, host].every((one) => typeof one === 'string')
+      Array.isArray(sources) &&
+      Array.isArray(left) &&
+      [...sources, ...left, dns, host].every((one) => typeof one === 'string')
     return hasTexts && Number.isInteger(port) ? profile : undefined
   } catch {
     return undefined

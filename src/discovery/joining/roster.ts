@@ -1,5 +1,6 @@
 /** Adds the peers of a node that has joined, and forgets those that have left. */
 import { Subject, interval, takeUntil } from 'rxjs'
+import { remember } from '../../common/base/remember.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { parseHostEndpoint } from '../../common/model/endpoint.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
@@ -15,6 +16,10 @@ import { isClient } from './pids.ts'
 const TICK_MS = 1_000
 /** A peer whose link is down is asked at each of this many first ticks, and then less often. */
 const EAGER_TICKS = 5
+/** DNS lists a pod until it has ended, and a cache for 30 s more. */
+const DEPARTED_MS = 60_000
+/** A rollout stops a quarter of the instances at once. */
+const DEPARTED_MAX = 32
 
 /** The peers of one node. A process is added only when it has asked or answered itself. */
 export class Roster {
@@ -33,11 +38,15 @@ export class Roster {
   readonly #absentTicks = new Map<Pid, number>()
   /** The peers whose link has never been up, and whether it has failed yet. */
   readonly #unreached = new Map<Pid, 'connecting' | 'failed'>()
+  /** When the peer at each endpoint said goodbye, unless there is a new one. */
+  readonly #departedMs = new Map<string, number>()
+  readonly #nowMs: () => number
 
   /** Runs until the node has closed, so that `close` does not wait for a peer that has left. */
   constructor(node: ClusterNode, { isPermanent, graceMs }: JoinSettings, env: Environment) {
     this.isPermanent = isPermanent
     this.#node = node
+    this.#nowMs = env.monotonicMs
     this.#peers = internalsOf(node).peers
     node.links.subscribe((links) => links.forEach(this.#onLink))
     const ticks = interval(TICK_MS, env.scheduler).pipe(takeUntil(node.closed))
@@ -51,6 +60,12 @@ export class Roster {
 
   get memberHosts(): readonly (string | undefined)[] {
     return this.members.map(({ endpoint }) => parseHostEndpoint(endpoint)?.host)
+  }
+
+  /** The endpoints whose processes have lately said goodbye, which a newcomer cannot know. */
+  get departed(): readonly string[] {
+    const sinceMs = this.#nowMs() - DEPARTED_MS
+    return [...this.#departedMs].flatMap(([endpoint, atMs]) => (atMs > sinceMs ? endpoint : []))
   }
 
   get peers(): Peers {
@@ -71,6 +86,7 @@ export class Roster {
   add({ pid, endpoint }: Peer): string | undefined {
     const peers = this.#peers
     if (peers.wasRemoved(pid)) return `node ${pid} was removed from the peers`
+    this.#departedMs.delete(endpoint)
     if (peers.current.get(pid)?.endpoint === endpoint) return void this.#absentTicks.delete(pid)
     if (this.isPresent(pid)) return undefined
     const former = [...peers.current.values()].find((peer) => peer.endpoint === endpoint)
@@ -92,6 +108,12 @@ export class Roster {
     if (this.#unreached.has(pid) && !this.isPresent(pid)) this.#forget(pid)
   }
 
+  /** Notes that the process at an endpoint has said goodbye to a member. */
+  hasLeft(endpoint: string): void {
+    const pid = this.members.find((peer) => peer.endpoint === endpoint)?.pid
+    if (pid !== undefined) this.portClosed(pid)
+  }
+
   /** Notes that the address of a peer has passed to a process of another cluster. */
   replaced(pid: Pid): void {
     if (!this.isPermanent(pid) && !this.isPresent(pid)) this.#forget(pid)
@@ -101,8 +123,10 @@ export class Roster {
     const peer = this.peers.get(pid)
     if (peer === undefined) return
     if (goodbye) this.left.next(peer)
-    if (goodbye && !this.isPermanent(pid)) this.#forget(pid)
-    else if (state === 'up') this.#reset(pid)
+    if (goodbye && !this.isPermanent(pid)) {
+      if (!peer.occasional) remember(this.#departedMs, peer.endpoint, this.#nowMs(), DEPARTED_MAX)
+      this.#forget(pid)
+    } else if (state === 'up') this.#reset(pid)
     else if (state === 'down' && this.#unreached.get(pid) === 'connecting') {
       this.#unreached.set(pid, 'failed')
       this.doubted.next(peer)

@@ -27,6 +27,7 @@ export interface Round {
   /** The state of the `Listing` in this round. */
   readonly isDnsStale: boolean
   readonly isDnsUnanswered: boolean
+  readonly lookUpError?: Error | undefined
 }
 
 /** Asks in rounds, often at first and then every 5 s. */
@@ -80,8 +81,9 @@ export class Search {
         )
         for (const one of neighbours) if (one.type === 'apart') this.apart.next(one)
         const open = scanned.filter(({ type }) => type !== 'closed')
-        const { isDnsStale, isDnsUnanswered } = this.listing
-        return { listed: [...listed, ...open], neighbours, isDnsStale, isDnsUnanswered }
+        const { isDnsStale, isDnsUnanswered, failure } = this.listing
+        const ofDns = { isDnsStale, isDnsUnanswered, lookUpError: failure?.error }
+        return { listed: [...listed, ...open], neighbours, ...ofDns }
       }),
     )
   }

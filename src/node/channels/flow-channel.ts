@@ -23,6 +23,7 @@ export function openFlowChannel(
     state: 'idle',
     reason: undefined,
     isUnresponsive: false,
+    isMainUp: false,
     incarnation: undefined,
     accepts: pipeline.config,
   } as const
@@ -42,7 +43,8 @@ export function openFlowChannel(
       const reason = main.link.reason ?? own.link.reason
       const { connectedTo: incarnation, accepts } = main
       const isUnresponsive = own.link.state === 'unresponsive'
-      return { state: stateOf(own, main), reason, isUnresponsive, incarnation, accepts }
+      const isMainUp = main.link.state === 'up'
+      return { state: stateOf(own, main), reason, isUnresponsive, isMainUp, incarnation, accepts }
     },
     connect: (pid) => outboxes.get(pid)?.attach(),
     hangUp: (pid) => void dispatcher.hangUp(pid),

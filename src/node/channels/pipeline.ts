@@ -45,6 +45,7 @@ export interface SharedParts {
   readonly incarnation: Incarnation
   readonly admitsOthers: boolean
   readonly onCall?: (() => void) | undefined
+  readonly isExpected?: ((endpoint: string) => boolean) | undefined
   readonly pool: LinkPool
   readonly listener: Listener
   readonly codec: Codec

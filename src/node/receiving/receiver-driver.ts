@@ -103,6 +103,7 @@ export interface ReceiverParts {
   readonly senders: SenderObserver
   /** Called after a sender was accepted. */
   readonly onCall?: (() => void) | undefined
+  readonly isExpected?: ReceiverContext['isExpected'] | undefined
   readonly events: Pick<Subject<NodeEvent>, 'next'>
 }
 
@@ -144,6 +145,7 @@ export class ReceiverDriver {
     this.#context = {
       monotonicMs,
       isReplaced: (pid, incarnation) => parts.senders.isReplaced?.(pid, incarnation) === true,
+      isExpected: (endpoint) => parts.isExpected?.(endpoint) === true,
       challenge: () => randomBytes(parts.environment, CHALLENGE_BYTES),
       mayClaim: (connection, pid) => parts.binding.mayClaim(connection, pid),
       mustWait: (connection) => this.#budgets.rejections.isExceeded(connection, monotonicMs),

@@ -57,7 +57,8 @@ export function missingMembers(nodes: readonly NodeReport[]): Found[] {
   const pids = [...new Set(missed.map(({ by }) => by))]
   const ageMs = Math.max(...members.map((member) => member.ageMs))
   const detail = { cause: 'missing', members } as const
-  return [{ type: 'members-missing', subject: 'cluster', tone: 'bad', pids, ageMs, detail }]
+  const cause = members.some(({ isRefusing }) => isRefusing) ? 'refused' : 'unreachable'
+  return [{ type: 'members-missing', subject: 'cluster', cause, tone: 'bad', pids, ageMs, detail }]
 }
 
 function split(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
@@ -125,7 +126,8 @@ function idleJobs(nodes: readonly NodeReport[], lasts: Lasts): Found[] {
     // A short job runs between two reports, and only its count of starts shows that.
     const starts = runs.get(name)?.map(({ started }) => started)
     if (idle.length === 0 || !lasts(`idle ${starts} ${subject}`)) return []
-    return found('job-runs-nowhere', subject, idle, { cause: 'job-nowhere', name, group, stopping })
+    const detail = { cause: 'job-nowhere', name, group, stopping } as const
+    return found('job-runs-nowhere', subject, idle, detail).map((one) => ({ ...one, name }))
   })
 }
 

@@ -1,7 +1,7 @@
 /** Finds the services whose calls fail, are slow, wait or never end. */
 import { sum } from '../format.ts'
 import type { Diagnosis } from '../problem.ts'
-import { type NodeCalls, keyOf } from '../recent-calls.ts'
+import { type NodeCalls, keyOf, totals } from '../recent-calls.ts'
 
 const FAILED_SHARE = 0.05
 /** A service is slow if this share of its calls takes longer than `SLOW_MS`. */
@@ -27,7 +27,9 @@ export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]
       const type = `calls-${cause === 'stuck' ? 'slow' : cause}`
       const tone = cause === 'failing' ? 'bad' : 'warn'
       const pids = calls.map(({ pid }) => pid)
-      return [{ type, subject: service, tone, pids, service, detail: { cause, calls } }]
+      const why = cause === 'failing' ? errorCodes(calls)[0] : cause
+      const fields = { subject: service, name: first.name, cause: why, service }
+      return [{ type, tone, pids, ...fields, detail: { cause, calls } }]
     }
     if (first.side === 'caller') {
       // The provider's problem says more than `REMOTE_ERROR`.
@@ -50,6 +52,12 @@ export function diagnoseCalls(services: ReadonlyMap<string, readonly NodeCalls[]
 function fails({ errors, ended }: NodeCalls, ignored?: string): boolean {
   const failed = sum([...errors].map(([code, count]) => (code === ignored ? 0 : count)))
   return failed > 0 && failed >= FAILED_SHARE * ended
+}
+
+/** Returns the codes of the failed calls, the most frequent first. */
+export function errorCodes(calls: readonly NodeCalls[]): string[] {
+  const counts = totals(calls.flatMap(({ errors }) => [...errors]))
+  return [...counts].sort(([, a], [, b]) => b - a).map(([code]) => code)
 }
 
 export function slowCount({ durations }: NodeCalls): number {

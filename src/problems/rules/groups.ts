@@ -7,6 +7,7 @@ import {
   type Survey,
   type Surveyed,
   diagnose,
+  isMajority,
   membershipOf,
   warningsOf,
 } from './survey.ts'
@@ -18,6 +19,7 @@ const PASSING = new Set<string>(['starting', 'joining', 'behind', 'recovering', 
 
 export type GroupDetail = Readonly<
   | { cause: 'silent'; group: string }
+  | { cause: 'unheard'; group: string; finding: Finding; witnesses: readonly Pid[] }
   | { cause: 'finding'; group: string; finding: Finding }
   | { cause: 'lock'; group: string; lock: LockReport }
 >
@@ -33,7 +35,7 @@ export function diagnoseGroups(
   return [
     ...silent.map(([group, pids]): Found => {
       const detail = { cause: 'silent', group } as const
-      return { type: 'no-leader', subject: group, tone: 'bad', pids, detail }
+      return { type: 'no-leader', subject: group, cause: 'silent', tone: 'bad', pids, detail }
     }),
     ...groups.flatMap((group) => {
       const survey = surveyOf(group, nodes)
@@ -45,7 +47,11 @@ export function diagnoseGroups(
         ({ type }) => type !== 'lock-stuck' || !group.leader?.locks,
       )
       return [
-        ...findings.map((one) => problemOf(one, group, PASSING.has(one.type) ? 'warn' : 'bad')),
+        ...findings.map(
+          (one) =>
+            unheard(one, group, nodes) ??
+            problemOf(one, group, PASSING.has(one.type) ? 'warn' : 'bad'),
+        ),
         ...warnings.map((one) => problemOf(one, group, 'warn')),
         ...locks,
       ]
@@ -90,11 +96,29 @@ function surveyOf({ name, members, pids, leader }: Group, nodes: readonly NodeRe
   }
 }
 
+/** Unless a majority reports, the other voters may have a leader that these replicas do not hear. */
+function unheard(finding: Finding, group: Group, nodes: readonly NodeReport[]): Found | undefined {
+  const { detail } = finding
+  const isLeaderless = detail.cause === 'election' && detail.silentLeader === undefined
+  if (!isLeaderless && detail.cause !== 'starting') return undefined
+  const witnesses = group.members.map(({ pid }) => pid)
+  const isUnknown = ({ pid, state, status }: NodeReport): boolean =>
+    group.pids.includes(pid) && status === undefined && !hasFailed(state)
+  if (isLeaderless && (isMajority(witnesses, group.pids) || !nodes.some(isUnknown)))
+    return undefined
+  return {
+    ...problemOf(finding, group, 'bad'),
+    cause: 'unheard',
+    detail: { cause: 'unheard', group: group.name, finding, witnesses },
+  }
+}
+
 function problemOf(finding: Finding, { name: group, pids }: Group, tone: Found['tone']): Found {
   const { type, pid, ageMs } = finding
   const detail = { cause: 'finding', group, finding } as const
-  if (pid === undefined) return { type, subject: group, tone, pids, ageMs, detail }
-  return { type, subject: `${group} ${pid}`, tone, pids: [pid], ageMs, detail }
+  const cause = type === 'no-leader' ? finding.detail.cause : undefined
+  if (pid === undefined) return { type, subject: group, cause, tone, pids, ageMs, detail }
+  return { type, subject: `${group} ${pid}`, name: group, tone, pids: [pid], ageMs, detail }
 }
 
 function lockProblems({ name: group, leader }: Group): Found[] {
@@ -103,6 +127,7 @@ function lockProblems({ name: group, leader }: Group): Found[] {
     .map((lock) => ({
       type: 'lock-stuck',
       subject: `${group} ${lock.name}`,
+      name: group,
       tone: 'warn',
       pids: lock.holder === null ? [] : [lock.holder],
       ageMs: lock.blockedMs,

@@ -51,13 +51,14 @@ function duplicatePids({ nodes, claims }: Evidence): Found[] {
 function absence(node: NodeReport, nodes: readonly NodeReport[]): Found | undefined {
   const { pid, state, problem: reason, ageMs } = node
   const silent = { type: 'not-reporting', tone: 'warn', pids: [pid] } as const
-  const down = { type: 'node-down', tone: 'bad', pids: [pid], ageMs } as const
-  if (state === 'no data') return { ...silent, detail: { cause: 'no-data', reason } }
+  const down = { type: 'node-down', tone: 'bad', pids: [pid], ageMs, cause: state } as const
+  if (state === 'no data')
+    return { ...silent, cause: 'no-data', detail: { cause: 'no-data', reason } }
   if (state === 'unresponsive') return { ...down, detail: { cause: state } }
   if (state !== 'down') return undefined
   const witnesses = nodes.filter((one) => stateOfLink(one, pid) === 'up').map((one) => one.pid)
   if (witnesses.length === 0) return { ...down, detail: { cause: state, reason } }
-  return { ...silent, detail: { cause: 'hidden', reason, witnesses } }
+  return { ...silent, cause: 'hidden', detail: { cause: 'hidden', reason, witnesses } }
 }
 
 /** Returns one problem for each node that runs, and that others cannot reach. */
@@ -112,7 +113,7 @@ function certificates(pid: Pid, { certificate }: NodeStatus, nowMs: number): Fou
   const { expiresAtMs, caExpiresAtMs, hasReloadFailed } = certificate
   const leftMs = Math.min(expiresAtMs, caExpiresAtMs) - nowMs
   const found = (holds: boolean, tone: Found['tone'], detail: NodeDetail): Found[] =>
-    holds ? [{ type: 'certificate', tone, pids: [pid], detail }] : []
+    holds ? [{ type: 'certificate', cause: detail.cause, tone, pids: [pid], detail }] : []
   const expiry = { cause: 'expiry', isOfCa: caExpiresAtMs < expiresAtMs, leftMs } as const
   return [
     ...found(leftMs < CERTIFICATE_MS, leftMs > 0 ? 'warn' : 'bad', expiry),

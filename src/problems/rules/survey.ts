@@ -56,7 +56,7 @@ export type FindingDetail = Readonly<
   | { cause: 'warning'; warning: ReplicaWarning }
   | { cause: 'mismatch' | 'founding'; pids: readonly Pid[] }
   | { cause: 'store-full'; percent: number }
-  | { cause: 'lock-stuck' }
+  | { cause: 'lock-stuck' | 'starting' }
   | { cause: 'split'; sides: readonly { pids: readonly Pid[]; term: number | undefined }[] }
   | { cause: 'stalled'; leader: Surveyed }
   | { cause: 'no-answer'; otherGroups: readonly string[] }
@@ -190,6 +190,7 @@ export function outageOf(survey: Survey): Finding | undefined {
   if (awaited.length > 0 && nodes.every(({ term = 0 }) => term === 0)) {
     return { type, ageMs, detail: { cause: 'founding', pids: awaited } }
   }
+  if (voters.length === 0) return { type, ageMs, detail: { cause: 'starting' } }
   const running = nodes.filter(
     ({ pid, state }) => voters.includes(pid) && (WORKING.has(state) || state === 'cut-off'),
   )

@@ -26,9 +26,10 @@ export function wordAgreement(diagnosis: Diagnosis<AgreementDetail>, nodes: Node
       })
       const which = members.length === 1 ? 'a member that is' : `${members.length} members that are`
       const text = `${capitalized(nodes(...pids))} cannot reach ${which} still listed: ${some(members, '; ')}.`
-      const next = detail.members.some(({ isRefusing }) => isRefusing)
-        ? 'Compare their secrets and cluster names, and finish each step of a rotation before the next.'
-        : 'Check those processes. If they are running, the cluster is split: check the network.'
+      const next =
+        diagnosis.cause === 'refused'
+          ? 'Compare their secrets and cluster names, and finish each step of a rotation before the next.'
+          : 'Check the logs of those processes, which may be unable to join. If they have joined, the cluster is split: check the network.'
       return { text, next, mark: 'misses members' }
     }
     case 'job-twice': {

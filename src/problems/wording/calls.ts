@@ -1,8 +1,8 @@
 /** The sentences about the calls of a service. */
 import { type NodesText, duration, percent, plural, sum } from '../format.ts'
 import type { Diagnosis, Wording } from '../problem.ts'
-import { type NodeCalls, totals } from '../recent-calls.ts'
-import { type CallDetail, SLOW_MS, slowCount } from '../rules/calls.ts'
+import type { NodeCalls } from '../recent-calls.ts'
+import { type CallDetail, SLOW_MS, errorCodes, slowCount } from '../rules/calls.ts'
 
 export function wordCalls({ pids, detail }: Diagnosis<CallDetail>, nodes: NodesText): Wording {
   const { cause, calls } = detail
@@ -42,8 +42,7 @@ export function wordCalls({ pids, detail }: Diagnosis<CallDetail>, nodes: NodesT
 
 /** Names the most frequent codes, and the latest message if a node has revealed one. */
 function errorsOf(all: readonly NodeCalls[]): string {
-  const codes = [...totals(all.flatMap(({ errors }) => [...errors]))].sort(([, a], [, b]) => b - a)
   const message = all.find(({ lastError }) => lastError !== undefined)?.lastError
-  const names = codes.slice(0, 3).map(([code]) => code)
+  const names = errorCodes(all).slice(0, 3)
   return `${names.join(', ')}${message === undefined ? '.' : `: “${message}”`}`
 }

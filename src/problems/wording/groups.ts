@@ -22,6 +22,10 @@ export function wordGroup(diagnosis: Diagnosis<GroupDetail>, nodes: NodesText): 
   }
   const { finding } = detail
   const [owner, predicate, next] = phraseOf(finding, group)
+  if (detail.cause === 'unheard') {
+    const text = `On ${nodes(...detail.witnesses)}, the group “${group}” has not heard from a leader, so it cannot accept writes there.`
+    return { text, next: `${capitalized(next)}.` }
+  }
   const replica = `replica of “${group}” on ${nodes(...pids)}`
   const name = {
     group: `The group “${group}”`,

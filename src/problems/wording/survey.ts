@@ -128,6 +128,10 @@ export function phraseOf(
       if (silentLeader === undefined) return ['group', 'has no leader', next]
       return ['', `the leader, node ${silentLeader}, is not responding`, next]
     }
+    case 'starting': {
+      const next = 'let its replicas start; if this persists, check that they reach each other'
+      return ['group', 'has no replica that knows its members yet', next]
+    }
     case 'no-majority':
       return [
         'group',

@@ -41,6 +41,10 @@ export class Deployment {
   readonly unresolved = new Map<string, string>()
   /** The endpoint that each further name leads to. */
   readonly aliases = new Map<string, string>()
+  /** The endpoints to which large packets are lost. As in TCP, all that follows waits behind them. */
+  readonly narrow = new Set<string>()
+  /** The endpoints that take no new connections. */
+  readonly full = new Set<string>()
   readonly world: SimWorld
   readonly replicas = new Set<Replica>()
   #starts = 0
@@ -67,8 +71,17 @@ export class Deployment {
     const connect = transport.connect.bind(transport)
     transport.connect = (endpoint, connectOptions, handler) => {
       replica.dials.push(endpoint)
-      const code = this.unresolved.get(endpoint)
-      if (code === undefined) return connect(this.aliases.get(endpoint) ?? endpoint, connectOptions, handler)
+      const code = this.full.has(endpoint) ? 'ECONNREFUSED' : this.unresolved.get(endpoint)
+      if (code === undefined) {
+        const connection = connect(this.aliases.get(endpoint) ?? endpoint, connectOptions, handler)
+        const send = connection.send.bind(connection)
+        let isStuck = false
+        connection.send = (frame, ...rest) => {
+          isStuck = this.narrow.has(endpoint) && (isStuck || frame.some((part) => part.length > 1_400))
+          if (!isStuck) send(frame, ...rest)
+        }
+        return connection
+      }
       const error = Object.assign(new Error(`getaddrinfo ${code}`), { code })
       environment.scheduler.schedule(() => handler.closed(error.message, error))
       return { send: () => {}, close: () => {} }

@@ -36,7 +36,7 @@ import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { remember } from '../../../common/base/remember.ts'
 import { onAskerFrame, onQuestion, possibleEndpoint } from './askers.ts'
-import { recallFormer, refuse, refuseSessions, reportRefusal } from './refuse.ts'
+import { inviteLater, recallFormer, refuse, refuseSessions, reportRefusal } from './refuse.ts'
 import { UNOPENED } from './receiver-state.ts'
 import { askAgain, checkClaims, refuseOlder, reportClaim } from './claims.ts'
 import { predecessorsOf } from '../session/succession.ts'
@@ -106,10 +106,10 @@ export function onCallerFrame(
       // On a connection with a challenge, sessions are offered in PROOF.
       if (handshake === undefined || handshake.challenge !== undefined) {
         requireHello(connection, effects)
-      } else onOffers(receiver, connection, frame.nonce, frame.offers, effects)
+      } else onOffers(receiver, connection, frame.nonce, frame.offers, context, effects)
       return
     case 'proof':
-      onProof(receiver, connection, frame, effects)
+      onProof(receiver, connection, frame, context, effects)
       return
     case 'leave':
       for (const { pid, epoch } of frame.ended) {
@@ -233,7 +233,7 @@ function onHello(
   } else {
     const { challenge } = rememberConnection(receiver, connection, frame, context)
     if (receiver.keys === undefined || challenge === undefined) {
-      onOffers(receiver, connection, nonce, offers, effects)
+      onOffers(receiver, connection, nonce, offers, context, effects)
       return
     }
     const { pid, incarnation } = receiver
@@ -247,6 +247,7 @@ function onProof(
   receiver: Receiver,
   connection: ConnectionId,
   { nonce, offers: offersOfFrame }: ProofFrame,
+  context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
   const offers = firstOfEachPid(offersOfFrame)
@@ -268,7 +269,7 @@ function onProof(
   }
   const proven = unproven.length === 0 ? offers : offers.filter((one) => !unproven.includes(one))
   if (proven.length > 0 || offers.length === 0) {
-    onOffers(receiver, connection, nonce, proven, effects)
+    onOffers(receiver, connection, nonce, proven, context, effects)
   }
 }
 
@@ -299,6 +300,7 @@ function onOffers(
   connection: ConnectionId,
   nonce: number,
   offers: readonly (SessionOffer | ProvenOffer)[],
+  context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
   if (receiver.channel === UNOPENED && offers.length > 0) {
@@ -323,7 +325,12 @@ function onOffers(
       if (session !== undefined) reports = append(reports, reportOf(receiver, session))
     }
   }
-  if (nonMembers.length > 0) refuseNonMembers(receiver, connection, nonce, nonMembers, effects)
+  if (nonMembers.length > 0) {
+    // A member that was asked calls at once, and its offer may overtake its answer.
+    if (context.isExpected?.(handshake?.endpoint ?? ''))
+      inviteLater(receiver, connection, nonMembers)
+    else refuseNonMembers(receiver, connection, nonce, nonMembers, effects)
+  }
   // A HELLO without offers is welcome: all local nodes of that link wait for a retry.
   if (reports.length === 0 && offers.length > 0) return
   const { pid, maxMessageBytes, maxMessageValues } = receiver

@@ -100,6 +100,8 @@ export interface ReceiverContext {
   monotonicMs?(): number
   /** Returns whether the link to a peer has reached a newer process than this one. */
   isReplaced?(pid: Pid, incarnation: Incarnation): boolean
+  /** Returns whether the process at an endpoint is likely to become a member in a moment. */
+  isExpected?(endpoint: string): boolean
   /** Returns `CHALLENGE_BYTES` bytes that cannot be predicted. */
   challenge(): Uint8Array
   /** Returns whether a connection has used up its budget of rejections: the next must wait. */

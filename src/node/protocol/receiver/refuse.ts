@@ -33,17 +33,26 @@ export function refuse(
  * sessions of the connection.
  */
 export function refuseSessions(
-  { refusedPeers }: Receiver,
+  receiver: Receiver,
   connection: ConnectionId,
   frame: Omit<RefusedFrame, 'type'>,
   effects: ReceiverEffect[],
 ): void {
-  for (const pid of frame.pids) {
+  inviteLater(receiver, connection, frame.pids)
+  refuse(connection, frame, effects)
+}
+
+/** Notes the connection on which these pids are asked to offer again, once they are members. */
+export function inviteLater(
+  { refusedPeers }: Receiver,
+  connection: ConnectionId,
+  pids: readonly Pid[],
+): void {
+  for (const pid of pids) {
     const others = (refusedPeers.get(pid) ?? EMPTY_LIST).filter((other) => other !== connection)
     const connections = [...others.slice(1 - CONNECTIONS_PER_PID_MAX), connection]
     remember(refusedPeers, pid, connections, REFUSED_PEERS_MAX)
   }
-  refuse(connection, frame, effects)
 }
 
 /** Invites back the process that the session's sender has superseded, if it is still connected. */

@@ -15,6 +15,7 @@ import type { FlowChannel, FlowLink, MessageLimits } from '../../../common/ports
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
 import type { Association, Carrier, Loss } from './association.ts'
 import { PACKET_BYTES } from './packet.ts'
+import { PathWatch } from './path-watch.ts'
 
 /** A healthy link sends PING every 3 s. */
 const SILENT_SECONDS_MAX = 6
@@ -47,6 +48,7 @@ export class FlowPeer implements Carrier {
   reason: string | undefined
   wasLost = false
   isBusy = false
+  readonly path = new PathWatch()
   readonly #host: PeerHost
   readonly #channel: FlowChannel
   #epoch: number
@@ -96,6 +98,7 @@ export class FlowPeer implements Carrier {
     const { incarnation = this.#incarnation, accepts } = link
     if (incarnation !== this.#incarnation) {
       this.#incarnation = incarnation
+      this.path.reset()
       this.#silentSeconds = 0
       if (this.#idle?.incarnation !== incarnation) this.#idle = undefined
       if (this.association?.incarnation !== incarnation) this.lose(restartOf(pid))
@@ -111,6 +114,7 @@ export class FlowPeer implements Carrier {
       maxMessageValues: Math.min(accepts.maxMessageValues, this.#host.limits.maxMessageValues),
     }
     ;[this.state, this.reason] = this.#stateOf(link)
+    this.path.update(this.#idle?.state ?? this.state, link.state)
     this.isBusy = link.isUnresponsive
     this.#isWaking &&= this.state === 'connecting'
     if (this.#idle === undefined && this.state !== 'unsupported') this.#channel.connect(pid)
@@ -178,6 +182,7 @@ export class FlowPeer implements Carrier {
     }
     if (this.#idle?.state === 'closed' && this.#idle.incarnation === incarnation) return
     if (this.#silentSeconds > 0) this.tick(true, undefined)
+    if (this.path.failedSeconds > 0) this.path.received(bytes.length)
     if (this.association?.incarnation !== incarnation || this.#toEpoch !== epoch) {
       this.#adopt(incarnation, epoch)
     }
@@ -206,6 +211,7 @@ export class FlowPeer implements Carrier {
   #onIdleLink(): void {
     if (this.#failure !== undefined) this.lose(this.#failure)
     const { isNeeded } = this
+    this.path.reset()
     this.#isWaking = true
     this.isBusy = false
     this.#silentSeconds = 0

@@ -268,6 +268,7 @@ export class Mesh implements PeerHost, FlowHandler {
       const link = channel.link(pid)
       if (link?.state === 'idle') continue
       peer.tick(heard.has(pid), link)
+      peer.path.tick(peer.state, peer.reason, link)
       this.#scheduleTick(channel)
     }
   }

@@ -1,0 +1,21 @@
+/** Finds the peers whose connection for streams and topics has failed while the main link is up. */
+import type { Links } from '../common/model/peer.ts'
+import type { Flow } from '../services/flow/flow.ts'
+import type { DeadPath } from './protocol.ts'
+
+/** A connection that is merely replaced is back within the 5 s of one handshake. */
+const DEAD_SECONDS = 10
+
+/** @param seconds for how long a connection must have failed */
+export function deadPaths(
+  flow: Flow | undefined,
+  links: Links,
+  seconds: number = DEAD_SECONDS,
+): DeadPath[] {
+  return [...(flow?.mesh.peers.values() ?? [])].flatMap(({ pid, path }) => {
+    const link = links.get(pid)
+    if (path.failedSeconds < seconds || link?.state !== 'up' || link.occasional) return []
+    const { isStalled, reason } = path
+    return { pid, isStalled, reason, ageMs: 1_000 * path.failedSeconds }
+  })
+}

@@ -1,0 +1,60 @@
+/** Finds the connections for topics and services that have failed, and the look-ups that fail. */
+import type { Pid } from '../../common/model/pid.ts'
+import type { LookUpFailure } from '../../common/ports/instance-view.ts'
+import type { DeadPath } from '../../dashboard/protocol.ts'
+import { type NodeReport, groupBy } from '../evidence.ts'
+import type { Diagnosis } from '../problem.ts'
+
+export type PathDetail = Readonly<
+  { cause: 'path'; path: DeadPath } | { cause: 'look-up'; failure: LookUpFailure; isAlone: boolean }
+>
+type Found = Diagnosis<PathDetail>
+
+export function diagnosePaths(nodes: readonly NodeReport[]): Found[] {
+  return [...failedLookUps(nodes), ...deadPaths(nodes)]
+}
+
+/** Both ends report a path, and one bad host has many. So each goes to the end that has more. */
+function deadPaths(nodes: readonly NodeReport[]): Found[] {
+  const all = nodes.flatMap(({ pid, status }) =>
+    (status?.deadPaths ?? []).map((path) => ({ path, ends: [pid, path.pid] as const })),
+  )
+  const counts = groupBy(
+    all.flatMap(({ ends }) => ends),
+    (pid) => pid,
+  )
+  const worseOf = (a: Pid, b: Pid): Pid =>
+    ((counts.get(a)?.length ?? 0) - (counts.get(b)?.length ?? 0) || b - a) > 0 ? a : b
+  return [...groupBy(all, ({ ends }) => worseOf(...ends))].map(([pid, paths]) => {
+    // The end that cannot connect knows why. The other one only hears nothing.
+    const { path } = paths.find((one) => !one.path.isStalled) ?? (paths[0] as (typeof all)[number])
+    return {
+      type: 'path-down',
+      subject: `${pid}`,
+      cause: path.isStalled ? 'stalled' : 'disconnected',
+      tone: 'bad',
+      pids: [...new Set([pid, ...paths.flatMap(({ ends }) => ends)])],
+      ageMs: Math.max(...paths.map((one) => one.path.ageMs)),
+      detail: { cause: 'path', path },
+    }
+  })
+}
+
+function failedLookUps(nodes: readonly NodeReport[]): Found[] {
+  const all = nodes.flatMap(({ pid, status }) =>
+    status?.lookUp ? { pid, failure: status.lookUp, isAlone: status.links.length === 0 } : [],
+  )
+  return [...groupBy(all, ({ failure }) => failure.name)].map(([name, failing]) => {
+    const { failure } = failing[0] as (typeof all)[number]
+    const isAlone = failing.some((one) => one.isAlone)
+    return {
+      type: 'look-up-failed',
+      subject: name,
+      cause: failure.isUnanswered ? 'no-answer' : 'not-found',
+      tone: isAlone ? 'bad' : 'warn',
+      pids: failing.map(({ pid }) => pid),
+      ageMs: Math.max(...failing.map((one) => one.failure.ageMs)),
+      detail: { cause: 'look-up', failure, isAlone },
+    }
+  })
+}

@@ -1,0 +1,22 @@
+/** The sentences about dead paths and failing look-ups. */
+import { type NodesText, capitalized } from '../format.ts'
+import type { Diagnosis, Wording } from '../problem.ts'
+import type { PathDetail } from '../rules/paths.ts'
+
+export function wordPath({ pids, detail }: Diagnosis<PathDetail>, nodes: NodesText): Wording {
+  if (detail.cause === 'look-up') {
+    const { name, reason, advice } = detail.failure
+    const effect = detail.isAlone
+      ? 'An instance without peers runs every job itself.'
+      : 'New instances may not find the cluster.'
+    const text = `${capitalized(nodes(...pids))} cannot look up the members at “${name}” (${reason}). ${effect}`
+    return { text, next: `${capitalized(advice)}.`, mark: 'look-up fails' }
+  }
+  const { isStalled, reason } = detail.path
+  const ends = `${nodes(...pids.slice(0, 1))} and ${nodes(...pids.slice(1))}`
+  const text = `The connection for topics, services and jobs between ${ends} has failed${reason ? ` (${reason})` : ''}, although the main link is up.`
+  const next = isStalled
+    ? 'Small packets pass, so check the MTU of the network between them. Meanwhile jobs may run twice.'
+    : 'Check the firewall, and their limits on connections and file descriptors. Meanwhile jobs may run twice.'
+  return { text, next, mark: 'path down' }
+}

@@ -1,0 +1,104 @@
+/** The connection for topics and services fails, while the main link stays up. */
+import { expect, it } from 'vitest'
+import { serveDashboard } from '../../src/dashboard.ts'
+import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
+import { matrixOf } from '../../src/dashboard/server/matrix.ts'
+import { PathWatch } from '../../src/services/flow/association/path-watch.ts'
+import { type ClusterNode, defineTopic, health, listen, metricsText, publishOne } from '../../src/index.ts'
+import { type Deployment, type Replica, at, deploy } from '../discovery/joining/deployment.ts'
+
+const Events = defineTopic({ name: 'events', value: (value: unknown): value is string => typeof value === 'string' })
+const problemsOf = ({ process, node }: Replica) => process.runAs(() => health(node, { min: 0 }).problems ?? [])
+const pathsOf = (replica: Replica) => problemsOf(replica).filter(({ type }) => type === 'path-down')
+const gaugeOf = ({ node }: Replica) => Number(/^rx_cluster_paths_down\S+ (\d+)$/m.exec(metricsText(node))?.[1] ?? 0)
+
+function main(node: ClusterNode): void {
+  serveDashboard(node).subscribe()
+  listen(node, Events, 'posted').subscribe()
+  node.deadLetters.subscribe()
+}
+
+/** Runs for a second, in which each of these publishes a large message. */
+function publishLarge({ world }: Deployment, ...replicas: Replica[]): void {
+  for (const { process, node } of replicas) process.runAs(() => publishOne(node, Events, 'posted', 'x'.repeat(3_000)))
+  world.run(1_000)
+}
+
+it('shows a path that drops large packets without a gap, and not as a slow consumer', () => {
+  deploy((deployment, world) => {
+    const [one, two, three] = deployment.joinAll([1, 2, 3], { main })
+    const { process, node } = deployment.join(9, { isClient: true })
+    const watch = new ClusterWatch(node)
+    process.runAs(() => watch.run().subscribe())
+    world.run(3_000)
+    deployment.narrow.add(at(3))
+    for (let second = 1; second <= 140; second++) {
+      publishLarge(deployment, one, two)
+      const types = problemsOf(one).map(({ type }) => type)
+      if (second <= 10) expect(types).not.toContain('path-down')
+      if (second >= 17) expect([gaugeOf(one), types.includes('path-down'), types.includes('backlog')], `${second}`).toEqual([1, true, false])
+      if (second !== 30) continue
+      const view = watch.view(0)
+      const fields = { type: 'path-down', cause: 'stalled', about: `${three.node.pid}`, next: expect.stringContaining('MTU') }
+      expect(view.problems).toMatchObject([fields])
+      expect(matrixOf(view).flat().filter(({ isCut }) => isCut)).toHaveLength(4)
+      expect([gaugeOf(three), one.node.links.value.get(three.node.pid)?.state]).toEqual([2, 'up'])
+    }
+    deployment.narrow.clear()
+    world.run(80_000)
+    expect([one, two, three].flatMap(pathsOf)).toEqual([])
+  })
+})
+
+it('does not mention the MTU if the connection cannot be opened', () => {
+  deploy((deployment, world) => {
+    const [one] = deployment.joinAll([1, 2], { main })
+    world.run(3_000)
+    deployment.narrow.add(at(2))
+    deployment.full.add(at(2))
+    publishLarge(deployment, one)
+    world.run(80_000)
+    expect(pathsOf(one)).toMatchObject([{ cause: 'disconnected', next: expect.not.stringContaining('MTU') }])
+  })
+})
+
+it.each<[string, (deployment: Deployment, peer: Replica) => unknown]>([
+  ['closes', (deployment, peer) => deployment.close(peer)],
+  ['is killed', (deployment, peer) => deployment.kill(peer)],
+  ['vanishes', (deployment) => deployment.partition([1])],
+  ['comes back without using topics', (deployment, peer) => (deployment.kill(peer), deployment.join(2, { pid: 2 }))],
+  ['is joined by one that uses no topics', (deployment) => deployment.join(3)],
+])('does not count a peer that %s', (_, change) => {
+  deploy((deployment, world) => {
+    deployment.listed = [1, 2]
+    const [one, two] = [1, 2].map((pid) => deployment.join(pid, { main, pid })) as [Replica, Replica]
+    world.run(3_000)
+    change(deployment, two)
+    for (let second = 0; second < 40; second++) {
+      publishLarge(deployment, one)
+      expect([pathsOf(one), gaugeOf(one)]).toEqual([[], 0])
+    }
+  })
+})
+
+/** Each letter is a second: up, this node's connection is away or connecting, or the peer is silent. L brings a large message. */
+it.each([
+  ['replaced by its transport', 'uaaaaacuuuua', 11, true],
+  ['replaced after a handshake that stalls', 'uaaaaaccccc', 10, true],
+  ['refused', 'ucccccccccc', 10, false],
+  ['working again', 'uaaaaacuuuuuuuu', 0, true],
+  ['slow with each large message that it sends', 'uaaaauaaaauaaaauaa', 2, true],
+  ['slow with each large message that it receives', 'usssLsssLsssLss', 2, true],
+  ['only introduced again and again', 'usssuuuuuusss', 12, true],
+  ['never up', 'cccccccccccc', 0, false],
+])('times a connection that is %s', (_, seconds, failedSeconds, isStalled) => {
+  const watch = new PathWatch()
+  for (const letter of seconds) {
+    const own = letter === 'a' ? 'away' : letter === 'c' ? 'connecting' : 'up'
+    const state = letter === 's' ? 'away' : own
+    if (letter === 'L') watch.received(1_000_000)
+    watch.update(state, own)
+    watch.tick(state, undefined, { state: own, isMainUp: true } as never)
+  }
+  expect(watch).toMatchObject({ failedSeconds, isStalled })
+})
