@@ -7,7 +7,6 @@
  * of the peer. A peer that closes withdraws its listeners and its presence, and so is owed nothing.
  */
 import { Subscription, first, interval } from 'rxjs'
-import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Loss } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
 import { KEEPERS } from './fetch.ts'
@@ -28,16 +27,18 @@ type Debts = Map<string, Debt>
 /** The debts of all retained topics of a node. */
 export class Handover {
   readonly #flow: Flow
+  readonly #topics: ReadonlyMap<string, unknown>
   /** By peer and topic. No `Debts` is empty. */
   readonly #debts = new Map<Association, Map<string, Debts>>()
   /** The peers that were reachable when the handover began. No other is waited for. */
-  #reachable: ReadonlySet<Association> | undefined
-  /** The peers that the handover was waiting for at its last check. */
-  #awaited: readonly Association[] = []
+  #reachable: readonly Association[] | undefined
+  /** For each of those, the topics of which it lacked something at the last check. */
+  readonly #lacking = new Map<Association, readonly string[]>()
   readonly #life = new Subscription()
 
-  constructor(flow: Flow) {
+  constructor(flow: Flow, topics: ReadonlyMap<string, unknown>) {
     this.#flow = flow
+    this.#topics = topics
     // On a bus, this keeps the keepers known after the topics have ended.
     this.#life.add(flow.directory.follow('presence', KEEPERS.name, flow.presences))
   }
@@ -75,35 +76,48 @@ export class Handover {
   }
 
   lost(to: Association, { reason }: Loss): void {
-    if (reason !== 'closed' && this.#awaited.includes(to)) {
-      for (const [topic, debts] of this.#debts.get(to) ?? [])
-        this.#warn(to.pid, topic, [...debts.values()], 0, 'check that node, and publish them again')
+    for (const topic of reason === 'closed' ? [] : (this.#lacking.get(to) ?? [])) {
+      const owed = [...(this.#debts.get(to)?.get(topic)?.values() ?? [])]
+      if (owed.length > 0 || this.#isQueued(to, topic)) this.#warn(to, topic, owed, true)
     }
     this.#debts.delete(to)
   }
 
   /** Calls back once no reachable keeper is owed anything that it follows. */
   whenDone(onDone: () => void): void {
-    const reachable = [...(this.#reachable = this.#reachableNow())]
-    const isOwed = (to: Association): boolean =>
-      [...(this.#debts.get(to)?.keys() ?? [])].some((topic) => !this.#owed(to, topic).next().done)
-    const isDone = (): boolean => (this.#awaited = reachable.filter(isOwed)).length === 0
+    const isDone = (): boolean =>
+      [...this.#check()].every(([to, topics]) => !topics.some((one) => this.#isOwed(to, one)))
     if (isDone()) onDone()
     else this.#poll(isDone, onDone)
   }
 
   /** Stops waiting, and warns of what is still owed or queued. */
-  end(topics: readonly string[]): void {
-    this.#awaited = []
-    for (const to of this.#reachable ?? this.#reachableNow()) {
-      const queue = this.#flow.publishers.queueOf(to)
-      for (const topic of topics) {
-        const owed = [...this.#owed(to, topic)]
-        if (owed.length > 0 || (queue?.has(topic) === true && this.#isKeeper(to, topic)))
-          this.#warn(to.pid, topic, owed, queue?.unconfirmed(topic) ?? 0, 'raise closeTimeoutMs')
-      }
+  end(): void {
+    for (const [to, topics] of this.#check()) {
+      for (const topic of topics)
+        this.#warn(to, topic, [...this.#owed(to, topic)], to.carrier.isAway)
     }
+    this.#lacking.clear()
     this.#life.unsubscribe()
+  }
+
+  #check(): ReadonlyMap<Association, readonly string[]> {
+    const { associations, pid } = this.#flow.mesh
+    this.#reachable ??= [...associations].filter((one) => one.pid !== pid && !one.carrier.isAway)
+    for (const to of this.#reachable) {
+      const lacks = (topic: string): boolean =>
+        this.#isOwed(to, topic) || (this.#isQueued(to, topic) && this.#isKeeper(to, topic))
+      this.#lacking.set(to, [...this.#topics.keys()].filter(lacks))
+    }
+    return this.#lacking
+  }
+
+  #isOwed(to: Association, topic: string): boolean {
+    return this.#debts.get(to)?.has(topic) === true && !this.#owed(to, topic).next().done
+  }
+
+  #isQueued(to: Association, topic: string): boolean {
+    return this.#flow.publishers.queueOf(to)?.has(topic) === true
   }
 
   /** Yields the debts of the subjects that a peer still keeps. */
@@ -117,21 +131,18 @@ export class Handover {
     return this.#flow.presences.hasEntry(KEEPERS.name, topic, pid)
   }
 
-  #reachableNow(): Set<Association> {
-    const { associations, pid } = this.#flow.mesh
-    return new Set([...associations].filter((one) => one.pid !== pid && !one.carrier.isAway))
-  }
-
   #poll(holds: () => boolean, work: () => void): void {
     const polls = interval(POLL_MS, this.#flow.mesh.environment.scheduler)
     this.#life.add(polls.pipe(first(holds)).subscribe(work))
   }
 
-  #warn(to: Pid, topic: string, owed: Debt[], unconfirmed: number, advice: string): void {
+  #warn(to: Association, topic: string, owed: Debt[], isLost: boolean): void {
+    const advice = isLost ? 'check that node, and publish them again' : 'raise closeTimeoutMs'
     const { pid, environment } = this.#flow.mesh
+    const unconfirmed = this.#flow.publishers.queueOf(to)?.unconfirmed(topic) ?? 0
     const count = owed.reduce((sum, debt) => sum + debt.count, unconfirmed)
     environment.warn?.(
-      `node ${pid} is closing although node ${to} lacks up to ${count} of its retained messages ` +
+      `node ${pid} is closing although node ${to.pid} lacks up to ${count} of its retained messages ` +
         `of topic "${topic}": ${advice}`,
     )
   }

@@ -6,16 +6,14 @@
  * taking any keeper first would not do: it may be a newcomer too, or keep only a few subjects.
  */
 import { EMPTY, type Observable, type SchedulerLike, TimeoutError, catchError } from 'rxjs'
-import { concat, concatMap, filter, forkJoin, from, map, merge, mergeMap } from 'rxjs'
-import { of, shareReplay, take, takeUntil, tap, timer, toArray } from 'rxjs'
+import { concat, concatMap, delay, filter, from, map, merge, mergeMap } from 'rxjs'
+import { of, shareReplay, take, takeUntil, tap, toArray } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Exchange } from './exchange.ts'
 import type { Fetched } from './fetch.ts'
 
 /** How long one silent keeper holds up the others. Far above a round trip between regions. */
 const PATIENCE_MS = 1_000
-/** On a link that is too slow for that patience, further attempts would only take time. */
-const SOURCES_MAX = 2
 
 /** A keeper has answered for all patterns, or has failed. */
 export type Outcome = { readonly pid: Pid } & (
@@ -47,10 +45,14 @@ export function fetchOneCopy(
   const done = new Set<Pid>()
   let hasCopy = false
   const first = sources.pipe(
-    takeUntil(forkJoin([timer(PATIENCE_MS, scheduler), sources.pipe(take(1))])),
+    takeUntil(sources.pipe(take(1), delay(PATIENCE_MS, scheduler))),
     toArray(),
-    mergeMap((all) => all.sort((one, other) => other.count - one.count).slice(0, SOURCES_MAX)),
-    concatMap(({ pid }) => (hasCopy ? EMPTY : outcomeOf(exchange, pid, PATIENCE_MS))),
+    map((all) => all.sort((one, other) => other.count - one.count).slice(0, 2)),
+    mergeMap((two) => two.map(({ pid }) => ({ pid, isLast: pid === two.at(-1)?.pid }))),
+    // The last choice gets all the time it needs, or a slow link would bring a copy from everyone.
+    concatMap(({ pid, isLast }) =>
+      hasCopy ? EMPTY : outcomeOf(exchange, pid, isLast ? undefined : PATIENCE_MS),
+    ),
     filter((outcome) => !isTooSlow(outcome)),
     tap((outcome) => {
       done.add(outcome.pid)

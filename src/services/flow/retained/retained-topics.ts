@@ -49,14 +49,11 @@ class RetainedTopics implements Shared, Emitter, Feature {
     const served = serve(node, FETCH, ({ pid, msg }) => this.#answer(pid, msg))
     served.subscribe({ error: (error: unknown) => failures.push(error) })
     if (failures.length > 0) throw failures[0]
-    const handover = (this.handover = new Handover(flow))
-    flow.handover = {
-      whenDone: (onDone) => handover.whenDone(onDone),
-      end: () => handover.end([...this.#topics.keys()]),
-    }
+    flow.handover = this.handover = new Handover(flow, this.#topics)
     flow.whileOpen(() => this.life).subscribe()
     flow.mesh.emitters.push(this)
-    flow.mesh.features.push(this)
+    // First, so that the handover can count the queue of a lost peer before that is emptied.
+    flow.mesh.features.unshift(this)
   }
 
   topicOf(call: string, definition: TopicDefinition): RetainedTopic {

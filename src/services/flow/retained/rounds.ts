@@ -210,7 +210,7 @@ export class Rounds {
   /** A node that is away or busy needs no warning, since presence and `missed` show that. */
   #warnOf(pid: Pid, error: unknown): void {
     const isLasting = isClusterError(error, 'REMOTE_ERROR', 'REPLY_INVALID', 'NOT_DELIVERED')
-    if (!isLasting || this.#hasWarned) return
+    if (!isLasting || this.#hasWarned || !this.#host.keepers.has(pid)) return
     this.#hasWarned = true
     this.#mesh.environment.warn?.(
       `the retained messages of topic "${this.#host.name}" cannot be fetched from node ${pid}: ` +

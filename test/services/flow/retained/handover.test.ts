@@ -102,7 +102,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
   )
 })
 
-it('a peer that is lost during the wait causes a warning', () =>
+it.each([50_000, 5_000_000])('a peer that is lost during the wait causes a warning, with a queue of %i bytes', (topicBufBytes) =>
   cluster(
     (on, world) => {
       const { follow, sync, runScript, warnings } = tools(on, world)
@@ -110,10 +110,11 @@ it('a peer that is lost during the wait causes a warning', () =>
       sync()
       world.pause(1)
       runScript(() => world.run(20_000))
-      expect(warnings).toEqual([expect.stringContaining('check that node')])
+      expect(warnings).toEqual([expect.stringMatching(/up to 50[01] .* check that node/)])
     },
-    { peers: 2, limits: { topicBufBytes: 50_000, closeTimeoutMs: 60_000 } },
-  ))
+    { peers: 2, limits: { topicBufBytes, closeTimeoutMs: 60_000 } },
+  ),
+)
 
 it('a gap that was repaired earlier does not hold up the close', () =>
   cluster(

@@ -360,6 +360,21 @@ describe('a new node among ten', () => {
   )
 })
 
+it('a new node fetches about one copy also where a round trip takes over a second', () =>
+  lots(
+    ({ world, set, open }) => {
+      for (const pid of upTo(5)) open(pid + 1, '>', 0)
+      world.run(10_000)
+      for (const index of upTo(500)) set(1, `s.${index}`, 0)
+      world.run(10_000)
+      const { live } = open(6, '>', 20_000)
+      const fetched = Number(/^rx_cluster_stream_values_received_total\S* (\d+)/m.exec(rx.metricsText(world.node(6)))?.[1])
+      expect([live.values.size, fetched < 750]).toEqual([500, true])
+    },
+    {},
+    { peers: 6, conditions: { delay: { kind: 'uniform', fromMs: 600, toMs: 600 } } },
+  ))
+
 describe('the limits', () => {
   it('an eviction is emitted, counted, and warned of once', () =>
     lots(
