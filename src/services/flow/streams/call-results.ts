@@ -130,7 +130,10 @@ export class CallResults {
     // The end of its handler counts instead.
     if (placement.errand?.isAwaited === true) return false
     const ageMs = (placement.waitedMs ?? 0) + nowMs - placement.startMs
-    const isCounted = this.#hiddenTimeout.left(ageMs) || !isReplaced
+    // This node cannot see whether the caller of a handler has replaced its call.
+    const isDoubtful =
+      placement.errand === undefined ? isReplaced : ageMs < AT_DEADLINE * placement.timeoutMs
+    const isCounted = this.#hiddenTimeout.left(ageMs) || !isDoubtful
     if (isCounted) this.#learn(placement, 'left', nowMs)
     return isCounted
   }
@@ -166,7 +169,6 @@ export class CallResults {
     this.shedding = learn(this.shedding, { type, timeoutMs, waitedMs, ranMs }, nowMs)
   }
 
-  /** This node cannot see whether the caller of a handler has replaced its call. */
   readonly #onErrandEnd = (ending: Ending, ageMs: number): void => {
     if (ending.type === 'answered') this.#hiddenTimeout.answered(ageMs)
     if (ending.type === 'left' && !this.#hiddenTimeout.left(ageMs)) return
