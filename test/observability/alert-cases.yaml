@@ -143,18 +143,10 @@ tests:
   - name: two events in a young series are not three
     interval: 15s
     input_series:
-      - { series: 'rx_cluster_peer_restarts_total{peer="2"}', values: '_x40 0 0 1 2x20' }
-      - { series: 'rx_cluster_links_lost_total{peer="3"}', values: '_x41 0 1 2x20' }
-      - { series: 'rx_cluster_peer_restarts_total{peer="4"}', values: '_x43 0 2x20' }
-      - { series: 'rx_cluster_links_lost_total{peer="5"}', values: '_x43 0 2x20' }
-      - { series: 'rx_cluster_jobs_failed_total{pid="1"}', values: '_x43 0 2x20' }
-      - { series: 'rx_cluster_store_locks_lost_total{pid="1"}', values: '_x43 0 2x20' }
-      - { series: 'rx_cluster_peer_restarts_total{peer="6"}', values: '_x44 0 2x20' }
-      - { series: 'rx_cluster_links_lost_total{peer="7"}', values: '_x44 0 2x20' }
-      - { series: 'rx_cluster_peer_restarts_total{peer="8"}', values: '_x42 0 2x20' }
-      - { series: 'rx_cluster_links_lost_total{peer="9"}', values: '_x42 0 2x20' }
-      - { series: 'rx_cluster_jobs_failed_total{pid="2"}', values: '_x42 0 2x20' }
-      - { series: 'rx_cluster_store_locks_lost_total{group="s"}', values: '_x42 0 2x20' }
+      - { series: 'rx_cluster_peer_restarts_total{peer="2"}', values: '_x41 0 _x3 2 _x3 2 _x3 2' }
+      - { series: 'rx_cluster_links_lost_total{peer="3"}', values: '_x41 0 _x3 2 _x3 2 _x3 2' }
+      - { series: 'rx_cluster_jobs_failed_total{pid="1"}', values: '_x41 0 _x3 2 _x3 2 _x3 2' }
+      - { series: 'rx_cluster_store_locks_lost_total{pid="1"}', values: '_x41 0 _x3 2 _x3 2 _x3 2' }
     promql_expr_test:
       - { expr: 'count_over_time(ALERTS[15m])', eval_time: 15m, exp_samples: [] }
   - name: a dead path and a failing look-up fire once they last

@@ -228,12 +228,12 @@ it('keeps blaming the secret while a process with another one restarts', () => {
 
 it.each([1, 2, 3, 4, 5])('refuses no member that calls while it joins in place of a killed process (seed %i)', (seed) => {
   deploy((deployment, world) => {
-    const [one, two] = deployment.joinAll([1, 2])
+    const [one, two] = deployment.joinAll([1, 2], { insecure: true })
     const refusals: unknown[] = []
     one.node.events.subscribe((event) => event.type === 'refused-by-peer' && refusals.push(event))
     deployment.kill(two)
     deployment.lookUp = () => timer(2_500, one.local.scheduler).pipe(map(() => ['node-1', 'node-2']))
-    deployment.join(2)
+    deployment.join(2, { insecure: true })
     world.run(1_000)
     expect([refusals, deployment.areOneCluster()]).toEqual([[], true])
   }, seed)

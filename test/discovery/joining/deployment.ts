@@ -65,7 +65,7 @@ export class Deployment {
     const resolver = { srv: () => of([]), addresses: () => defer(this.lookUp) }
     const common = { cluster: 'shop', dns: 'shop.test', portCount: 4, resolver, environment }
     const settings = joinSettings({ ...common, ...options })
-    const { clusterSecret = secretOf(1) } = options
+    const { clusterSecret = options.insecure ? undefined : secretOf(1) } = options
     const plan = { settings, host: `node-${host}`, hostName: `pod-${host}`, clusterSecret, isClient, isPod }
     const transport = simTransport(network, process)
     const connect = transport.connect.bind(transport)
