@@ -75,7 +75,7 @@ it('prefers a probe, a turn, a usual, a slow, a tried and a failing provider, wh
 
 it('judges the open streams before it chooses', () => {
   const { balancer, at, choose } = setUp()
-  const call = { setup: STREAM, isSheddable: false, isRetry: false, waitedMs: 0 }
+  const call = { setup: STREAM, isSheddable: false, isRetry: false, waitedMs: 0, priorMs: 0 }
   balancer.results.progressed(balancer.results.place(call, at(1), 0), false, 1)
   choose(STREAM, 250)
   expect(at(1).reputation.streak).toBe(1)
@@ -124,7 +124,7 @@ describe('a failing provider', () => {
   ])('no longer counts as ejected when its offer is %s', (_, change) => {
     const { balancer, at } = setUp(2)
     for (const index of upTo(20)) {
-      const call = { setup: REQUEST, isSheddable: false, isRetry: false, waitedMs: 0 }
+      const call = { setup: REQUEST, isSheddable: false, isRetry: false, waitedMs: 0, priorMs: 0 }
       const placement = balancer.results.place(call, at(1 + (index % 2)), index)
       balancer.results.ended(placement, index % 2 === 0 ? 'failed' : 'done', index + 1)
     }

@@ -29,7 +29,7 @@ function setUp({ pids = [2, 3], silentMs = Infinity } = {}) {
   const place = (kind: 'stream' | 'request', { key, ...call }: Record<string, unknown> = {}) => {
     const setup = setupOf(kind, { target: { key } })
     return results.place(
-      { setup, isSheddable: false, waitedMs: 0, ...call },
+      { setup, isSheddable: false, waitedMs: 0, priorMs: 0, ...call },
       offer,
       START_MS,
     )
