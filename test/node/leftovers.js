@@ -67,8 +67,8 @@ const KINDS = {
   ready: once(() => node.ready()),
   bound: once(() => node.bound()),
   pause: () => node.pause().unsubscribe(),
-  // A node must remember a removed pid in order to keep it out, so this one is the same each time.
-  'a peer': (count) => (node.addPeer({ pid: 9, endpoint: `ipc://${folder}/none-${count}` }), node.removePeer(9)),
+  // The same each time: a node remembers a removed pid to keep it out, and caches 4,096 endpoints.
+  'a peer': () => (node.addPeer({ pid: 9, endpoint: `ipc://${folder}/none` }), node.removePeer(9)),
   deliver: once((msg) => node.deliver({ pid: 2, msg })),
   'the inbox of a channel': visit(() => node.channel('side').inbox),
   withSelf: visit(() => rx.withSelf(node).inbox),
