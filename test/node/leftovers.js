@@ -63,7 +63,8 @@ const KINDS = {
   ...Object.fromEntries(['inbox', 'peers', 'links', 'events', 'deadLetters', 'closing', 'closed'].map((name) => [`node.${name}`, visit(() => node[name])])),
   'a source of the outbox': () => NEVER.subscribe(node.outbox).unsubscribe(),
   'a source of peers': visit(() => union(fixed([]), fixed([])).pipe(steady())),
-  seeds: visit(() => seeds(node, [config.peers[1]])),
+  // The seed is in the other process, because a listener remembers its last 4,096 connections.
+  seeds: visit(() => seeds(node, [config.peers[2]])),
   ready: once(() => node.ready()),
   bound: once(() => node.bound()),
   pause: () => node.pause().unsubscribe(),
