@@ -109,7 +109,8 @@ describe('a reply after removePeer and addPeer', () => {
     server.removePeer(1)
     server.addPeer({ pid: 1, endpoint: client.endpoint })
     const taken = firstValueFrom(client.node.inbox)
-    server.outbox.next(reply(asked, 'yes'))
+    // Without its receipt, removing the peer would make this reply a dead letter too.
+    await firstValueFrom(server.deliver(reply(asked, 'yes')))
     expect((await taken).msg).toBe('yes')
 
     await client.node.close()
