@@ -16,7 +16,7 @@ const RECOVERY_MS = 10_000
 const SMALL: Partial<RaftTuning> = {
   appendBytesMax: 40,
   inFlightBytesMax: 80,
-  memoryBytesMax: 2_000,
+  memoryBytesMax: 100,
 }
 
 /** How much faster or slower than time a clock runs at most. */
