@@ -179,7 +179,7 @@ await runCheck('check:upgrade', { keep, json }, async (check) => {
     }
   }
   if (isChosen('programs')) {
-    jobs.push(...RELEASES.toReversed().map((commit) => () => checkPrograms(check, commit)))
+    jobs.push(...RELEASES.slice(1).toReversed().map((commit) => () => checkPrograms(check, commit)))
   }
   if (isChosen('samples')) {
     for (const commit of RELEASES.slice(RELEASES.indexOf(JOIN_RELEASE))) {
@@ -191,4 +191,6 @@ await runCheck('check:upgrade', { keep, json }, async (check) => {
     for (const job of waiting) await job()
   }
   await Promise.all(Array.from({ length: JOBS_AT_ONCE }, runInTurn))
+  // An example of the first release allows a request only 200 ms, so nothing runs beside it.
+  if (isChosen('programs')) await checkPrograms(check, RELEASES[0], 1)
 })

@@ -63,8 +63,9 @@ EXAMPLES['3d6b6cf2'] = EXAMPLES.cf52dfcf
 /**
  * @param {import('../steps.js').Check} check
  * @param {string} commit
+ * @param {number} [atOnce] how many examples run side by side
  */
-export async function checkPrograms(check, commit) {
+export async function checkPrograms(check, commit, atOnce = EXAMPLES_AT_ONCE) {
   const cwd = await check.step(`${commit}: compile the examples`, () => compile(check, commit))
   if (cwd === undefined) return
   const waiting = Object.entries(EXAMPLES[commit]).values()
@@ -79,7 +80,7 @@ export async function checkPrograms(check, commit) {
       })
     }
   }
-  await Promise.all(Array.from({ length: EXAMPLES_AT_ONCE }, runInTurn))
+  await Promise.all(Array.from({ length: atOnce }, runInTurn))
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Opens and closes each kind of handle and subscription on a living node, and prints those that leave something. */
 import { Session } from 'node:inspector/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Logger } from '@nestjs/common'
 import * as t from 'io-ts'
 import { NEVER, firstValueFrom as first, of, startWith } from 'rxjs'
 import { Program } from '../../harness/program.js'
@@ -11,6 +12,9 @@ import * as rx from '../../dist/index.js'
 import { ClusterClient, ClusterServer } from '../../dist/nestjs.js'
 import { instrument } from '../../dist/otel.js'
 import { connectStore, fileStorage, openReplica, openStore, whileLeader } from '../../dist/raft.js'
+
+// Nest would log the stall of each count into the result.
+Logger.overrideLogger(false)
 
 const ROUNDS = 1_000
 /** Far less than one per round. Idle connections and timers come and go meanwhile. */
@@ -166,6 +170,7 @@ async function growthOf(kinds) {
   let growth = (await held()) - before
   // Peers confirm the last rounds, and requests that were left run to their end.
   for (let polls = 0; polls < 3 && growth >= SLACK; polls++) growth = (await sleep(2_000).then(held)) - before
+  console.error(`${growth} more after ${kinds.map(([name]) => name).join(', ')}`)
   return growth
 }
 
