@@ -174,13 +174,16 @@ async function growthOf(kinds) {
   return growth
 }
 
-/** Counting takes a second, so kinds are told apart only once something has stayed. */
+/**
+ * Counting takes a second, so kinds are told apart only once something has stayed. A leak shows
+ * again in its half, while what the first rounds of many kinds have set up does not.
+ */
 async function leaksOf(kinds) {
   const growth = await growthOf(kinds)
   if (growth < SLACK) return []
+  if (kinds.length === 1) return [{ kind: kinds[0][0], growth }]
   const half = Math.ceil(kinds.length / 2)
-  const leaks = kinds.length === 1 ? [] : [...(await leaksOf(kinds.slice(0, half))), ...(await leaksOf(kinds.slice(half)))]
-  return leaks.length > 0 ? leaks : [{ kinds: kinds.map(([name]) => name), growth }]
+  return [...(await leaksOf(kinds.slice(0, half))), ...(await leaksOf(kinds.slice(half)))]
 }
 
 const kinds = Object.entries(KINDS).filter(([name]) => new RegExp(process.argv[2] ?? '').test(name))

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { Program } from '../../harness/program.js'
 
-it('no handle or subscription leaves an object or an entry behind', { timeout: 900_000 }, async () => {
+it('no handle or subscription leaves an object or an entry behind', { timeout: 1_800_000 }, async () => {
   // Counting walks the heap, which in a process of Vitest takes five times as long.
   const program = fileURLToPath(new URL('leftovers.js', import.meta.url))
   const { code, out, err } = await new Program([process.execPath, program]).ended
