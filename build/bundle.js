@@ -23,7 +23,7 @@ const FOR_TOOLS = {
   'keys/key-text': 'common/keys/key-text',
   'keys/x25519': 'common/keys/x25519',
   'ports/codec': 'common/ports/codec',
-  'ports/system': 'common/ports/system',
+  'ports/system': 'common/runtime/system',
   'protocol/proof': 'node/protocol/proof',
   'protocol/wire/data-frame': 'node/protocol/wire/data-frame',
   'protocol/wire/decode-frame': 'node/protocol/wire/decode-frame',

@@ -19,7 +19,7 @@ const SUITES = {
   async: ['docs/async-code'],
   marbles: ['testing/marbles'],
   contract: ['contract'],
-  contexts: ['common/ports'],
+  contexts: ['common/runtime'],
 }
 /** These tests have no deadline of their own; a busy machine must not fail them. */
 const TEST_TIMEOUT_MS = 120_000

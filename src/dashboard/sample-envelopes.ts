@@ -8,7 +8,7 @@ import type { Envelope, EnvelopeHeaders, MsgId } from '../common/model/envelope.
 import type { Pid } from '../common/model/pid.ts'
 import type { Probe, SentHeader } from '../common/ports/probe.ts'
 import type { TapPoint } from '../common/ports/tap.ts'
-import { shorten } from './preview.ts'
+import { shorten } from '../status/preview.ts'
 import { type EnvelopeSample, SAMPLE_MS } from './protocol.ts'
 import type { WatchedNode } from './watched-node.ts'
 

@@ -17,11 +17,11 @@ import { A_TEXT } from '../common/handlers/service-rules.ts'
 import { type NodeServices, servicesOf } from '../common/ports/node-services.ts'
 import { isFlowWith } from '../node/recording/recorder.ts'
 import { renderRecording } from '../node/recording/recording-text.ts'
-import { nodeStatus } from './node-status.ts'
+import { nodeStatus } from './status-stream.ts'
 import { ENVELOPES, RECORDING, STATUS } from './protocol.ts'
 import { sampleEnvelopes } from './sample-envelopes.ts'
 import type { WatchedNode } from './watched-node.ts'
-import { marked } from '../common/ports/awaited-calls.ts'
+import { marked } from '../common/runtime/awaited-calls.ts'
 
 /** Options for `serveDashboard`. */
 export interface DashboardOptions {

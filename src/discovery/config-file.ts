@@ -27,7 +27,7 @@ import {
 import { ClusterError } from '../common/model/cluster-error.ts'
 import { PeerSource } from './peer-source.ts'
 import { SourceReports } from './source-reports.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 import { fileChanges } from './file-changes.ts'
 import { fileURLToPath } from 'node:url'
 import { type Peers, frozenPeer } from '../common/model/peer.ts'

@@ -2,7 +2,7 @@
 import { promises as system } from 'node:dns'
 import { EMPTY, Observable, type ObservableInput, ReplaySubject, catchError, defer } from 'rxjs'
 import { first, from, merge, mergeMap, race, throwError, timer } from 'rxjs'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 
 /** The next name server is asked too, if one has not answered after this time. */
 const NEXT_SERVER_MS = 500

@@ -11,7 +11,7 @@ import {
 } from '../common/model/check-arguments.ts'
 import type { Peer, Peers } from '../common/model/peer.ts'
 import { STEADY_OPTIONS, type SteadyOptions, steady } from './steady.ts'
-import { defaultScheduler, systemRandom } from '../common/ports/system.ts'
+import { defaultScheduler, systemRandom } from '../common/runtime/system.ts'
 import type { ClusterError } from '../common/model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { type AskedMember, NamedPeers, tooManyUnreached } from './named-peers.ts'

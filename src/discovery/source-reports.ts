@@ -3,7 +3,7 @@ import type { DiscoveringNode, DiscoveryEvent } from '../common/ports/discoverin
 import type { ClusterError } from '../common/model/cluster-error.ts'
 import { describePidTaken } from '../common/model/node-event.ts'
 import { describeDiscovery } from '../common/ports/discovering-node.ts'
-import { systemEnvironment } from '../common/ports/system.ts'
+import { systemEnvironment } from '../common/runtime/system.ts'
 
 /** What one subscription of a source has reported. */
 export class SourceReports {

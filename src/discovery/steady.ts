@@ -11,7 +11,7 @@ import type { DiscoveringNode } from '../common/ports/discovering-node.ts'
 import type { Peer, Peers } from '../common/model/peer.ts'
 import { PeerSource, observedBy } from './peer-source.ts'
 import type { Pid } from '../common/model/pid.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 import { frozenMap } from '../common/base/frozen-map.ts'
 import { samePeers } from './same-peers.ts'
 

@@ -31,9 +31,9 @@ import {
 import { ClusterError } from '../common/model/cluster-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
-import { CapturedContext } from '../common/ports/subscriber-context.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
-import type { FailOperation } from '../common/ports/diagnostics.ts'
+import { CapturedContext } from '../common/runtime/subscriber-context.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
+import type { FailOperation } from '../common/runtime/diagnostics.ts'
 import { type StartCall, traceCall } from '../common/handlers/trace-calls.ts'
 import { fnv1a } from '../services/flow/streams/key-owner.ts'
 import { logToNest } from './log-to-nest.ts'
@@ -50,7 +50,7 @@ import {
   defineService,
 } from './service.ts'
 import { closedForGood } from '../common/model/closed-error.ts'
-import { marked } from '../common/ports/awaited-calls.ts'
+import { marked } from '../common/runtime/awaited-calls.ts'
 
 const REMEMBERED_MAX = 65_536
 const HASHED_LENGTH = 1_024

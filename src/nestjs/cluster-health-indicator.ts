@@ -27,7 +27,7 @@ import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { type Health, type HealthOptions, health } from '../observability/health.ts'
 import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 import { CLUSTER_NODE } from './cluster-module.ts'
 import { PING, type Packet, SERVICE_RULES, callSetup, defineService } from './service.ts'
 

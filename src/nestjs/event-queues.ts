@@ -2,7 +2,7 @@
 import { BehaviorSubject, type Observable } from 'rxjs'
 import { RingQueue } from '../common/base/ring-queue.ts'
 import type { HandledCall } from './handled-call.ts'
-import { type Context, contextForOneRun } from '../common/ports/subscriber-context.ts'
+import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
 
 /** As a socket's buffer does, a queue takes this much before its sender has to wait. */
 const BUFFER_BYTES = 16 * 2 ** 20

@@ -3,8 +3,8 @@ import { Observable, type Subscriber, retry, throwError, timer } from 'rxjs'
 import { RingQueue } from '../common/base/ring-queue.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
-import { type Context, contextForOneRun } from '../common/ports/subscriber-context.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 
 /** Half of the streams to one peer, which leaves room for calls. */
 const IN_FLIGHT_MAX = 2_048

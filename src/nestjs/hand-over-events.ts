@@ -13,7 +13,7 @@ import {
   timer,
 } from 'rxjs'
 import { isClusterError } from '../common/model/cluster-error.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 import type { EventQueues } from './event-queues.ts'
 import type { Packet } from './service.ts'
 

@@ -3,7 +3,7 @@ import type { Subscription } from 'rxjs'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { type CallMeter, codeOf } from '../services/flow/call-meters.ts'
 import type { Envelope } from '../common/model/envelope.ts'
-import type { FailOperation } from '../common/ports/diagnostics.ts'
+import type { FailOperation } from '../common/runtime/diagnostics.ts'
 import type { Results } from './replies.ts'
 
 /** It waits from its creation until `start`. Its duration ends with the handler's first result. */

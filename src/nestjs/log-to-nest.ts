@@ -6,7 +6,7 @@ import type { ClusterNode } from '../node/cluster-node.ts'
 import type { LogRecord } from '../observability/log-records.ts'
 import { logRecords } from '../observability/log-to.ts'
 import { simulation } from '../common/ports/stand-ins.ts'
-import { watchEvents } from '../common/ports/watch-events.ts'
+import { watchEvents } from '../common/runtime/watch-events.ts'
 import { describeThrown, throwSiteOf } from '../common/ports/error-reports.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 

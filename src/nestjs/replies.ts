@@ -6,7 +6,7 @@ import type { WritePacket } from '@nestjs/microservices'
 import type { Observer } from 'rxjs'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
-import { runtime } from '../common/ports/runtime.ts'
+import { runtime } from '../common/runtime/runtime.ts'
 import type { Bytes } from '../services/flow/association/cells.ts'
 
 /** What Nest tells a caller about an error that no filter has handled. */

@@ -6,7 +6,7 @@ import {
   type Outcome,
 } from '../common/model/dead-letter.ts'
 import type { DeadLetterCount } from '../common/model/stats.ts'
-import { CHANNELS } from '../common/ports/diagnostics.ts'
+import { CHANNELS } from '../common/runtime/diagnostics.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
 import { SerialQueue } from '../common/base/serial-queue.ts'
 

@@ -19,9 +19,13 @@ import type { ClusterError } from '../common/model/cluster-error.ts'
 import { type AskerParts, type Seed, askAsStranger, askMembers } from './admission/ask-members.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import type { DeadLetter } from '../common/model/dead-letter.ts'
-import { OPERATIONS, traceDelivery } from '../common/ports/diagnostics.ts'
+import { OPERATIONS, traceDelivery } from '../common/runtime/diagnostics.ts'
 import type { Environment } from '../common/ports/environment.ts'
-import { type LateGuard, LateSubscriptions, lateGuard } from '../common/ports/late-subscriptions.ts'
+import {
+  type LateGuard,
+  LateSubscriptions,
+  lateGuard,
+} from '../common/runtime/late-subscriptions.ts'
 import { LinkPool } from './links/link-pool.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import { NodeEvents } from './node-events.ts'
@@ -52,10 +56,10 @@ import { SenderRates } from './receiving/sender-rates.ts'
 import { aliased } from '../common/compat/names.ts'
 import { Flow } from '../services/flow/flow.ts'
 import { openFlowChannel } from './channels/flow-channel.ts'
-import { inSubscriberContext } from '../common/ports/subscriber-context.ts'
+import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
 import type { NodeInternals } from './node-internals.ts'
 import { closedForGood } from '../common/model/closed-error.ts'
-import { marked, markedProperty, markedReceipts } from '../common/ports/awaited-calls.ts'
+import { marked, markedProperty, markedReceipts } from '../common/runtime/awaited-calls.ts'
 
 const A_MSG_ID: Rule = { expected: 'a msgId', accepts: isMsgId }
 

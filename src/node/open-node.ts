@@ -9,7 +9,7 @@ import type { OpenNodeOptions } from './node-options.ts'
 import { checkAdmit, checkNodeOptions } from './check-node-options.ts'
 import { nodeConfig } from './config/node-config.ts'
 import { openConfigured } from './open-configured.ts'
-import { systemEnvironment } from '../common/ports/system.ts'
+import { systemEnvironment } from '../common/runtime/system.ts'
 import {
   type FormerOpenArguments,
   currentEnvironment,

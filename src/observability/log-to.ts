@@ -10,7 +10,7 @@ import {
   withMethods,
 } from '../common/model/check-arguments.ts'
 import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
-import { defaultScheduler, systemEnvironment } from '../common/ports/system.ts'
+import { defaultScheduler, systemEnvironment } from '../common/runtime/system.ts'
 import {
   type LogRecord,
   recordOfCall,

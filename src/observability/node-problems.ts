@@ -1,15 +1,15 @@
 /** The problems that one node can see, by the rules of the dashboard. */
-import { type NodeStatus, STATUS_MS } from '../dashboard/protocol.ts'
+import { type NodeStatus, STATUS_MS } from '../status/node-status.ts'
 import { type NodeReport, groupBy } from '../problems/evidence.ts'
 import { ProblemLog } from '../problems/problem-log.ts'
 import { allProblems } from '../problems/find-problems.ts'
 import { callsOf, keyOf } from '../problems/recent-calls.ts'
-import { StatusReader, presentOf } from '../dashboard/status-reader.ts'
+import { StatusReader, presentOf } from '../status/status-reader.ts'
 import type { Link } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import { nodePart, servicesOf } from '../common/ports/node-services.ts'
-import { systemDate } from '../common/ports/system.ts'
+import { systemDate } from '../common/runtime/system.ts'
 
 /** Bounds the samples from which rates are computed. Samples are taken only on demand. */
 const SAMPLES = { max: 10, ageMsMax: 60_000 } as const

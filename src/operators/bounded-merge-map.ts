@@ -13,7 +13,7 @@ import {
 import { ClusterError } from '../common/model/cluster-error.ts'
 import { type Sink, emitTo } from '../common/handlers/sink.ts'
 import { AN_OVERFLOW } from '../common/handlers/service-rules.ts'
-import { type Context, contextForOneRun } from '../common/ports/subscriber-context.ts'
+import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
 
 const OPTIONS = {
   required: { bufSize: integerFrom({ min: 0 }) },

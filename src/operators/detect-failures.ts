@@ -12,7 +12,7 @@ import {
 import type { Envelope } from '../common/model/envelope.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { scheduleAfter } from '../common/ports/long-timer.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 
 const OPTIONS = {
   optional: {

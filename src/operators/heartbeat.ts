@@ -7,7 +7,7 @@ import {
   numberFrom,
 } from '../common/model/check-arguments.ts'
 import { everyInterval } from '../common/ports/long-timer.ts'
-import { defaultScheduler } from '../common/ports/system.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
 
 /**
  * Emits a value immediately, and then once per interval.

@@ -14,7 +14,7 @@ import { includesSelf } from './internal/own-peer.ts'
 import { type Quorum, quorum } from './quorum.ts'
 import { isSet } from '../common/base/built-ins.ts'
 import type { Pid } from '../common/model/pid.ts'
-import { markedOperator } from '../common/ports/awaited-calls.ts'
+import { markedOperator } from '../common/runtime/awaited-calls.ts'
 
 const VOTERS = anyOf(AN_OBSERVABLE, {
   expected: 'an array or Set of pids',

@@ -16,7 +16,7 @@ import { ClusterError } from '../common/model/cluster-error.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import { type Peers, regularPids } from '../common/model/peer.ts'
 import { type Pid, textPidAdvice } from '../common/model/pid.ts'
-import { markedOperator } from '../common/ports/awaited-calls.ts'
+import { markedOperator } from '../common/runtime/awaited-calls.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
 const ADVICE = ': pass pids as numbers, with Number(pid)'

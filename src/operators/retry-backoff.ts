@@ -12,7 +12,7 @@ import {
 } from '../common/model/check-arguments.ts'
 import { isClosedForGood } from '../common/model/closed-error.ts'
 import { delayOf } from '../common/ports/long-timer.ts'
-import { defaultScheduler, systemRandom } from '../common/ports/system.ts'
+import { defaultScheduler, systemRandom } from '../common/runtime/system.ts'
 import { type FormerTiming, withTiming } from '../common/compat/operators.ts'
 
 const OPTIONS = {

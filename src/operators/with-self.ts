@@ -11,7 +11,7 @@ import { A_MAILBOX } from '../common/handlers/mailbox-rules.ts'
 import { ownPeer } from './internal/own-peer.ts'
 import { PlainLoopback } from './internal/plain-loopback.ts'
 import { rawMailboxOf, setRawMailbox } from '../common/handlers/raw-mailbox.ts'
-import { markedReceipts } from '../common/ports/awaited-calls.ts'
+import { markedReceipts } from '../common/runtime/awaited-calls.ts'
 
 const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
 const RESULTS = new WeakMap<object, Mailbox>()

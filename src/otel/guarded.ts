@@ -1,5 +1,5 @@
 /** Keeps the errors of OpenTelemetry away from the node. */
-import { systemEnvironment } from '../common/ports/system.ts'
+import { systemEnvironment } from '../common/runtime/system.ts'
 
 let hasWarned = false
 

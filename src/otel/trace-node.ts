@@ -16,7 +16,7 @@ import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../common/mode
 import { parseHostEndpoint } from '../common/model/endpoint.ts'
 import { BROADCAST } from '../common/model/pid.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { CHANNELS, OPERATIONS } from '../common/ports/diagnostics.ts'
+import { CHANNELS, OPERATIONS } from '../common/runtime/diagnostics.ts'
 import { guarded } from './guarded.ts'
 import { ATTRIBUTE, OPERATION, SYSTEM } from './names.ts'
 import { extractContext, hasContext, injectContext, validSpanOf } from './trace-context.ts'

@@ -1,6 +1,6 @@
 /** The input of the rules: the reports of single nodes, and the groups derived from them. */
 import type { Pid } from '../common/model/pid.ts'
-import type { NodeStatus, ReplicaSummary } from '../dashboard/protocol.ts'
+import type { NodeStatus, ReplicaSummary } from '../status/node-status.ts'
 
 /** A node's state as an observer sees it. Only a node that is `up` has a status. */
 export type NodeState =

@@ -1,5 +1,5 @@
 /** Turns the call reports of the last seconds into rates, error shares and percentiles. */
-import { type CallReport, type NodeStatus, STATUS_MS } from '../dashboard/protocol.ts'
+import { type CallReport, type NodeStatus, STATUS_MS } from '../status/node-status.ts'
 import { DURATION_BOUNDS_MS } from '../services/flow/call-meters.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { sum } from './format.ts'

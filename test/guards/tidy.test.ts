@@ -23,8 +23,8 @@ const AMBIENT_ALLOWED = [
   'src/node/transports/net/',
   'src/node/transports/tls/',
   'src/node/transports/zmq/',
-  'src/common/ports/system.ts',
-  'src/common/ports/runtime.ts',
+  'src/common/runtime/system.ts',
+  'src/common/runtime/runtime.ts',
   'src/node/create-node.ts',
   'src/node/config/read-config.ts',
   'src/common/keys/trial-handshake.ts',
@@ -51,7 +51,7 @@ const BANNED: Record<string, string> = {
     'timer(ms, scheduler).subscribe(…): a Subscription keeps an action that has run',
   'instanceof (?:Error|Uint8Array|Date|Map|Set|Promise|URL)\\b':
     'a function of base/built-ins.ts, which also recognises values of another realm',
-  '\\bextends Subscri(?:ption|ber)\\b': 'a field with one; `common/ports/runtime.ts` says why',
+  '\\bextends Subscri(?:ption|ber)\\b': 'a field with one; `common/runtime/runtime.ts` says why',
 }
 
 /** Errors without a code never reach a caller of the library from these files. */

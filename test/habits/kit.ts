@@ -2,7 +2,7 @@
 import { type Observable, firstValueFrom } from 'rxjs'
 import { onTestFinished, vi } from 'vitest'
 import { tempFolder } from '../../harness/temp-folder.js'
-import { warnedCalls } from '../../src/common/ports/awaited-calls.ts'
+import { warnedCalls } from '../../src/common/runtime/awaited-calls.ts'
 import { type ClusterNode, type NodeOptions, createNode } from '../../src/index.ts'
 import { type StateMachine, fileStorage, openReplica, openStore } from '../../src/raft.ts'
 

@@ -4,7 +4,7 @@ import { createNode } from '../../src/node/create-node.ts'
 import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
 import { openNode } from '../../src/node/open-node.ts'
 import { reply } from '../../src/common/model/envelope.ts'
-import { systemEnvironment } from '../../src/common/ports/system.ts'
+import { systemEnvironment } from '../../src/common/runtime/system.ts'
 
 const CONFIG = { peers: [{ pid: 1, endpoint: 'inproc://arguments' }] }
 const transport = memoryTransport(systemEnvironment)

@@ -4,7 +4,7 @@ import { bufferCount, firstValueFrom, from, mergeMap, take, toArray } from 'rxjs
 import { type Counts, countingTransport } from './counting.ts'
 import { Real, until } from './real.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
-import { systemEnvironment } from '../../src/common/ports/system.ts'
+import { systemEnvironment } from '../../src/common/runtime/system.ts'
 import type { Settings } from './world.ts'
 import type { Transport } from '../../src/common/ports/transport.ts'
 import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'

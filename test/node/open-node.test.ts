@@ -5,7 +5,7 @@ import { decodeConfig } from '../../src/node/config/decode-config.ts'
 import { firstValueFrom } from 'rxjs'
 import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { systemEnvironment } from '../../src/common/ports/system.ts'
+import { systemEnvironment } from '../../src/common/runtime/system.ts'
 
 const FILE_CONTENT = {
   peers: [1, 2].map((pid) => ({ pid, endpoint: endpointOf(pid) })),

@@ -3,8 +3,8 @@ import { NEVER, VirtualTimeScheduler, filter, firstValueFrom } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Deadlines } from '../../src/services/flow/streams/deadlines.ts'
 import { type RequestOptions, createNode, handle, oneOf, providers, request } from '../../src/index.ts'
-import { runtime } from '../../src/common/ports/runtime.ts'
-import { defaultScheduler } from '../../src/common/ports/system.ts'
+import { runtime } from '../../src/common/runtime/runtime.ts'
+import { defaultScheduler } from '../../src/common/runtime/system.ts'
 import { Work, see } from '../services/flow/cluster.ts'
 
 it('gives the timeouts of one millisecond one timer, which ends with the last of them', () => {

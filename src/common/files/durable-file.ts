@@ -16,11 +16,11 @@ import type { Environment } from '../ports/environment.ts'
 import type { Files, FilesError } from '../ports/files.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import { type NodeServices, servicesBehind, servicesOf } from '../ports/node-services.ts'
-import { systemEnvironment } from '../ports/system.ts'
+import { systemEnvironment } from '../runtime/system.ts'
 import type { FilePlace } from './file-head.ts'
 import { StateFolder } from './state-folder.ts'
 import type { Steps } from './steps.ts'
-import { marked, markedChange } from '../ports/awaited-calls.ts'
+import { marked, markedChange } from '../runtime/awaited-calls.ts'
 import { countFailure } from '../handlers/failure-reports.ts'
 
 const A_NODE: Rule = {

@@ -6,7 +6,7 @@ import { ClusterError } from '../model/cluster-error.ts'
 import { A_FUNCTION, anyOf, checkArgument, withMethods } from '../model/check-arguments.ts'
 import type { Rule } from '../model/check-arguments.ts'
 import type { AnySchema, DecodeResult, OutputOf, StandardSchema } from '../ports/schema.ts'
-import { systemEnvironment } from '../ports/system.ts'
+import { systemEnvironment } from '../runtime/system.ts'
 
 /** More issues than this are counted, not listed. */
 const ISSUES_MAX = 20

@@ -2,7 +2,7 @@
 import { type MonoTypeOperatorFunction, identity, isObservable, tap } from 'rxjs'
 import { isObject } from '../base/fields.ts'
 import { textProperty } from '../base/thrown-text.ts'
-import { excuse, isDurableResult } from '../ports/awaited-calls.ts'
+import { excuse, isDurableResult } from '../runtime/awaited-calls.ts'
 import { describeThrown, throwSiteOf } from '../ports/error-reports.ts'
 import { servicesBehind } from '../ports/node-services.ts'
 

@@ -1,6 +1,10 @@
 /** A view of a BehaviorSubject that can be read and subscribed to, and nothing else. */
 import { type BehaviorSubject, Observable, type Subscription } from 'rxjs'
-import { SUBSCRIBE_BARE, inSubscriberContext, subscribeBare } from '../ports/subscriber-context.ts'
+import {
+  SUBSCRIBE_BARE,
+  inSubscriberContext,
+  subscribeBare,
+} from '../runtime/subscriber-context.ts'
 
 /** Emits the current value and all later ones, and has the current `value`. */
 export class ReadOnlySubject<T> extends Observable<T> {

@@ -2,7 +2,7 @@
 import { Observable, type Subscriber, defer } from 'rxjs'
 import type { Envelope, EnvelopeHeaders } from '../model/envelope.ts'
 import { BROADCAST } from '../model/pid.ts'
-import { type FailOperation, OPERATIONS, traceSubscriptions } from '../ports/diagnostics.ts'
+import { type FailOperation, OPERATIONS, traceSubscriptions } from '../runtime/diagnostics.ts'
 import type { FlowRequest } from '../ports/flow-port.ts'
 import { rawMailboxOf } from './raw-mailbox.ts'
 import { plainHeaders } from './service-rules.ts'

@@ -5,7 +5,7 @@ import type { Pid } from '../model/pid.ts'
 import type { DiscoveringNode } from './discovering-node.ts'
 import type { ErrorReports } from './error-reports.ts'
 import type { InstanceView } from './instance-view.ts'
-import type { LateSubscriptions } from './late-subscriptions.ts'
+import type { LateEnds } from './late-ends.ts'
 import type { Loopback } from './loopback.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
 import type { Tallies } from './tallies.ts'
@@ -23,7 +23,7 @@ export interface NodeServices {
   readonly limits: Limits
   readonly peers: { readonly discovering: DiscoveringNode }
   readonly watchers: Watchers
-  readonly late: LateSubscriptions
+  readonly late: LateEnds
   readonly tallies?: Tallies
   readonly errors: ErrorReports
   /** Present once `joinCluster` has returned the node, until it closes. */

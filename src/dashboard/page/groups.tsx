@@ -1,6 +1,6 @@
 /** The leader, lag and locks of each group. */
 import type { VNode } from 'preact'
-import type { LockList } from '../protocol.ts'
+import type { LockList } from '../../status/node-status.ts'
 import { duration, percent, size } from '../../problems/format.ts'
 import type { Group, Member } from '../../problems/evidence.ts'
 import { type LockReport, NEARLY_FULL } from '../../raft/replication/admin/report.ts'

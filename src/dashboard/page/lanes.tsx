@@ -2,7 +2,7 @@
 import type { VNode } from 'preact'
 import type { Marble } from '../server/view.ts'
 import { NodeName } from './hosts.tsx'
-import type { LinkStatus } from '../protocol.ts'
+import type { LinkStatus } from '../../status/node-status.ts'
 import { amount } from '../../problems/format.ts'
 import { hasFailed } from '../../problems/evidence.ts'
 

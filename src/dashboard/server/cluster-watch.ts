@@ -12,7 +12,7 @@ import {
   takeUntil,
   tap,
 } from 'rxjs'
-import { type NodeStatus, STATUS_MS } from '../protocol.ts'
+import { type NodeStatus, STATUS_MS } from '../../status/node-status.ts'
 import { regularPids } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'

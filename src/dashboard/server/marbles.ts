@@ -3,7 +3,7 @@ import { type Observable, bufferTime, catchError, map, of, repeat, share } from 
 import { isBytes } from '../../common/base/built-ins.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { messagePack } from '../../common/codec/message-pack.ts'
-import { preview, shorten } from '../preview.ts'
+import { preview, shorten } from '../../status/preview.ts'
 import { ENVELOPES, type EnvelopeSample, SAMPLE_MS } from '../protocol.ts'
 import { CellCodec } from '../../services/flow/association/cells.ts'
 import {

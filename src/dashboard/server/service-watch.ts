@@ -1,5 +1,5 @@
 /** The calls of all nodes by service, and their history. */
-import type { NodeStatus } from '../protocol.ts'
+import type { NodeStatus } from '../../status/node-status.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { isLibraryCall } from '../../services/flow/call-meters.ts'
 import { groupBy } from '../../problems/evidence.ts'

@@ -1,5 +1,6 @@
 /** The data that the server sends to the page. Times are the server's, in ms since 1970. */
-import type { DeadSample, EnvelopeSample } from '../protocol.ts'
+import type { EnvelopeSample } from '../protocol.ts'
+import type { DeadSample } from '../../status/node-status.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { NodeReport } from '../../problems/evidence.ts'
 import type { DatedProblem } from '../../problems/problem.ts'

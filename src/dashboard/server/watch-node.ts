@@ -12,7 +12,8 @@ import {
   switchMap,
 } from 'rxjs'
 import { messageOf, textProperty } from '../../common/base/thrown-text.ts'
-import { type NodeStatus, STATUS, STATUS_MS } from '../protocol.ts'
+import { STATUS } from '../protocol.ts'
+import { type NodeStatus, STATUS_MS } from '../../status/node-status.ts'
 import { observe } from '../../services/flow/observe.ts'
 import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
 import type { Pid } from '../../common/model/pid.ts'

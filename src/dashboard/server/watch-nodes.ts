@@ -1,7 +1,7 @@
 /** Follows the nodes of the config, and every node that one of them knows. */
 import { Observable, Subscription, interval } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
-import { STATUS_MS } from '../protocol.ts'
+import { STATUS_MS } from '../../status/node-status.ts'
 import { type Peer, regularPids } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'

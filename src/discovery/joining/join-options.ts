@@ -22,7 +22,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import { NODE_RULES } from '../../node/check-node-options.ts'
 import type { NodeOptions } from '../../node/node-options.ts'
 import type { LimitOptions } from '../../common/model/limits.ts'
-import { systemEnvironment } from '../../common/ports/system.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
 import { PERMANENT_PID_MAX, isPermanent } from './pids.ts'
 import { SearchingResolver } from '../search-domains.ts'
 

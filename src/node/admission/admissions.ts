@@ -16,7 +16,7 @@ import { invalidArgument, oneOf } from '../../common/model/check-arguments.ts'
 import { publicKeysOf } from '../../common/keys/peer-keys.ts'
 import { toText } from '../../common/base/thrown-text.ts'
 import type { Pid } from '../../common/model/pid.ts'
-import { currentContext } from '../../common/ports/subscriber-context.ts'
+import { currentContext } from '../../common/runtime/subscriber-context.ts'
 
 /**
  * A peer that has left, or whose link is down for longer, is not named to others: members that ask each other would

@@ -5,14 +5,14 @@ import type { Envelope, MsgId, OutgoingEnvelope } from '../../common/model/envel
 import type { Links } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Stats } from '../../common/model/stats.ts'
-import { OPERATIONS, traceDelivery } from '../../common/ports/diagnostics.ts'
-import type { LateGuard } from '../../common/ports/late-subscriptions.ts'
+import { OPERATIONS, traceDelivery } from '../../common/runtime/diagnostics.ts'
+import type { LateGuard } from '../../common/runtime/late-subscriptions.ts'
 import type { Channel, ReadyOptions, Receipts, ReplyConsumer } from '../../common/ports/mailbox.ts'
 import type { ClusterNode } from '../cluster-node.ts'
 import type { Outbox } from '../sending/outbox.ts'
 import { type Pause, createPause } from '../subjects/pause.ts'
 import type { ChannelPipeline } from './channel-pipeline.ts'
-import { marked, markedReceipts } from '../../common/ports/awaited-calls.ts'
+import { marked, markedReceipts } from '../../common/runtime/awaited-calls.ts'
 
 /** Has the streams of its pipeline, and shares the rest with its node. */
 export class OpenChannel implements Channel {

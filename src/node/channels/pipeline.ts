@@ -13,7 +13,7 @@ import type { LinkState, Peer, Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Stats } from '../../common/model/stats.ts'
 import type { Codec } from '../../common/ports/codec.ts'
-import type { LateSubscriptions } from '../../common/ports/late-subscriptions.ts'
+import type { LateEnds } from '../../common/ports/late-ends.ts'
 import type { Environment } from '../../common/ports/environment.ts'
 import type { Watchers } from '../../common/ports/node-services.ts'
 import { type TapPoint, tapPointOf } from '../../common/ports/tap.ts'
@@ -39,7 +39,7 @@ import { NodeLoopback } from '../sending/node-loopback.ts'
 export interface SharedParts {
   /** Identifies the node in the messages of the diagnostics channels. */
   readonly node: object
-  readonly late: LateSubscriptions
+  readonly late: LateEnds
   readonly environment: Environment
   readonly config: NodeConfig
   readonly incarnation: Incarnation

@@ -1,6 +1,6 @@
 /** Remembers which requests have ended, and drops the replies that still come to them. */
 import type { Envelope, MsgId } from '../../common/model/envelope.ts'
-import { CHANNELS } from '../../common/ports/diagnostics.ts'
+import { CHANNELS } from '../../common/runtime/diagnostics.ts'
 
 /** One number has a bit for each of them. */
 const BLOCK_IDS = 32

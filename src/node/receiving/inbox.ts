@@ -25,7 +25,7 @@ import { type SenderRate, type SenderRateLimits, SenderRates } from './sender-ra
 import { ReplyConsumers } from './reply-consumers.ts'
 import { ignoresRejections, wasTaken } from '../protocol/session/inbound-session.ts'
 import { takeReplies } from './overtaking-replies.ts'
-import { inSubscriberContext } from '../../common/ports/subscriber-context.ts'
+import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 
 /** The limits of an inbox. */
 export interface InboxLimits extends SenderRateLimits, EarlyLimits {

@@ -21,7 +21,7 @@ import type { Probe, SentHeader } from '../../common/ports/probe.ts'
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { applyToLinks } from './link-states.ts'
 import { limitsOf } from '../../common/model/limits.ts'
-import { systemDate } from '../../common/ports/system.ts'
+import { systemDate } from '../../common/runtime/system.ts'
 import type { Watchers } from '../../common/ports/node-services.ts'
 import { FLOW_CHANNEL, channelField } from '../../common/model/channel.ts'
 

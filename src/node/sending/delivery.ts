@@ -16,13 +16,13 @@ import type { EncodedEnvelope } from './envelope-encoder.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { MsgId, Receipt } from '../../common/model/envelope.ts'
 import { EMPTY_LIST, append } from '../../common/base/list.ts'
-import type { LateSubscriptions } from '../../common/ports/late-subscriptions.ts'
-import { type Context, contextForOneRun } from '../../common/ports/subscriber-context.ts'
+import type { LateEnds } from '../../common/ports/late-ends.ts'
+import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 
 /** Puts the entries of deliveries into the queues of their receivers. */
 export interface DeliveryQueue {
   /** Present once the queue refuses everything, because its node closes. */
-  readonly late: LateSubscriptions | undefined
+  readonly late: LateEnds | undefined
   /**
    * Sends the envelope of a delivery; may call `failed` before it returns.
    *

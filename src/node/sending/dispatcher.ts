@@ -29,7 +29,7 @@ import { Delivery, type DeliveryQueue, mergeReceipts } from './delivery.ts'
 import type { Environment } from '../../common/ports/environment.ts'
 import type { Acknowledgement } from '../protocol/wire/frames.ts'
 import type { InboundSessions } from '../protocol/session/inbound-session.ts'
-import type { LateSubscriptions } from '../../common/ports/late-subscriptions.ts'
+import type { LateEnds } from '../../common/ports/late-ends.ts'
 import type { LinkPool } from '../links/link-pool.ts'
 import type { LinkStates } from '../link-states.ts'
 import type { LocalNode } from '../protocol/session/outbound-session.ts'
@@ -57,7 +57,7 @@ export interface DispatcherParts {
   readonly environment: Environment
   readonly config: NodeConfig
   readonly incarnation: Incarnation
-  readonly late: LateSubscriptions
+  readonly late: LateEnds
   readonly pool: LinkPool
   readonly codec: Codec
   readonly counters: NodeCounters
@@ -80,7 +80,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   /** Set by a protocol that reports its own dead letters. It must not call back. */
   onSettled: ((pid: Pid, isLost: boolean) => void) | undefined
   readonly #config: NodeConfig
-  readonly #late: LateSubscriptions
+  readonly #late: LateEnds
   readonly #environment: Environment
   readonly #encoder: EnvelopeEncoder
   readonly #buffers: SharedBuffers
@@ -284,7 +284,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#reportDead(this.pid, { entry, reason, outcome: 'not-delivered' })
   }
 
-  get late(): LateSubscriptions | undefined {
+  get late(): LateEnds | undefined {
     return this.#stopped ? this.#late : undefined
   }
 

@@ -3,7 +3,7 @@ import { type Observer, Subject, Subscription } from 'rxjs'
 import type { Dispatcher } from './dispatcher.ts'
 import type { NodeEvents } from '../node-events.ts'
 import type { OutgoingEnvelope } from '../../common/model/envelope.ts'
-import { CHANNELS, publishSend } from '../../common/ports/diagnostics.ts'
+import { CHANNELS, publishSend } from '../../common/runtime/diagnostics.ts'
 import { SerialQueue } from '../../common/base/serial-queue.ts'
 import { hasObserver } from '../subjects/has-observer.ts'
 

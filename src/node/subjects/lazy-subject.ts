@@ -1,7 +1,7 @@
 /** A BehaviorSubject whose value is computed only for a reader or subscriber. */
 import { BehaviorSubject, Observable, type Observer, Subscription } from 'rxjs'
 import { hasObserver } from './has-observer.ts'
-import { SUBSCRIBE_BARE, inSubscriberContext } from '../../common/ports/subscriber-context.ts'
+import { SUBSCRIBE_BARE, inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 
 /** Refreshes its value at each read and subscription while it has no subscriber. */
 export class LazySubject<T> extends BehaviorSubject<T> {

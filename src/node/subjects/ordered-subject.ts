@@ -1,7 +1,7 @@
 /** A Subject whose subscribers all see the same order, even when one of them calls `next`. */
 import { type Observable, Subject } from 'rxjs'
 import { SerialQueue } from '../../common/base/serial-queue.ts'
-import { inSubscriberContext } from '../../common/ports/subscriber-context.ts'
+import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 
 /** In the queue, the end of the subject. */
 const END = Symbol('end')

@@ -6,7 +6,7 @@ import { type FormerResume, callableSubscription } from '../../common/compat/nod
 /** Resumes when it is unsubscribed, or at the end of the block of a `using` declaration. */
 export type Pause = Subscription & Disposable & FormerResume
 
-/** @param resume called once; no class of its own, for the reason given in `common/ports/runtime.ts` */
+/** @param resume called once; no class of its own, for the reason given in `common/runtime/runtime.ts` */
 export function createPause(resume: () => void): Pause {
   const pause = callableSubscription(resume)
   return Object.assign(pause, { [Symbol.dispose]: () => pause.unsubscribe() })

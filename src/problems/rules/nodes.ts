@@ -1,7 +1,7 @@
 /** Finds what is wrong with single nodes and their links. */
 import type { Pid } from '../../common/model/pid.ts'
 import { isSuperseded } from '../../common/model/superseded.ts'
-import type { NodeStatus } from '../../dashboard/protocol.ts'
+import type { NodeStatus } from '../../status/node-status.ts'
 import { type Evidence, type NodeReport, groupBy, hasFailed } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 

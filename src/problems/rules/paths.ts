@@ -1,7 +1,7 @@
 /** Finds the connections for topics and services that have failed, and the look-ups that fail. */
 import type { Pid } from '../../common/model/pid.ts'
 import type { LookUpFailure } from '../../common/ports/instance-view.ts'
-import type { DeadPath } from '../../dashboard/protocol.ts'
+import type { DeadPath } from '../../status/node-status.ts'
 import { type NodeReport, groupBy } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 

@@ -1,6 +1,6 @@
 /** The sentences about single nodes and their links. */
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
-import { BACKLOG_REPORTS, STATUS_MS } from '../../dashboard/protocol.ts'
+import { BACKLOG_REPORTS, STATUS_MS } from '../../status/node-status.ts'
 import { type NodesText, capitalized, duration, plural, sum } from '../format.ts'
 import type { Diagnosis, Wording } from '../problem.ts'
 import type { NodeDetail } from '../rules/nodes.ts'

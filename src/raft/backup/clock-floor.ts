@@ -2,7 +2,7 @@
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { FLOOR_MAX } from '../store/state/store-command.ts'
 import { warnOfFiles } from './former-backup.ts'
-import { systemDate } from '../../common/ports/system.ts'
+import { systemDate } from '../../common/runtime/system.ts'
 
 /** More than a lost group is likely to have handed out since its last known number. */
 const GAP = 1e9

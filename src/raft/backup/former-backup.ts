@@ -5,7 +5,7 @@ import { ClusterError } from '../../common/model/cluster-error.ts'
 import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
 import { crc32 } from 'node:zlib'
 import { existsSync } from 'node:fs'
-import { systemEnvironment } from '../../common/ports/system.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
 import { type Origin, areForeign, originOf } from '../consensus/raft/origin.ts'
 
 const START_BYTES = 128 * 1024

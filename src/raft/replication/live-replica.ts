@@ -11,7 +11,7 @@ import {
   switchMap,
   throwError,
 } from 'rxjs'
-import { type LateGuard, lateGuard } from '../../common/ports/late-subscriptions.ts'
+import { type LateGuard, lateGuard } from '../../common/runtime/late-subscriptions.ts'
 import {
   A_FUNCTION,
   A_PID,
@@ -44,7 +44,7 @@ import { ReplicaDriver, type ReplicaHandler, type RunningReplica } from './repli
 import { STALE_READS } from './state/stale-state.ts'
 import type { Standing } from './health/standing.ts'
 import { checkChange, readChange } from './members/check-change.ts'
-import { defaultScheduler, systemRandom } from '../../common/ports/system.ts'
+import { defaultScheduler, systemRandom } from '../../common/runtime/system.ts'
 import { groupChannel, servicesBehind, servicesOf } from '../../common/ports/node-services.ts'
 import { ChangeRequests } from './members/change-requests.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
@@ -70,13 +70,13 @@ import { handOver } from './members/hand-over.ts'
 import {
   inSubscriberContext,
   mapInSubscriberContext,
-} from '../../common/ports/subscriber-context.ts'
+} from '../../common/runtime/subscriber-context.ts'
 import { messageLimitsOf } from './members/message-budget.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
 import { serveAdmin } from './admin/admin-requests.ts'
 import { tuningOf } from './replica-options.ts'
-import { marked } from '../../common/ports/awaited-calls.ts'
+import { marked } from '../../common/runtime/awaited-calls.ts'
 
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {

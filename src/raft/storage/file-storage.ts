@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import { logStorage } from './log-storage.ts'
 import { nodeFiles } from '../../common/files/node-files.ts'
 import { standInFor } from '../../common/ports/stand-ins.ts'
-import { systemEnvironment } from '../../common/ports/system.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
 
 /**
  * Returns a storage object that keeps a replica's log in a folder. The folder is not touched until

@@ -19,7 +19,7 @@ import type { StreamDefinition } from './definitions.ts'
 import { type ObserveOptions, streamOf } from './stream-call.ts'
 import { StreamIterator } from './streams/stream-iterator.ts'
 import { OpenValve } from './streams/valve.ts'
-import { marked } from '../../common/ports/awaited-calls.ts'
+import { marked } from '../../common/runtime/awaited-calls.ts'
 
 /** Options for `iterate`. */
 export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {

@@ -11,11 +11,11 @@ import type { Pid } from '../../common/model/pid.ts'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
 import type { OneOf } from '../../common/ports/flow-port.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
-import { inSubscriberContext } from '../../common/ports/subscriber-context.ts'
+import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 import { flowOf } from './flow.ts'
 import { serviceId } from './streams/service-id.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
-import { marked } from '../../common/ports/awaited-calls.ts'
+import { marked } from '../../common/runtime/awaited-calls.ts'
 
 const OPTIONS = { optional: { key: A_STRING } }
 const A_SERVICE: Rule = {

@@ -3,7 +3,7 @@ import { A_FUNCTION, type Rule, anyOf, checkArgument } from '../../common/model/
 import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
 import { BROADCAST } from '../../common/model/pid.ts'
 import { SOME_HEADERS, plainHeaders } from '../../common/handlers/service-rules.ts'
-import { CHANNELS, publishSend } from '../../common/ports/diagnostics.ts'
+import { CHANNELS, publishSend } from '../../common/runtime/diagnostics.ts'
 
 /** Options for `publish` and `track`. */
 export interface PublishOptions<T = unknown> {

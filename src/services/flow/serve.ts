@@ -29,7 +29,7 @@ import { DEFAULT_BUFFERING } from './streams/served-stream.ts'
 import { serviceId } from './streams/service-id.ts'
 import { sourceOf } from './streams/source.ts'
 import { handlers } from '../../common/ports/handler-observer.ts'
-import { marked } from '../../common/ports/awaited-calls.ts'
+import { marked } from '../../common/runtime/awaited-calls.ts'
 import { countFailure, reportHandlerFailure } from '../../common/handlers/failure-reports.ts'
 import { isLibraryCall } from './call-meters.ts'
 

@@ -23,7 +23,7 @@ import { EntryViewer } from './presence/entry-viewer.ts'
 import type { PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 import { notSent } from './streams/router.ts'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
-import { markedOperator } from '../../common/ports/awaited-calls.ts'
+import { markedOperator } from '../../common/runtime/awaited-calls.ts'
 import { countFailure } from '../../common/handlers/failure-reports.ts'
 
 export type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'

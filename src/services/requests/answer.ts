@@ -13,7 +13,7 @@ import {
   type OutgoingEnvelope,
   reply,
 } from '../../common/model/envelope.ts'
-import { OPERATIONS } from '../../common/ports/diagnostics.ts'
+import { OPERATIONS } from '../../common/runtime/diagnostics.ts'
 import { handlers } from '../../common/ports/handler-observer.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import type { FailedReply } from '../../common/handlers/reply-error.ts'

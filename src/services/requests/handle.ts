@@ -24,7 +24,7 @@ import { A_DEFINITION, type RequestDefinition } from './request-definition.ts'
 import type { FailedReply } from '../../common/handlers/reply-error.ts'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
 import type { Sink } from '../../common/handlers/sink.ts'
-import { marked } from '../../common/ports/awaited-calls.ts'
+import { marked } from '../../common/runtime/awaited-calls.ts'
 import { countFailure } from '../../common/handlers/failure-reports.ts'
 
 /**

@@ -3,7 +3,7 @@ import type { Links, Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
-import { subscribeBare } from '../../common/ports/subscriber-context.ts'
+import { subscribeBare } from '../../common/runtime/subscriber-context.ts'
 import { Subscription } from 'rxjs'
 
 /** The streams that are watched. */

@@ -15,7 +15,7 @@ import type { FailedReply } from '../../common/handlers/reply-error.ts'
 import type { ReplyOf } from '../../common/handlers/to-replies.ts'
 import type { Sink } from '../../common/handlers/sink.ts'
 import { type FormerFailures, currentReplyOptions } from '../../common/compat/operators.ts'
-import { markedOperator } from '../../common/ports/awaited-calls.ts'
+import { markedOperator } from '../../common/runtime/awaited-calls.ts'
 import { countFailure } from '../../common/handlers/failure-reports.ts'
 
 const OPTIONS = { optional: { failed: A_SINK, transfer: A_FUNCTION } }

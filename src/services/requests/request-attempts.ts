@@ -7,13 +7,13 @@ import type { Envelope, OutgoingEnvelope, ReplyError } from '../../common/model/
 import type { Pid } from '../../common/model/pid.ts'
 import type { Link } from '../../common/model/peer.ts'
 import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
-import { contextForOneRun } from '../../common/ports/subscriber-context.ts'
+import { contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests, type RequestHandle, type Requester } from './pending-requests.ts'
 import { remoteError } from '../flow/streams/handler-error.ts'
 import { serviceId } from '../flow/streams/service-id.ts'
 import type { Deadlines } from '../flow/streams/deadlines.ts'
-import { unmarked } from '../../common/ports/awaited-calls.ts'
+import { unmarked } from '../../common/runtime/awaited-calls.ts'
 
 /** The part of a mailbox that requests use. */
 type RequestMailbox = Pick<

@@ -19,8 +19,8 @@ import {
 import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
 import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../../common/model/envelope.ts'
 import { BROADCAST, type Pid } from '../../common/model/pid.ts'
-import { OPERATIONS, traceSubscriptions } from '../../common/ports/diagnostics.ts'
-import { defaultScheduler, systemRandom } from '../../common/ports/system.ts'
+import { OPERATIONS, traceSubscriptions } from '../../common/runtime/diagnostics.ts'
+import { defaultScheduler, systemRandom } from '../../common/runtime/system.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
 import { A_DEFINITION, type RequestDefinition } from './request-definition.ts'
@@ -39,7 +39,7 @@ import { serviceId } from '../flow/streams/service-id.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import { serviceRequest } from './service-request.ts'
 import { A_TEXT, SOME_HEADERS, isOneOf } from '../../common/handlers/service-rules.ts'
-import { marked } from '../../common/ports/awaited-calls.ts'
+import { marked } from '../../common/runtime/awaited-calls.ts'
 
 const OPTIONS = {
   optional: {

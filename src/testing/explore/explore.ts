@@ -29,7 +29,7 @@ import type { ShrinkOptions } from './shrink.ts'
 import { EXPLORATION_NAMES, type FormerExploration } from '../../common/compat/simulation.ts'
 import { aliased } from '../../common/compat/names.ts'
 import { type ExploreReport, hintLines, reportOf, warningLines } from './summary/explore-report.ts'
-import { systemEnvironment } from '../../common/ports/system.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
 
 /** Options for `explore`. */
 export interface ExploreOptions<Explored = Scenario> {

@@ -1,7 +1,7 @@
 /** `replay`: runs the line of a failure again, and says if the line no longer fits its scenario. */
 import { currentScenario } from '../../common/compat/simulation.ts'
 import { invalidArgument } from '../../common/model/check-arguments.ts'
-import { systemEnvironment } from '../../common/ports/system.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
 import type { ExploreWarning } from '../simulation/census/counts.ts'
 import { SimulationError } from '../simulation/checks/simulation-error.ts'
 import { checkNames } from './check-names.ts'

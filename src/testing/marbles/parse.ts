@@ -21,7 +21,7 @@ import type {
 import { escapeText } from '../../common/base/escape-text.ts'
 import { inexactNumber } from '../../common/base/exact-json.ts'
 import { marbleLines } from './lines.ts'
-import { systemEnvironment } from '../../common/ports/system.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
 
 const SEPARATOR = '----'
 const FAILURE = /^#(?: in ([A-Za-z]\w*))? = (.+)$/s

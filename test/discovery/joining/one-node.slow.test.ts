@@ -7,7 +7,7 @@ import {
   memoryTransport,
   onOneNode,
 } from '../../../src/index.ts'
-import { systemEnvironment } from '../../../src/common/ports/system.ts'
+import { systemEnvironment } from '../../../src/common/runtime/system.ts'
 import { simulate } from '../../../src/testing.ts'
 import { deploy } from './deployment.ts'
 import { Cron } from './cron.ts'

@@ -15,7 +15,7 @@ import { type JoinOptions, health, joinCluster, onOneNode } from '../../../src/i
 import { joinSettings } from '../../../src/discovery/joining/join-options.ts'
 import { memberConfig, openMember } from '../../../src/discovery/joining/open-member.ts'
 import { loadTransport } from '../../../src/node/create-node.ts'
-import { systemEnvironment } from '../../../src/common/ports/system.ts'
+import { systemEnvironment } from '../../../src/common/runtime/system.ts'
 import { directory } from '../../cli/command.ts'
 import { secretOf } from './deployment.ts'
 

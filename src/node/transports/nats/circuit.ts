@@ -1,7 +1,7 @@
 /** One end of a virtual connection: a byte stream in numbered pieces, under the receiver's credit. */
 import { escapeLines } from '../../../common/base/escape-text.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
 import { FrameParser } from '../net/frame-parser.ts'
 import { FrameQueue } from '../net/frame-queue.ts'

@@ -3,7 +3,7 @@ import type { Msg } from '@nats-io/transport-node'
 import { Subscription } from 'rxjs'
 import { describeText } from '../../../common/base/describe-value.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type {
   BindOptions,
   Binding,

@@ -2,7 +2,7 @@
  * Bounds the bytes on their way to the server. Every ping of the process waits behind them, so a
  * longer queue would make a slow connection look lost.
  */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import { RecentBytes } from './recent-bytes.ts'
 
 const WINDOW_BYTES_MIN = 256 * 1024

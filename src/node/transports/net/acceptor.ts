@@ -9,7 +9,7 @@ import type { BindOptions, ConnectionId, Frame } from '../../../common/ports/tra
 import { type Endpoint, formatEndpoint } from '../../../common/model/endpoint.ts'
 import type { Hardening } from '../../../common/model/hardening.ts'
 import { netAddressOf } from './net-address.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 
 /** Connections over ipc have no address: they share the limits of one. */
 const LOCAL_ADDRESS = 'this machine'

@@ -1,5 +1,5 @@
 /** Calls a handler of the node so that its error does not end the loop that reads a socket. */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 
 /** Calls `callback`. An error that it throws is thrown again outside, as an uncaught exception. */
 export function callHandler(callback: () => void): void {

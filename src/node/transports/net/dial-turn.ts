@@ -1,6 +1,6 @@
 /** What a connection waits for before it dials: the look-up of its host, and a handshake slot. */
 import type { Endpoint, HostEndpoint } from '../../../common/model/endpoint.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { ConnectionHandler } from '../../../common/ports/transport.ts'
 import { hasHostName } from './address.ts'
 import { callHandler } from './call-handler.ts'

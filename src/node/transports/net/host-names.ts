@@ -2,7 +2,7 @@
  * Resolves the host names of peers. libzmq would do so on its I/O thread, which delays the frames
  * of every socket, and would report no failure.
  */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import { type Endpoint, type HostEndpoint, formatEndpoint } from '../../../common/model/endpoint.ts'
 import { Slots } from './slots.ts'
 import { lookup } from 'node:dns/promises'

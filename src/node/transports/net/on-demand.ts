@@ -1,5 +1,5 @@
 /** The ZeroMQ transport of a process. Its addon is loaded only for `tcp://` and `ipc://`. */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Connection, ConnectionHandler, Transport } from '../../../common/ports/transport.ts'
 
 /** A transport, of which `inproc://` works at once. */

@@ -1,5 +1,5 @@
 /** One timer for all sockets of a process: with a timer each, every idle peer would wake it. */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import { callHandler } from './call-handler.ts'
 
 interface Ticker {

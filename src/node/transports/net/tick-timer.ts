@@ -2,7 +2,7 @@
  * A time limit for work that needs the event loop. It is counted in ticks, so that a blocked loop
  * uses up one of them, and not the whole limit before any byte could be relayed.
  */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 
 /** Calls back after a number of ticks, each in an iteration of its own. */
 export class TickTimer {

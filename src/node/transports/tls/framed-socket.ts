@@ -1,7 +1,7 @@
 /** Sends and receives frames on an authenticated socket. Both ends of a connection use it. */
 import type { Socket } from 'node:net'
 import { describeSilence } from '../net/connection-limits.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
 import { ignoreErrors } from '../net/socket-end.ts'
 import { everyTick } from '../net/shared-ticker.ts'

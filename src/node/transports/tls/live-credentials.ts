@@ -5,7 +5,7 @@ import { type CredentialSource, type Credentials } from '../../../common/keys/re
 import { readCredentials } from '../../../common/keys/read-credentials.ts'
 import { contextOptionsOf } from '../../../common/keys/trial-handshake.ts'
 import type { CertificateStats } from '../../../common/model/stats.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import { toSystemError } from '../net/system-error.ts'
 import { wallMs } from './handshake.ts'
 

@@ -2,7 +2,7 @@
 import { Subscription } from 'rxjs'
 import type { Hardening } from '../../../common/model/hardening.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { BindOptions, Binding, BindingHandler } from '../../../common/ports/transport.ts'
 import type { ConnectionId, Frame } from '../../../common/ports/transport.ts'
 import { Acceptor } from '../net/acceptor.ts'

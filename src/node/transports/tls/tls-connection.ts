@@ -2,7 +2,7 @@
 import { type TLSSocket, connect } from 'node:tls'
 import { escapeText } from '../../../common/base/escape-text.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type {
   ConnectOptions,
   Connection,

@@ -1,6 +1,6 @@
 /** Reads the frames of a socket until the socket is closed. */
 import type { Dealer, Router } from 'zeromq'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 
 /** After this long, timers and other sockets run before the next frame is read. */
 const ITERATION_MS_MAX = 5

@@ -8,8 +8,8 @@ import type { Sockets } from './sockets.ts'
 import { formatAddress } from '../net/address.ts'
 import { monitorEvents } from './monitor-events.ts'
 import { readFrames } from './read-frames.ts'
-import { requireDescriptors } from '../../../common/ports/free-descriptors.ts'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { requireDescriptors } from '../../../common/runtime/free-descriptors.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import { bindRouter } from './bind-router.ts'
 
 /** A full cache is cleared and filled again. */

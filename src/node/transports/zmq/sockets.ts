@@ -10,7 +10,7 @@ import type {
 import { encodeZ85 } from '../../../common/base/z85.ts'
 import { systemError } from '../net/system-error.ts'
 import { RESERVED_DESCRIPTORS } from '../net/descriptors.ts'
-import { requireDescriptors } from '../../../common/ports/free-descriptors.ts'
+import { requireDescriptors } from '../../../common/runtime/free-descriptors.ts'
 import { HandshakeSlots } from '../net/handshake-slots.ts'
 import { HostNames } from '../net/host-names.ts'
 import { ZapHandler } from './zap-handler.ts'

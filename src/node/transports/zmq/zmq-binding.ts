@@ -1,5 +1,5 @@
 /** A binding over ZeroMQ: its socket, its ipc path and its ZAP domain, from `bind` to `closed`. */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type {
   BindOptions,
   Binding,

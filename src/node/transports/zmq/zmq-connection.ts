@@ -1,5 +1,5 @@
 /** A connection over ZeroMQ: one DEALER, which connects once and never reconnects. */
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type {
   ConnectOptions,
   ConnectionHandler,

@@ -38,7 +38,7 @@ import { HINDRANCES, type PeerPace, type Raft } from '../../consensus/raft/raft-
 import type { RaftMessage } from '../../consensus/raft/raft-message.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import { recordOf } from '../../consensus/raft/identity.ts'
-import { unmarked } from '../../../common/ports/awaited-calls.ts'
+import { unmarked } from '../../../common/runtime/awaited-calls.ts'
 
 /** A message that has arrived whole. */
 export type Arrival =

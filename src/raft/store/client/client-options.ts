@@ -3,7 +3,7 @@ import { A_SCHEMA, type Decode, decodeWith } from '../../../common/handlers/deco
 import type { ClientOptions } from './store.ts'
 import type { SchedulerLike } from 'rxjs'
 import { countFrom } from '../../../common/model/check-arguments.ts'
-import { defaultScheduler } from '../../../common/ports/system.ts'
+import { defaultScheduler } from '../../../common/runtime/system.ts'
 
 const VALUE_BYTES = 1024 * 1024
 const PENDING_MAX = 10_000

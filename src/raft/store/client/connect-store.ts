@@ -18,7 +18,7 @@ import { RemoteAccess } from './remote-access.ts'
 import type { RequestMailbox } from '../../../services/requests/request.ts'
 import type { ClientOptions, Store } from './store.ts'
 import { StoreClient } from './store-client.ts'
-import { systemRandom } from '../../../common/ports/system.ts'
+import { systemRandom } from '../../../common/runtime/system.ts'
 import { groupChannel } from '../../../common/ports/node-services.ts'
 
 /** Options for `connectStore`. */

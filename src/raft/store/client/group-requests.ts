@@ -36,7 +36,7 @@ import type { Random } from '../../../common/base/seeded-random.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { type Warn, warnerOf } from './store-access.ts'
-import { unmarked } from '../../../common/ports/awaited-calls.ts'
+import { unmarked } from '../../../common/runtime/awaited-calls.ts'
 
 /** After a round of all members without an answer. */
 export const PAUSE_MS = 200

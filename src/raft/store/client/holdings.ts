@@ -35,7 +35,7 @@ import { ClusterError, isClusterError } from '../../../common/model/cluster-erro
 import { codeOf } from '../../../services/flow/call-meters.ts'
 import { isPromiseLike } from '../../../common/base/fields.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
-import { currentContext, inSubscriberContext } from '../../../common/ports/subscriber-context.ts'
+import { currentContext, inSubscriberContext } from '../../../common/runtime/subscriber-context.ts'
 import { checkJobResult } from '../../../common/handlers/failure-reports.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { lockLimit } from './lock-limit.ts'

@@ -1,6 +1,6 @@
 /** Runs the updates of one key one after another, so that those of one handle do not conflict. */
 import { Observable, asapScheduler } from 'rxjs'
-import { contextForOneRun } from '../../../common/ports/subscriber-context.ts'
+import { contextForOneRun } from '../../../common/runtime/subscriber-context.ts'
 
 /** The queues of one store handle. */
 export class KeyTurns {

@@ -10,7 +10,7 @@ import type { Revision, StoreCommand, StoreResult } from '../state/store-command
 import type { ReadOptions } from '../../replication/replica.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
-import { systemEnvironment } from '../../../common/ports/system.ts'
+import { systemEnvironment } from '../../../common/runtime/system.ts'
 
 /** How current an answer must be: see `ReadOptions`. */
 export type ReadMode = NonNullable<ReadOptions['mode']>

@@ -6,7 +6,7 @@ import type { Limits } from '../../../common/model/limits.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { type Environment, runTask } from '../../../common/ports/environment.ts'
 import type { FlowChannel, FlowHandler } from '../../../common/ports/flow-port.ts'
-import type { LateSubscriptions } from '../../../common/ports/late-subscriptions.ts'
+import type { LateEnds } from '../../../common/ports/late-ends.ts'
 import { Arrivals } from './arrivals.ts'
 import { Association, type Carrier, type Emitter, type Feature, type Loss } from './association.ts'
 import { CellCodec } from './cells.ts'
@@ -23,7 +23,7 @@ export interface MeshParts {
   readonly incarnation: Incarnation
   readonly environment: Environment
   readonly limits: Limits
-  readonly late: LateSubscriptions
+  readonly late: LateEnds
   readonly openChannel: (handler: FlowHandler) => FlowChannel
 }
 
@@ -36,7 +36,7 @@ export class Mesh implements PeerHost, FlowHandler {
   /** Whether only the peers that are in use have an association. */
   readonly isOnDemand: boolean
   readonly pace: Pace
-  readonly late: LateSubscriptions
+  readonly late: LateEnds
   readonly losses: TopicLosses
   readonly features: Feature[] = []
   readonly emitters: Emitter[] = []

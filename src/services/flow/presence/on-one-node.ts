@@ -18,11 +18,11 @@ import { A_TEXT } from '../../../common/handlers/service-rules.ts'
 import type { JobState } from '../../../common/ports/job-subscribers.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { type NodeServices, servicesOf } from '../../../common/ports/node-services.ts'
-import { currentContext } from '../../../common/ports/subscriber-context.ts'
+import { currentContext } from '../../../common/runtime/subscriber-context.ts'
 import { type Flow, flowOf } from '../flow.ts'
 import { type PresenceUpdate, presence, track } from '../track.ts'
 import { JobQueue, PLACES, type Place } from './job-queue.ts'
-import { marked } from '../../../common/ports/awaited-calls.ts'
+import { marked } from '../../../common/runtime/awaited-calls.ts'
 import { checkJobResult } from '../../../common/handlers/failure-reports.ts'
 
 /** On NATS nothing confirms a presence entry, so a node waits for those that are on their way. */

@@ -1,6 +1,6 @@
 /** The warnings and metrics that tell when a retained topic loses a value, or is about to. */
 import { servicesOf } from '../../../common/ports/node-services.ts'
-import { systemEnvironment } from '../../../common/ports/system.ts'
+import { systemEnvironment } from '../../../common/runtime/system.ts'
 import { type Tallies, Tally } from '../../../common/ports/tallies.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Entry } from './entry.ts'

@@ -2,7 +2,7 @@
 import type { Subscriber } from 'rxjs'
 import type { Decode } from '../../../common/handlers/decode-with.ts'
 import { type Sink, emitOrFail } from '../../../common/handlers/sink.ts'
-import { type Context, currentContext } from '../../../common/ports/subscriber-context.ts'
+import { type Context, currentContext } from '../../../common/runtime/subscriber-context.ts'
 import type { RejectedMessage } from '../../../operators/decode-message.ts'
 import type { Entry } from './entry.ts'
 import type { Cause } from './history.ts'

@@ -8,7 +8,7 @@ import {
   type Context,
   contextForOneRun,
   currentContext,
-} from '../../../common/ports/subscriber-context.ts'
+} from '../../../common/runtime/subscriber-context.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'

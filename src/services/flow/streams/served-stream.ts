@@ -15,7 +15,7 @@ import {
   type PacketWriter,
 } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
-import type { currentContext } from '../../../common/ports/subscriber-context.ts'
+import type { currentContext } from '../../../common/runtime/subscriber-context.ts'
 import type { Pace } from '../pace.ts'
 import { replyErrorOf } from './handler-error.ts'
 import { adviceForFullBuffer } from './relay.ts'

@@ -2,7 +2,7 @@
 import { Observable, type Observer, type Subscriber, isObservable } from 'rxjs'
 import { isObject } from '../../../common/base/fields.ts'
 import { isNodeStream, toReplies } from '../../../common/handlers/to-replies.ts'
-import { currentContext } from '../../../common/ports/subscriber-context.ts'
+import { currentContext } from '../../../common/runtime/subscriber-context.ts'
 import type { Pace } from '../pace.ts'
 import { relayed } from './relay.ts'
 import type { OpenValve } from './valve.ts'

@@ -1,7 +1,7 @@
 /** The globals that lead to the timers, queues and console of Node.js in an async simulation. */
 import timers from 'node:timers'
 import timerPromises from 'node:timers/promises'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Replacements } from '../time/replacements.ts'
 import type { NativeTasks } from './native-tasks.ts'
 import { realNextTick, realProcess } from './node-queues.ts'

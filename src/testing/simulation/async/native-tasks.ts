@@ -1,7 +1,7 @@
 /** Runs the promises and ticks of Node.js as part of the simulated process that created them. */
 import { createHook, executionAsyncResource } from 'node:async_hooks'
 import { writeSync } from 'node:fs'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { MicrotaskQueue, NativeQueue, TimedProcess } from '../time/microtask-queue.ts'
 import type { Replacements } from '../time/replacements.ts'
 import { nondeterminismError } from '../time/nondeterminism.ts'

@@ -13,7 +13,7 @@
 /* oxlint-disable no-underscore-dangle -- the names are those of Node.js */
 import { createHook } from 'node:async_hooks'
 import { clearImmediate, clearInterval, setInterval } from 'node:timers'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import { realProcess } from './node-queues.ts'
 
 type Callback = (...args: unknown[]) => void

@@ -6,7 +6,7 @@
  * after the reports of the application's rejections. No real timer or socket can run in between.
  */
 import { runInThisContext } from 'node:vm'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Replacements } from '../time/replacements.ts'
 
 /** The global `process` of Jest is a copy, which gets no events. */

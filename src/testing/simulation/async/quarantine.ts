@@ -7,7 +7,7 @@
 import { createHook, executionAsyncResource } from 'node:async_hooks'
 import { syncBuiltinESMExports } from 'node:module'
 import { promiseHooks } from 'node:v8'
-import { runtime } from '../../../common/ports/runtime.ts'
+import { runtime } from '../../../common/runtime/runtime.ts'
 import { simulation } from '../../../common/ports/stand-ins.ts'
 import { refuseCalls } from '../time/refused-calls.ts'
 import { Replacements } from '../time/replacements.ts'

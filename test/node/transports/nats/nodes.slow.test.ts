@@ -10,7 +10,7 @@ import * as rx from 'rx-cluster'
 import { seeds } from 'rx-cluster/discovery'
 import { generateClusterSecret } from '../../../../src/common/keys/cluster-secret.ts'
 import { natsTransport } from '../../../../src/nats.ts'
-import { systemEnvironment } from '../../../../src/common/ports/system.ts'
+import { systemEnvironment } from '../../../../src/common/runtime/system.ts'
 import { leaseNats } from '../../../../src/node/transports/nats/shared-connections.ts'
 import { testAuthority } from '../certificates.ts'
 import {

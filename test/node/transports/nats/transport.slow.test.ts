@@ -8,7 +8,7 @@ import {
   decodePacket,
   encodePacket,
 } from '../../../../src/node/transports/nats/packets.ts'
-import { runtime } from '../../../../src/common/ports/runtime.ts'
+import { runtime } from '../../../../src/common/runtime/runtime.ts'
 import { transportContract } from '../contract.ts'
 import { bindTo, dialTo, sendHello } from '../recorded-ends.ts'
 import { client, eventually, server, startNats, withNats } from './servers.ts'

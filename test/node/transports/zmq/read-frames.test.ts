@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { runtime } from '../../../../src/common/ports/runtime.ts'
+import { runtime } from '../../../../src/common/runtime/runtime.ts'
 import { readFrames } from '../../../../src/node/transports/zmq/read-frames.ts'
 
 it('handles small frames that wait in one task, in order, and large ones alone', async () => {

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { DialTurn } from '../../../../src/node/transports/net/dial-turn.ts'
 import { HandshakeSlots } from '../../../../src/node/transports/net/handshake-slots.ts'
 import { HostNames } from '../../../../src/node/transports/net/host-names.ts'
-import { runtime } from '../../../../src/common/ports/runtime.ts'
+import { runtime } from '../../../../src/common/runtime/runtime.ts'
 import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'
 
 const pending = vi.hoisted(() => new Map<string, (error: Error) => void>())

@@ -11,7 +11,7 @@ import { type Sockets, partOverheadBytes } from '../sockets.ts'
 import { TickTimer } from '../../net/tick-timer.ts'
 import { HANDSHAKE_TICKS, INITIAL_WINDOW_BYTES, WasteBudget } from '../../net/connection-limits.ts'
 import { nextIteration, readFrames } from '../read-frames.ts'
-import { runtime } from '../../../../common/ports/runtime.ts'
+import { runtime } from '../../../../common/runtime/runtime.ts'
 import { toSystemError } from '../../net/system-error.ts'
 
 /** What all connections of an acceptor share. */

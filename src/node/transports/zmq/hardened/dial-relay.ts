@@ -6,8 +6,8 @@ import { RELAYED_SOCKET, Relay, type RelayHandler } from './relay.ts'
 import { RESERVED_DESCRIPTORS } from '../../net/descriptors.ts'
 import { type ZmqTuning, partOverheadBytes } from '../sockets.ts'
 import { netAddressOf } from '../../net/net-address.ts'
-import { requireDescriptors } from '../../../../common/ports/free-descriptors.ts'
-import { runtime } from '../../../../common/ports/runtime.ts'
+import { requireDescriptors } from '../../../../common/runtime/free-descriptors.ts'
+import { runtime } from '../../../../common/runtime/runtime.ts'
 
 /**
  * Begins to connect.

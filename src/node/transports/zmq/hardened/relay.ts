@@ -15,7 +15,7 @@ import { everyTick } from '../../net/shared-ticker.ts'
 import { TickTimer } from '../../net/tick-timer.ts'
 import type { ZmqTuning } from '../sockets.ts'
 import { closeOf, ignoreErrors } from '../../net/socket-end.ts'
-import { runtime } from '../../../../common/ports/runtime.ts'
+import { runtime } from '../../../../common/runtime/runtime.ts'
 
 /** Each time limit lasts at least this many iterations of the event loop. */
 const TICKS = 9

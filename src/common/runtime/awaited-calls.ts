@@ -14,8 +14,8 @@ import {
   type Subscription,
   lastValueFrom,
 } from 'rxjs'
-import { runTask } from './environment.ts'
-import { simulation } from './stand-ins.ts'
+import { runTask } from '../ports/environment.ts'
+import { simulation } from '../ports/stand-ins.ts'
 import { systemEnvironment } from './system.ts'
 
 const PAGE = 'docs/how-to/async-code.md'

@@ -1,6 +1,6 @@
 /** The default scheduler, random source, clock and environment, for callers that pass none. */
 import { type SchedulerLike, asyncScheduler } from 'rxjs'
-import type { Environment } from './environment.ts'
+import type { Environment } from '../ports/environment.ts'
 import { runtime, runtimeScheduler } from './runtime.ts'
 
 /** Returns a uniform number in [0, 1), different in every run. */

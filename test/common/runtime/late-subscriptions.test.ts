@@ -1,7 +1,7 @@
 /** Loops that subscribe to a closed node again and again. */
 import { EMPTY, NEVER, Observable, defer, finalize, of, repeat } from 'rxjs'
 import { expect, it } from 'vitest'
-import { LateSubscriptions, lateGuard } from '../../../src/common/ports/late-subscriptions.ts'
+import { LateSubscriptions, lateGuard } from '../../../src/common/runtime/late-subscriptions.ts'
 import { manualTime, upTo } from '../../services/flow/manual-time.ts'
 
 const { stackTraceLimit } = Error

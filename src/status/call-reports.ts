@@ -2,7 +2,7 @@
 import type { CallMeter, CallMeters } from '../services/flow/call-meters.ts'
 import type { Flow } from '../services/flow/flow.ts'
 import type { CallStats } from '../common/model/stats.ts'
-import type { CallReport } from './protocol.ts'
+import type { CallReport } from './node-status.ts'
 
 /** The first report has no ended calls: it only sets the starting point. */
 export class CallReports {

@@ -2,7 +2,7 @@
 import { catchError, map, of, take } from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { expect, it } from 'vitest'
-import { defaultScheduler } from '../../../src/common/ports/system.ts'
+import { defaultScheduler } from '../../../src/common/runtime/system.ts'
 import type { ClusterError } from '../../../src/common/model/cluster-error.ts'
 import { ManualMailbox } from '../../operators/mailbox-harness.ts'
 import { heartbeat } from '../../../src/operators/heartbeat.ts'

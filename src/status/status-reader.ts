@@ -10,11 +10,11 @@ import type { TallyType } from '../common/ports/tallies.ts'
 import { replicaReports } from '../raft/replication/admin/node-replicas.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import type { Links } from '../common/model/peer.ts'
-import { BACKLOG_REPORTS, type Backlog } from './protocol.ts'
+import { BACKLOG_REPORTS, type Backlog } from './node-status.ts'
 import { CallReports, hungProviders } from './call-reports.ts'
 import { deadPaths } from './dead-paths.ts'
 import { shorten } from './preview.ts'
-import type { LinkStatus, NodeStatus, ReplicaSummary } from './protocol.ts'
+import type { LinkStatus, NodeStatus, ReplicaSummary } from './node-status.ts'
 
 const TEXT_MAX = 1_000
 /** The page shows the totals of these tallies. Of the others, only a running episode matters. */

@@ -2,7 +2,7 @@
 import { asyncScheduler, firstValueFrom, observeOn, of, take, timer, toArray } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { SchedulerAction } from 'rxjs'
-import { runtimeScheduler } from '../../../src/common/ports/runtime.ts'
+import { runtimeScheduler } from '../../../src/common/runtime/runtime.ts'
 
 describe.each([
   ['runtimeScheduler', runtimeScheduler],

@@ -24,17 +24,17 @@ import type { Peers } from '../common/model/peer.ts'
 import { type Pid, isPid } from '../common/model/pid.ts'
 import { replicasOfNode } from '../raft/replication/admin/node-replicas.ts'
 import type { LockReport } from '../raft/replication/admin/report.ts'
-import { watchEvents } from '../common/ports/watch-events.ts'
-import { StatusReader } from './status-reader.ts'
+import { watchEvents } from '../common/runtime/watch-events.ts'
+import { StatusReader } from '../status/status-reader.ts'
 import { RELEASE } from './release.ts'
-import { preview, shorten } from './preview.ts'
+import { preview, shorten } from '../status/preview.ts'
 import {
   type DeadSample,
   type LockList,
   type NodeStatus,
   type ProcessStatus,
   STATUS_MS,
-} from './protocol.ts'
+} from '../status/node-status.ts'
 import type { WatchedNode } from './watched-node.ts'
 
 const DEAD_LETTERS_MAX = 5

@@ -2,8 +2,8 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { NEVER, Observable, Subject, of, range, take, tap } from 'rxjs'
 import { afterEach, expect, it } from 'vitest'
-import { type LateSubscriptions, lateGuard } from '../../../src/common/ports/late-subscriptions.ts'
-import { currentContext, inSubscriberContext, mapInSubscriberContext } from '../../../src/common/ports/subscriber-context.ts'
+import { type LateSubscriptions, lateGuard } from '../../../src/common/runtime/late-subscriptions.ts'
+import { currentContext, inSubscriberContext, mapInSubscriberContext } from '../../../src/common/runtime/subscriber-context.ts'
 
 /** More than the runs after which a context reuses its copy. */
 const RUNS = 80

@@ -15,7 +15,7 @@ import type {
 import { textProperty } from '../base/thrown-text.ts'
 import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../model/envelope.ts'
 import type { NodeEvent } from '../model/node-event.ts'
-import type { Receipts } from './mailbox.ts'
+import type { Receipts } from '../ports/mailbox.ts'
 import { inSubscriberContext } from './subscriber-context.ts'
 
 /** The plain channels. */

@@ -1,7 +1,7 @@
 /** Finds the peers whose connection for streams and topics has failed while the main link is up. */
 import type { Links } from '../common/model/peer.ts'
 import type { Flow } from '../services/flow/flow.ts'
-import type { DeadPath } from './protocol.ts'
+import type { DeadPath } from './node-status.ts'
 
 /** A connection that is merely replaced is back within the 5 s of one handshake. */
 const DEAD_SECONDS = 10

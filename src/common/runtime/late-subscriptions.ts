@@ -1,6 +1,7 @@
 /** Keeps `repeat` and `retry` on a closed node from overflowing the stack, or looping for ever. */
 import { Observable, type Subscriber } from 'rxjs'
-import { type Environment, runTask } from './environment.ts'
+import { type Environment, runTask } from '../ports/environment.ts'
+import type { LateEnds } from '../ports/late-ends.ts'
 
 /** The stack is measured once per this many subscriptions. Each takes at least two frames. */
 const PROBE_EVERY = 100
@@ -14,8 +15,7 @@ const ENDLESS_ROUND_MS = 500
  * The streams of a closed node end at once, so `repeat` subscribes again within the same call. Such
  * a loop goes on in later tasks, and at last at a slow pace that does not keep the process alive.
  */
-export class LateSubscriptions {
-  /** Whether the streams of the node have ended. */
+export class LateSubscriptions implements LateEnds {
   isClosed = false
   readonly #environment: Environment
   readonly #pid: number
@@ -33,7 +33,6 @@ export class LateSubscriptions {
     this.#pid = pid
   }
 
-  /** Ends a subscription that has come too late: at once, unless it is part of a loop. */
   end(work: () => void): void {
     const environment = this.#environment
     if (this.#inTask++ === 0) runTask(environment, this.#onTask)
@@ -46,12 +45,10 @@ export class LateSubscriptions {
     else if (this.#waiting.push(work) === 1) this.#scheduleRound()
   }
 
-  /** Subscribes to a source that will end at once. */
   subscribe<T>(source: Pick<Observable<T>, 'subscribe'>, subscriber: Subscriber<T>): void {
     this.end(() => subscriber.closed || subscriber.add(source.subscribe(subscriber)))
   }
 
-  /** Guards streams that are about to end for good, in place: they cost nothing until then. */
   adopt(...sources: readonly Observable<unknown>[]): void {
     for (const source of sources) {
       if (Object.hasOwn(source, 'subscribe')) continue
@@ -92,7 +89,7 @@ export interface LateGuard {
 }
 
 /** @param late undefined for a hand-made mailbox @param hasEnded returns whether that time has come */
-export function lateGuard(late: LateSubscriptions | undefined, hasEnded: () => boolean): LateGuard {
+export function lateGuard(late: LateEnds | undefined, hasEnded: () => boolean): LateGuard {
   const subscribe = <T>(source: Observable<T>, subscriber: Subscriber<T>): void => {
     if (late !== undefined && hasEnded()) late.subscribe(source, subscriber)
     else subscriber.add(source.subscribe(subscriber))
