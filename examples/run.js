@@ -7,30 +7,16 @@ const HERE = new URL('./', import.meta.url)
 const BUILT = new URL('.built/', HERE)
 const path = (url) => fileURLToPath(url)
 
-/** Modules that the examples share. */
-const SHARED = new Set([
-  'consensus-scenarios',
-  'elect',
-  'election',
-  'local-config',
-  'multi-paxos',
-  'paxos',
-  'raft',
-  'raft-scenario',
-  'register',
-  'two-phase-commit',
-])
+/** A program is a folder with a `main.ts`. */
+const mainOf = (name) => new URL(`${name}/main.ts`, HERE)
 
 function examples() {
-  return readdirSync(HERE)
-    .filter((file) => file.endsWith('.ts'))
-    .map((file) => file.slice(0, -'.ts'.length))
-    .filter((name) => !SHARED.has(name))
+  return readdirSync(HERE).filter((name) => existsSync(mainOf(name)))
 }
 
 function usage() {
   const lines = examples().map((name) => {
-    const [first = ''] = readFileSync(new URL(`${name}.ts`, HERE), 'utf8').split('\n')
+    const [first = ''] = readFileSync(mainOf(name), 'utf8').split('\n')
     return `  ${name.padEnd(20)}${first.replace(/^\/\*\* [^:]*: | \*\/$/g, '')}`
   })
   return ['Usage: npm run example <name>', '', ...lines].join('\n')
@@ -58,5 +44,5 @@ if (name === '--help' || name === '-h') {
   console.error(`There is no example ${JSON.stringify(name)}.\n\n${usage()}`)
   process.exitCode = 2
 } else {
-  process.exitCode = build() || run(path(new URL(`examples/${name}.js`, BUILT)), ...args)
+  process.exitCode = build() || run(path(new URL(`examples/${name}/main.js`, BUILT)), ...args)
 }

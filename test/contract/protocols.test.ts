@@ -1,12 +1,12 @@
 /** Protocols that take a `Mailbox` run unchanged in simulation, in memory and over ZeroMQ. */
 import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { type ElectionState, elect } from '../../examples/elect.ts'
+import { type ElectionState, elect } from '../../examples/leader-election/elect.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { Pid } from '../../src/common/model/pid.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { localConfig } from '../../examples/local-config.ts'
-import { register } from '../../examples/register.ts'
+import { register } from '../../examples/quorum/register.ts'
 import { simulate } from '../../src/testing.ts'
 
 /** Time and randomness of a protocol. */

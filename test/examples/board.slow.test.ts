@@ -18,7 +18,7 @@ const PATIENCE = { timeout: 40_000, interval: 100 }
 it.skipIf(executablePath === '')(`the board survives a late joiner, a closed tab, a rolling restart and a kill${SKIP_NOTE}`, { timeout: 240_000 }, async () => {
   const cwd = createPackedProject(['zod'])
   onTestFinished(() => rmSync(cwd, { recursive: true }))
-  const input = absolute('examples/board.ts')
+  const input = absolute('examples/board/main.ts')
   await build({ input, platform: 'node', tsconfig: false, treeshake: false, external: /^[a-z]/, output: { dir: cwd, entryFileNames: '[name].mjs', chunkFileNames: '[name].mjs' } })
   cpSync(absolute('examples/board/page.html'), join(cwd, 'page.html'))
   const [port, clusterPort] = (await freePorts(9)) as [number, number]

@@ -1,5 +1,5 @@
 /** The election example, on virtual time over faulty networks, and over ZeroMQ. */
-import { type ElectionState, elect } from '../../examples/elect.ts'
+import { type ElectionState, elect } from '../../examples/leader-election/elect.ts'
 import { Real, until } from '../node/real.ts'
 import { World } from '../node/world.ts'
 import { afterEach, describe, expect, it } from 'vitest'

@@ -1,12 +1,13 @@
 /** Runs every example, `hello` as a reader does. */
 import { beforeAll, describe, expect, it } from 'vitest'
-import { readFileSync, readdirSync } from 'node:fs'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { filesBelow } from '../guards/sources.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const FILES = readdirSync(`${ROOT}examples`).filter((name) => name.endsWith('.ts'))
+/** The board and the recipes for browsers also import zod and web frameworks. */
+const FILES = filesBelow('examples', '.ts').filter(({ path }) => !/^examples\/(board\/(?!main)|browsers\/)/.test(path))
 
 const execute = promisify(execFile)
 
@@ -18,15 +19,13 @@ async function linesOf(timeout: number, ...args: string[]): Promise<readonly str
 
 /** Returns the lines that an example prints. It must be compiled: each start of tsc takes seconds. */
 function outputOf(name: string): Promise<readonly string[]> {
-  return linesOf(30_000, `examples/.built/examples/${name}.js`)
+  return linesOf(30_000, `examples/.built/examples/${name}/main.js`)
 }
 
-describe.each(FILES)('examples/%s', (name) => {
-  const text = readFileSync(`${ROOT}examples/${name}`, 'utf8')
-
+describe.each(FILES)('$path', ({ text }) => {
   it('imports only published packages and other examples', () => {
     const specifiers = [...text.matchAll(/ from '([^']+)'/g)].map(([, specifier]) => specifier)
-    const allowed = /^(?:rx-cluster(?:\/raft|\/testing)?|rxjs|io-ts|node:[\w/]+|\.\/[\w-]+\.ts)$/
+    const allowed = /^(?:rx-cluster(?:\/raft|\/testing)?|rxjs|io-ts|node:[\w/]+|\.\.?\/[\w-]+\.ts)$/
     expect(specifiers.filter((specifier) => !allowed.test(specifier ?? ''))).toEqual([])
   })
 })
@@ -110,13 +109,13 @@ describe('npm run example', () => {
   })
 
   it('raft-processes: three processes apply the same entries through kills', async () => {
-    const lines = await linesOf(55_000, 'examples/.built/examples/raft-processes.js', '6000')
+    const lines = await linesOf(55_000, 'examples/.built/examples/raft-processes/main.js', '6000')
     expect(lines.filter((line) => line.includes('killing node'))).toHaveLength(5)
     expect(lines).toContain('all nodes have applied the same 6000 entries')
   })
 
   it('consensus: three processes agree, and are bound by that after they were killed', async () => {
-    const lines = await linesOf(55_000, 'examples/.built/examples/consensus.js')
+    const lines = await linesOf(55_000, 'examples/.built/examples/consensus/main.js')
     const [commit1, commit2, terms1, terms2, paxos1, paxos2] = lines.map((line) =>
       JSON.parse(line.slice(line.indexOf('['))),
     )

@@ -6,7 +6,7 @@
 import { concatMap, from, ignoreElements, merge, tap, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { Protocol } from '../../src/testing.ts'
-import { register } from '../../examples/register.ts'
+import { register } from '../../examples/quorum/register.ts'
 import { simulate } from '../../src/testing.ts'
 
 /** A read or write of the register, and its time. */

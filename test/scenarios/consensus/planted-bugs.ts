@@ -101,12 +101,13 @@ const SCENARIOS = {
   'two-phase-commit': ['commitScenario', 'twoPhaseCommit'],
   election: ['electionScenario', 'election'],
   'multi-paxos': ['multiPaxosScenario', 'multiPaxos'],
-  raft: ['raftScenario', 'raft', 'raft-scenario'],
+  raft: ['raftScenario', 'raft'],
 } as const
 
 /** Returns the scenario of an example, with a bug if one is named. Run it from the root folder. */
 export async function consensusScenario(example: Example, bug?: string): Promise<Scenario> {
-  const [scenario, , file = 'consensus-scenarios'] = SCENARIOS[example]
+  const [scenario] = SCENARIOS[example]
+  const file = example === 'raft' ? 'raft-scenario' : 'scenarios'
   return (await importExample(file))[scenario](await plantedExample(example, bug))
 }
 
@@ -117,7 +118,8 @@ export async function plantedExample(example: Example, bug?: string) {
 }
 
 function importExample(name: string, edit?: Edit, bug = '') {
-  let source = readFileSync(`examples/${name}.ts`, 'utf8')
+  const folder = name.startsWith('raft') ? 'examples' : 'examples/consensus'
+  let source = readFileSync(`${folder}/${name}.ts`, 'utf8')
   if (edit !== undefined) {
     if (source.split(edit[0]).length !== 2) throw new Error(`${name}.ts has not once: ${edit[0]}`)
     source = source.replace(edit[0], () => edit[1])

@@ -6,7 +6,7 @@ const TEST_OPTIONS = new Set(['work', 'fails', 'failed', 'throws', 'times', 'ran
 const CLUSTER_OPTIONS = new Set(['show', 'tick', 'seed', 'protocol'])
 /** What the nodes of a cluster run, by the name of its protocol in `commands/protocols.ts`. */
 const PROTOCOL_CALLS: Readonly<Record<string, string>> = {
-  election: 'each runs elect(node) of examples/elect.ts',
+  election: 'each runs elect(node) of examples/leader-election/elect.ts',
   requests: 'each runs request(node, { pid: 2, msg }) and reply(envelope, msg)',
   notes: 'writes each command to a file of local.disk, and syncs it',
   suspicion: 'each runs heartbeat(100, project) and detectFailures({ threshold: 3 })',

@@ -4,7 +4,7 @@ import { afterAll, expect, it } from 'vitest'
 import { EMPTY_LIST } from '../../../src/common/base/list.ts'
 import type { Protocol, SimulationOptions } from '../../../src/testing/simulation/world.ts'
 import * as rx from 'rxjs'
-import { elect } from '../../../examples/elect.ts'
+import { elect } from '../../../examples/leader-election/elect.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 import { simulate } from '../../../src/testing/simulation/simulate.ts'
 

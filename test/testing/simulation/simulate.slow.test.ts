@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { TraceEvent } from '../../../src/node/recording/trace-event.ts'
 import type { SimulationOptions, World } from '../../../src/testing/simulation/world.ts'
 import { BROADCAST } from '../../../src/common/model/pid.ts'
-import { elect } from '../../../examples/elect.ts'
+import { elect } from '../../../examples/leader-election/elect.ts'
 import { simulate } from '../../../src/testing/simulation/simulate.ts'
 import '../../refuse-warnings.ts'
 

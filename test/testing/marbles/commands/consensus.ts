@@ -1,9 +1,9 @@
 /** The consensus examples as protocols of marble tests, and the command of `withSelf`. */
 import * as rx from 'rxjs'
-import { election } from '../../../../examples/election.ts'
-import { paxos } from '../../../../examples/paxos.ts'
+import { election } from '../../../../examples/consensus/election.ts'
+import { paxos } from '../../../../examples/consensus/paxos.ts'
 import { raft } from '../../../../examples/raft.ts'
-import { twoPhaseCommit } from '../../../../examples/two-phase-commit.ts'
+import { twoPhaseCommit } from '../../../../examples/consensus/two-phase-commit.ts'
 import { BROADCAST, type OutgoingEnvelope, majority, withSelf } from '../../../../src/index.ts'
 import type { MarbleCommand } from '../../../../src/testing/marbles/command.ts'
 import type { Protocol } from '../../../../src/testing/simulation/world.ts'

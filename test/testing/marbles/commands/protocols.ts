@@ -20,7 +20,7 @@ import {
   detectFailures,
 } from '../../../../src/index.ts'
 import type { Protocol } from '../../../../src/testing/simulation/world.ts'
-import { elect } from '../../../../examples/elect.ts'
+import { elect } from '../../../../examples/leader-election/elect.ts'
 import { CONSENSUS_PROTOCOLS } from './consensus.ts'
 import { counter } from './counter.ts'
 import { notes } from './notes.ts'

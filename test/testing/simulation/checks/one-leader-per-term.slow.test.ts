@@ -7,7 +7,7 @@ import {
   oneLeaderPerTerm,
   simulate,
 } from '../../../../src/testing.ts'
-import { type ElectionState, elect } from '../../../../examples/elect.ts'
+import { type ElectionState, elect } from '../../../../examples/leader-election/elect.ts'
 import { of } from 'rxjs'
 
 const leadershipOf = (value: unknown): Leadership | undefined => {

@@ -6,7 +6,7 @@ import { type Store, connectStore, fileStorage, openStore } from 'rx-cluster/raf
 import { filter, firstValueFrom, map, switchMap, take, tap, toArray } from 'rxjs'
 import { createNode } from 'rx-cluster'
 import { join } from 'node:path'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 

@@ -20,7 +20,7 @@ const SYSTEM = { random: Math.random, scheduler: rx.asyncScheduler as rx.Schedul
  * down if no majority answers within `timeoutMs`. A node without a claim for 2 to 3 times
  * `timeoutMs` becomes a candidate.
  *
- * Limit: a node that restarts has forgotten its votes. `election.ts` keeps them on disk.
+ * Limit: a node that restarts has forgotten its votes. `../consensus/election.ts` keeps them on disk.
  */
 export const elect = (mailbox: Mailbox, { everyMs = 100, timeoutMs = 300 } = {}, system = SYSTEM) =>
   rx.defer((): rx.Observable<ElectionState> => {

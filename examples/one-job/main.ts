@@ -3,7 +3,7 @@ import { type ClusterNode, createNode } from 'rx-cluster'
 import { concatMap, from, interval, lastValueFrom, map, merge, take, takeUntil, tap } from 'rxjs'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 import { join } from 'node:path'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 

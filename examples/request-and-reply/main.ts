@@ -1,7 +1,7 @@
 /** Request and reply: a client requests prices, and gets a reply or an error that says why not. */
 import { catchError, firstValueFrom, map, of } from 'rxjs'
 import { createNode, decodeMessage, replyWith, request } from 'rx-cluster'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import * as t from 'io-ts'
 
 const config = await localConfig('market', 2)

@@ -2,7 +2,7 @@
 import { broadcast, createNode } from 'rx-cluster'
 import { firstValueFrom, lastValueFrom, of, take, tap } from 'rxjs'
 import { fork } from 'node:child_process'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 
 const [, file = '', pid, config = ''] = process.argv
 

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import * as t from 'io-ts'
 import { createNode, defineStream, isClusterError, iterate, observe, oneOf, serve } from 'rx-cluster'
 import { defer, from, lastValueFrom, mergeMap, repeat, takeWhile } from 'rxjs'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 
 const Render = defineStream({ name: 'render', request: t.number, value: t.number })
 const [, file = '', json, pid = 3] = process.argv

@@ -3,7 +3,7 @@ import { type StateMachine, fileStorage, openReplica } from 'rx-cluster/raft'
 import { firstValueFrom, forkJoin } from 'rxjs'
 import { createNode } from 'rx-cluster'
 import { join } from 'node:path'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 

@@ -7,8 +7,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { localConfig } from './local-config.ts'
-import { raft } from './raft.ts'
+import { localConfig } from '../local-config.ts'
+import { raft } from '../raft.ts'
 
 /** What a node tells the first process. */
 type Progress = { pid: number; count: number; checksum: number; term: number }

@@ -3,7 +3,7 @@ import { createNode } from 'rx-cluster'
 import { elect } from './elect.ts'
 import type { ElectionState } from './elect.ts'
 import { fork } from 'node:child_process'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 
 const [, file = '', pid, config = ''] = process.argv
 

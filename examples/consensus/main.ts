@@ -7,7 +7,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { election } from './election.ts'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import { paxos } from './paxos.ts'
 import { twoPhaseCommit } from './two-phase-commit.ts'
 

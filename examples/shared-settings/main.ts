@@ -6,7 +6,7 @@ import { filter, firstValueFrom, map, tap } from 'rxjs'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 import { createNode } from 'rx-cluster'
 import { join } from 'node:path'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 

@@ -4,7 +4,7 @@ import * as t from 'io-ts'
 import { createNode, definePresence, defineTopic } from 'rx-cluster'
 import { listen, presence, publish, track } from 'rx-cluster'
 import { filter, firstValueFrom, lastValueFrom, map, mergeMap, of, take, tap } from 'rxjs'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 
 const Lines = defineTopic({ name: 'lines', value: t.type({ user: t.string, text: t.string }) })
 const Online = definePresence({ name: 'online', value: t.type({ room: t.string }) })

@@ -1,7 +1,7 @@
 /** Quorum: a value counts as stored once a majority of five nodes has it. */
 import { BROADCAST, createNode, majority, replyWith } from 'rx-cluster'
 import { catchError, filter, firstValueFrom, map, of, takeUntil, timer } from 'rxjs'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 
 // Node 5 is never started: three of five are enough.
 const config = await localConfig('store', 5)

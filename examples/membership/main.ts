@@ -2,7 +2,7 @@
 import { distinctUntilChanged, filter, firstValueFrom, map } from 'rxjs'
 import type { Links } from 'rx-cluster'
 import { createNode } from 'rx-cluster'
-import { localEndpoints } from './local-config.ts'
+import { localEndpoints } from '../local-config.ts'
 
 const [ownEndpoint = '', firstEndpoint = '', secondEndpoint = ''] = await localEndpoints(3)
 const self = { pid: 1, endpoint: ownEndpoint }

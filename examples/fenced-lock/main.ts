@@ -3,7 +3,7 @@ import { type HeldLock, fileStorage, openStore } from 'rx-cluster/raft'
 import { createNode } from 'rx-cluster'
 import { firstValueFrom } from 'rxjs'
 import { join } from 'node:path'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 

@@ -3,7 +3,7 @@ import { type Replica, fileStorage, openReplica } from 'rx-cluster/raft'
 import { type ClusterNode, createNode } from 'rx-cluster'
 import { firstValueFrom, lastValueFrom, mergeMap, range } from 'rxjs'
 import { join } from 'node:path'
-import { localConfig } from './local-config.ts'
+import { localConfig } from '../local-config.ts'
 import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 

@@ -38,7 +38,7 @@ async function killOldest(): Promise<void> {
   console.log('One instance was killed and replaced.')
 }
 
-if (cluster.isWorker) await import('./board/server.ts')
+if (cluster.isWorker) await import('./server.ts')
 else {
   for (let count = 0; count < INSTANCES; count++) await start()
   console.log(`Open http://127.0.0.1:${process.env['PORT'] ?? 8080} in several tabs.`)
