@@ -48,6 +48,23 @@ describe.each(DOCUMENTS)('$path', (document) => {
   })
 })
 
+describe('the manual', () => {
+  it('names earlier releases only in the upgrade guides and in versions.md', () => {
+    const releases = read('docs/reference/versions.md').match(/(?<=^\| )[\d.]+(?= \| `)/gm) ?? []
+    expect(releases).toContain('0.1.0')
+    const pages = DOCUMENTS.filter(
+      ({ path }) =>
+        /^docs\/.+\//.test(path) && !/\/(upgrade|upgrade-from-[\d.]+|versions)\.md$/.test(path),
+    )
+    const named = pages.flatMap(({ path, text }) =>
+      (text.match(/\d+(\.\d+)+/g) ?? [])
+        .filter((number) => releases.includes(number))
+        .map((release) => `${path} names ${release}`),
+    )
+    expect(named).toEqual([])
+  })
+})
+
 describe('the architecture, the decisions and the notes beside the code', () => {
   const paths = [...DECISIONS, ...NOTES].map(({ path }) => path)
 

@@ -77,8 +77,7 @@ export interface HandleOptions<Value, Reply = unknown> {
   readonly concurrency?: number | undefined
   /**
    * Whether calls that have waited long may be refused in favour of later ones, once such calls have
-   * run out of time. Callers of 0.5.0 shed the calls that wait for a slot even if this is false.
-   * Default: true.
+   * run out of time. Default: true.
    */
   readonly shed?: boolean | undefined
   /**
