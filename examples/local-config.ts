@@ -1,6 +1,6 @@
 /** A config for nodes of this machine, on free loopback ports. */
-import { type AddressInfo, createServer } from 'node:net'
 import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 
 /**
  * Returns endpoints on loopback ports that are free now. Another process may take a port before a

@@ -14,11 +14,14 @@ function examples() {
   return readdirSync(HERE).filter((name) => existsSync(mainOf(name)))
 }
 
+/** The first line of a program is a comment with a title, a colon and a summary. */
+function summaryOf(name) {
+  const [firstLine] = readFileSync(mainOf(name), 'utf8').split('\n')
+  return firstLine.replace(/^\/\*\* [^:]*: | \*\/$/g, '')
+}
+
 function usage() {
-  const lines = examples().map((name) => {
-    const [first = ''] = readFileSync(mainOf(name), 'utf8').split('\n')
-    return `  ${name.padEnd(20)}${first.replace(/^\/\*\* [^:]*: | \*\/$/g, '')}`
-  })
+  const lines = examples().map((name) => `  ${name.padEnd(20)}${summaryOf(name)}`)
   return ['Usage: npm run example <name>', '', ...lines].join('\n')
 }
 
@@ -27,6 +30,7 @@ function run(...args) {
   return spawnSync(process.execPath, args, { stdio: 'inherit' }).status ?? 1
 }
 
+/** Compiles the examples, and returns an exit code. */
 function build() {
   const tsc = path(new URL('../node_modules/typescript/bin/tsc', HERE))
   // The examples import the built library, so `rx-cluster` must name the package above them.
@@ -44,5 +48,7 @@ if (name === '--help' || name === '-h') {
   console.error(`There is no example ${JSON.stringify(name)}.\n\n${usage()}`)
   process.exitCode = 2
 } else {
-  process.exitCode = build() || run(path(new URL(`examples/${name}/main.js`, BUILT)), ...args)
+  const program = path(new URL(`examples/${name}/main.js`, BUILT))
+  const buildCode = build()
+  process.exitCode = buildCode === 0 ? run(program, ...args) : buildCode
 }

@@ -1,16 +1,20 @@
-/** Board: three instances behind one address, with a live feed, chat and presence in a browser. */
+/** Board: three instances behind one address, with a live feed, chat and presence. */
 import cluster, { type Worker } from 'node:cluster'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 
 const INSTANCES = 3
 
-const running = (): Worker[] => Object.values(cluster.workers ?? {}).filter((one) => one !== undefined)
+function running(): Worker[] {
+  return Object.values(cluster.workers ?? {}).filter((worker) => worker !== undefined)
+}
 
 async function start(): Promise<void> {
   const worker = cluster.fork()
-  const failed = once(worker, 'exit').then(() => 'failed')
-  if ((await Promise.race([once(worker, 'listening'), failed])) !== 'failed') return
+  const listening = once(worker, 'listening').then(() => true)
+  const exited = once(worker, 'exit').then(() => false)
+  const hasStarted = await Promise.race([listening, exited])
+  if (hasStarted) return
   console.error('An instance could not start. If a port is taken, set PORT or CLUSTER_PORT.')
   process.exit(1)
 }
@@ -29,17 +33,15 @@ async function restartAll(): Promise<void> {
 }
 
 async function killOldest(): Promise<void> {
-  await Promise.all(
-    running()
-      .slice(0, 1)
-      .map((worker) => stop(worker, 'SIGKILL')),
-  )
+  const [oldest] = running()
+  if (oldest !== undefined) await stop(oldest, 'SIGKILL')
   await start()
   console.log('One instance was killed and replaced.')
 }
 
-if (cluster.isWorker) await import('./server.ts')
-else {
+if (cluster.isWorker) {
+  await import('./server.ts')
+} else {
   for (let count = 0; count < INSTANCES; count++) await start()
   console.log(`Open http://127.0.0.1:${process.env['PORT'] ?? 8080} in several tabs.`)
   console.log('Enter r for a rolling restart, k to kill an instance, or q to quit.')

@@ -15,5 +15,6 @@ export function linesOf(
   room: unknown,
 ): Observable<Line> | undefined {
   if (typeof room !== 'string' || !rooms.includes(room)) return undefined
-  return listen(node, Chat, `room.${subjectToken(room)}`).pipe(map(({ id, msg }) => ({ id, text: msg })))
+  const subject = `room.${subjectToken(room)}`
+  return listen(node, Chat, subject).pipe(map(({ id, msg }) => ({ id, text: msg })))
 }

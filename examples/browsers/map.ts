@@ -2,6 +2,8 @@ import type { ServerResponse } from 'node:http'
 import type { RetainedChange, RetainedMap } from 'rx-cluster'
 import { fromEvent, interval, map, merge, takeUntil, tap } from 'rxjs'
 
+const UNREAD_BYTES_MAX = 16 * 1024 * 1024
+
 export type MapEvent<T> = { isFirst: boolean; changes: readonly RetainedChange<T>[] }
 
 /** Sends a map as server-sent events, until the tab or the node closes. */
@@ -12,10 +14,17 @@ export function sendMap<T>(response: ServerResponse, live: RetainedMap<T>): void
     map((event) => `data: ${JSON.stringify(event)}\n\n`),
     tap({ complete: () => response.destroy() }),
   )
-  merge(events, interval(15_000).pipe(map(() => ':\n\n')))
+  const pings = interval(15_000).pipe(map(() => ':\n\n'))
+  merge(events, pings)
     .pipe(takeUntil(fromEvent(response, 'close')))
     .subscribe({
-      next: (text) => (response.writableLength > 2 ** 24 ? response.destroy() : response.write(text)),
-      error: (error: unknown) => (console.error(error), response.destroy()),
+      next: (text) => {
+        if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
+        else response.write(text)
+      },
+      error: (error: unknown) => {
+        console.error(error)
+        response.destroy()
+      },
     })
 }

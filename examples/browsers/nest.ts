@@ -20,6 +20,7 @@ import { Chat, type RoomsOf, linesOf } from './lines.ts'
 
 /** How long requests may take to finish in a shutdown. */
 const HTTP_DRAIN_MS = 10_000
+const UNREAD_EVENTS_MAX = 1_000
 
 @Controller()
 class LinesController {
@@ -28,7 +29,7 @@ class LinesController {
   @Inject(HttpAdapterHost) private readonly http!: HttpAdapterHost
   private readonly stopping = new ReplaySubject<void>()
 
-  /** Nest waits for all connections, so this ends the event streams and lets other requests finish. */
+  /** Nest waits for all connections, so this ends the event streams. Other requests may finish. */
   onModuleDestroy(): void {
     this.stopping.next()
     const server: Server = this.http.httpAdapter.getHttpServer()
@@ -36,25 +37,34 @@ class LinesController {
   }
 
   @Post()
-  say(@Req() { headers }: IncomingMessage, @Query('room') room: string, @Body('text') text: unknown): void {
+  say(
+    @Req() { headers }: IncomingMessage,
+    @Query('room') room: string,
+    @Body('text') text: unknown,
+  ): void {
     if (!this.roomsOf(headers.cookie).includes(room)) throw new ForbiddenException()
     if (typeof text !== 'string') throw new BadRequestException()
     publishOne(this.node, Chat, `room.${subjectToken(room)}`, text)
   }
 
   @Sse()
-  lines(@Req() { headers, socket }: IncomingMessage, @Query('room') room: unknown): Observable<MessageEvent> {
+  lines(
+    @Req() { headers, socket }: IncomingMessage,
+    @Query('room') room: unknown,
+  ): Observable<MessageEvent> {
     const lines = linesOf(this.node, this.roomsOf(headers.cookie), room)
     if (lines === undefined) throw new ForbiddenException()
+    const events = lines.pipe(map((data) => ({ data, retry: 500 })))
     const pings = interval(15_000).pipe(map(() => ({ type: 'ping', data: 'ping' })))
+
     // Nest queues every event for a reader that has stopped.
     let behind = 0
-    const limit = (): void => {
+    const dropSlowReader = (): void => {
       behind = socket.writableNeedDrain ? behind + 1 : 0
-      if (behind > 1_000) socket.destroy()
+      if (behind > UNREAD_EVENTS_MAX) socket.destroy()
     }
     const hangUp = this.stopping.pipe(tap(() => socket.destroy()))
-    return merge(lines.pipe(map((data) => ({ data, retry: 500 }))), pings).pipe(tap(limit), takeUntil(hangUp))
+    return merge(events, pings).pipe(tap(dropSlowReader), takeUntil(hangUp))
   }
 }
 
@@ -66,14 +76,18 @@ class AppModule {
   }
 }
 
-export async function serve(node: ClusterNode, roomsOf: RoomsOf, port: number): Promise<INestApplication> {
+export async function serve(
+  node: ClusterNode,
+  roomsOf: RoomsOf,
+  port: number,
+): Promise<INestApplication> {
   const providers = [
     { provide: CLUSTER_NODE, useValue: node },
     { provide: 'ROOMS_OF', useValue: roomsOf },
   ]
   const module = { module: AppModule, controllers: [LinesController], providers }
   const app = await NestFactory.create(module, { logger: ['error'] })
-  node.closing.subscribe(() => void app.close())
+  node.closing.subscribe(() => app.close())
   await app.listen(port, '127.0.0.1')
   return app
 }

@@ -8,21 +8,40 @@ import { type RoomsOf, linesOf } from './lines.ts'
 
 type Context = { node: ClusterNode; rooms: readonly string[]; hangUp: () => void }
 
-/** Hangs up on a reader that is 1,000 values behind, so that it reconnects. */
-function iterableOf<T>(source: Observable<T>, hangUp: () => void, signal?: AbortSignal): AsyncIterable<T> {
+const UNREAD_VALUES_MAX = 1_000
+
+/** Hangs up on a reader that is too far behind, so that it reconnects. */
+function iterableOf<T>(
+  source: Observable<T>,
+  hangUp: () => void,
+  signal?: AbortSignal,
+): AsyncIterable<T> {
   const subscription = new Subscription()
-  signal?.addEventListener('abort', () => subscription.unsubscribe())
-  const start = (queue: ReadableStreamDefaultController<T>): void => {
-    const next = (value: T): void => ((queue.desiredSize ?? 0) > 0 ? queue.enqueue(value) : hangUp())
-    if (signal?.aborted !== true)
-      subscription.add(source.subscribe({ next, error: (error) => queue.error(error) }))
+  const cancel = (): void => subscription.unsubscribe()
+  signal?.addEventListener('abort', cancel)
+
+  function start(queue: ReadableStreamDefaultController<T>): void {
+    if (signal?.aborted) return
+    const forwarding = source.subscribe({
+      next: (value) => {
+        const hasRoom = (queue.desiredSize ?? 0) > 0
+        if (hasRoom) queue.enqueue(value)
+        else hangUp()
+      },
+      error: (error) => queue.error(error),
+    })
+    subscription.add(forwarding)
   }
-  return new ReadableStream<T>({ start, cancel: () => subscription.unsubscribe() }, { highWaterMark: 1_000 })
+
+  return new ReadableStream<T>({ start, cancel }, { highWaterMark: UNREAD_VALUES_MAX })
 }
 
-const t = initTRPC.context<Context>().create({ sse: { ping: { enabled: true, intervalMs: 15_000 } } })
-export const router = t.router({
-  lines: t.procedure.input(z.string()).subscription(({ ctx, input, signal }) => {
+const trpc = initTRPC.context<Context>().create({
+  sse: { ping: { enabled: true, intervalMs: 15_000 } },
+})
+
+export const router = trpc.router({
+  lines: trpc.procedure.input(z.string()).subscription(({ ctx, input, signal }) => {
     const lines = linesOf(ctx.node, ctx.rooms, input)
     if (lines === undefined) throw new TRPCError({ code: 'FORBIDDEN' })
     return iterableOf(lines, ctx.hangUp, signal)
@@ -35,7 +54,7 @@ export function serve(node: ClusterNode, roomsOf: RoomsOf, port: number): Server
     createContext: ({ req, res }) => ({
       node,
       rooms: roomsOf(req.headers.cookie),
-      hangUp: () => void res.destroy(),
+      hangUp: () => res.destroy(),
     }),
   })
   node.closing.subscribe(() => server.close().closeAllConnections())

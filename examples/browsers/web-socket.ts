@@ -1,7 +1,38 @@
 import type { ClusterNode } from 'rx-cluster'
-import { fromEvent, interval, merge, startWith, switchMap, takeUntil, timer } from 'rxjs'
-import { WebSocketServer } from 'ws'
-import { type RoomsOf, linesOf } from './lines.ts'
+import {
+  type Observable,
+  fromEvent,
+  interval,
+  merge,
+  startWith,
+  switchMap,
+  takeUntil,
+  timer,
+} from 'rxjs'
+import { type WebSocket, WebSocketServer } from 'ws'
+import { type Line, type RoomsOf, linesOf } from './lines.ts'
+
+const UNREAD_BYTES_MAX = 1024 * 1024
+const PING_MS = 15_000
+/** A device that has missed two pings has vanished. */
+const SILENCE_MS = 40_000
+
+function sendLines(node: ClusterNode, socket: WebSocket, lines: Observable<Line>): void {
+  const silent = fromEvent(socket, 'pong').pipe(
+    startWith(undefined),
+    switchMap(() => timer(SILENCE_MS)),
+  )
+  const ended = merge(fromEvent(socket, 'close'), silent, node.closing)
+  const subscription = lines.pipe(takeUntil(ended)).subscribe({
+    next: (line) => {
+      if (socket.bufferedAmount > UNREAD_BYTES_MAX) socket.terminate()
+      else socket.send(JSON.stringify(line))
+    },
+    error: (error: unknown) => console.error(error),
+  })
+  subscription.add(interval(PING_MS).subscribe(() => socket.ping()))
+  subscription.add(() => socket.terminate())
+}
 
 export function serve(node: ClusterNode, roomsOf: RoomsOf, port: number): WebSocketServer {
   const server = new WebSocketServer({ host: '127.0.0.1', port, maxPayload: 4_096 })
@@ -11,19 +42,8 @@ export function serve(node: ClusterNode, roomsOf: RoomsOf, port: number): WebSoc
     const isOwnPage = headers.origin === undefined || headers.origin.endsWith(`//${headers.host}`)
     const room = new URLSearchParams(url?.split('?')[1]).get('room')
     const lines = linesOf(node, isOwnPage ? roomsOf(headers.cookie) : [], room)
-    if (lines === undefined) return socket.close(1008, 'forbidden')
-    const silent = fromEvent(socket, 'pong').pipe(
-      startWith(0),
-      switchMap(() => timer(40_000)),
-    )
-    const ended = merge(fromEvent(socket, 'close'), silent, node.closing)
-    const subscription = lines.pipe(takeUntil(ended)).subscribe({
-      next: (line) =>
-        socket.bufferedAmount > 2 ** 20 ? socket.terminate() : socket.send(JSON.stringify(line)),
-      error: (error: unknown) => console.error(error),
-    })
-    subscription.add(interval(15_000).subscribe(() => socket.ping()))
-    subscription.add(() => socket.terminate())
+    if (lines === undefined) socket.close(1008, 'forbidden')
+    else sendLines(node, socket, lines)
   })
   node.closing.subscribe(() => server.close())
   return server

@@ -1,20 +1,24 @@
 /** Changing members: a fourth node joins a replicated counter, and the first one leaves. */
-import { type Replica, fileStorage, openReplica } from 'rx-cluster/raft'
-import { type ClusterNode, createNode } from 'rx-cluster'
-import { firstValueFrom, lastValueFrom, mergeMap, range } from 'rxjs'
-import { join } from 'node:path'
-import { localConfig } from '../local-config.ts'
-import { mkdtemp } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type ClusterNode, createNode } from 'rx-cluster'
+import { type Replica, type StateMachine, fileStorage, openReplica } from 'rx-cluster/raft'
+import { firstValueFrom, lastValueFrom, mergeMap, range } from 'rxjs'
+import { localConfig } from '../local-config.ts'
 
 type Counter = Replica<{ count: number }, number, number>
 
-const machine = {
+const machine: StateMachine<{ count: number }, number, number> = {
   initial: () => ({ count: 0 }),
-  apply: (state: { count: number }, by: number) => (state.count += by),
+  apply: (state, by) => {
+    state.count += by
+    return state.count
+  },
 }
+
 const config = await localConfig('changing-members', 4)
-const folders = await mkdtemp(join(tmpdir(), 'members-'))
+const folder = await mkdtemp(join(tmpdir(), 'members-'))
 const nodes: ClusterNode[] = []
 
 /** Starts a node with a replica. The `members` of one that joins include itself. */
@@ -24,15 +28,18 @@ async function start(pid: number, members: readonly number[]): Promise<Counter> 
   return openReplica(node, {
     group: 'counter',
     members,
-    storage: fileStorage(join(folders, `${pid}`)),
+    storage: fileStorage(join(folder, `${pid}`)),
     machine,
   })
 }
 
+// Three nodes found the group, and count to 100 with ten commands in flight.
 const founders = await Promise.all([1, 2, 3].map((pid) => start(pid, [1, 2, 3])))
 const [first, second] = founders as [Counter, Counter]
-await lastValueFrom(range(100).pipe(mergeMap(() => first.propose(1), 10)))
+const additions = range(100).pipe(mergeMap(() => first.propose(1), 10))
+await lastValueFrom(additions)
 
+// One change adds node 4 and removes node 1.
 const fourth = await start(4, [1, 2, 3, 4])
 const add = config.peers.filter(({ pid }) => pid === 4)
 const { voters } = await firstValueFrom(second.change({ add, remove: [1] }))
@@ -40,5 +47,8 @@ console.log(`members: ${voters.join(', ')}`)
 await first.close()
 
 await firstValueFrom(fourth.propose(1))
-console.log(`node 4 has counted to ${await firstValueFrom(fourth.read(({ count }) => count))}`)
+const count = await firstValueFrom(fourth.read((state) => state.count))
+console.log(`node 4 has counted to ${count}`)
+
 await Promise.all(nodes.map((node) => node.close()))
+await rm(folder, { recursive: true })

@@ -8,32 +8,52 @@ import { localConfig } from '../local-config.ts'
 
 const Lines = defineTopic({ name: 'lines', value: t.type({ user: t.string, text: t.string }) })
 const Online = definePresence({ name: 'online', value: t.type({ room: t.string }) })
-const [, file = '', config, pid, user = '', room = ''] = process.argv
 
-if (config === undefined) {
-  const shared = JSON.stringify(await localConfig('chat', 4))
-  const users = ['1 ann lobby', '2 bob lobby', '3 cat games', '4 dan games']
-  for (const one of users) fork(file, [shared, ...one.split(' ')])
-} else {
-  const node = await createNode(JSON.parse(config), Number(pid))
+const USERS = [
+  { pid: 1, user: 'ann', room: 'lobby' },
+  { pid: 2, user: 'bob', room: 'lobby' },
+  { pid: 3, user: 'cat', room: 'games' },
+  { pid: 4, user: 'dan', room: 'games' },
+]
+
+/** The first process has no node. It starts this file once per user. */
+async function startProcesses(): Promise<void> {
+  const config = await localConfig('chat', USERS.length)
+  for (const { pid, user, room } of USERS) {
+    fork(new URL(import.meta.url), [`${pid}`, JSON.stringify(config), user, room])
+  }
+}
+
+/** Greets the other user of the room, and ends when that one has greeted back. */
+async function runNode(pid: number, configJson: string, user: string, room: string): Promise<void> {
+  const node = await createNode(JSON.parse(configJson), pid)
+  const subject = `rooms.${room}`
+
   // Only the processes in a room receive its lines.
-  const lines = listen(node, Lines, `rooms.${room}`).pipe(
+  const lines = listen(node, Lines, subject).pipe(
     filter(({ msg }) => msg.user !== user),
     tap(({ msg }) => console.log(`[${user} in ${room}] ${msg.user}: ${msg.text}`)),
   )
   const greeted = firstValueFrom(lines)
-  // A node's records arrive in order: whoever sees this user also knows of the listener.
-  of({ room })
-    .pipe(track(node, Online, user))
-    .subscribe()
 
-  const greeting = presence(node, Online).pipe(
+  // A node's records arrive in order: whoever sees this user also knows of the listener.
+  const online = of({ room }).pipe(track(node, Online, user))
+  online.subscribe()
+
+  const roommates = presence(node, Online).pipe(
     mergeMap((update) => (update.type === 'state' ? update.entries : update.changes)),
     filter(({ key, value }) => key !== user && value.room === room),
+    map(({ key }) => key),
+  )
+  const greeting = roommates.pipe(
     take(1),
-    map(({ key }) => ({ user, text: `hello, ${key}` })),
-    publish(node, Lines, `rooms.${room}`),
+    map((roommate) => ({ user, text: `hello, ${roommate}` })),
+    publish(node, Lines, subject),
   )
   await Promise.all([greeted, lastValueFrom(greeting)])
   await node.close()
 }
+
+const [pid, configJson = '', user = '', room = ''] = process.argv.slice(2)
+if (pid === undefined) await startProcesses()
+else await runNode(Number(pid), configJson, user, room)

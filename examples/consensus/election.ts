@@ -1,46 +1,70 @@
-/** Leader election with durable votes, as in Raft: no term has two leaders, even across restarts. */
-import { BROADCAST, type Disk, type DurableState, type Mailbox, type Pid } from 'rx-cluster'
-import { durableState, majority, typed, withSelf } from 'rx-cluster'
-import * as rx from 'rxjs'
+/** Leader election with durable votes, as in Raft: no term has two leaders, despite restarts. */
 import * as t from 'io-ts'
+import type { Disk, DurableState, Mailbox, Pid } from 'rx-cluster'
+import { BROADCAST, durableState, majority, typed, withSelf } from 'rx-cluster'
+import * as rx from 'rxjs'
 
-/** A candidate sends `ask`, and gets a `vote`. A leader repeats `lead`. */
-const Message = t.type({ type: t.keyof({ ask: 0, vote: 0, lead: 0 }), term: t.number })
-type Message = t.TypeOf<typeof Message>
-type All = Mailbox<Message, Message>
-type State = { term: number; votedFor: Pid | null }
 const HEARTBEAT_MS = 100
 const TIMEOUT_MS = 300
 
-/** Emits each leader that this node learns of. A leader that is cut off does not know that it is. */
-export const election = (node: Mailbox, disk: Disk) =>
-  durableState<State>(node, disk, { term: 0, votedFor: null }).pipe(
+/** A candidate sends `ask`, and gets a `vote`. A leader repeats `lead`. */
+const Message = t.type({ type: t.keyof({ ask: null, vote: null, lead: null }), term: t.number })
+type Message = t.TypeOf<typeof Message>
+/** A mailbox whose broadcasts also reach this node. */
+type All = Mailbox<Message, Message>
+type State = { term: number; votedFor: Pid | null }
+
+/** Emits each leader that this node learns of. A leader that is cut off does not notice. */
+export function election(node: Mailbox, disk: Disk) {
+  return durableState<State>(node, disk, { term: 0, votedFor: null }).pipe(
     rx.switchMap((state) => roles(typed(withSelf(node), Message), state)),
     rx.distinctUntilChanged((a, b) => a.leader === b.leader && a.term === b.term),
     rx.takeUntil(node.closed),
   )
+}
 
 function roles(all: All, state: DurableState<State>) {
   const send = (pid: Pid, msg: Message) => all.outbox.next({ pid, msg, ttlMs: TIMEOUT_MS })
-  const on = (type: Message['type']) =>
-    all.inbox.pipe(
+
+  /** Emits the sender and the term of each message of this type, unless its term is over. */
+  function on(type: Message['type']) {
+    return all.inbox.pipe(
       rx.filter(({ msg }) => msg.type === type && msg.term >= state.value.term),
       rx.map(({ pid, msg }) => ({ pid, term: msg.term })),
     )
+  }
 
-  // One vote in each term, which is on the disk before the candidate hears of it.
-  const vote = (pid: Pid, term: number) =>
-    state.save({ term, votedFor: pid }).pipe(rx.tap(() => send(pid, { type: 'vote', term })))
+  // The voter gives one vote in each term, which is on the disk before the candidate hears of it.
+
+  function mayVoteFor(pid: Pid, term: number) {
+    const { votedFor } = state.value
+    return term > state.value.term || votedFor === null || votedFor === pid
+  }
+
+  function voteFor(pid: Pid, term: number) {
+    return state.save({ term, votedFor: pid }).pipe(
+      rx.tap(() => send(pid, { type: 'vote', term })),
+      rx.map(() => ({ pid })),
+    )
+  }
+
+  function adoptLaterTerm(term: number) {
+    if (term > state.value.term) state.save({ term, votedFor: null })
+  }
+
   const votes = on('ask').pipe(
-    rx.filter(({ pid, term }) => term > state.value.term || (state.value.votedFor ?? pid) === pid),
-    rx.mergeMap(({ pid, term }) => vote(pid, term).pipe(rx.map(() => ({ pid })))),
+    rx.filter(({ pid, term }) => mayVoteFor(pid, term)),
+    rx.mergeMap(({ pid, term }) => voteFor(pid, term)),
   )
-  const leaders = on('lead').pipe(
-    rx.tap(({ term }) => term > state.value.term && state.save({ term, votedFor: null })),
+  const heartbeats = on('lead').pipe(
+    rx.tap(({ term }) => adoptLaterTerm(term)),
     rx.share(),
   )
 
-  const campaign = (term: number) => {
+  // The candidate asks for votes, and sends heartbeats once it has a majority.
+
+  /** Completes if no majority votes in time. */
+  function campaign(term: number) {
     send(BROADCAST, { type: 'ask', term })
     return on('vote').pipe(
       majority(all.peers),
@@ -49,14 +73,22 @@ function roles(all: All, state: DurableState<State>) {
       rx.tap(() => send(BROADCAST, { type: 'lead', term })),
     )
   }
+
   // Random timeouts make it unlikely that two nodes campaign at once.
-  const candidacy = rx.defer(() => rx.timer(TIMEOUT_MS * (1 + Math.random()))).pipe(
+  const timeout = rx.defer(() => rx.timer(TIMEOUT_MS * (1 + Math.random())))
+  const candidacy = timeout.pipe(
     rx.switchMap(() => state.save({ term: state.value.term + 1, votedFor: all.pid })),
     rx.switchMap(({ term }) => campaign(term)),
     rx.repeat(),
   )
+
   // Following another node ends a campaign or a leadership, and restarts the timeout.
-  const following = rx.merge(votes, leaders).pipe(rx.filter(({ pid }) => pid !== all.pid))
-  const work = following.pipe(rx.startWith(0), rx.switchMap(() => candidacy), rx.ignoreElements())
-  return rx.merge(work, leaders.pipe(rx.map(({ pid, term }) => ({ leader: pid, term }))))
+  const following = rx.merge(votes, heartbeats).pipe(rx.filter(({ pid }) => pid !== all.pid))
+  const background = following.pipe(
+    rx.startWith(undefined),
+    rx.switchMap(() => candidacy),
+    rx.ignoreElements(),
+  )
+  const leaders = heartbeats.pipe(rx.map(({ pid, term }) => ({ leader: pid, term })))
+  return rx.merge(background, leaders)
 }

@@ -1,116 +1,224 @@
-/** Multi-Paxos as streams (Lamport, "Paxos Made Simple", 2001, section 3). Pids must be below 100. */
+/**
+ * Multi-Paxos as streams (Lamport, "Paxos Made Simple", 2001, section 3). Pids must be below 100.
+ */
+import * as t from 'io-ts'
 import type { Disk, DurableLog, DurableState, Mailbox, Pid } from 'rx-cluster'
 import { BROADCAST, byType, durableLog, durableState, majority, typed, withSelf } from 'rx-cluster'
 import * as rx from 'rxjs'
-import * as t from 'io-ts'
 
 const HEARTBEAT_MS = 50
 const ELECTION_MS = 150
 const CATCH_UP_MAX = 100
+/** A ballot is `round * BALLOTS_PER_ROUND + pid`, so no two leaders have the same one. */
+const BALLOTS_PER_ROUND = 100
 
 // No message has more than one command, so none grows with the log.
-const [ballot, index, command] = [t.number, t.number, t.unknown]
-const Vote = t.type({ ballot, index, command })
+const Vote = t.type({ ballot: t.number, index: t.number, command: t.unknown })
 const Message = t.union([
-  t.type({ type: t.literal('propose'), command }),
-  t.type({ type: t.literal('prepare'), ballot, index }),
-  t.type({ type: t.literal('promise'), ballot, index, vote: t.union([Vote, t.null]), last: index }),
-  t.type({ type: t.literal('accept'), ballot, index, command }),
-  t.type({ type: t.literal('accepted'), ballot, index }),
-  t.type({ type: t.literal('refused'), ballot }),
-  t.type({ type: t.literal('heartbeat'), ballot, index }),
-  t.type({ type: t.literal('missing'), index }),
-  t.type({ type: t.literal('chosen'), index, command }),
+  t.type({ type: t.literal('propose'), command: t.unknown }),
+  t.type({ type: t.literal('prepare'), ballot: t.number, index: t.number }),
+  t.type({
+    type: t.literal('promise'),
+    ballot: t.number,
+    index: t.number,
+    vote: t.union([Vote, t.null]),
+    last: t.number,
+  }),
+  t.type({ type: t.literal('accept'), ballot: t.number, index: t.number, command: t.unknown }),
+  t.type({ type: t.literal('accepted'), ballot: t.number, index: t.number }),
+  t.type({ type: t.literal('refused'), ballot: t.number }),
+  t.type({ type: t.literal('heartbeat'), ballot: t.number, index: t.number }),
+  t.type({ type: t.literal('missing'), index: t.number }),
+  t.type({ type: t.literal('chosen'), index: t.number, command: t.unknown }),
 ])
 type Vote = t.TypeOf<typeof Vote>
 type Message = t.TypeOf<typeof Message>
+/** What a leader's question and its answers have in common. */
+type Slot = { ballot: number; index: number }
 type State = { promised: number }
 
-/** Offers each proposal to the leader, once. Emits the chosen commands in order; null fills a hole. */
-export const multiPaxos = (node: Mailbox, disk: Disk, proposals: rx.Observable<unknown>) =>
-  rx.combineLatest([durableState<State>(node, disk, { promised: 0 }), durableLog<Vote>(node, disk)]).pipe(
+/**
+ * Offers each proposal to the leader, once. Emits the chosen commands in order; null fills a hole.
+ */
+export function multiPaxos(node: Mailbox, disk: Disk, proposals: rx.Observable<unknown>) {
+  const savedState = durableState<State>(node, disk, { promised: 0 })
+  const savedLog = durableLog<Vote>(node, disk)
+  return rx.combineLatest([savedState, savedLog]).pipe(
     rx.switchMap(([state, log]) => server(typed(withSelf(node), Message), state, log, proposals)),
     rx.takeUntil(node.closed),
   )
+}
 
-function server(all: Mailbox<Message, Message>, state: DurableState<State>, log: DurableLog<Vote>, proposals: rx.Observable<unknown>) {
+function server(
+  all: Mailbox<Message, Message>,
+  state: DurableState<State>,
+  log: DurableLog<Vote>,
+  proposals: rx.Observable<unknown>,
+) {
   const { inbox } = all
   const members = [...all.peers.value.keys()]
-  const votes = new Map(log.slice(1).map((vote) => [vote.index, vote])) // a later vote replaces an earlier one
-  const chosen = new Map<number, unknown>()
-  const applied = new rx.BehaviorSubject(0)
-  const rivals = new rx.Subject<void>()
   const send = (pid: Pid, msg: Message) => all.outbox.next({ pid, msg })
-  let last = [...votes.keys()].reduce((a, b) => Math.max(a, b), 0)
 
-  // The acceptor: one promise covers all indexes, and an answer waits until what it says is on the disk.
-  const answer = (pid: Pid, msg: Message) => rx.forkJoin([state.save(state.value), log.append([])]).pipe(rx.tap(() => send(pid, msg)))
+  // The acceptor: one promise covers all indexes.
+
+  /** By index. A later vote replaces an earlier one. */
+  const votes = new Map(log.slice(1).map((vote) => [vote.index, vote]))
+  let lastVoted = [...votes.keys()].reduce((a, b) => Math.max(a, b), 0)
+  /** Emits when this node hears of a current ballot of another node. */
+  const rivals = new rx.Subject<void>()
+
+  /** Sends an answer once all that it says is on the disk. */
+  function answer(pid: Pid, msg: Message) {
+    const flushed = rx.forkJoin([state.save(state.value), log.append([])])
+    return flushed.pipe(rx.tap(() => send(pid, msg)))
+  }
+
+  function onPrepare(pid: Pid, { ballot, index }: Slot) {
+    const vote = votes.get(index) ?? null
+    return answer(pid, { type: 'promise', ballot, index, vote, last: lastVoted })
+  }
+
+  function onAccept(pid: Pid, { ballot, index, command }: Vote) {
+    const vote = { ballot, index, command }
+    votes.set(index, vote)
+    log.append([vote])
+    lastVoted = Math.max(lastVoted, index)
+    return answer(pid, { type: 'accepted', ballot, index })
+  }
+
+  function onBallot(pid: Pid, msg: Extract<Message, { ballot: number }>) {
+    const { ballot } = msg
+    const { promised } = state.value
+    if (ballot < promised) {
+      return msg.type === 'refused' ? rx.EMPTY : answer(pid, { type: 'refused', ballot: promised })
+    }
+    if (ballot > promised) state.save({ promised: ballot })
+    if (ballot % BALLOTS_PER_ROUND !== all.pid) rivals.next()
+    if (msg.type === 'prepare') return onPrepare(pid, msg)
+    if (msg.type === 'accept') return onAccept(pid, msg)
+    return rx.EMPTY
+  }
+
   const acceptor = inbox.pipe(
     byType('prepare', 'accept', 'heartbeat', 'refused'),
-    rx.mergeMap(({ pid, msg }) => {
-      const [{ ballot }, { promised }] = [msg, state.value]
-      if (ballot < promised) return msg.type === 'refused' ? [] : answer(pid, { type: 'refused', ballot: promised })
-      if (ballot > promised) state.save({ promised: ballot })
-      if (ballot % 100 !== all.pid) rivals.next()
-      if (msg.type === 'prepare') return answer(pid, { ...msg, type: 'promise', vote: votes.get(msg.index) ?? null, last })
-      if (msg.type !== 'accept') return []
-      const vote = { ballot, index: msg.index, command: msg.command }
-      votes.set(vote.index, vote)
-      log.append([vote])
-      last = Math.max(last, vote.index)
-      return answer(pid, { type: 'accepted', ballot, index: vote.index })
-    }),
+    rx.mergeMap(({ pid, msg }) => onBallot(pid, msg)),
   )
 
   // The learner applies commands in order, and asks the leader for those that it has missed.
-  const learn = (index: number, command: unknown) => {
+
+  const chosen = new Map<number, unknown>()
+  /** The index up to which all commands are known. */
+  const applied = new rx.BehaviorSubject(0)
+
+  function learn(index: number, command: unknown) {
     chosen.set(index, command)
     while (chosen.has(applied.value + 1)) applied.next(applied.value + 1)
   }
+
+  function sendChosen(pid: Pid, first: number) {
+    for (let index = first; chosen.has(index) && index < first + CATCH_UP_MAX; index++) {
+      send(pid, { type: 'chosen', index, command: chosen.get(index) })
+    }
+  }
+
   const learner = inbox.pipe(
     rx.tap(({ pid, msg }) => {
-      if (msg.type === 'chosen') learn(msg.index, msg.command)
-      if (msg.type === 'heartbeat' && msg.index > applied.value) send(pid, { type: 'missing', index: applied.value + 1 })
-      if (msg.type !== 'missing') return
-      for (let { index } = msg; chosen.has(index) && index < msg.index + CATCH_UP_MAX; index++)
-        send(pid, { type: 'chosen', index, command: chosen.get(index) })
+      if (msg.type === 'chosen') {
+        learn(msg.index, msg.command)
+      } else if (msg.type === 'heartbeat' && msg.index > applied.value) {
+        send(pid, { type: 'missing', index: applied.value + 1 })
+      } else if (msg.type === 'missing') {
+        sendChosen(pid, msg.index)
+      }
     }),
   )
 
-  // The leader repeats each question until a majority has answered. New indexes need no first phase.
-  const every = (ms: number, msg: () => Message) => rx.timer(0, ms).pipe(rx.tap(() => send(BROADCAST, msg())), rx.ignoreElements())
-  const lead = (ballot: number) => {
-    const ask = <E extends { pid: Pid; msg: Omit<Vote, 'command'> }>(question: Message & { index: number }, answers: rx.Observable<E>) =>
-      rx.merge(answers, every(ELECTION_MS, () => question)).pipe(
-        rx.filter(({ msg }) => msg.ballot === ballot && msg.index === question.index),
-        majority(members),
-        rx.map(({ answers }) => answers.map(({ msg }): E['msg'] => msg)),
-      )
-    const prepare = (index: number) => ask({ type: 'prepare', ballot, index }, inbox.pipe(byType('promise')))
-    const accept = (index: number, command: unknown) =>
-      ask({ type: 'accept', ballot, index, command }, inbox.pipe(byType('accepted'))).pipe(
-        rx.tap(() => learn(index, command)),
-        rx.tap(() => send(BROADCAST, { type: 'chosen', index, command })),
-      )
-    const recover = (index: number) =>
-      prepare(index).pipe(
-        rx.map((promises) => promises.flatMap(({ vote }) => vote ?? []).sort((a, b) => b.ballot - a.ballot)),
-        rx.mergeMap(([latest]) => accept(index, latest ? latest.command : null)),
-      )
-    return prepare(0).pipe(
-      rx.map((promises) => Math.max(applied.value, ...promises.map(({ last }) => last))),
-      rx.switchMap((end) => rx.merge(
-        rx.range(applied.value + 1, end - applied.value).pipe(rx.mergeMap(recover, CATCH_UP_MAX)),
-        inbox.pipe(byType('propose'), rx.mergeMap(({ msg }, count) => accept(end + 1 + count, msg.command))),
-        every(HEARTBEAT_MS, () => ({ type: 'heartbeat', ballot, index: applied.value })),
-      )),
+  // The leader runs both phases for the indexes in use. New indexes need no first phase.
+
+  function broadcastEvery(periodMs: number, message: () => Message) {
+    return rx.timer(0, periodMs).pipe(
+      rx.tap(() => send(BROADCAST, message())),
+      rx.ignoreElements(),
     )
   }
-  const campaign = () =>
-    state.save({ promised: (Math.floor(state.value.promised / 100) + 1) * 100 + all.pid }).pipe(rx.switchMap(({ promised }) => lead(promised)))
-  const leader = rivals.pipe(rx.startWith(undefined), rx.switchMap(() => rx.timer(ELECTION_MS * (1 + Math.random())).pipe(rx.switchMap(campaign))))
 
-  const forwarded = proposals.pipe(rx.tap((command) => send(BROADCAST, { type: 'propose', command })))
-  const entries = applied.pipe(rx.skip(1), rx.map((index) => ({ index, command: chosen.get(index) })))
-  return rx.merge(entries, rx.merge(acceptor, learner, leader, forwarded).pipe(rx.ignoreElements()))
+  /** Repeats a question until a majority has answered, and emits those answers. */
+  function ask<Answer extends Slot>(
+    question: Message & Slot,
+    replies: rx.Observable<{ pid: Pid; msg: Answer }>,
+  ) {
+    const asking = broadcastEvery(ELECTION_MS, () => question)
+    return rx.merge(replies, asking).pipe(
+      rx.filter(({ msg }) => msg.ballot === question.ballot && msg.index === question.index),
+      majority(members),
+      rx.map(({ answers }) => answers.map(({ msg }) => msg)),
+    )
+  }
+
+  function prepare(ballot: number, index: number) {
+    return ask({ type: 'prepare', ballot, index }, inbox.pipe(byType('promise')))
+  }
+
+  function accept(ballot: number, index: number, command: unknown) {
+    return ask({ type: 'accept', ballot, index, command }, inbox.pipe(byType('accepted'))).pipe(
+      rx.tap(() => {
+        learn(index, command)
+        send(BROADCAST, { type: 'chosen', index, command })
+      }),
+    )
+  }
+
+  /** Settles an index that an earlier leader may have used: with its latest vote, or with null. */
+  function recover(ballot: number, index: number) {
+    return prepare(ballot, index).pipe(
+      rx.map((promises) => promises.flatMap(({ vote }) => vote ?? [])),
+      rx.map((earlier) => earlier.toSorted((a, b) => b.ballot - a.ballot)[0]),
+      rx.mergeMap((latest) => accept(ballot, index, latest ? latest.command : null)),
+    )
+  }
+
+  function lead(ballot: number, lastUsed: number) {
+    const unsettled = rx.range(applied.value + 1, lastUsed - applied.value)
+    const recovered = unsettled.pipe(rx.mergeMap((index) => recover(ballot, index), CATCH_UP_MAX))
+    const proposed = inbox.pipe(
+      byType('propose'),
+      rx.mergeMap(({ msg }, count) => accept(ballot, lastUsed + 1 + count, msg.command)),
+    )
+    const heartbeat = (): Message => ({ type: 'heartbeat', ballot, index: applied.value })
+    return rx.merge(recovered, proposed, broadcastEvery(HEARTBEAT_MS, heartbeat))
+  }
+
+  /** Learns from a majority which indexes are in use, and then leads. */
+  function takeOver(ballot: number) {
+    return prepare(ballot, 0).pipe(
+      rx.map((promises) => Math.max(applied.value, ...promises.map(({ last }) => last))),
+      rx.switchMap((lastUsed) => lead(ballot, lastUsed)),
+    )
+  }
+
+  function campaign() {
+    const round = Math.floor(state.value.promised / BALLOTS_PER_ROUND) + 1
+    const saved = state.save({ promised: round * BALLOTS_PER_ROUND + all.pid })
+    return saved.pipe(rx.switchMap(({ promised }) => takeOver(promised)))
+  }
+
+  // A rival ends a campaign or a leadership, and restarts the timeout.
+  const timeout = rx.defer(() => rx.timer(ELECTION_MS * (1 + Math.random())))
+  const candidacy = timeout.pipe(rx.switchMap(campaign))
+  const leader = rivals.pipe(
+    rx.startWith(undefined),
+    rx.switchMap(() => candidacy),
+  )
+
+  // The whole server: every node plays all three roles.
+
+  const forwarded = proposals.pipe(
+    rx.tap((command) => send(BROADCAST, { type: 'propose', command })),
+  )
+  const entries = applied.pipe(
+    rx.skip(1),
+    rx.map((index) => ({ index, command: chosen.get(index) })),
+  )
+  const background = rx.merge(acceptor, learner, leader, forwarded).pipe(rx.ignoreElements())
+  return rx.merge(entries, background)
 }

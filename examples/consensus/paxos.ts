@@ -1,67 +1,113 @@
 /** Single-decree Paxos as streams (Lamport, "Paxos Made Simple", 2001). Pids must be below 100. */
-import { BROADCAST, type Disk, type DurableState, type Mailbox, type Pid } from 'rx-cluster'
-import { durableState, majority, retryBackoff, typed, withSelf } from 'rx-cluster'
-import * as rx from 'rxjs'
 import * as t from 'io-ts'
+import type { Disk, DurableState, Mailbox, Pid } from 'rx-cluster'
+import {
+  BROADCAST,
+  byType,
+  durableState,
+  majority,
+  retryBackoff,
+  typed,
+  withSelf,
+} from 'rx-cluster'
+import * as rx from 'rxjs'
+
+const TIMEOUT_MS = 300
 
 const Vote = t.type({ ballot: t.number, value: t.string })
 const Message = t.union([
-  t.type({ type: t.keyof({ prepare: 0, accepted: 0 }), ballot: t.number }),
+  t.type({ type: t.literal('prepare'), ballot: t.number }),
   t.type({ type: t.literal('promise'), ballot: t.number, vote: t.union([Vote, t.null]) }),
-  t.type({ type: t.keyof({ accept: 0, chosen: 0 }), ...Vote.props }),
+  t.type({ type: t.literal('accept'), ballot: t.number, value: t.string }),
+  t.type({ type: t.literal('accepted'), ballot: t.number }),
+  t.type({ type: t.literal('chosen'), ballot: t.number, value: t.string }),
 ])
+type Vote = t.TypeOf<typeof Vote>
 type Message = t.TypeOf<typeof Message>
+/** A mailbox whose broadcasts also reach this node. */
 type All = Mailbox<Message, Message>
-type State = { round: number; promised: number; vote: t.TypeOf<typeof Vote> | null }
+type State = { round: number; promised: number; vote: Vote | null }
 
-/** Proposes each of `values`, and emits the chosen value. Every node that learns one gets the same. */
-export const paxos = (node: Mailbox, disk: Disk, values: rx.Observable<string>) =>
-  durableState<State>(node, disk, { round: 0, promised: 0, vote: null }).pipe(
+/** Proposes each of `values`, and emits the chosen value, which is the same on every node. */
+export function paxos(node: Mailbox, disk: Disk, values: rx.Observable<string>) {
+  return durableState<State>(node, disk, { round: 0, promised: 0, vote: null }).pipe(
     rx.switchMap((state) => roles(typed(withSelf(node), Message), state, values)),
     rx.takeUntil(node.closed),
   )
+}
 
 function roles(all: All, state: DurableState<State>, values: rx.Observable<string>) {
   const send = (pid: Pid, msg: Message) => all.outbox.next({ pid, msg })
   const save = (change: Partial<State>) => state.save({ ...state.value, ...change })
 
   // The acceptor answers only when its promise or its vote is on the disk.
-  const answer = (pid: Pid, msg: Message): rx.Observable<unknown> => {
-    const { ballot } = msg
-    if (ballot < state.value.promised) return rx.EMPTY
-    if (msg.type === 'prepare') {
-      const promised = save({ promised: ballot })
-      return promised.pipe(rx.tap(({ vote }) => send(pid, { type: 'promise', ballot, vote })))
-    }
-    if (msg.type !== 'accept') return rx.EMPTY
-    const accepted = save({ promised: ballot, vote: { ballot, value: msg.value } })
+
+  function onPrepare(pid: Pid, ballot: number) {
+    const promised = save({ promised: ballot })
+    return promised.pipe(rx.tap(({ vote }) => send(pid, { type: 'promise', ballot, vote })))
+  }
+
+  function onAccept(pid: Pid, { ballot, value }: Vote) {
+    const accepted = save({ promised: ballot, vote: { ballot, value } })
     return accepted.pipe(rx.tap(() => send(pid, { type: 'accepted', ballot })))
   }
-  const acceptor = all.inbox.pipe(rx.mergeMap(({ pid, msg }) => answer(pid, msg)))
 
-  // The proposer asks all nodes, and waits for the answers of a majority.
-  const phase = (ask: Message, type: Message['type']) => {
-    send(BROADCAST, ask)
-    const isAnswer = (msg: Message) => msg.type === type && msg.ballot === ask.ballot
-    return all.inbox.pipe(rx.filter(({ msg }) => isAnswer(msg)), majority(all.peers), rx.timeout(300))
+  const acceptor = all.inbox.pipe(
+    byType('prepare', 'accept'),
+    rx.filter(({ msg }) => msg.ballot >= state.value.promised),
+    rx.mergeMap(({ pid, msg }) =>
+      msg.type === 'prepare' ? onPrepare(pid, msg.ballot) : onAccept(pid, msg),
+    ),
+  )
+
+  // The proposer goes through two phases, and starts again with a higher ballot if one times out.
+
+  /** Asks all nodes, and emits the answers of a majority. */
+  function ask(question: Message, answerType: Message['type']) {
+    send(BROADCAST, question)
+    return all.inbox.pipe(
+      rx.filter(({ msg }) => msg.type === answerType && msg.ballot === question.ballot),
+      majority(all.peers),
+      rx.timeout(TIMEOUT_MS),
+      rx.map(({ answers }) => answers.map(({ msg }) => msg)),
+    )
   }
-  const accept = (ballot: number, value: string) =>
-    phase({ type: 'accept', ballot, value }, 'accepted').pipe(
+
+  function accept(ballot: number, value: string) {
+    return ask({ type: 'accept', ballot, value }, 'accepted').pipe(
       rx.tap(() => send(BROADCAST, { type: 'chosen', ballot, value })),
     )
-  const attempt = (ballot: number, own: string) =>
-    phase({ type: 'prepare', ballot }, 'promise').pipe(
-      rx.map(({ answers }) => answers.flatMap(({ msg }) => ('vote' in msg && msg.vote) || [])),
-      rx.map((votes) => votes.sort((a, b) => b.ballot - a.ballot)[0]?.value ?? own),
+  }
+
+  function attempt(ballot: number, ownValue: string) {
+    return ask({ type: 'prepare', ballot }, 'promise').pipe(
+      rx.map((promises) => latestVote(promises)?.value ?? ownValue),
       rx.switchMap((value) => accept(ballot, value)),
     )
-  const propose = (own: string) =>
-    rx.defer(() => save({ round: state.value.round + 1 })).pipe(
-      rx.switchMap(({ round }) => attempt(round * 100 + all.pid, own)),
+  }
+
+  function propose(value: string) {
+    const nextRound = rx.defer(() => save({ round: state.value.round + 1 }))
+    return nextRound.pipe(
+      // A ballot ends in the pid, so no two proposers have the same one.
+      rx.switchMap(({ round }) => attempt(round * 100 + all.pid, value)),
       retryBackoff({ count: Infinity, baseMs: 50, maxMs: 500 }),
     )
+  }
 
-  const chosen = all.inbox.pipe(rx.mergeMap(({ msg }) => (msg.type === 'chosen' ? [msg.value] : [])))
-  const work = rx.merge(acceptor, values.pipe(rx.exhaustMap(propose))).pipe(rx.ignoreElements())
-  return rx.merge(work, chosen.pipe(rx.distinctUntilChanged()))
+  const proposer = values.pipe(rx.exhaustMap(propose))
+
+  const learner = all.inbox.pipe(
+    byType('chosen'),
+    rx.map(({ msg }) => msg.value),
+    rx.distinctUntilChanged(),
+  )
+  const background = rx.merge(acceptor, proposer).pipe(rx.ignoreElements())
+  return rx.merge(background, learner)
+}
+
+/** Returns the vote with the highest ballot that these promises report. */
+function latestVote(promises: Message[]): Vote | undefined {
+  const votes = promises.flatMap((msg) => (msg.type === 'promise' && msg.vote ? [msg.vote] : []))
+  return votes.toSorted((a, b) => b.ballot - a.ballot)[0]
 }

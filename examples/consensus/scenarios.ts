@@ -1,18 +1,28 @@
 /** What `explore` checks of the consensus examples. Each scenario takes the protocol to try. */
-import { type Leadership, type Scenario, type World, oneLeaderPerTerm, registerWorkload } from 'rx-cluster/testing'
+import type { Leadership, Scenario, World } from 'rx-cluster/testing'
+import { oneLeaderPerTerm, registerWorkload } from 'rx-cluster/testing'
 import * as rx from 'rxjs'
 import type { election } from './election.ts'
 import type { multiPaxos } from './multi-paxos.ts'
 import type { paxos } from './paxos.ts'
 import type { twoPhaseCommit } from './two-phase-commit.ts'
 
-const BASE = { peers: 3, minPeers: 3, untilMs: 6_000, recoveryMs: 3_000, strict: true, envelopeFaults: true, staysDown: 1 }
+const BASE = {
+  peers: 3,
+  minPeers: 3,
+  untilMs: 6_000,
+  recoveryMs: 3_000,
+  strict: true,
+  envelopeFaults: true,
+  staysDown: 1,
+}
 
 /** Checks that all outputs of all nodes are the same. */
 function checkAgreement(world: World): void {
   world.check('agreement', (trace) =>
     trace.pipe(
-      rx.mergeMap((event) => (event.type === 'output' ? [event.value] : [])),
+      rx.filter((event) => event.type === 'output'),
+      rx.map(({ value }) => value),
       rx.distinct(),
       rx.pairwise(),
       rx.map((values) => `both ${values.join(' and ')}`),
@@ -33,10 +43,14 @@ export const paxosScenario = (protocol: typeof paxos): Scenario => ({
     protocol(node, disk, commands.pipe(rx.map(({ name }) => name))),
   checks: (world, { healedMs, down = [] }) => {
     checkAgreement(world)
-    let busyMs = 0
-    world.trace.subscribe((event) => event.type === 'sent' && !down.includes(event.pid) && (busyMs = event.atMs))
-    const isQuiet = () => world.nowMs > Math.max(busyMs, Number(healedMs)) + 1_000
-    if (healedMs !== undefined) world.at(healedMs, () => world.eventually('every proposal ends', 20_000, isQuiet))
+    let lastSentMs = 0
+    world.trace.subscribe((event) => {
+      if (event.type === 'sent' && !down.includes(event.pid)) lastSentMs = event.atMs
+    })
+    if (healedMs !== undefined) {
+      const isQuiet = () => world.nowMs > Math.max(lastSentMs, healedMs) + 1_000
+      world.at(healedMs, () => world.eventually('every proposal ends', 20_000, isQuiet))
+    }
     world.sometimes('a promise carries a vote', (event) => {
       return event.type === 'received' && Boolean((event.msg as { vote?: object }).vote)
     })
@@ -62,17 +76,17 @@ export const commitScenario = (protocol: typeof twoPhaseCommit): Scenario => ({
     protocol(node, disk, { begin: commands, canCommit: () => random() < 0.85 }),
   checks: (world, { healedMs }) => {
     checkAgreement(world)
-    const [agreed, informed] = [new Set<number>(), new Set<number>()]
+    const agreed = new Set<number>()
+    const informed = new Set<number>()
     let isCommitted = false
     world.trace.subscribe((event) => {
       if (event.type === 'sent' && event.msg === 'yes') agreed.add(event.pid)
-      if (event.type === 'output') informed.add(event.pid)
-      isCommitted ||= event.type === 'output' && event.value === 'commit'
+      if (event.type !== 'output') return
+      informed.add(event.pid)
+      if (event.value === 'commit') isCommitted = true
     })
-    world.always(
-      'a commit needs every vote',
-      () => !isCommitted || agreed.size === world.pids.length,
-    )
+    const allAgreed = () => agreed.size === world.pids.length
+    world.always('a commit needs every vote', () => !isCommitted || allAgreed())
     world.sometimes('a commit', () => isCommitted)
     if (healedMs === undefined) return
     const allInformed = () => [...agreed].every((pid) => informed.has(pid))
@@ -86,9 +100,16 @@ export const electionScenario = (protocol: typeof election): Scenario => ({
   ...BASE,
   protocol: (node, { disk }) => protocol(node, disk),
   checks: (world, { healedMs, down = [] }) => {
-    let ledMs = 0
-    world.trace.subscribe((event) => event.type === 'sent' && (event.msg as { type: string }).type === 'lead' && !down.includes(event.pid) && (ledMs = event.atMs))
-    if (healedMs !== undefined) world.at(healedMs, () => world.eventually('a node leads', 10_000, () => ledMs > healedMs))
+    let lastLedMs = 0
+    world.trace.subscribe((event) => {
+      if (event.type !== 'sent' || down.includes(event.pid)) return
+      const { type } = event.msg as { type: string }
+      if (type === 'lead') lastLedMs = event.atMs
+    })
+    if (healedMs !== undefined) {
+      const hasLeader = () => lastLedMs > healedMs
+      world.at(healedMs, () => world.eventually('a node leads', 10_000, hasLeader))
+    }
     world.check(
       'one leader per term',
       oneLeaderPerTerm((value) => value as Leadership),

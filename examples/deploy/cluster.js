@@ -19,7 +19,10 @@ function start() {
   const worker = cluster.fork()
   const started = new Promise((resolve) => {
     worker.once('exit', () => resolve(false))
-    worker.once('message', () => resolve(Boolean(serving.add(worker))))
+    worker.once('message', () => {
+      serving.add(worker)
+      resolve(true)
+    })
   })
   starting.add(started)
   return started.finally(() => starting.delete(started))
@@ -27,16 +30,21 @@ function start() {
 
 /** Starts workers until one is ready. */
 async function add() {
-  if (!isStopping && !(await start())) setTimeout(add, RESTART_MS).unref()
+  if (isStopping) return
+  const isReady = await start()
+  if (!isReady) setTimeout(add, RESTART_MS).unref()
 }
 
 async function reload() {
   // A worker that is still starting runs the old code too.
   await Promise.all(starting)
   for (const worker of [...serving]) {
+    if (isStopping) return
+    const isReady = await start()
     // If the new code does not start, the old workers stay.
-    if (isStopping || !(await start())) return
-    if (!serving.delete(worker)) continue
+    if (!isReady) return
+    const wasServing = serving.delete(worker)
+    if (!wasServing) continue
     // Not worker.kill(), which disconnects first.
     worker.process.kill('SIGTERM')
     await once(worker, 'exit')
@@ -49,7 +57,13 @@ function stop() {
 }
 
 cluster.setupPrimary({ exec: fileURLToPath(new URL('express.js', import.meta.url)) })
-cluster.on('exit', (worker) => serving.delete(worker) && add())
-process.on('SIGHUP', reload).once('SIGTERM', stop).once('SIGINT', stop)
-for (let count = Number(process.env.WORKERS ?? availableParallelism()); count > 0; count--)
-  void add()
+cluster.on('exit', (worker) => {
+  const wasServing = serving.delete(worker)
+  if (wasServing) add()
+})
+process.on('SIGHUP', reload)
+process.once('SIGTERM', stop)
+process.once('SIGINT', stop)
+
+const workerCount = Number(process.env.WORKERS ?? availableParallelism())
+for (let count = 0; count < workerCount; count++) add()

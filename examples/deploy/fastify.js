@@ -95,7 +95,7 @@ app.get('/readyz', (request, reply) => {
   return reply.code(state.ready ? 200 : 503).send(state)
 })
 
-// Workers share PORT, where each scrape would reach another one. So each also has a port of its own.
+// Workers share PORT, where each scrape would reach another one. So each also has its own port.
 const metrics = createServer((request, response) => {
   response.setHeader('content-type', 'text/plain; version=0.0.4')
   response.end(metricsText(node, { peers: true }))

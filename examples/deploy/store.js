@@ -34,8 +34,11 @@ const server = createServer(({ url }, response) => {
     const state = health(node, { min: 0 })
     response.statusCode = url === '/livez' || state.ready ? 200 : 503
     response.setHeader('content-type', 'application/json').end(JSON.stringify(state))
-  } else response.writeHead(404).end()
-}).listen(Number(PORT), HOST)
+  } else {
+    response.writeHead(404).end()
+  }
+})
+server.listen(Number(PORT), HOST)
 
 /** Joins the cluster of `express.js` or `fastify.js`, with the same variables. */
 function join() {
@@ -55,6 +58,6 @@ async function stop(exitCode) {
   console.log(JSON.stringify({ type: 'closed', pid: node.pid }))
 }
 
-onSignal = () => void stop(0)
+onSignal = () => stop(0)
 // A replica whose disk has failed needs a restart. The log has the cause.
-store.replica.status.subscribe({ error: () => void stop(1) })
+store.replica.status.subscribe({ error: () => stop(1) })

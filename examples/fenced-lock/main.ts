@@ -1,11 +1,11 @@
 /** Fenced lock: a writer that was stopped for too long is refused by what the lock protects. */
-import { type HeldLock, fileStorage, openStore } from 'rx-cluster/raft'
-import { createNode } from 'rx-cluster'
-import { firstValueFrom } from 'rxjs'
-import { join } from 'node:path'
-import { localConfig } from '../local-config.ts'
-import { mkdtemp } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createNode } from 'rx-cluster'
+import { type HeldLock, fileStorage, openStore } from 'rx-cluster/raft'
+import { firstValueFrom } from 'rxjs'
+import { localConfig } from '../local-config.ts'
 
 /** What the lock protects: a file, a table, a printer. It remembers the latest token. */
 class Printer {
@@ -20,11 +20,13 @@ class Printer {
 
 const config = await localConfig('fenced-lock', 1)
 const node = await createNode(config, 1)
-const storage = fileStorage(await mkdtemp(join(tmpdir(), 'lock-')))
+const folder = await mkdtemp(join(tmpdir(), 'lock-'))
+const storage = fileStorage(folder)
 const store = openStore(node, { group: 'locks', members: [1], storage })
 const printer = new Printer()
 
-// It releases the lock at once, as a process does that is stopped for longer than `ttlMs`.
+// `firstValueFrom` unsubscribes, which releases the lock at once. So `late` stands for a process
+// that was stopped for longer than `ttlMs`, and still believes that it has the lock.
 const late = await firstValueFrom(store.lock('printer', { ttlMs: 1_000 }))
 console.log(printer.print('first page', late))
 
@@ -33,3 +35,4 @@ await store.withLock('printer', async (held) => {
   console.log(printer.print('second page', late))
 })
 await node.close()
+await rm(folder, { recursive: true })

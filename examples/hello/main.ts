@@ -1,17 +1,20 @@
 /** Hello: three processes send each other a message. */
+import { fork } from 'node:child_process'
 import { broadcast, createNode } from 'rx-cluster'
 import { firstValueFrom, lastValueFrom, of, take, tap } from 'rxjs'
-import { fork } from 'node:child_process'
 import { localConfig } from '../local-config.ts'
 
-const [, file = '', pid, config = ''] = process.argv
+/** The first process has no node. It starts this file once per node, with the same config. */
+async function startProcesses(): Promise<void> {
+  const config = await localConfig('hello', 3)
+  for (const { pid } of config.peers) {
+    fork(new URL(import.meta.url), [`${pid}`, JSON.stringify(config)])
+  }
+}
 
-if (pid === undefined) {
-  // The first process has no node. It starts one process per node, all with the same config.
-  const shared = await localConfig('hello', 3)
-  for (const peer of shared.peers) fork(file, [`${peer.pid}`, JSON.stringify(shared)])
-} else {
-  const node = await createNode(JSON.parse(config), Number(pid))
+async function runNode(pid: number, configJson: string): Promise<void> {
+  const node = await createNode(JSON.parse(configJson), pid)
+
   // Subscribe to the inbox first, and send as soon as the links to both peers are up.
   const messages = node.inbox.pipe(
     take(2),
@@ -21,6 +24,11 @@ if (pid === undefined) {
   await firstValueFrom(node.ready({ timeoutMs: 10_000 }))
   of(`hello from process ${process.pid}`).pipe(broadcast()).subscribe(node.outbox)
   await received
+
   // The node closes once its outbox is delivered.
   await node.close()
 }
+
+const [pid, configJson = ''] = process.argv.slice(2)
+if (pid === undefined) await startProcesses()
+else await runNode(Number(pid), configJson)

@@ -1,32 +1,36 @@
 /** One job: three nodes are ready to run it, one does, and the next one takes over when it ends. */
-import { type ClusterNode, createNode } from 'rx-cluster'
-import { concatMap, from, interval, lastValueFrom, map, merge, take, takeUntil, tap } from 'rxjs'
-import { fileStorage, openStore } from 'rx-cluster/raft'
-import { join } from 'node:path'
-import { localConfig } from '../local-config.ts'
-import { mkdtemp } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type ClusterNode, createNode } from 'rx-cluster'
+import { fileStorage, openStore } from 'rx-cluster/raft'
+import { concatMap, interval, lastValueFrom, map, merge, take, takeUntil, tap } from 'rxjs'
+import { localConfig } from '../local-config.ts'
 
 const config = await localConfig('one-job', 3)
 const folder = await mkdtemp(join(tmpdir(), 'job-'))
 const nodes = await Promise.all(config.peers.map(({ pid }) => createNode(config, pid)))
 
-/** Runs the job while this node has it: subscribing is enough, on every node. */
-const run = (node: ClusterNode) => {
-  const storage = fileStorage(join(folder, `${node.pid}`))
-  const store = openStore(node, { group: 'jobs', members: [1, 2, 3], storage })
-  const job = () => interval(100).pipe(map((step) => ({ pid: node.pid, step })))
-  return store.singleton('report', job, { ttlMs: 3_000 }).pipe(takeUntil(store.closing))
+function job(node: ClusterNode) {
+  return interval(100).pipe(map((step) => ({ node, step })))
 }
 
-// The first one that has it is closed after three steps, and another one begins anew.
-const steps = merge(...nodes.map(run)).pipe(
+/** Every node subscribes to this, and one at a time runs the job. */
+function offerToRun(node: ClusterNode) {
+  const storage = fileStorage(join(folder, `${node.pid}`))
+  const store = openStore(node, { group: 'jobs', members: [1, 2, 3], storage })
+  return store.singleton('report', () => job(node), { ttlMs: 3_000 }).pipe(takeUntil(store.closing))
+}
+
+// The first node that has the job is closed after three steps, and another one begins anew.
+const steps = merge(...nodes.map(offerToRun)).pipe(
   take(5),
-  tap(({ pid, step }) => console.log(`node ${pid}: step ${step}`)),
-  concatMap((done, index) => {
-    const owner = nodes.find((node) => node.pid === done.pid)
-    return index === 2 ? from(owner?.close() ?? []).pipe(map(() => done)) : [done]
+  tap(({ node, step }) => console.log(`node ${node.pid}: step ${step}`)),
+  concatMap(async ({ node }, index) => {
+    if (index === 2) await node.close()
   }),
 )
 await lastValueFrom(steps)
+
 await Promise.all(nodes.map((node) => node.close()))
+await rm(folder, { recursive: true })

@@ -7,11 +7,13 @@ import { localConfig } from '../local-config.ts'
 const config = await localConfig('store', 5)
 const one = await createNode(config, 1)
 const others = await Promise.all([2, 3, 4].map((pid) => createNode(config, pid)))
-for (const node of others) node.inbox.pipe(replyWith(node, () => ['ok'])).subscribe()
+for (const node of others) {
+  node.inbox.pipe(replyWith(node, () => ['ok'])).subscribe()
+}
 await firstValueFrom(one.ready(3))
 
-// The caller chooses the msgId of the broadcast, so that it can match the replies of all peers.
-const store = (value: string, msgId: number): Promise<string> => {
+/** The caller chooses the msgId of the broadcast, so that it can match the replies of all peers. */
+function store(value: string, msgId: number): Promise<string> {
   const result = one.inbox.pipe(
     filter(({ re }) => re === msgId),
     takeUntil(timer(500)),
@@ -24,6 +26,9 @@ const store = (value: string, msgId: number): Promise<string> => {
 }
 
 console.log('four of five nodes run:', await store('blue', 1))
-await Promise.all(others.filter(({ pid }) => pid > 2).map((node) => node.close()))
+
+const leaving = others.filter(({ pid }) => pid > 2)
+await Promise.all(leaving.map((node) => node.close()))
 console.log('two of five nodes run:', await store('green', 2))
+
 await Promise.all([one, ...others].map((node) => node.close()))

@@ -1,7 +1,7 @@
 /** An atomic register as streams: a majority stores it, and every node reads and writes it. */
+import * as t from 'io-ts'
 import { BROADCAST, type Mailbox, decodeMessage, majority, replyWith } from 'rx-cluster'
 import * as rx from 'rxjs'
-import * as t from 'io-ts'
 
 /** The copy of one node. The larger `round` is newer; in the same round, the larger pid `by`. */
 const Copy = t.type({ round: t.number, by: t.number, value: t.unknown })
@@ -10,8 +10,13 @@ type Copy = t.TypeOf<typeof Copy>
 const Query = t.type({ queryId: t.number, copy: t.union([Copy, t.null]) })
 const Answer = t.type({ answerTo: t.number, copy: Copy })
 
+/** Real time and randomness; a simulation passes others. */
 const SYSTEM = { random: Math.random, scheduler: rx.asyncScheduler as rx.SchedulerLike }
-const newer = (a: Copy, b: Copy) => ((a.round - b.round || a.by - b.by) >= 0 ? a : b)
+
+function newer(a: Copy, b: Copy): Copy {
+  if (a.round !== b.round) return a.round > b.round ? a : b
+  return a.by >= b.by ? a : b
+}
 
 /**
  * Returns this node's part of a register that all nodes of the cluster share.
@@ -28,34 +33,61 @@ const newer = (a: Copy, b: Copy) => ((a.round - b.round || a.by - b.by) >= 0 ? a
 export function register(mailbox: Mailbox, { everyMs = 100 } = {}, { random, scheduler } = SYSTEM) {
   let stored: Copy = { round: 0, by: 0, value: undefined }
   let lastQueryId = Math.floor(random() * 2 ** 30)
-  const merge = (copy: Copy) => (stored = newer(copy, stored))
+
+  /** Keeps a copy if it is newer, and returns the one that is kept. */
+  function keepNewer(copy: Copy): Copy {
+    stored = newer(copy, stored)
+    return stored
+  }
 
   const serve = mailbox.inbox.pipe(
     decodeMessage(Query),
-    replyWith(mailbox, ({ msg: { queryId, copy } }) => [
-      { answerTo: queryId, copy: copy === null ? stored : merge(copy) },
-    ]),
+    replyWith(mailbox, ({ msg }) => {
+      if (msg.copy !== null) keepNewer(msg.copy)
+      return [{ answerTo: msg.queryId, copy: stored }]
+    }),
   )
 
-  // Repeats a query until a majority has answered. Queries are idempotent.
-  const query = (copy: Copy | null) =>
-    rx.defer(() => {
-      const msg = { queryId: ++lastQueryId, copy }
-      const send = () => mailbox.outbox.next({ pid: BROADCAST, msg, ttlMs: everyMs })
-      const sending = rx.timer(0, everyMs, scheduler).pipe(rx.tap(send), rx.ignoreElements())
+  /** Repeats a query until a majority has answered, and emits the newest copy. */
+  function query(copy: Copy | null) {
+    return rx.defer(() => {
+      lastQueryId += 1
+      const queryId = lastQueryId
+      // Queries are idempotent, so repeating one is safe.
+      const sending = rx.timer(0, everyMs, scheduler).pipe(
+        rx.tap(() =>
+          mailbox.outbox.next({ pid: BROADCAST, msg: { queryId, copy }, ttlMs: everyMs }),
+        ),
+        rx.ignoreElements(),
+      )
       return mailbox.inbox.pipe(
         decodeMessage(Answer),
-        rx.filter((answer) => answer.msg.answerTo === msg.queryId),
+        rx.filter(({ msg }) => msg.answerTo === queryId),
         majority(mailbox.peers),
+        // `sending` never emits: it runs until the majority is complete.
         rx.takeUntil(sending),
-        rx.map(({ answers }) => answers.map((answer) => answer.msg.copy).reduce(newer, stored)),
+        rx.map(({ answers }) => answers.map(({ msg }) => msg.copy)),
+        rx.map((copies) => copies.reduce(newer, stored)),
       )
     })
+  }
 
-  // A read stores its result at a majority, so that no later read emits an older value.
-  const store = (copy: Copy) => query(merge(copy)).pipe(rx.map(() => copy.value))
-  const read = () => query(null).pipe(rx.switchMap(store))
-  const next = (value: unknown) => (last: Copy) =>
-    store({ round: last.round + 1, by: mailbox.pid, value })
-  return { serve, read, write: (value: unknown) => query(null).pipe(rx.switchMap(next(value))) }
+  /** Emits the value of a copy once a majority has that copy or a newer one. */
+  function store(copy: Copy) {
+    return query(keepNewer(copy)).pipe(rx.map(() => copy.value))
+  }
+
+  /** A read stores its result at a majority, so that no later read emits an older value. */
+  function read() {
+    return query(null).pipe(rx.switchMap(store))
+  }
+
+  function write(value: unknown) {
+    return query(null).pipe(
+      rx.map((latest) => ({ round: latest.round + 1, by: mailbox.pid, value })),
+      rx.switchMap(store),
+    )
+  }
+
+  return { serve, read, write }
 }

@@ -1,8 +1,8 @@
 /** Request and reply: a client requests prices, and gets a reply or an error that says why not. */
-import { catchError, firstValueFrom, map, of } from 'rxjs'
-import { createNode, decodeMessage, replyWith, request } from 'rx-cluster'
-import { localConfig } from '../local-config.ts'
 import * as t from 'io-ts'
+import { createNode, decodeMessage, replyWith, request } from 'rx-cluster'
+import { catchError, firstValueFrom, map, of } from 'rxjs'
+import { localConfig } from '../local-config.ts'
 
 const config = await localConfig('market', 2)
 const client = await createNode(config, 1)
@@ -19,14 +19,14 @@ server.inbox
   )
   .subscribe()
 
-// A request is a stream, too: it emits one reply, or errors.
-const send = (pid: number, msg: unknown): Promise<string> =>
-  firstValueFrom(
-    request(client, { pid, msg }, { timeoutMs: 2_000 }).pipe(
-      map((reply) => `node ${reply.pid} replied: ${reply.msg}`),
-      catchError((error: Error) => of(error.message)),
-    ),
+/** A request is a stream, too: it emits one reply, or errors. */
+function send(pid: number, msg: unknown): Promise<string> {
+  const outcome = request(client, { pid, msg }, { timeoutMs: 2_000 }).pipe(
+    map((reply) => `node ${reply.pid} replied: ${reply.msg}`),
+    catchError((error: Error) => of(error.message)),
   )
+  return firstValueFrom(outcome)
+}
 
 console.log('apple:', await send(2, { priceOf: 'apple' }))
 console.log('moon:', await send(2, { priceOf: 'moon' }))

@@ -1,14 +1,12 @@
-/**
- * Shared settings: every process follows them, and two changes at once do not overwrite each other.
- */
-import * as t from 'io-ts'
-import { filter, firstValueFrom, map, tap } from 'rxjs'
-import { fileStorage, openStore } from 'rx-cluster/raft'
-import { createNode } from 'rx-cluster'
-import { join } from 'node:path'
-import { localConfig } from '../local-config.ts'
-import { mkdtemp } from 'node:fs/promises'
+/** Shared settings: every node follows them, and simultaneous changes are all kept. */
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import * as t from 'io-ts'
+import { createNode } from 'rx-cluster'
+import { fileStorage, openStore } from 'rx-cluster/raft'
+import { filter, firstValueFrom, map } from 'rxjs'
+import { localConfig } from '../local-config.ts'
 
 const Settings = t.type({ workers: t.number })
 const config = await localConfig('shared-settings', 3)
@@ -20,19 +18,24 @@ const stores = nodes.map((node) => {
 })
 type SettingsStore = (typeof stores)[number]
 
-/** `update` tries again if another process wrote first. */
-const addWorker = (store: SettingsStore) =>
-  store.update('settings', (settings) => ({ workers: (settings?.workers ?? 0) + 1 }))
+/** `update` tries again if another node wrote first. */
+function addWorker(store: SettingsStore) {
+  return store.update('settings', (settings) => ({ workers: (settings?.workers ?? 0) + 1 }))
+}
 
-const followers = stores.map((store, at) =>
-  firstValueFrom(
-    store.watchMap().pipe(
-      map((values) => values.get('settings')?.workers),
-      filter((workers) => workers === stores.length),
-      tap((workers) => console.log(`node ${at + 1} has ${workers} workers`)),
-    ),
-  ),
-)
+/** Follows the settings until they have the worker of every node. */
+async function follow(store: SettingsStore, pid: number): Promise<void> {
+  const complete = store.watchMap().pipe(
+    map((values) => values.get('settings')?.workers),
+    filter((workers) => workers === stores.length),
+  )
+  const workers = await firstValueFrom(complete)
+  console.log(`node ${pid} has ${workers} workers`)
+}
+
+const followers = stores.map((store, index) => follow(store, index + 1))
 await Promise.all(stores.map(addWorker))
 await Promise.all(followers)
+
 await Promise.all(nodes.map((node) => node.close()))
+await rm(folder, { recursive: true })

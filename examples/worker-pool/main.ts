@@ -1,62 +1,83 @@
 /** Worker pool: quick, slow and failing jobs with progress, through a rolling restart. */
-import { fork } from 'node:child_process'
+import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
-import * as t from 'io-ts'
-import { createNode, defineStream, isClusterError, iterate, observe, oneOf, serve } from 'rx-cluster'
+import { createNode, isClusterError, iterate, observe, oneOf } from 'rx-cluster'
 import { defer, from, lastValueFrom, mergeMap, repeat, takeWhile } from 'rxjs'
 import { localConfig } from '../local-config.ts'
+import { Render } from './render.ts'
 
-const Render = defineStream({ name: 'render', request: t.number, value: t.number })
-const [, file = '', json, pid = 3] = process.argv
-const config = json === undefined ? await localConfig('pool', 3) : JSON.parse(json)
-const node = await createNode(config, Number(pid))
+const WORKER_PIDS = [1, 2]
+/** The frames of each kind of job. */
+const SLOW = 50
+const QUICK = 5
+const FAILING = 0
 
-async function* render(frames: number, signal: AbortSignal): AsyncGenerator<number> {
-  if (frames < 1) throw Object.assign(new Error('nothing to render'), { code: 'NO_FRAMES' })
-  for (let done = 1; done <= frames; done++) yield sleep(10, (100 * done) / frames, { signal })
+const config = await localConfig('pool', 3)
+const node = await createNode(config, 3)
+const workers = new Map<number, ChildProcess>()
+const tally = { quick: 0, slow: 0, failing: 0, lost: 0 }
+let restarts = 0
+
+async function start(pid: number): Promise<void> {
+  // `npm run example` compiles worker.ts to worker.js.
+  const worker = fork(new URL('worker.js', import.meta.url), [`${pid}`, JSON.stringify(config)])
+  workers.set(pid, worker)
+  await once(worker, 'message')
 }
 
-if (json !== undefined) {
-  // At SIGTERM, the worker takes no more jobs, and closes after the running ones.
-  const options = { concurrency: 4, until: node.closing }
-  serve(node, Render, ({ msg }, { signal }) => render(msg, signal), options).subscribe()
-  process.once('SIGTERM', () => void node.close())
-  process.send?.('ready')
-} else {
-  const start = (worker: number) => fork(file, [JSON.stringify(config), `${worker}`])
-  const workers = [1, 2].map(start)
-  await Promise.all(workers.map((worker) => once(worker, 'message')))
-  for await (const percent of iterate(node, oneOf(), Render, 100)) {
-    console.log(`${percent} %`)
-    if (percent === 3) break // Cancels the job at its worker.
-  }
-  let restarts = 0
-  const tally = { quick: 0, slow: 0, failing: 0, lost: 0 }
-  const run = async (frames: number): Promise<void> => {
-    try {
-      await lastValueFrom(observe(node, oneOf(), Render, frames))
-      tally[frames < 50 ? 'quick' : 'slow']++
-    } catch (error) {
-      // An error of the handler ends only its own job.
-      const cause = isClusterError(error, 'REMOTE_ERROR') ? error.cause : undefined
-      tally[(cause as { code?: string })?.code === 'NO_FRAMES' ? 'failing' : 'lost']++
-    }
-  }
-  // Eight jobs at a time: while a worker restarts, they take turns at the other's four slots.
-  const loop = (frames: number) =>
-    defer(() => run(frames)).pipe(repeat(), takeWhile(() => restarts < 2, true))
-  const done = lastValueFrom(from([50, 50, 0, 5, 5, 5, 5, 5]).pipe(mergeMap(loop)))
-  for (const [index, worker] of workers.entries()) {
-    worker.kill('SIGTERM')
-    await once(worker, 'exit')
-    await once((workers[index] = start(index + 1)), 'message')
-    restarts++
-  }
-  await done
-  const { quick, slow, failing, lost } = tally
-  console.log(`${quick} quick, ${slow} slow and ${failing} failing jobs`)
-  console.log(`${quick + slow + failing + lost} jobs during ${restarts} restarts, and ${lost} lost`)
-  await node.close()
-  for (const worker of workers) worker.kill('SIGTERM')
+async function stop(worker: ChildProcess): Promise<void> {
+  worker.kill('SIGTERM')
+  await once(worker, 'exit')
 }
+
+/** Runs a job on any worker, and counts how it has ended. */
+async function runJob(frames: number): Promise<void> {
+  try {
+    await lastValueFrom(observe(node, oneOf(), Render, frames))
+    if (frames === SLOW) tally.slow += 1
+    else tally.quick += 1
+  } catch (error) {
+    // An error of the handler ends only its own job.
+    if (remoteCodeOf(error) === 'NO_FRAMES') tally.failing += 1
+    else tally.lost += 1
+  }
+}
+
+/** Returns the code of the error that a handler has thrown. */
+function remoteCodeOf(error: unknown): string | undefined {
+  if (!isClusterError(error, 'REMOTE_ERROR')) return undefined
+  const cause = error.cause as { code?: string } | undefined
+  return cause?.code
+}
+
+/** Runs one job after the other, until all workers are new. */
+function repeatJob(frames: number) {
+  return defer(() => runJob(frames)).pipe(
+    repeat(),
+    takeWhile(() => restarts < WORKER_PIDS.length, true),
+  )
+}
+
+await Promise.all(WORKER_PIDS.map(start))
+
+// A job reports its progress. Leaving the loop cancels the job at its worker.
+for await (const percent of iterate(node, oneOf(), Render, 100)) {
+  console.log(`${percent} %`)
+  if (percent === 3) break
+}
+
+// Eight jobs at a time: while a worker restarts, they take turns at the other's four slots.
+const jobs = from([SLOW, SLOW, FAILING, QUICK, QUICK, QUICK, QUICK, QUICK])
+const done = lastValueFrom(jobs.pipe(mergeMap(repeatJob)))
+for (const [pid, worker] of [...workers]) {
+  await stop(worker)
+  await start(pid)
+  restarts += 1
+}
+await done
+
+const { quick, slow, failing, lost } = tally
+console.log(`${quick} quick, ${slow} slow and ${failing} failing jobs`)
+console.log(`${quick + slow + failing + lost} jobs during ${restarts} restarts, and ${lost} lost`)
+await node.close()
+await Promise.all([...workers.values()].map(stop))

@@ -22,7 +22,7 @@ it.skipIf(executablePath === '')(`the board survives a late joiner, a closed tab
   await build({ input, platform: 'node', tsconfig: false, treeshake: false, external: /^[a-z]/, output: { dir: cwd, entryFileNames: '[name].mjs', chunkFileNames: '[name].mjs' } })
   cpSync(absolute('examples/board/page.html'), join(cwd, 'page.html'))
   const [port, clusterPort] = (await freePorts(9)) as [number, number]
-  const board = startNode(['board.mjs'], { cwd, env: { ...process.env, PORT: `${port}`, CLUSTER_PORT: `${clusterPort}` } })
+  const board = startNode(['main.mjs'], { cwd, env: { ...process.env, PORT: `${port}`, CLUSTER_PORT: `${clusterPort}` } })
   const browser = await chromium.launch({ executablePath })
   onTestFinished(() => browser.close())
   await board.line((line) => line.startsWith('Enter r'))

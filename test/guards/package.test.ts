@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { documents, linksOf } from '../docs/documents.ts'
+import { linksOf } from '../docs/documents.ts'
 import { ENTRIES } from './declarations.ts'
 import { ROOT, filesIn, read, withoutComments } from './sources.ts'
 
@@ -22,7 +22,7 @@ const MANIFEST = JSON.parse(read('package.json')) as Manifest & Readonly<Record<
 const LOCK = JSON.parse(read('package-lock.json')) as Lock
 /** What package.json and the lockfile's own entry both say. */
 const SHARED_FIELDS = ['name', 'version', 'engines', 'dependencies', 'devDependencies'] as const
-const PACKED_FOLDERS = ['docs/', 'examples/board/', 'examples/browsers/', 'examples/deploy/', 'examples/raft', 'examples/transport/', 'marbles/']
+const PACKED_FOLDERS = ['docs/', 'examples/README.md', 'examples/board/', 'examples/browsers/', 'examples/deploy/', 'examples/raft', 'examples/transport/', 'marbles/']
 const PACKED_FILES =
   /^(?:LICENSE|(?:README|CHANGELOG|CONTRIBUTING|SECURITY)\.md|(?:package|config\.schema)\.json)$/
 /** Homes and workplaces at the beginning of a path, and hosts of registries. */
@@ -85,7 +85,7 @@ describe('the tarball', () => {
       [...path.matchAll(/\//g)].map(({ index }) => path.slice(0, index + 1)),
     )
     const present = new Set([...packed, ...folders])
-    const inside = documents().filter(({ path }) => present.has(path))
+    const inside = packed.filter((path) => path.endsWith('.md')).map((path) => ({ path, text: read(path) }))
     expect(inside.map(({ path }) => path)).toContain('docs/reference/config.md')
     const missing = inside.flatMap((document) =>
       linksOf(document)

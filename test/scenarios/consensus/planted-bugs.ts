@@ -16,16 +16,16 @@ const forgets = (fields: string): Edit => [
 
 export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Edit>>>> = {
   paxos: {
-    'a proposer ignores earlier votes': ['[0]?.value ?? own', '.slice(0, 0)[0]?.value ?? own'],
+    'a proposer ignores earlier votes': ['latestVote(promises)?.value ?? ownValue', 'ownValue'],
     'a restart forgets the promise': forgets('promised: 0'),
     'an accept does not raise the promise': ['save({ promised: ballot, vote:', 'save({ vote:'],
     'a restart reuses a ballot': forgets('round: 0'),
     'a restart forgets the vote': forgets('vote: null'),
     'a proposer adopts the oldest vote': ['b.ballot - a.ballot', 'a.ballot - b.ballot'],
-    'answers to another ballot count': [' && msg.ballot === ask.ballot', ''],
+    'answers to another ballot count': [' && msg.ballot === question.ballot', ''],
     'an acceptor accepts below its promise': [
-      'if (ballot < state',
-      "if (msg.type === 'prepare' && ballot < state",
+      'msg.ballot >= state.value.promised',
+      "msg.type === 'accept' || msg.ballot >= state.value.promised",
     ],
     'two proposers share a ballot': ['round * 100 + all.pid', 'round'],
     'an acceptor answers before its vote is durable': ['return accepted.pipe(', 'return rx.of(0).pipe('],
@@ -38,12 +38,12 @@ export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Ed
     'a restart forgets the decision': forgets('decision: undefined'),
     'a restart forgets the vote': forgets('vote: undefined'),
     'a participant in doubt aborts after a timeout': [
-      'rx.tap(remind), rx.ignoreElements()',
+      "rx.tap(() => send(COORDINATOR, 'yes')),\n    rx.ignoreElements()",
       "rx.map(() => 'abort')",
     ],
     'the decision is sent before it is durable': [
-      'return state.save({ ...state.value, [key]: settled }).pipe(',
-      "const saved = state.save({ ...state.value, [key]: settled })\nreturn (key === 'decision' ? rx.of(0) : saved).pipe(",
+      'return saved.pipe(',
+      "return (key === 'decision' ? rx.of(0) : saved).pipe(",
     ],
     'an unknown transaction is presumed committed': ["'decision', 'abort'", "'decision', 'commit'"],
   },
@@ -60,7 +60,7 @@ export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Ed
     ],
     'a repeated vote counts twice': ['majority(all.peers)', 'rx.skip(1), rx.take(1)'],
     'a heartbeat clears the vote': [
-      'term > state.value.term && state.save(',
+      'if (term > state.value.term) state.save(',
       'state.save(',
     ],
   },
@@ -76,23 +76,26 @@ export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Ed
       'Math.min(msg.commit, log.lastIndex)',
     ],
     'an append clears the vote': [
-      '      follow()\n      heard.next()',
-      '      follow()\n      heard.next()\n      state.save({ term, votedFor: null })',
+      '    follow()\n    heard.next()',
+      '    follow()\n    heard.next()\n    state.save({ term, votedFor: null })',
     ],
     'a voter does not compare the logs': [' && isUpToDate', ''],
-    'a longer log wins the vote': ['msg.lastTerm - termAt(log.lastIndex) || ', ''],
+    'a longer log wins the vote': ['msg.lastTerm === lastTerm', 'true'],
     'a late append cuts off later entries': [
-      'if (firstNew >= 0) {\n        log.truncateAfter(prevIndex + firstNew)\n        log.append(entries.slice(firstNew))',
-      '{\n        log.truncateAfter(prevIndex)\n        log.append(entries)',
+      'if (firstNew >= 0) {\n      log.truncateAfter(prevIndex + firstNew)\n      log.append(entries.slice(firstNew))',
+      '{\n      log.truncateAfter(prevIndex)\n      log.append(entries)',
     ],
     'a follower does not compare the previous term': ['termAt(prevIndex) !== prevTerm', 'prevIndex > log.lastIndex'],
     'a candidate does not save its own vote': ['votedFor: mailbox.pid', 'votedFor: null'],
-    'a conflicting entry is kept': ['        log.truncateAfter(prevIndex + firstNew)\n', ''],
-    'a deposed leader is obeyed': ['      if (msg.term < term) return refuse()\n', ''],
-    'a commit needs every node': ['[matches.length >> 1]', '[matches.length - 1]'],
+    'a conflicting entry is kept': ['      log.truncateAfter(prevIndex + firstNew)\n', ''],
+    'a deposed leader is obeyed': ['    if (msg.term < term) return refuse()\n', ''],
+    'a commit needs every node': ['[Math.floor(indexes.length / 2)]', '[indexes.length - 1]'],
   },
   'multi-paxos': {
-    'a hole is not filled': ['accept(index, latest ? latest.command : null)', '(latest ? accept(index, latest.command) : [])'],
+    'a hole is not filled': [
+      'accept(ballot, index, latest ? latest.command : null)',
+      '(latest ? accept(ballot, index, latest.command) : [])',
+    ],
   },
 }
 

@@ -1,0 +1,62 @@
+/** One process of `main.ts`. While it leads, it proposes the numbers from 1 to `total`. */
+import { crc32 } from 'node:zlib'
+import { createNode } from 'rx-cluster'
+import * as rx from 'rxjs'
+import { raft } from '../raft.ts'
+
+/** What a node reports. `term` is the latest one that it has led. */
+export type Progress = { pid: number; count: number; checksum: number; term: number }
+
+/** How far the proposals may be ahead of the applied numbers. */
+const WINDOW = 500
+/** The first command of each term. It lets the leader commit the entries of earlier terms. */
+const NO_OP = 0
+
+const [pid, configJson = '', disk = '', total] = process.argv.slice(2)
+const node = await createNode(JSON.parse(configJson), Number(pid))
+// Raft expects to lose messages.
+node.deadLetters.subscribe(() => undefined)
+process.once('disconnect', () => process.exit())
+
+const proposals = new rx.Subject<number>()
+const applied = new Set<unknown>()
+let checksum = 0
+let ledTerm = 0
+let lastProposed = 0
+/** True from this node's own no-op until that of the next leader. */
+let mayPropose = false
+
+function onElected(term: number): void {
+  ledTerm = term
+  mayPropose = false
+  setImmediate(() => proposals.next(NO_OP))
+}
+
+function onCommitted(index: number, term: number, command: unknown): void {
+  if (command === NO_OP) {
+    mayPropose = term === ledTerm
+    lastProposed = 0
+  } else if (!applied.has(command)) {
+    applied.add(command)
+    checksum = crc32(`${index} ${command}`, checksum)
+  }
+}
+
+/** Each new leader proposes the numbers that it has not applied, so some are in the log twice. */
+function proposeMore(): void {
+  while (lastProposed < Math.min(Number(total), applied.size + WINDOW)) {
+    lastProposed += 1
+    if (!applied.has(lastProposed)) proposals.next(lastProposed)
+  }
+}
+
+raft(node, disk, proposals).subscribe((output) => {
+  if ('leader' in output) onElected(output.term)
+  else onCommitted(output.index, output.entry.term, output.entry.command)
+  if (mayPropose) proposeMore()
+})
+
+rx.interval(20).subscribe(() => {
+  const progress: Progress = { pid: node.pid, count: applied.size, checksum, term: ledTerm }
+  process.send?.(progress)
+})

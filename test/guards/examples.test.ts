@@ -1,0 +1,88 @@
+/** The examples and tutorials: their index, their released names, their format and their length. */
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { format } from 'prettier'
+import { describe, expect, it } from 'vitest'
+import { documents, linksOf } from '../docs/documents.ts'
+import { fencesOf } from '../docs/fences.ts'
+import { ROOT, filesIn, read } from './sources.ts'
+
+const RELEASED_PROGRAMS = [
+  'board',
+  'changing-members',
+  'chat',
+  'consensus',
+  'fenced-lock',
+  'hello',
+  'leader-election',
+  'membership',
+  'one-job',
+  'own-state-machine',
+  'quorum',
+  'raft-processes',
+  'replicated-counter',
+  'request-and-reply',
+  'service-registry',
+  'shared-settings',
+  'worker-pool',
+]
+
+const usage = execFileSync(process.execPath, ['examples/run.js'], { cwd: ROOT, encoding: 'utf8' })
+const listed = [...usage.matchAll(/^ {2}([\w-]+) +(.*)$/gm)]
+const programs = listed.map(([, name]) => name!)
+
+it('npm run example accepts every released name, and says what each shows', () => {
+  expect(programs).toEqual(expect.arrayContaining(RELEASED_PROGRAMS))
+  for (const [, name, summary] of listed) expect(summary, name).toMatch(/^\w.*\.$/)
+})
+
+describe('examples/README.md', () => {
+  const text = read('examples/README.md')
+  const rows = [...text.matchAll(/^\| \[?`([^`]+)`/gm)].map(([, name]) => name!)
+  const files = filesIn('examples').map((path) => path.slice('examples/'.length))
+
+  it('lists every program and folder, and every module that is not part of one program', () => {
+    const tools = new Set(['README.md', 'run.js', 'tsconfig.json'])
+    const tops = new Set(files.map((path) => path.replace(/\/.*/, '/')))
+    const names = [...tops].map((top) =>
+      programs.includes(top.slice(0, -1)) ? top.slice(0, -1) : top,
+    )
+    const protocols = files.filter((path) =>
+      /^(consensus|leader-election|quorum)\/(?!main)/.test(path),
+    )
+    const expected = [...names, ...protocols].filter((name) => !tools.has(name))
+    expect(rows.toSorted()).toEqual(expected.toSorted())
+  })
+
+  it('links only to files that exist', () => {
+    const links = linksOf({ path: 'examples/README.md', text })
+    expect(links.filter(({ path }) => !existsSync(join(ROOT, path)))).toEqual([])
+  })
+})
+
+const PAGES = documents().filter(({ path }) =>
+  /^(README|docs\/tutorial\/.*|docs\/how-to\/(browsers|write-a-transport))\.md$/.test(path),
+)
+
+it.each(PAGES)('the code of $path is formatted like the source', async ({ path, text }) => {
+  const options = { ...JSON.parse(read('package.json')).prettier, parser: 'typescript' }
+  const blocks = fencesOf(text).filter(({ info }) => /^(js|ts|typescript)\b/.test(info))
+  expect(blocks).not.toEqual([])
+  for (const { body, line } of blocks) {
+    expect(`${body}\n`, `${path}:${line}`).toBe(await format(body, options))
+  }
+})
+
+it.each([
+  ['README.md', 'a replicated log in', ['raft.ts']],
+  ['docs/README.md', 'read Raft in', ['raft.ts']],
+  ['docs/tutorial/raft-as-streams.md', 'read Raft in', ['raft.ts']],
+  ['README.md', 'Its server has', ['board/room.ts', 'board/server.ts']],
+  ['docs/how-to/write-a-transport.md', 'Unix sockets, in', ['transport/unix-transport.mts']],
+])('%s states the real length after "%s"', (page, words, files) => {
+  const prose = read(page).replaceAll(/\s+/g, ' ')
+  const stated = Number(new RegExp(`${words} about (\\d+) lines`).exec(prose)?.[1])
+  const real = files.flatMap((file) => read(`examples/${file}`).trimEnd().split('\n')).length
+  expect(Math.abs(stated - real), `${stated} stated, ${real} real`).toBeLessThan(real / 10)
+})
