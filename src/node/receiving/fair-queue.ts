@@ -64,6 +64,11 @@ export class FairQueue {
     return this.#arrived.length === 0 && this.#waiting.isEmpty
   }
 
+  /** Whether `onTurn` will be called. */
+  get hasTurnAhead(): boolean {
+    return this.#turnScheduled || this.#timerMs < Infinity
+  }
+
   push(batch: PendingBatch): void {
     const sender = this.#waiting.isEmpty ? undefined : this.#waiting.find(batch.session)
     const batches = sender?.batches ?? this.#arrived

@@ -1,4 +1,18 @@
-/** The inbox of a node: decodes the entries of received batches, and emits their envelopes. */
+/**
+ * The inbox of a node: decodes the entries of received batches, and emits their envelopes.
+ *
+ * An Observable pushes, and its subscribers cannot slow it down. Yet an inbox must lose nothing
+ * before its first subscriber or during a pause, and must not grow without a bound. So it pulls:
+ * batches stay encoded and unacknowledged until it takes them, and the window of each sender bounds
+ * them. Three things follow. A reply must overtake what is pending, or a subscriber that pauses for
+ * a request would wait for itself. Taking must stop after a slice of time, or one sender's flood
+ * would starve the others. And a subscriber may pause, leave or remove a peer in the middle of a
+ * batch, so each loop checks again after every envelope.
+ *
+ *     batches of peers ──┐         ┌──► the request that a reply belongs to
+ *                        ├─ take ──┼──► the buffer, until the first subscriber ──┐
+ *     local envelopes ───┘         └──► subscribers ◄────────────────────────────┘
+ */
 import type { InboundBatch, InboundSession } from '../protocol/session/inbound-session.ts'
 import { Observable, type Subject, type Subscriber } from 'rxjs'
 import type { BatchConsumer, InboxReport, ReceiverDriver } from './receiver-driver.ts'
@@ -61,12 +75,9 @@ export interface InboxParts {
  * that subscribes in the same turn gets it. If the subscribers leave before all of it is emitted,
  * the rest waits for the next one.
  *
- * While it is paused, or that buffer is full, batches stay encoded and unacknowledged. The windows
- * of the senders bound them. Replies to requests are taken early, past what is pending in front of
- * them.
- *
- * Batches are taken as soon as their frame is read, for up to `TASK_MS_MAX` per task. A sender that
- * uses more waits, so that the frames of all others are still read in time.
+ * Batches are taken as soon as their frame is read, for up to `TASK_MS_MAX` per task, unless the
+ * inbox is paused or that buffer is full. The invariants at the fields hold between tasks, until
+ * `complete`.
  */
 export class Inbox implements BatchConsumer {
   readonly envelopes: Observable<Envelope>
@@ -82,22 +93,26 @@ export class Inbox implements BatchConsumer {
   probe: Probe | undefined
   /** Set in a simulation. */
   gate: InboxGate | undefined
+  /** Invariant: while anything is left to take or to emit, the inbox is paused or a turn is due. */
   readonly #pending: FairQueue
   /** They take turns with the batches of peers. */
   #local: RingQueue<LocalEnvelope> | undefined
   #isLocalTurn = false
   readonly #divert: InboxParts['divert']
   readonly #rates: SenderRates
-  /** The batches whose bytes are in memory of the transport. */
+  /** The batches whose bytes are in memory of the transport. Invariant: none outlasts its task. */
   #borrowed: PendingBatch[] = EMPTY_LIST
   /** The batch that is being taken. */
   #taking: PendingBatch | undefined
   readonly #replyConsumers: ReplyConsumers
-  /** Envelopes that were taken while there was no subscriber yet, and are not yet emitted. */
+  /** Envelopes that were taken before the first subscriber. Invariant: at most `bufSize`. */
   readonly #buffered: EarlyEnvelopes
+  /** Invariant: with a subscriber, it holds only while `#emitScheduled` does. */
   #isBuffering = true
+  #isComplete = false
   #emitScheduled = false
   #pauses = 0
+  /** What the receiver was last told. Invariant: it equals `#isPaused()`. */
   #reportedPause = false
   #unobservedReported = false
   #onFull: (() => void) | undefined
@@ -241,11 +256,26 @@ export class Inbox implements BatchConsumer {
   }
 
   complete(): void {
+    this.#isComplete = true
     this.#pending.clear()
     for (const local of this.#local?.drain() ?? []) local.abandon?.()
     if (this.#buffered.length > 0) this.#countUnobserved(this.#buffered.clear())
     this.#replyConsumers.close()
     this.#subject.complete()
+  }
+
+  /** For tests: names each invariant of the fields that does not hold. */
+  *violations(): Iterable<string> {
+    if (this.#isComplete) return
+    const isPaused = this.#isPaused()
+    const hasEarly = !this.#isBuffering && this.#buffered.length > 0
+    const hasWork = hasEarly || !this.#pending.isEmpty || (this.#local?.length ?? 0) > 0
+    const isHeldBack = this.#isBuffering && this.#subject.observed
+    if (hasWork && !isPaused && !this.#pending.hasTurnAhead) yield 'nothing will take an envelope'
+    if (this.#borrowed.length > 0) yield 'it keeps bytes of the transport'
+    if (this.#buffered.length > this.#limits.bufSize) yield 'it buffers more than bufSize'
+    if (isHeldBack && !this.#emitScheduled) yield 'it buffers although it has a subscriber'
+    if (isPaused !== this.#reportedPause) yield 'the receiver has missed a change of the pause'
   }
 
   #subscribe(subscriber: Subscriber<Envelope>): () => void {

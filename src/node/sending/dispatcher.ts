@@ -1,6 +1,16 @@
 /**
  * The sending side of a channel: encodes envelopes, queues them by peer, reports which are delivered
  * or dead.
+ *
+ * Every envelope must end exactly once for each receiver, as delivered or as a dead letter. That is
+ * hard because it can end in many places: it may be invalid, find no peer, overflow a queue, expire,
+ * be cancelled, or lose its peer or its node. A session only returns such entries, and this file
+ * reports them. A report runs the application's code, which may send, remove a peer or close the
+ * node at once. So each method brings its fields up to date before it reports anything.
+ *
+ * A node has one dispatcher for its own outbox, the main one, and one for each channel. Those of
+ * channels share the main one's encoder and buffers, dial only when they have something to send, and
+ * follow the main link of their peer. `#main === undefined` means "this is the main one".
  */
 import { EndedEpochs } from '../protocol/session/ended-epochs.ts'
 import { type Subject, defer } from 'rxjs'
@@ -75,7 +85,10 @@ export interface DispatcherParts {
   readonly lazy?: IdlePeers | undefined
 }
 
-/** Passes each outgoing envelope to the outbox of its peer. */
+/**
+ * Passes each outgoing envelope to the outbox of its peer. The invariants at the fields hold between
+ * tasks.
+ */
 export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObserver {
   /** Set by a protocol that reports its own dead letters. It must not call back. */
   onSettled: ((pid: Pid, isLost: boolean) => void) | undefined
@@ -85,22 +98,30 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #encoder: EnvelopeEncoder
   readonly #buffers: SharedBuffers
   readonly #entries: EntryFactory
+  /** Invariant: for each peer, `sent = delivered + dead +` the entries in flight in its outbox. */
   readonly #counters: NodeCounters
   readonly #deadLetters: DispatcherParts['deadLetters']
   probe: Probe | undefined
   readonly #replyConsumers: ReplyConsumers
   readonly #shared: PeerOutboxParts
+  /**
+   * Invariants: a channel has an outbox for exactly the peers for which the main dispatcher has
+   * one. On a lazy node, those are among its members.
+   */
   readonly #peers = new Map<Pid, PeerOutbox>()
   readonly #main: Dispatcher | undefined
   readonly #inbound: InboundSessions
   readonly #lazy: IdlePeers | undefined
+  /** Invariant: only members of a lazy node are in it. */
   readonly #idleIncarnations = new IdleIncarnations()
   readonly #clients: OccasionalClients
   readonly #isOfLibrary: boolean
   readonly #onForwarded: (origin: Incarnation) => void
   #stopped = false
   #holdsDials = false
+  /** The outboxes that `drain` has not yet seen empty. */
   #undrained: PeerOutbox[] = []
+  /** Set while `drain` waits. Invariant: then `#stopped` holds, so that no outbox fills again. */
   #onDrained: (() => void) | undefined
 
   constructor(parts: DispatcherParts) {
@@ -405,6 +426,22 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   /** The peers that `drain` has to wait for. */
   get undrained(): readonly PeerOutbox[] {
     return [...this.#peers.values()].filter((outbox) => !this.#isDrained(outbox))
+  }
+
+  /** For tests: names each invariant of the fields that does not hold. */
+  *violations(): Iterable<string> {
+    const mainPeers = (this.#main ?? this).#peers
+    const members = this.#lazy?.members
+    for (const [pid, outbox] of this.#peers) {
+      const { sent, delivered, dead, inFlight } = outbox.stats()
+      if (sent !== delivered + dead + inFlight) yield `the counts of peer ${pid} do not add up`
+      if (!mainPeers.has(pid) || members?.has(pid) === false) yield `${pid} is no peer`
+    }
+    if (this.#peers.size < mainPeers.size) yield 'a peer has no outbox'
+    for (const pid of this.#idleIncarnations.keys()) {
+      if (members?.has(pid) !== true) yield `the idle peer ${pid} is no member`
+    }
+    if (this.#onDrained !== undefined && !this.#stopped) yield 'it takes envelopes while it drains'
   }
 
   /** Says why an entry has waited too long, if its link is the cause. */

@@ -42,6 +42,11 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
     return this.#count === 0 ? this.#bytes : 0
   }
 
+  /** For tests: the two ends of the channel, whose invariants simulations check. */
+  get ends(): Pick<LoopbackParts, 'dispatcher' | 'inbox'> {
+    return this.#parts
+  }
+
   send(envelope: OutgoingEnvelope): MsgId | undefined {
     const encoded = this.#parts.dispatcher.encode(envelope)
     if (encoded !== undefined) this.#enqueue(encoded, undefined)

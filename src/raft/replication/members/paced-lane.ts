@@ -5,7 +5,12 @@
  * the receiver would hear nothing for many seconds, and take the leader for dead. So only a window
  * of bytes is on its way, which crosses the link in a fraction of the election timeout, and a larger
  * message goes in pieces. Delivery receipts open the window and measure the link, as in LEDBAT
- * (RFC 6817). See src/raft/README.md.
+ * (RFC 6817).
+ *
+ * No fixed window would do: one that suits a narrow link leaves a long, fast link idle. And receipts
+ * alone cannot size it, because a queue on the link looks just like a longer link. So from time to
+ * time the lane lets the link drain, and times one small message, the probe. What a receipt takes
+ * beyond that time is queueing. See src/raft/README.md.
  */
 import type { Fields } from '../../../common/base/fields.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
@@ -70,28 +75,39 @@ interface Burst {
   receipts: number
 }
 
-/** The traffic to one peer, until its link goes down. */
+/**
+ * The traffic to one peer, until its link goes down. The invariants at the fields hold between
+ * tasks, while the lane is open.
+ */
 export class PacedLane {
   /** 0 until the second probe, because the first may include the start of a process. */
   roundTripMs = 0
   readonly #setup: LaneSetup
+  /** Invariant: while a message waits, a receipt or `#nextBurst` is pending, which will move it. */
   readonly #queue = new RingQueue<Waiting>()
+  /** The times of the latest probes. Invariant: `roundTripMs` is the shortest, if there are two. */
   readonly #roundTrips: number[] = []
   /** How long a receipt takes without a queue. */
   #baseMs = 0
   /** Data waits until the link is empty, and then until a probe has crossed it alone. */
   #isProbing = false
-  /** A smaller window suggests that the link has changed since the last probe. */
+  /** Half the window at the last probe. If the window falls below it, the link needs a new probe. */
   #steadyBytes = 0
   /** Whether the last probes agree, with each other and with the receipts since. */
   #isSettled = false
+  /**
+   * Data leaves while fewer bytes than these await a receipt. Invariant: it is `WINDOW.firstBytes`
+   * or lies between `WINDOW.minBytes` and `windowBytesMax`, of which the latter prevails.
+   */
   #windowBytes: number = WINDOW.firstBytes
   /** The largest window that the link has shown to bear in the present period. */
   #provenBytes = 0
   #periodMs: number
-  /** The bytes that pending receipts cover, and the bytes sent since the last request for one. */
+  /** The bytes that pending receipts cover. Invariant: 0 if no receipt is pending. */
   #awaitedBytes = 0
+  /** The bytes sent since the last request for a receipt. The next receipt covers them. */
   #untrackedBytes = 0
+  /** The pending receipts. Invariant: those of `#burst` are among them. */
   #receipts = 0
   #burst = burstAt(-Infinity)
   /** When a burst most recently got its final receipt. */
@@ -101,6 +117,7 @@ export class PacedLane {
   /** When the queue was last empty, and when it last had a receipt. */
   #emptyMs = 0
   #movedMs = 0
+  /** Invariant: set only while a message waits. */
   #whenEmpty: ((windowBytes: number) => void) | undefined
   #isSending = false
   #isClosed = false
@@ -132,6 +149,22 @@ export class PacedLane {
     this.#isClosed = true
     this.#nextBurst?.unsubscribe()
     this.#queue.drain()
+  }
+
+  /** For tests: names each invariant of the fields that does not hold. */
+  *violations(): Iterable<string> {
+    if (this.#isClosed) return
+    const isEmpty = this.#queue.length === 0
+    const { windowBytesMax } = this.#setup
+    const leastBytes = Math.min(WINDOW.minBytes, windowBytesMax)
+    const isInRange = this.#windowBytes >= leastBytes && this.#windowBytes <= windowBytesMax
+    const shortestMs = this.#roundTrips.length < 2 ? 0 : Math.min(...this.#roundTrips)
+    if (!isEmpty && this.#receipts === 0 && !this.#nextBurst) yield 'nothing will move a message'
+    if (this.roundTripMs !== shortestMs) yield 'the round trip is not that of the probes'
+    if (!isInRange && this.#windowBytes !== WINDOW.firstBytes) yield 'the window is out of range'
+    if (this.#receipts === 0 && this.#awaitedBytes !== 0) yield 'it awaits bytes without a receipt'
+    if (this.#burst.receipts > this.#receipts) yield 'a burst awaits a receipt that has come'
+    if (isEmpty && this.#whenEmpty !== undefined) yield 'work waits although the queue is empty'
   }
 
   #flush(nowMs: number): void {

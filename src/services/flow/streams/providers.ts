@@ -275,6 +275,12 @@ export class Providers implements Feature {
     }
   }
 
+  /** For tests: names each invariant of the waiting calls that does not hold. */
+  *violations(): Iterable<string> {
+    yield* this.#starts.violations()
+    for (const { limited } of this.#all) yield* limited?.starts.violations() ?? []
+  }
+
   #refuses(name: string): boolean {
     return this.#isClosing && !this.lasting.has(name)
   }

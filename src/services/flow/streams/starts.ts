@@ -1,4 +1,16 @@
-/** Starts the handlers of a node as its thread has time, and sheds the calls that wait too long. */
+/**
+ * Starts the handlers of a node as its thread has time, and sheds the calls that wait too long.
+ *
+ * All handlers share one thread. If each call started as it arrived, a burst would keep timers and
+ * sockets waiting, and peers would take the node for dead. So calls wait here, and start a slice at
+ * a time. But a single queue would let one caller delay all others, and under overload every call
+ * would start just as its caller gives up. So each caller has a lane, the lanes take turns, and a
+ * stale call gives way to a fresh one. `shedding.ts` decides what is stale, and `intake.ts` when the
+ * sockets must be read first.
+ *
+ *     push ──► a lane, or the retries ──► its turn ──┬──► start ──► ended
+ *                                                    └──► shed
+ */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
 import { type Pace, STARTS_PER_SLICE } from '../pace.ts'
@@ -56,7 +68,7 @@ type Queue = RingQueue<Start>
 
 /** The calls of one caller. */
 export class Lane {
-  /** The calls that have not started, in their order. */
+  /** The calls that have not started, in their order. Retries wait in `Starts` instead. */
   readonly waiting: Queue = new RingQueue()
   /** By id, the latest calls that started after a long wait. Only their `cancel` shows a miss. */
   readonly late: Map<number, LateStart>
@@ -67,21 +79,26 @@ export class Lane {
   }
 }
 
-/** Callers take turns, so one that sends too much loses only its own calls. */
+/**
+ * Callers take turns, so one that sends too much loses only its own calls. The invariants at the
+ * fields hold between tasks.
+ */
 export class Starts {
   readonly #environment: Environment
   readonly #pace: Pace
   readonly #intake: Intake
   readonly #hasRoom: (() => boolean) | undefined
-  /** The queues of the lanes in which calls wait. */
+  /** The lanes' queues, in the order of their turns. Invariant: none is empty, or here twice. */
   readonly #queues = new RingQueue<Queue>()
+  /** The retries of all callers. They go last, or they would keep an overload alive. */
   readonly #retries: Queue = new RingQueue()
+  /** The starts since a retry last had its turn. Invariant: at most `OVERTAKES_MAX`. */
   #overtakes = 0
-  /** How many stale calls may still be shed in favour of newer calls. */
+  /** How many stale calls may still be shed in favour of newer calls. Invariant: 0 unless busy. */
   #refusals = 0
-  /** Whether `#run` is running or due. */
+  /** Whether `#run` is running, due, or waits for `wake`. Invariant: exactly while a call waits. */
   #isBusy = false
-  /** Whether calls wait for `hasRoom`. Then `#isBusy` holds too, until `wake`. */
+  /** Whether calls wait for `hasRoom`, and so for `wake`. Invariant: only while busy. */
   #isFull = false
   /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
   #deferredMs = 0
@@ -139,6 +156,19 @@ export class Starts {
     if (!hasTimedOut && reason !== 'left') return
     lane.late.delete(id)
     note(hasTimedOut ? 'timed-out' : 'left', late, nowMs)
+  }
+
+  /** For tests: names each invariant of the fields that does not hold. */
+  *violations(): Iterable<string> {
+    const queues = Array.from({ length: this.#queues.length }, (_, at) => this.#queues.at(at))
+    if (queues.some((queue) => queue?.length === 0)) yield 'an empty lane waits for a turn'
+    if (new Set(queues).size < queues.length) yield 'a lane has two turns'
+    if (this.#overtakes > OVERTAKES_MAX) yield 'a retry has missed its turn'
+    const hasCalls = this.#nextQueue() !== undefined
+    if (hasCalls && !this.#isBusy) yield 'a call waits, but no run is due'
+    if (!hasCalls && this.#isBusy) yield 'it is busy while no call waits'
+    if (!this.#isBusy && this.#refusals > 0) yield 'it keeps refusals while no call waits'
+    if (!this.#isBusy && this.#isFull) yield 'it waits for room while no call waits'
   }
 
   /**

@@ -55,7 +55,7 @@ class Link {
   /** Without a time, it runs until the link is idle. */
   run(ms = Infinity): this {
     const untilMs = this.clock.nowMs + ms
-    while (this.posts.length < 20_000 && this.clock.step(untilMs)) continue
+    while (this.posts.length < 20_000 && this.clock.step(untilMs)) expect([...this.lane.violations()]).toEqual([])
     if (ms < Infinity) this.clock.advanceTo(untilMs)
     return this
   }
