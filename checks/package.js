@@ -26,7 +26,8 @@ const USAGE = `Usage: npm run -s check:package -- [options]
 Packs the package and checks the tarball: publint, the types of the ESM profile, links of the
 documents, known vulnerabilities, and that two fresh clones give the same bytes. Installs it into
 empty projects and runs a node in each. The project "git" installs the latest commit instead; it
-and "tarball" also run a store in four processes. The "nest" projects run the NestJS guide, its
+and "tarball" also run a store in four processes, "tarball" on the oldest supported RxJS.
+The "nest" projects run the NestJS guide, its
 Jest set-up and test/nestjs. Needs the package registry.
 
 Exit code 1 when a step fails.`
@@ -134,14 +135,15 @@ function checkLinks(files) {
   fail(broken)
 }
 
-async function runProject({ type, packages, files, commands }, { execute, source, cwd }) {
+async function runProject({ type, packages, files, commands, pinsOldest = false }, { execute, source, cwd }) {
   mkdirSync(cwd)
   // Without the optional ones, as most users install it.
   const peers = Object.entries(MANIFEST.peerDependencies)
     .filter(([name]) => MANIFEST.peerDependenciesMeta[name]?.optional !== true)
-    .map(([name, range]) => `${name}@${range}`)
+    .map(([name, range]) => `${name}@${pinsOldest ? range.replace('^', '') : range}`)
   write(cwd, { 'package.json': JSON.stringify({ private: true, type }), ...files })
   const install = ['install', '--no-audit', '--no-fund', '--prefer-offline', '--silent']
+  if (pinsOldest) install.push('--save-exact')
   await execute('npm', [...install, source, ...peers, ...packages], { cwd })
   for (const [command, ...args] of commands) {
     const program = command === 'node' ? process.execPath : join('node_modules', '.bin', command)

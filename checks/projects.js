@@ -138,7 +138,7 @@ const WITH_STORE = {
 
 /** By name: the package type, further packages, files, and the commands that must succeed. */
 export const PROJECTS = {
-  tarball: WITH_STORE,
+  tarball: { ...WITH_STORE, pinsOldest: true },
   git: { ...WITH_STORE, fromGit: true },
   'typescript-node16': {
     type: 'module',

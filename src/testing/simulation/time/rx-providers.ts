@@ -40,7 +40,7 @@ export function rxProviders(load: (path: string) => unknown = loadRx): Providers
   const missing = found.filter(([, provider]) => provider === undefined).map(([name]) => name)
   if (missing.length > 0) {
     const names = missing.join(', ')
-    throw unsupported(`this version has no ${names}`, 'install rxjs 7.8 (npm install rxjs@^7.8.2)')
+    throw unsupported(`this version has no ${names}`, 'install rxjs 7.8 (npm install rxjs@^7.8.1)')
   }
   const providers = Object.fromEntries(found) as unknown as Providers
   if (!isFollowedByRxjs(providers.dateTimestampProvider)) {

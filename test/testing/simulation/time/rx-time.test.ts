@@ -39,7 +39,7 @@ describe('a version of RxJS', () => {
     expect(thrownBy(loader)).toEqual([
       'RXJS_UNSUPPORTED',
       'cannot simulate time in RxJS: this version has no intervalProvider; ' +
-        'install rxjs 7.8 (npm install rxjs@^7.8.2)',
+        'install rxjs 7.8 (npm install rxjs@^7.8.1)',
     ])
   })
 
