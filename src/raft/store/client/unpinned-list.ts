@@ -2,6 +2,7 @@
 import { EMPTY, type Observable, catchError, expand, last, map, of, switchMap, toArray } from 'rxjs'
 import type { ListQuery, StoreAnswer } from '../state/store-query.ts'
 import { type Page, type StoreAccess, compactedError } from './store-access.ts'
+import type { ReplyError } from '../../../common/model/envelope.ts'
 import type { StoreRecord } from '../state/store-record.ts'
 import { hasPrefix } from '../state/prefix-index.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
@@ -26,15 +27,20 @@ export function withSmallerPages(
         }
       }),
       catchError((error: unknown) => {
-        const isTooComplex =
-          isClusterError(error, 'REMOTE_ERROR') && error.message.includes('too-complex')
-        if (!isTooComplex || limit <= 1) throw error
+        if (!isTooComplex(error) || limit <= 1) throw error
         entriesMax = Math.min(PAGE_ENTRIES, Math.floor(limit / 2))
         return askFewer(query)
       }),
     )
   }
   return askFewer
+}
+
+/** The reply of an older member has no field for the reason: its message begins with it. */
+function isTooComplex(error: unknown): boolean {
+  if (!isClusterError(error, 'REMOTE_ERROR')) return false
+  const { code, message } = error.cause as ReplyError
+  return code === 'REPLY_NOT_SENT' && message.startsWith('too-complex:')
 }
 
 /**

@@ -1,6 +1,6 @@
 import { EMPTY, firstValueFrom as first, of, throwError } from 'rxjs'
 import { expect, it } from 'vitest'
-import { ClusterError } from '../../../../src/common/model/cluster-error.ts'
+import { remoteError } from '../../../../src/services/flow/streams/handler-error.ts'
 import { unpinnedList, withSmallerPages } from '../../../../src/raft/store/client/unpinned-list.ts'
 import { StoreRecord } from '../../../../src/raft/store/state/store-record.ts'
 
@@ -14,7 +14,7 @@ it.each([Infinity, 1_500])(
     const ask = withSmallerPages((query) => {
       const records = all.filter(({ key }) => key >= query.first).slice(0, query.limit)
       if (records.length <= 600) return of({ records, revision: 1 })
-      return throwError(() => new ClusterError('REMOTE_ERROR', 'REPLY_NOT_SENT: too-complex'))
+      return throwError(() => remoteError(2, { code: 'REPLY_NOT_SENT', message: 'too-complex: 9,000 values' }))
     })
     const query = { type: 'list', prefix: '', first: '', limit } as const
     const { records } = await first(
