@@ -50,7 +50,7 @@ describe.each(DOCUMENTS)('$path', (document) => {
 
 describe('the manual', () => {
   it('names earlier releases only in the upgrade guides and in versions.md', () => {
-    const releases = read('docs/reference/versions.md').match(/(?<=^\| )[\d.]+(?= \| `)/gm) ?? []
+    const releases: string[] = read('docs/reference/versions.md').match(/(?<=^\| )[\d.]+(?= \| `)/gm) ?? []
     expect(releases).toContain('0.1.0')
     const pages = DOCUMENTS.filter(
       ({ path }) =>

@@ -12,10 +12,10 @@ const SEEDS_MAX = 2_000
 
 /** Where the search begins, so that rare ones are found soon. Others begin with seed 1. */
 const FIRST_SEEDS: Readonly<Record<string, number>> = {
-  'a checksum that does not cover the whole head': 255,
-  'damage forgotten once its proof is overwritten': 882,
-  'a last record that stays in the page cache': 65,
-  'a segment used again before its new name is durable': 370,
+  'a checksum that does not cover the whole head': 819,
+  'damage forgotten once its proof is overwritten': 1_152,
+  'a last record that stays in the page cache': 74,
+  'a segment used again before its new name is durable': 385,
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'planted-bugs-'))
