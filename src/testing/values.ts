@@ -109,7 +109,10 @@ function writeObject(
   return keys.length === 1 && TAG.test(keys[0] as string) ? `{"$object":{${text}}}` : `{${text}}`
 }
 
-/** Tells an instance with hidden content from an empty one, such as `new Noop()`. */
+/**
+ * Tells an instance with hidden content from an empty one, such as `new Noop()`. JavaScript cannot
+ * list private fields, so this reads the class's source. A false match only asks for a `toJSON`.
+ */
 function isOpaque(value: object): boolean {
   if (Object.keys(value).length > 0 || ArrayBuffer.isView(value)) return false
   for (let type = value.constructor; type?.name; type = Object.getPrototypeOf(type))
