@@ -21,6 +21,8 @@ const SUITES = {
   contract: ['contract'],
   contexts: ['common/runtime'],
 }
+/** From this major on, a flag selects the other of two implementations of `AsyncLocalStorage`. */
+const CONTEXT_FRAMES_MAJOR = 24
 /** These tests have no deadline of their own; a busy machine must not fail them. */
 const TEST_TIMEOUT_MS = 120_000
 const IS_WINDOWS = process.platform === 'win32'
@@ -47,14 +49,19 @@ await runCheck('check:nodes', { keep, json }, async ({ step, execute, directory 
     // Child processes of the tests must find the same binary.
     const env = { PATH: [dirname(node), process.env.PATH].join(delimiter) }
     const run = (...args) => execute(node, args, { cwd: ROOT, env, timeoutMs: 1_200_000 })
+    const vitest = join('node_modules', 'vitest', 'vitest.mjs')
     await step(`${version}: demo`, () => run(join('dist', 'cli', 'main.js'), 'demo'))
     for (const [suite, folders] of Object.entries(SUITES)) {
       const paths = folders.map((folder) => join('test', folder))
-      const vitest = join('node_modules', 'vitest', 'vitest.mjs')
       await step(`${version}: tests of ${suite}`, () =>
         run(vitest, 'run', `--testTimeout=${TEST_TIMEOUT_MS}`, ...paths),
       )
     }
+    if (Number(major) < CONTEXT_FRAMES_MAJOR) continue
+    await step(`${version}: tests of contexts, without context frames`, () => {
+      const options = { cwd: ROOT, env: { ...env, NODE_OPTIONS: '--no-async-context-frame' }, timeoutMs: 1_200_000 }
+      return execute(node, [vitest, 'run', `--testTimeout=${TEST_TIMEOUT_MS}`, join('test', ...SUITES.contexts)], options)
+    })
   }
 })
 

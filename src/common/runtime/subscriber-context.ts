@@ -100,7 +100,8 @@ export class CapturedContext implements Context {
     const reusable = this.#reusable
     if (reusable !== undefined && !reusable.isRunning) return reusable.call(work, self, value)
     if (reusable === undefined && ++this.#singleCopies === SINGLE_COPIES_MAX) {
-      this.#reusable = new ReusableCopy(this.#original.runInAsyncScope(copyOfCurrent))
+      const copy = this.#original.runInAsyncScope(copyOfCurrent)
+      if (hasOnlyPlainStores(copy)) this.#reusable = new ReusableCopy(copy)
     }
     this.#original.runInAsyncScope(copyOfCurrent).runInAsyncScope(work, self, value)
   }
@@ -205,13 +206,23 @@ const BOOKKEEPING = new Set(['async_id_symbol', 'trigger_async_id_symbol', 'cont
 type Stores = Record<PropertyKey, unknown>
 
 /**
+ * Returns whether putting back the properties of a resource puts back its stores. That is not so on
+ * Node.js 24 with `--no-async-context-frame`, which keeps them all in one object and changes that.
+ */
+function hasOnlyPlainStores(resource: AsyncResource): boolean {
+  return Object.getOwnPropertySymbols(resource).every(
+    ({ description = '' }) => description === 'kResourceStore' || BOOKKEEPING.has(description),
+  )
+}
+
+/**
  * A copy whose stores are put back after each run. A new copy for each message would cost 0.2 µs,
  * half as much as the message, and listing the properties of this one even more.
  */
 class ReusableCopy {
   isRunning = false
   readonly #resource: AsyncResource
-  /** Empty in a process without `AsyncLocalStorage`, and from Node.js 24 on. */
+  /** Empty in a process without `AsyncLocalStorage`, and by default from Node.js 24 on. */
   readonly #stores: { readonly key: PropertyKey; readonly store: unknown }[]
 
   constructor(resource: AsyncResource) {
