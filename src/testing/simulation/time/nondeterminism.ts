@@ -43,6 +43,12 @@ const INPUT_OUTPUT: NondeterminismSource = {
   instead: "do it before the simulation starts, or use the process's simulated storage",
 }
 
+/** The schedulers of the library's own RxJS set no real timer in a simulation. */
+const RXJS_PROVIDER = /[/\\]rxjs[/\\].*[/\\](interval|timeout)Provider\./
+const SECOND_RXJS =
+  'the timer comes from another copy of RxJS than that of rx-cluster; find it with npm ls rxjs, ' +
+  'and install one version'
+
 /** Sources by the `async_hooks` type of the resource. Resources of console output are left out. */
 const SOURCES: Readonly<Record<string, NondeterminismSource>> = {
   PROMISE,
@@ -84,7 +90,8 @@ export function detectNondeterminism(report: (error: ClusterError) => void): () 
       if (source === undefined) return
       const callSite = findCallSite(source)
       if (callSite === undefined) return
-      report(nondeterminismError(source.what(callSite.name), callSite.where, source.instead))
+      const instead = callSite.isOfRxjs ? SECOND_RXJS : source.instead
+      report(nondeterminismError(source.what(callSite.name), callSite.where, instead))
     },
   })
   hook.enable()
@@ -101,6 +108,8 @@ export function nondeterminismError(what: string, where: string, instead: string
 interface CallSite {
   readonly name: string
   readonly where: string
+  /** Whether a scheduler of RxJS has made the call. */
+  readonly isOfRxjs: boolean
 }
 
 /** Returns the call in user code; undefined if Node.js or this library created the resource. */
@@ -119,7 +128,7 @@ function findCallSite({ entryPoint, isDirect }: NondeterminismSource): CallSite 
   const innermost = lines.find((line) => !isNode(line))
   if (innermost === undefined || isOwn(innermost)) return undefined
   const where = userLine(lines)
-  return where === undefined
-    ? undefined
-    : { name: entryPoint?.exec(lines[at] ?? '')?.[1] ?? '', where }
+  if (where === undefined) return undefined
+  const name = entryPoint?.exec(lines[at] ?? '')?.[1] ?? ''
+  return { name, where, isOfRxjs: RXJS_PROVIDER.test(innermost) }
 }
