@@ -45,9 +45,10 @@ export function rowsOf(
         : max,
     1,
   )
-  const addChanges = (position: number): void => {
+  const addChanges = (position: number, untilMs: number): void => {
     for (let change; (change = changes[count]) !== undefined && change.position <= position;) {
       const { atMs, pid, part, value } = change
+      if (atMs > untilMs) return
       const before = values.get(`${pid} ${part}`)
       values.set(`${pid} ${part}`, value)
       count++
@@ -68,7 +69,10 @@ export function rowsOf(
   for (const [at, step] of steps.entries()) {
     if (isTimerOf(step, steps[at + 1])) continue
     // A change is noticed just after the send or the output that has waited for it.
-    addChanges(step.position + (step.kind === 'send' || step.kind === 'output' ? 1 : 0.5))
+    addChanges(
+      step.position + (step.kind === 'send' || step.kind === 'output' ? 1 : 0.5),
+      step.atMs,
+    )
     const { kind, atMs, pids } = step
     const sentAt = 'envelope' in step ? sends.get(step.message) : undefined
     if (step.kind === 'send') sends.set(step.message, rows.length)
@@ -77,7 +81,7 @@ export function rowsOf(
     const title = isTimerOf(steps[at - 1], step) ? `On a timer: ${words.title}` : words.title
     rows.push({ kind, atMs, pids, source: rows[sentAt ?? -1], changes: count, ...words, title })
   }
-  addChanges(Infinity)
+  addChanges(Infinity, Infinity)
   const { atMs, check, detail } = violation
   const title = `The check "${check}" fails: ${detail}`
   return [
