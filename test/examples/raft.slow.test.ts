@@ -70,4 +70,8 @@ it('the tutorial quotes the example, and finds Figure 8', { timeout: 240_000 }, 
     expect(output).toMatch(/^agreement: at index \d, node \d applied .* and node \d applied .*\nseed \d+, shrunk from \d+ events/)
   expect(printed).toMatch(/^replay\(.* isolate /m)
   expect(readFileSync(join(cwd, 'failure.html'), 'utf8')).toContain('<title>Failed: agreement</title>')
+
+  writeFileSync(join(cwd, 'raft.mjs'), transformSync('a.ts', protocol).code)
+  writeFileSync(join(cwd, 'draw.mjs'), blocks('js').at(-1)!.replaceAll(".ts'", ".mjs'"))
+  expect(execFileSync(process.execPath, ['draw.mjs'], { cwd, encoding: 'utf8' })).toBe('as drawn\n')
 })

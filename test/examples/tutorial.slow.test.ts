@@ -43,8 +43,8 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
   )
   expect(run('late.mjs').trim().split('\n').toSorted(), 'a late node chooses within 5 s').toEqual(['1', '2'])
 
-  const chosen = async (...wishes: string[]) => {
-    const started = wishes.map((wish, at) => startNode(['main.mjs', `${at + 1}`, wish], { cwd }))
+  const chosen = async (...wishes: (string | undefined)[]) => {
+    const started = wishes.map((wish, at) => startNode(['main.mjs', `${at + 1}`, ...(wish ? [wish] : [])], { cwd }))
     const lines = await Promise.all(started.map(async (one) => `${await one.nextLine()}\n`))
     await Promise.all(started.map((one) => one.kill()))
     return lines
@@ -52,4 +52,8 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
   const first = await chosen('tea', 'coffee')
   expect(first[0]).toMatch(/^chosen: (tea|coffee)\n$/)
   expect([...first, ...(await chosen('water', 'juice', 'milk'))]).toEqual(Array(5).fill(first[0]))
+
+  rmSync(join(cwd, 'drinks'), { recursive: true })
+  const unwished = [...(await chosen(undefined, undefined)), ...(await chosen('tea', 'milk'))]
+  expect(unwished, 'a vote for no value is a vote').toEqual(Array(4).fill('chosen: undefined\n'))
 })
