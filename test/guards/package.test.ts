@@ -200,3 +200,8 @@ it('accepts any Nest or NATS client, since npm refuses a conflict even of an opt
   const ranges = peers.filter(([name]) => /^@(nestjs|nats-io)/.test(name)).map(([, range]) => range)
   expect(ranges).toEqual(['*', '*', '*', '*'])
 })
+
+it('test/nestjs imports the package by its name, because check:package runs it on each major of Nest', () => {
+  const importing = filesIn('test/nestjs').filter((path) => /from '\.\.\/(?!\.\.\/harness\/|(refuse-)?warnings)/.test(read(path)))
+  expect(importing).toEqual(['test/nestjs/late-requests.test.ts'])
+})

@@ -1,9 +1,15 @@
 /** A server that limits its message handlers. */
-import { NEVER, firstValueFrom, timer } from 'rxjs'
+import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
+import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
+import { NEVER, type Observable, firstValueFrom, timer } from 'rxjs'
 import { expect, it } from 'vitest'
-import { ClusterClient, ClusterServer } from '../../src/nestjs.ts'
-import { type AsyncWorld, simulateAsync } from '../../src/testing.ts'
-import { see } from '../services/flow/cluster.ts'
+
+/** Subscribes to a call. Its `end` is "open", "complete" or the code of its error. */
+function see(call: Observable<unknown>) {
+  const seen = { end: 'open' }
+  const subscription = call.subscribe({ complete: () => (seen.end = 'complete'), error: ({ code }) => (seen.end = code) })
+  return Object.assign(seen, { subscription })
+}
 
 function withServer(body: (parts: ReturnType<typeof open>, world: AsyncWorld) => Promise<void>) {
   return simulateAsync({ peers: 2, connected: true }, async (world) => {
@@ -29,7 +35,7 @@ it('starts requests in order as handlers end, also one whose caller has left', (
   withServer(async ({ send, started }, world) => {
     const calls = [300, 400, 101, 102].map((ms) => send('sleep', ms))
     await world.sleep(100)
-    world.as(2, () => calls[0]?.subscription?.unsubscribe())
+    world.as(2, () => calls[0]?.subscription.unsubscribe())
     await world.sleep(100)
     expect(started).toEqual([300, 400])
     await world.sleep(500)
@@ -44,11 +50,11 @@ it('takes events and health checks while it is full, and times a waiting request
     world.as(2, () => client.emit('event', 'event'))
     await world.sleep(1_100)
     expect([ping.end === 'open', waiting.end, started]).toEqual([false, 'REQUEST_TIMEOUT', ['event']])
-    world.as(2, () => streams[0]?.subscription?.unsubscribe())
+    world.as(2, () => streams[0]?.subscription.unsubscribe())
     const later = send('sleep', 2)
     await world.sleep(100)
     expect([later.end, started]).toEqual(['complete', ['event', 2]])
-    world.as(2, () => streams[1]?.subscription?.unsubscribe())
+    world.as(2, () => streams[1]?.subscription.unsubscribe())
   }))
 
 it('finishes the waiting requests when it closes', () =>
