@@ -170,7 +170,7 @@ async function importZeromq(): Promise<Transport> {
   if (other !== undefined) {
     const found = `tcp:// and ipc:// do not work on ${other}, because ZeroMQ's addon crashes it`
     const schemes = `${other === 'Deno' ? 'tls://, ' : ''}nats:// or inproc://`
-    const advice = `use Node.js, or switch to ${schemes}`
+    const advice = `use Node.js, or createNode with ${schemes}`
     throw new ClusterError('TRANSPORT_UNAVAILABLE', `${found}: ${advice}`)
   }
   requireDescriptorsToLoad()

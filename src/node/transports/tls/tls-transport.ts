@@ -46,7 +46,8 @@ export function tlsSecretTransport(
   options: Partial<TlsTuning> = {},
 ): Transport {
   if ('bun' in process.versions || 'deno' in process.versions) {
-    const message = 'tls:// with a cluster secret works only on Node.js: use Node.js, or nats://'
+    const found = 'tls:// with a cluster secret works only on Node.js'
+    const message = `${found}: use Node.js, or createNode with nats://`
     throw new ClusterError('TRANSPORT_UNAVAILABLE', message)
   }
   const authenticator = secretAuthenticator(keyOf, pid)

@@ -46,8 +46,8 @@ const INPUT_OUTPUT: NondeterminismSource = {
 /** The schedulers of the library's own RxJS set no real timer in a simulation. */
 const RXJS_PROVIDER = /[/\\]rxjs[/\\].*[/\\](interval|timeout)Provider\./
 const SECOND_RXJS =
-  'the timer comes from another copy of RxJS than that of rx-cluster; find it with npm ls rxjs, ' +
-  'and install one version'
+  'RxJS has set a real timer, usually because the protocol imports another copy of RxJS than ' +
+  'rx-cluster does; check with npm ls rxjs, and install one version'
 
 /** Sources by the `async_hooks` type of the resource. Resources of console output are left out. */
 const SOURCES: Readonly<Record<string, NondeterminismSource>> = {
