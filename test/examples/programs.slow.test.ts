@@ -37,7 +37,7 @@ describe('npm run example', () => {
     hello = await linesOf(50_000, 'examples/run.js', 'hello')
   })
 
-  it('lists the examples', async () => {
+  it('lists the examples, whose names are released', async () => {
     const { stdout } = await execute(process.execPath, ['examples/run.js'], { cwd: ROOT })
     const names = [...stdout.matchAll(/^ {2}([\w-]+) {2}/gm)].map(([, name]) => name)
     expect(names).toEqual([

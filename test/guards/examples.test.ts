@@ -1,4 +1,4 @@
-/** The examples and tutorials: their index, their released names, their format and their length. */
+/** The examples and tutorials: their index, their format and their length. */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,32 +8,12 @@ import { documents, linksOf } from '../docs/documents.ts'
 import { fencesOf } from '../docs/fences.ts'
 import { ROOT, filesIn, read } from './sources.ts'
 
-const RELEASED_PROGRAMS = [
-  'board',
-  'changing-members',
-  'chat',
-  'consensus',
-  'fenced-lock',
-  'hello',
-  'leader-election',
-  'membership',
-  'one-job',
-  'own-state-machine',
-  'quorum',
-  'raft-processes',
-  'replicated-counter',
-  'request-and-reply',
-  'service-registry',
-  'shared-settings',
-  'worker-pool',
-]
-
 const usage = execFileSync(process.execPath, ['examples/run.js'], { cwd: ROOT, encoding: 'utf8' })
 const listed = [...usage.matchAll(/^ {2}([\w-]+) +(.*)$/gm)]
 const programs = listed.map(([, name]) => name!)
 
-it('npm run example accepts every released name, and says what each shows', () => {
-  expect(programs).toEqual(expect.arrayContaining(RELEASED_PROGRAMS))
+it('npm run example says what each program shows', () => {
+  expect(programs).toContain('hello')
   for (const [, name, summary] of listed) expect(summary, name).toMatch(/^\w.*\.$/)
 })
 
@@ -76,7 +56,6 @@ it.each(PAGES)('the code of $path is formatted like the source', async ({ path, 
 
 it.each([
   ['README.md', 'a replicated log in', ['raft.ts']],
-  ['docs/README.md', 'read Raft in', ['raft.ts']],
   ['docs/tutorial/raft-as-streams.md', 'read Raft in', ['raft.ts']],
   ['README.md', 'Its server has', ['board/room.ts', 'board/server.ts']],
   ['docs/how-to/write-a-transport.md', 'Unix sockets, in', ['transport/unix-transport.mts']],

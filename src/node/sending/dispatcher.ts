@@ -6,7 +6,7 @@
  * hard because it can end in many places: it may be invalid, find no peer, overflow a queue, expire,
  * be cancelled, or lose its peer or its node. A session only returns such entries, and this file
  * reports them. A report runs the application's code, which may send, remove a peer or close the
- * node at once. So each method brings its fields up to date before it reports anything.
+ * node at once. So a peer is removed from the fields before its dead letters are reported.
  *
  * A node has one dispatcher for its own outbox, the main one, and one for each channel. Those of
  * channels share the main one's encoder and buffers, dial only when they have something to send, and

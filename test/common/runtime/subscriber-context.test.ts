@@ -1,4 +1,4 @@
-import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource, createHook, executionAsyncResource } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { NEVER, Observable, Subject, of, range, take, tap } from 'rxjs'
 import { afterEach, expect, it } from 'vitest'
@@ -24,6 +24,21 @@ it('starts each run with the captured store, and leaves the store of its caller'
     }
   })
   expect(seen).toEqual(new Set(['captured']))
+})
+
+it('isolates runs where all stores are in one object, as on Node.js 24 without context frames', () => {
+  const STORES = Symbol('stores')
+  const stores = (resource = executionAsyncResource()) => ((resource as { [STORES]?: { user?: string } })[STORES] ??= {})
+  const hook = createHook({ init: (_id, _type, _trigger, resource) => void Object.assign(stores(resource), stores()) }).enable()
+  const [context, seen] = [currentContext(), new Set()]
+  for (let run = 0; run < RUNS; run++) {
+    context.runInAsyncScope(() => {
+      seen.add(stores().user)
+      stores().user = 'admin'
+    })
+  }
+  hook.disable()
+  expect(seen).toEqual(new Set([undefined]))
 })
 
 it.each([0, 3, RUNS])('forgets a storage that is first used after %i runs', (before) => {

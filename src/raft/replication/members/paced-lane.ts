@@ -96,8 +96,8 @@ export class PacedLane {
   /** Whether the last probes agree, with each other and with the receipts since. */
   #isSettled = false
   /**
-   * Data leaves while fewer bytes than these await a receipt. Invariant: it is `WINDOW.firstBytes`
-   * or lies between `WINDOW.minBytes` and `windowBytesMax`, of which the latter prevails.
+   * Data leaves while fewer bytes than these await a receipt. Invariant: unless it is
+   * `WINDOW.firstBytes`, it is at most `windowBytesMax`, and at least `WINDOW.minBytes` if that fits.
    */
   #windowBytes: number = WINDOW.firstBytes
   /** The largest window that the link has shown to bear in the present period. */
