@@ -9,6 +9,7 @@ import type { NodeEvent } from '../common/model/node-event.ts'
 import { PID_MAX } from '../common/model/pid.ts'
 import { access } from 'node:fs/promises'
 import { createNode } from '../node/create-node.ts'
+import { internalsOf } from '../node/node-internals.ts'
 import { dirname } from 'node:path'
 import {
   type DiscoveryOptions,
@@ -169,6 +170,7 @@ function printEvents(node: ClusterNode, format: LineFormat): { readonly count: n
   for (const [pid, { state, reason }] of node.links.value)
     if (state !== 'connecting') print({ type: 'link', pid, state, reason })
   node.events.subscribe(print)
+  internalsOf(node).peers.isDiscoveryPrinted = true
   return deadLetters
 }
 

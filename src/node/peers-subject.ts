@@ -33,7 +33,7 @@ export interface PeersParts {
   readonly rules: PeerRules
   readonly channels: Channels
   readonly shutdown: Shutdown
-  readonly events: Pick<NodeEvents, 'next' | 'report' | 'isObserved'>
+  readonly events: Pick<NodeEvents, 'next' | 'report' | 'isObserved' | 'errors'>
   /** Warns of a failure that no subscriber of the events would see. */
   readonly warn: (message: string) => void
 }
@@ -52,6 +52,8 @@ type PeersChange =
  * subscriber or reader.
  */
 export class PeersSubject extends LazySubject<Peers> {
+  /** Set by a command that prints the events of discovery, which then need no warning. */
+  isDiscoveryPrinted = false
   readonly #parts: PeersParts
   readonly #queue = new SerialQueue<PeersChange, PeersSubject>(PeersSubject.#run, this)
   /** Present from the first `addPeer` or `removePeer` on: 700 nodes know 699 peers each. */
@@ -263,7 +265,12 @@ export class PeersSubject extends LazySubject<Peers> {
 
   #reportDiscovery(event: DiscoveryEvent): void {
     const { events, warn } = this.#parts
-    if (!events.isObserved) warn(describeDiscovery(event))
+    const message = describeDiscovery(event)
+    // The rule of `NodeEvents.report`, except that a source has no caller to throw to.
+    if (!events.errors.isLogged && !this.isDiscoveryPrinted) {
+      if (events.isObserved) events.errors.warnOnce(message, message)
+      else warn(message)
+    }
     events.next(event)
   }
 

@@ -22,7 +22,7 @@ export interface DiscoveringNode {
   readonly links: { readonly value: Links }
   /** Emits when the node begins to close: then no source is needed any more. */
   readonly closing: Observable<unknown>
-  /** Emits an event of the node; warns where nothing subscribes to its events. */
+  /** Emits an event of the node, and warns of it unless the node has a log. */
   report(event: DiscoveryEvent): void
   /** Notes that a source is about to emit these peers. */
   found(pids: Iterable<Pid>): void

@@ -1,4 +1,4 @@
-/** What a joining node tells the application: as `discovery-failed` events, or else as warnings. */
+/** What a joining node tells the application: as `discovery-failed` events and as warnings. */
 import { remember } from '../../common/base/remember.ts'
 import { SourceReports } from '../source-reports.ts'
 import { ClusterError, type ErrorCode } from '../../common/model/cluster-error.ts'
