@@ -8,6 +8,7 @@ import {
   FLOW_RELEASE,
   JOIN_RELEASE,
   LATEST_RELEASE,
+  MAP_RELEASE,
   RELEASES,
   RETAIN_RELEASE,
   STORE_RELEASE,
@@ -66,7 +67,7 @@ const SCENARIOS = {
 
 /** @param {StoreCluster} cluster @param {string} release @param {string} transport */
 async function upgradeUnderTraffic(cluster, release, transport) {
-  const hasMaps = release.endsWith(LATEST_RELEASE)
+  const hasMaps = release.endsWith(MAP_RELEASE) || release.endsWith(LATEST_RELEASE)
   const retains = hasMaps || release.endsWith(RETAIN_RELEASE)
   await cluster.open(release, { transport, hasTraffic: true, retains, hasMaps })
   await cluster.exchange()
@@ -124,6 +125,7 @@ const SINCE_JOINING = {
 /** @type {Record<string, Record<string, Upgrade>>} By release and name; the longest come first. */
 const UPGRADES = {
   [LATEST_RELEASE]: SINCE_JOINING,
+  [MAP_RELEASE]: SINCE_JOINING,
   [RETAIN_RELEASE]: SINCE_JOINING,
   [JOIN_RELEASE]: SINCE_JOINING,
   [FLOW_RELEASE]: { ...UNDER_TRAFFIC, rollback: scenario('rollback', true) },
@@ -146,7 +148,7 @@ requests, refusals, streams, topics, presence and NestJS calls. No process may r
 packet or message. From ${JOIN_RELEASE}, a cluster of joinCluster is also replaced and rolled back, over
 ZeroMQ and over TLS with the secret. No call may fail, and its job may never run twice.
 From ${RETAIN_RELEASE}, the replicas also share a retained topic, whose history must outlive them all.
-From ${LATEST_RELEASE}, each also follows a retainedMap, which must be complete and show every clearing.
+From ${MAP_RELEASE}, each also follows a retainedMap, which must be complete and show every clearing.
 
 Then compiles and runs the examples of each release against this build. From ${JOIN_RELEASE} on, it
 also compiles the typed samples of the release's manual.

@@ -1,5 +1,5 @@
 /** Compiles and runs the examples and README samples of a release, unchanged, against this build. */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { StepFailure } from '../steps.js'
 import { TSC, dependOnThisBuild, extract } from './releases.js'
@@ -59,6 +59,7 @@ EXAMPLES.b3f46108 = {
 const { 'readme-2.test': __, ...sinceJoining } = EXAMPLES.b3f46108
 EXAMPLES.cf52dfcf = { ...sinceJoining, 'raft-processes 600': /applied the same 600 entries/ }
 EXAMPLES['3d6b6cf2'] = EXAMPLES.cf52dfcf
+EXAMPLES.b2c1d4b9 = EXAMPLES.cf52dfcf
 
 /**
  * @param {import('../steps.js').Check} check
@@ -75,7 +76,9 @@ export async function checkPrograms(check, commit, atOnce = EXAMPLES_AT_ONCE) {
         const options = { cwd, env: { TMPDIR: cwd, NO_COLOR: '1' }, timeoutMs: 120_000 }
         const runner = name.endsWith('.test') ? ['node_modules/vitest/vitest.mjs', 'run'] : []
         const [file, ...args] = name.split(' ')
-        const out = await check.execute(process.execPath, [...runner, `out/${file}.js`, ...args], options)
+        // From b2c1d4b9 on, each program is a folder.
+        const path = existsSync(join(cwd, `out/${file}/main.js`)) ? `${file}/main` : file
+        const out = await check.execute(process.execPath, [...runner, `out/${path}.js`, ...args], options)
         if (!expected.test(out)) throw new StepFailure(`expected ${expected} in:\n${out}`)
       })
     }
@@ -102,7 +105,7 @@ async function compile(check, commit) {
   const project = {
     extends: './tsconfig.json',
     compilerOptions: { noEmit: false, paths: {}, rootDir: 'examples', outDir: 'out' },
-    include: ['examples/*.ts'],
+    include: ['examples/*.ts', ...Object.keys(EXAMPLES[commit]).map((name) => `examples/${name.split(' ')[0]}/*.ts`)],
     exclude: 'membership' in EXAMPLES[commit] ? [] : ['examples/membership.ts'],
   }
   writeFileSync(join(cwd, 'project.json'), JSON.stringify(project))

@@ -13,8 +13,17 @@ export const JOIN_RELEASE = 'b3f46108'
 /** The first release with retained topics. */
 export const RETAIN_RELEASE = 'cf52dfcf'
 /** The first release with `retainedMap`. */
-export const LATEST_RELEASE = '3d6b6cf2'
-export const RELEASES = ['e7af05f', STORE_RELEASE, FLOW_RELEASE, JOIN_RELEASE, RETAIN_RELEASE, LATEST_RELEASE]
+export const MAP_RELEASE = '3d6b6cf2'
+export const LATEST_RELEASE = 'b2c1d4b9'
+export const RELEASES = [
+  'e7af05f',
+  STORE_RELEASE,
+  FLOW_RELEASE,
+  JOIN_RELEASE,
+  RETAIN_RELEASE,
+  MAP_RELEASE,
+  LATEST_RELEASE,
+]
 
 /** A build is named by the folder that holds its `dist`. */
 export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))

@@ -16,7 +16,7 @@ import { VALUES, fixture } from './fixtures.ts'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
 
-describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2'])('a recording of %s', (release) => {
+describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9'])('a recording of %s', (release) => {
   it('has every event and limit', () => {
     const recording = parseRecording(textOf(release))
     expect(recording).toMatchObject({ pid: 1, cluster: 'fixture', peers: [{ pid: 2 }, { pid: 3 }] })
@@ -44,7 +44,7 @@ describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6c
   })
 })
 
-it.each(['d40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2'])('replays the streams and topics of %s as the same', (release) => {
+it.each(['d40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9'])('replays the streams and topics of %s as the same', (release) => {
   const isNumber = (value: unknown): value is number => typeof value === 'number'
   const Count = defineStream({ name: 'count', request: isNumber, value: isNumber })
   const News = defineTopic({ name: 'news', value: isNumber })

@@ -26,7 +26,7 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2']
+const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9']
 const LIST = {
   initial: () => ({ items: [] as unknown[] }),
   apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
@@ -90,6 +90,18 @@ it.each(RELEASES)(
   },
 )
 
+it.each(['closed', 'crashed'])('lets the keys in a %s folder of b2c1d4b9 expire', async (name) => {
+  const { open, path } = await unpack('b2c1d4b9')
+  execFileSync('tar', ['-xzf', fixture('b2c1d4b9/expiring.tar.gz'), '-C', path])
+  const [node, options] = await open('store', 1, [1])
+  const store = openStore(node, { ...options, storage: fileStorage(join(path, name)) })
+  const keys = async () => (await first(store.list(''))).map(({ key }) => key)
+  const lasting = ['snapshot/kept', 'snapshot/long', 'tail/kept', 'tail/long']
+  expect(await keys()).toEqual([...lasting, 'snapshot/short', 'tail/short'].toSorted())
+  await expect.poll(keys, { timeout: 20_000 }).toEqual(lasting)
+  expect(await first(store.get('tail/long'))).toMatchObject({ lease: expect.any(Number) })
+})
+
 it.each(RELEASES)("opens the folder of an application's state machine of %s", async (release) => {
   const [node, options] = await (await unpack(release)).open('list', 1, [1])
   const replica = openReplica(node, { ...options, machine: LIST })
@@ -114,6 +126,7 @@ it.each([
   ['b3f46108', 2],
   ['cf52dfcf', 2],
   ['3d6b6cf2', 2],
+  ['b2c1d4b9', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

@@ -7,6 +7,7 @@ import * as library from '../../src/index.ts'
 import * as testing from '../../src/testing.ts'
 import { COMMANDS } from '../testing/marbles/commands/registry.ts'
 import { VALUES, fixture } from './fixtures.ts'
+import { runnerTestsOf, runnerVerdict } from './fixtures/runner-tests.js'
 import { callsUnder, marbleCommandsOf, paymentsOf, scenariosOf, verdictOf } from './fixtures/scenarios.js'
 import { lastingScenariosOf, searchOf, strictScenariosOf } from './fixtures/strict-scenarios.js'
 
@@ -25,6 +26,7 @@ describe.each([
   ['b3f46108', COMMANDS],
   ['cf52dfcf', marbleCommandsOf(library, testing)],
   ['3d6b6cf2', marbleCommandsOf(library, testing)],
+  ['b2c1d4b9', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
@@ -47,16 +49,24 @@ describe.each([
   })
 })
 
-it.each(['cf52dfcf', '3d6b6cf2'])('reads and continues the log of %s', async (release) => {
+it.each(['cf52dfcf', '3d6b6cf2', 'b2c1d4b9'])('reads and continues the log of %s', async (release) => {
   const opened = library.durableLog<unknown>(NODE, statesOf(release))
   expect(await firstValueFrom(opened.pipe(switchMap((log) => log.append(['new']))))).toBe(5)
   const content = await firstValueFrom(opened.pipe(map((log) => [log.firstIndex, log.slice(2)])))
   expect(content).toEqual([2, [VALUES, { term: 2n ** 60n }, 'last', 'new']])
 })
 
-it.each([...linesOf('cf52dfcf/lanes.jsonl'), ...linesOf('3d6b6cf2/lanes.jsonl')])('hits the same calls of a fake with $network', async ({ network, calls }) => {
+it.each([...linesOf('cf52dfcf/lanes.jsonl'), ...linesOf('3d6b6cf2/lanes.jsonl'), ...linesOf('b2c1d4b9/lanes.jsonl')])('hits the same calls of a fake with $network', async ({ network, calls }) => {
   expect(await callsUnder(testing, network)).toEqual(calls)
 })
+
+it.each(linesOf('b2c1d4b9/runners.jsonl'))(
+  'a test on $runner that expects $answer still $verdict',
+  async ({ runner, answer, verdict }) => {
+    const tests: Record<string, unknown> = runnerTestsOf(library, testing)
+    expect(await runnerVerdict(tests[runner], answer)).toBe(verdict)
+  },
+)
 
 it('has saved plans of 3d6b6cf2 with each lasting fault and each fault of timing', () => {
   const decisive = linesOf('3d6b6cf2/plans.jsonl').filter(({ faulty, correct }) => faulty === 'fails' && correct !== 'fails')
