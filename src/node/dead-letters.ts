@@ -46,13 +46,12 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
   /** The generation of the dead letter being emitted: 0 if no other dead letter has caused it. */
   #generation: number | undefined
   #chained = 0
-  #warned = false
-  readonly #warnedMistakes = new Set<DeadReason>()
+  readonly #warned = new Set<DeadReason>()
   #warnedOfLoop = false
 
   /**
    * @param node stands in the messages of `rx-cluster:dead-letter`
-   * @param warn called for the first loss that nothing receives, and for the first mistake of each reason
+   * @param warn called once per reason: for a loss that nothing receives, and for a mistake
    * @param onLoop called for the first one that is only counted, to end a loop
    */
   constructor(
@@ -79,18 +78,14 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     const counts = this.#counts[outcome]
     counts.set(reason, (counts.get(reason) ?? 0) + 1)
     // A protocol that expects losses ignores its dead letters, but no retry repairs a mistake.
-    const isMistake = MISTAKEN_REASONS.has(reason)
-    if (isMistake && !isKnown && !this.#warnedMistakes.has(reason)) {
-      this.#warnedMistakes.add(reason)
+    const isReceived =
+      this.#parent?.all.observed === true || this.observed || CHANNELS.deadLetter.hasSubscribers
+    const isNews = MISTAKEN_REASONS.has(reason) || !(isReceived || EXPECTED_REASONS.has(reason))
+    if (isNews && !isKnown && !this.#warned.has(reason)) {
+      this.#warned.add(reason)
       this.#warn(fate)
     }
-    if (this.#parent?.all.observed === true) return true
-    if (this.observed || CHANNELS.deadLetter.hasSubscribers) return true
-    if (!this.#warned && !isKnown && !isMistake && !EXPECTED_REASONS.has(reason)) {
-      this.#warned = true
-      this.#warn(fate)
-    }
-    return false
+    return isReceived
   }
 
   /** Returns the number of dead letters for each reason and outcome that has occurred. */

@@ -1,4 +1,5 @@
 /** What a log says about the events and dead letters of a node. */
+import { isBug } from '../common/handlers/failure-reports.ts'
 import type { DeadLetter } from '../common/model/dead-letter.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
 import type { TallyType } from '../common/ports/tallies.ts'
@@ -65,8 +66,8 @@ export function recordOfCall(
   code: string,
   err?: unknown,
 ): LogRecord {
-  const isBug = side === 'provider' && code === 'HANDLER_FAILED' && err !== undefined
-  const fields = { side, kind, name, reason: code, ...(isBug && { err }) }
+  const hasStack = side === 'provider' && err !== undefined && isBug(err)
+  const fields = { side, kind, name, reason: code, ...(hasStack && { err }) }
   return { level: 'warn', text: 'call failed', fields }
 }
 

@@ -21,6 +21,7 @@ import {
 } from './log-records.ts'
 import { findFlow } from '../services/flow/flow.ts'
 import { servicesBehind, servicesOf } from '../common/ports/node-services.ts'
+import { textProperty } from '../common/base/thrown-text.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { RepeatLimit } from './repeat-limit.ts'
 import { replicasOfNode } from '../raft/replication/admin/node-replicas.ts'
@@ -114,7 +115,13 @@ export function logRecords(
   }
   log.add(
     servicesBehind(node)?.errors.unmetered.subscribe(({ name, error }) =>
-      limit.add(recordOfCall({ side: 'provider', kind: 'request', name }, 'HANDLER_FAILED', error)),
+      limit.add(
+        recordOfCall(
+          { side: 'provider', kind: 'request', name },
+          textProperty(error, 'code') ?? 'HANDLER_FAILED',
+          error,
+        ),
+      ),
     ),
   )
   log.add(

@@ -1,5 +1,6 @@
 /** What each public call does if it is awaited or returned from an async function. */
 import { existsSync, mkdirSync, statSync } from 'node:fs'
+import { runInThisContext } from 'node:vm'
 import * as rxjs from 'rxjs'
 import {
   NEVER,
@@ -11,11 +12,11 @@ import {
   of,
   retry,
 } from 'rxjs'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { StateFolder } from '../../src/common/files/state-folder.ts'
-import { warnedCalls } from '../../src/common/runtime/awaited-calls.ts'
+import { warnedCalls } from '../../src/common/runtime/unused-calls.ts'
 import * as dashboard from '../../src/dashboard.ts'
 import * as discovery from '../../src/discovery.ts'
 import * as rx from '../../src/index.ts'
@@ -23,7 +24,15 @@ import { ClusterClient } from '../../src/nestjs.ts'
 import * as raft from '../../src/raft.ts'
 import { simulateAsync } from '../../src/testing.ts'
 import { read } from '../guards/sources.ts'
-import { COUNTER, collectWarnings, nextTurn, openNodes, opened, replicaOn, storeOn } from './kit.ts'
+import {
+  COUNTER,
+  afterGrace,
+  collectWarnings,
+  openNodes,
+  opened,
+  replicaOn,
+  storeOn,
+} from './kit.ts'
 
 const Ask = rx.defineRequest({ name: 'ask', request: z.any(), reply: z.any() })
 const Rows = rx.defineStream({ name: 'rows', request: z.any(), value: z.any() })
@@ -197,7 +206,7 @@ describe.each(Object.entries(HABITS))('a call that is %s', (_, habit) => {
       }
       for (const form of [() => call(parts), piped]) {
         warnedCalls.clear()
-        for (let round = 0; round < 2; round++) await habit(form).then(nextTurn)
+        for (let round = 0; round < 2; round++) await habit(form).then(afterGrace)
         expect(warnings.splice(0), name).toEqual([
           expect.stringMatching(/was awaited or .*\n.*calls\.test\.ts:\d+/),
         ])
@@ -214,7 +223,7 @@ describe.each(Object.entries(HABITS))('a call that is %s', (_, habit) => {
     const [call, hasEffect] = row(parts)
     await habit(() => call)
     expect(await hasEffect()).toBe(true)
-    await nextTurn()
+    await afterGrace()
     expect(warnings).toEqual([])
   })
 
@@ -222,7 +231,7 @@ describe.each(Object.entries(HABITS))('a call that is %s', (_, habit) => {
     const parts = await setUp()
     const warnings = collectWarnings()
     for (const [name, call] of Object.entries(OBSERVES)) {
-      await habit(() => call(parts)).then(nextTurn)
+      await habit(() => call(parts)).then(afterGrace)
       expect([warnings, 'then' in (call(parts) as object)], name).toEqual([[], false])
     }
   })
@@ -268,7 +277,7 @@ describe('a call that passes through a promise', () => {
     await first(started)
     await started
     await first(rxjs.of({ pid: 2 }).pipe(await (async () => rx.quorum(1))()))
-    await nextTurn()
+    await afterGrace()
     expect([runs, warnings]).toEqual([4, []])
   })
 
@@ -289,12 +298,94 @@ describe('a call that passes through a promise', () => {
     await node.bound()
     const emit = vi.spyOn(process, 'emit').mockReturnValue(true as never)
     for (const listener of process.listeners('exit')) if (!others.includes(listener)) listener(0)
-    const { calls } = emit.mock
+    const calls = emit.mock.calls.filter(([event]) => event !== ('removeListener' as string))
     emit.mockRestore()
     expect(calls).toMatchObject([
       ['warning', { name: 'ClusterWarning', message: expect.stringMatching(/^bound was/) }],
     ])
   })
+})
+
+describe('the warning of await', () => {
+  it('gives each call 5 s, and appears once per place', async () => {
+    const [node] = await openNodes(1)
+    const warnings = collectWarnings()
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    onTestFinished(() => void vi.useRealTimers())
+    for (let round = 0; round < 1_000; round++) await node.bound()
+    vi.advanceTimersByTime(4_000)
+    const late = await node.ready()
+    await node.bound()
+    vi.advanceTimersByTime(999)
+    expect(warnings).toEqual([])
+    vi.advanceTimersByTime(4_000)
+    expect(warnings).toHaveLength(1)
+    late.subscribe()
+    vi.advanceTimersByTime(60_000)
+    expect(warnings.map((text) => text.split(' ')[0])).toEqual(['bound', 'bound'])
+  })
+
+  const awaitingIn = (filename: string) => runInThisContext('async (call) => void (await call)', { filename })
+
+  it('names up to 100 places', async () => {
+    const [node] = await openNodes(1)
+    const warnings = collectWarnings()
+    for (let place = 0; place < 150; place++) await awaitingIn(`/app/${place}.js`)(node.bound())
+    await afterGrace()
+    expect([warnings.length, warnings[99]]).toEqual([100, expect.stringContaining('/app/99.js')])
+  })
+
+  it('does not appear if a framework looks for then', async () => {
+    const [node] = await openNodes(1)
+    const warnings = collectWarnings()
+    for (const call of [node.bound(), node.closing, rx.quorum(1)])
+      await awaitingIn('/app/node_modules/container/index.js')(call)
+    await afterGrace()
+    expect(warnings).toEqual([])
+  })
+
+  it.each([
+    ['store.lock', 'use withLock'],
+    ['store.put', 'use firstValueFrom'],
+    ['node.deliver to all', 'use lastValueFrom'],
+    ...['store.lease', 'store.singleton', 'handle', 'serve', 'durableState', 'durableLog', 'track']
+      .concat('onOneNode', 'whileLeader', 'replyWith', 'serveDashboard')
+      .map((name) => [name, 'use subscribe(), and stay']),
+  ])('for %s says: %s', async (name, advice) => {
+    const parts = await setUp()
+    const warnings = collectWarnings()
+    await WARNS[name]!(parts)
+    await afterGrace()
+    expect(warnings).toEqual([expect.stringContaining(advice)])
+  })
+})
+
+it('only a call that await waits for has a then', async () => {
+  const parts = await setUp()
+  const hasThen = (call: unknown) => 'then' in (call as object)
+  expect(Object.keys(WARNS).filter((name) => hasThen(WARNS[name]!(parts)))).toEqual([])
+  for (const row of Object.values(TAKES_EFFECT)) {
+    const [call] = row(parts)
+    expect(hasThen(call)).toBe(true)
+    await call
+  }
+})
+
+it('a frozen call runs', async () => {
+  const { node, peer, store } = await setUp()
+  rx.handle(peer, Ask, () => 7).subscribe()
+  expect(await first(Object.freeze(rx.request(node, 2, Ask, 0)))).toMatchObject({ msg: 7 })
+  expect(await first(Object.freeze(store.put('k', 1)))).toMatchObject({ revision: 1 })
+})
+
+it('a lock that is released within its own emission warns once', async () => {
+  const { store } = await setUp()
+  const warnings = collectWarnings()
+  await first(store.lock('l', { ttlMs: 1_000 }).pipe(rxjs.delay(1)))
+  expect(warnings).toEqual([])
+  await first(store.lock('l', { ttlMs: 1_000, waitMs: 1_000 }))
+  await first(store.lock('l', { ttlMs: 1_000 }))
+  expect(warnings).toEqual([expect.stringMatching(/"l" was released as soon as .* use withLock/)])
 })
 
 it('update and withLock have catch and finally, which share one run', async () => {
@@ -317,12 +408,12 @@ describe('a durable change', () => {
     const { state, folder } = await setUp()
     const warnings = collectWarnings()
     expect(await first(await state.save(1).pipe(map((value) => value + 1)))).toBe(2)
-    await nextTurn()
+    await afterGrace()
     expect(warnings).toEqual([])
     const { ino } = statSync(`${folder}/protocol.state`)
     await state.save(2).pipe(map(() => expect.unreachable()))
     expect(statSync(`${folder}/protocol.state`).ino).not.toBe(ino)
-    await nextTurn()
+    await afterGrace()
     expect(warnings).toEqual([
       expect.stringMatching(/^the pipe of a durable change .*\n.*calls\.test\.ts/),
     ])

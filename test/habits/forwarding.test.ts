@@ -28,6 +28,18 @@ it('each forwarded request gets its own reply', async () => {
   expect(replies.map(({ msg }) => msg)).toEqual([3, 4])
 })
 
+it('the reply to a forwarded request answers its original id', async () => {
+  const [leader, follower, ...clients] = await openNodes(4)
+  leader.inbox.pipe(replyWith(leader, ({ msg }) => msg)).subscribe()
+  follower.inbox.subscribe(async (asked) => {
+    const answer = await first(request(follower, { ...asked, pid: 1 }))
+    follower.outbox.next({ ...answer, pid: asked.pid })
+  })
+  const numbers = [0, 1, 2, 3, 4, 5]
+  const ask = (msg: number) => first(request(clients[msg % 2]!, { pid: 2, msg }))
+  expect((await Promise.all(numbers.map(ask))).map(({ msg }) => msg)).toEqual(numbers)
+})
+
 it("a request keeps an id of its caller's own", async () => {
   const [caller, peer] = await openNodes(2)
   peer.inbox.pipe(replyWith(peer, ({ msgId }) => msgId)).subscribe()

@@ -2,7 +2,7 @@
 import { type Observable, firstValueFrom } from 'rxjs'
 import { onTestFinished, vi } from 'vitest'
 import { tempFolder } from '../../harness/temp-folder.js'
-import { warnedCalls } from '../../src/common/runtime/awaited-calls.ts'
+import { warnOfAwaitedCalls, warnedCalls } from '../../src/common/runtime/unused-calls.ts'
 import { type ClusterNode, type NodeOptions, createNode } from '../../src/index.ts'
 import { type StateMachine, fileStorage, openReplica, openStore } from '../../src/raft.ts'
 
@@ -55,5 +55,8 @@ export const opened = <T>(source: Observable<T>) =>
   new Promise<T>((next, error) => source.subscribe({ next, error }))
 
 export const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
+
+/** As if the time to subscribe had passed for every awaited call. */
+export const afterGrace = () => nextTurn().then(() => warnOfAwaitedCalls(undefined, true))
 
 export const until = (holds: () => unknown) => vi.waitUntil(holds, { timeout: 30_000, interval: 5 })

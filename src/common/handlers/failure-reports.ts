@@ -21,12 +21,22 @@ export interface ReportedHandler {
   readonly hasMeter: boolean
 }
 
-/** Shows the stack of a `HANDLER_FAILED` at its provider, since no stack reaches the caller. */
+/** Returns whether a handler's error is a bug: it has no code, or comes from Node.js itself. */
+export function isBug(error: unknown): boolean {
+  const code = textProperty(error, 'code') ?? 'HANDLER_FAILED'
+  return (
+    code === 'HANDLER_FAILED' ||
+    code.startsWith('ERR_') ||
+    textProperty(error, 'syscall') !== undefined
+  )
+}
+
+/** Shows the stack of a bug at its provider, since no stack reaches the caller. */
 export function reportHandlerFailure(handler: ReportedHandler, error: unknown): void {
   const { mailbox, name, project, failed, hasMeter } = handler
   const services = servicesBehind(mailbox)
   const code = textProperty(error, 'code') ?? 'HANDLER_FAILED'
-  if (services === undefined || code !== 'HANDLER_FAILED') return
+  if (services === undefined || !isBug(error)) return
   const { errors, tallies } = services
   if (tallies?.expected.has(code) === true) return
   if (!hasMeter) errors.unmetered.next({ name: name ?? 'replyWith', error })

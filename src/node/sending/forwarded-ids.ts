@@ -14,9 +14,9 @@ export function watchForwardedIds(
     if (hasWarned || origin === (first ??= origin)) return
     hasWarned = true
     environment.warn?.(
-      `node ${pid} has forwarded envelopes of two senders with their msgIds, which may be equal, ` +
-        'so dedupe may drop distinct messages and replies may be mixed up: forward ' +
-        '{ pid, msg: envelope.msg } instead of { ...envelope, pid }',
+      `node ${pid} has forwarded envelopes of two senders, or of one that has restarted, ` +
+        'with their msgIds, which may be equal, so dedupe may drop distinct messages and replies ' +
+        'may be mixed up: forward { pid, msg: envelope.msg } instead of { ...envelope, pid }',
     )
   }
 }

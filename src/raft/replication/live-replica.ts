@@ -246,13 +246,13 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   /** See `Proposer.upkeep`. */
-  upkeep(command: Command): Observable<Applied<Command, Result>> {
-    return this.#commands.proposer.upkeep(command)
+  upkeep(command: Command, keys?: readonly string[]): Observable<Applied<Command, Result>> {
+    return this.#commands.proposer.upkeep(command, keys)
   }
 
   /** See `Proposer.submit`. */
-  submit(command: Command): Observable<{ readonly result: Result }> {
-    return this.#commands.proposer.submit(command)
+  submit(command: Command, keys?: readonly string[]): Observable<{ readonly result: Result }> {
+    return this.#commands.proposer.submit(command, keys)
   }
 
   propose(command: Command): Observable<Applied<Command, Result>> {

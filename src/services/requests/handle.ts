@@ -140,7 +140,7 @@ const OPTIONS = {
  * ```
  *
  * Requests are only answered while the result is subscribed to. Each subscription sends its own
- * replies, so subscribe only once, and not with the outbox.
+ * replies, so subscribe only once, and not with the outbox. A second handler causes a warning.
  *
  * If a request does not match the schema, the caller receives an error reply with the code
  * `REQUEST_INVALID`. If the handler throws, the caller receives the error's code and message. In

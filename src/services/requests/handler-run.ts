@@ -23,6 +23,7 @@ import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { Answer, type AnswerOptions, type ReplySink } from './answer.ts'
 import { EnvelopeSink, type InboxReplier, StreamSink, errorReply } from './reply-sinks.ts'
 import type { RequestDefinition } from './request-definition.ts'
+import { listHandler } from './handler-list.ts'
 import { isRequestMessage } from './request-message.ts'
 
 /** This many sources that go on after their first reply cause a warning. */
@@ -111,6 +112,9 @@ export class HandlerRun {
     subscriber.add(() => this.#abortAll())
     this.#provide()
     if (subscriber.closed) return
+    const unlist = listHandler(mailbox, this.#setup.definition.name)
+    subscriber.add(unlist)
+    this.#draining.subscribe(unlist)
     subscriber.add(
       mailbox.inbox.subscribe({ next: (one) => this.#onEnvelope(one), error, complete: drain }),
     )

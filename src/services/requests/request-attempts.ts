@@ -8,6 +8,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { Link } from '../../common/model/peer.ts'
 import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
 import { contextForOneRun } from '../../common/runtime/subscriber-context.ts'
+import { keepFirstValue } from './first-value.ts'
 import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests, type RequestHandle, type Requester } from './pending-requests.ts'
 import { remoteError } from '../flow/streams/handler-error.ts'
@@ -32,6 +33,7 @@ export interface AttemptOptions {
   readonly signal: AbortSignal | undefined
   /** The name of the request's definition, for error messages. */
   readonly name: string | undefined
+  readonly hasRetries: boolean
 }
 
 /**
@@ -44,6 +46,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
   readonly #mailbox: RequestMailbox
   readonly #outgoing: OutgoingEnvelope
   readonly #options: AttemptOptions
+  /** The contents of the first attempt, if a later one may send them again. */
+  readonly #contents: (() => Pick<OutgoingEnvelope, 'msg' | 'headers'>) | undefined
   readonly #handle: RequestHandle
   readonly #deadlines: Deadlines
   /** The subscription's async context. A request ends once, so the context needs no copies. */
@@ -74,8 +78,12 @@ export class RequestAttempts implements Requester, PeerWatcher {
   ) {
     this.#subscriber = subscriber
     this.#mailbox = mailbox
-    this.#outgoing = outgoing
+    this.#outgoing = options.hasRetries ? { ...outgoing } : outgoing
     this.#options = options
+    if (options.hasRetries && !outgoing.transfer?.length) {
+      const { msg, headers } = outgoing
+      this.#contents = keepFirstValue({ msg, ...(headers && { headers }) })
+    }
     this.#receipts = mailbox.deliver(outgoing)
     const msgId = outgoing.msgId ?? this.#receipts.msgId
     const pending = PendingRequests.of(mailbox)
@@ -181,7 +189,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
       this.onError(new ClusterError('PEER_DOWN', message))
       return false
     }
-    this.#receipts = this.#mailbox.deliver({ ...this.#outgoing, msgId })
+    this.#receipts = this.#mailbox.deliver({ ...this.#outgoing, ...this.#contents?.(), msgId })
     return true
   }
 

@@ -1,5 +1,5 @@
 /** The creation function `request`. */
-import { catchError, defer, Observable, tap, throwError } from 'rxjs'
+import { catchError, defer, map, Observable, tap, throwError } from 'rxjs'
 import type { MonoTypeOperatorFunction, SchedulerLike, Subscriber } from 'rxjs'
 import type { Random } from '../../common/base/seeded-random.ts'
 import {
@@ -158,7 +158,7 @@ export interface DefinedRequestOptions extends RequestOptions {
  * A retry normally just waits again. It resends the request, with the same `msgId`, only in these
  * cases: after `NOT_DELIVERED`, after `handle` refused the request because it was full or draining,
  * or when the peer comes back as a new process. In the last case, the request is resent
- * immediately, with the current contents of `msg`. If the peer is lost and is still not back after
+ * immediately. Every retry sends the value of the first attempt. If the peer is lost and is still not back after
  * the last attempt, the error is `PEER_DOWN`.
  *
  * One incarnation of a peer therefore never runs a request twice, unless the peer's address
@@ -179,7 +179,8 @@ export interface DefinedRequestOptions extends RequestOptions {
  *   the object has no `consumeReplies`, or its `deliver` returns no `msgId`, replies are read from
  *   `inbox`, and up to 1,024 replies from the peer are buffered until the receipt arrives
  * @param outgoing the request envelope, addressed to one peer. `BROADCAST` fails with
- *   `NOT_DELIVERED`. A received envelope, which has an `incarnation`, gets a new `msgId`
+ *   `NOT_DELIVERED`. A received envelope, which has an `incarnation`, travels with a new
+ *   `msgId`, and the reply's `re` is its original one
  * @param options the timeout, in milliseconds, and the retries
  * @see {@link replyWith} answers requests.
  * @see {@link quorum} collects the answers to a broadcast.
@@ -284,19 +285,19 @@ function sendToService(
   }
   const isHandled = (): boolean => flow.providers.handles(service, channel as string)
   // The outbox refuses the own pid with a dead letter, unless the mailbox is `withSelf`.
-  const toInbox = (inboxOptions: DefinedRequestOptions): Observable<Envelope> =>
-    sendToInbox(mailbox, target, name, value, inboxOptions).pipe(
+  const toInbox = (sent: unknown, inboxOptions: DefinedRequestOptions): Observable<Envelope> =>
+    sendToInbox(mailbox, target, name, sent, inboxOptions).pipe(
       catchError((error: unknown) => {
         throw isClusterError(error, 'NOT_DELIVERED')
           ? unhandledError(target, name, channel, error)
           : error
       }),
     )
-  const toService = serviceRequest(mailbox, flow, call, retryOf(options), () =>
-    isHandled() ? undefined : toInbox({ ...options, retry: 0 }),
+  const toService = serviceRequest(mailbox, flow, call, retryOf(options), (sent) =>
+    isHandled() ? undefined : toInbox(sent.value, { ...options, headers: sent.headers, retry: 0 }),
   )
   return defer(() =>
-    mailbox.peers.value.has(target) && !isHandled() ? toInbox(options) : toService,
+    mailbox.peers.value.has(target) && !isHandled() ? toInbox(value, options) : toService,
   )
 }
 
@@ -338,7 +339,13 @@ function send(
         ),
     )
   }
-  const attemptOptions = { timeoutMs, scheduler, name, signal: options.signal }
+  const attemptOptions = {
+    timeoutMs,
+    scheduler,
+    name,
+    signal: options.signal,
+    hasRetries: retryOperator !== undefined,
+  }
   const replyTo = (envelope: OutgoingEnvelope, subscriber: Subscriber<Envelope>): void => {
     const attempts = new RequestAttempts(subscriber, mailbox, envelope, attemptOptions)
     subscriber.add(attempts)
@@ -362,11 +369,15 @@ function send(
       new Observable((traced) => replyTo(envelope, traced))
     traceSubscriptions(OPERATIONS.request, operation, replies).subscribe(subscriber)
   }
-  return new Observable((subscriber) => {
+  const answers = new Observable<Envelope>((subscriber) => {
     const late = servicesOf(mailbox)?.late
     if (late?.isClosed === true) late.end(() => subscriber.closed || start(subscriber))
     else start(subscriber)
   })
+  // The caller does not know the id that replaces a forwarded one.
+  const { msgId: re, incarnation } = outgoing as Partial<Envelope>
+  if (incarnation === undefined || re === undefined) return answers
+  return answers.pipe(map((answer) => ({ ...answer, re })))
 }
 
 /** The `msgId` of a received envelope is unique only among those of its first sender. */

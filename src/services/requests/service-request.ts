@@ -19,6 +19,7 @@ import type { Envelope, ReplyError } from '../../common/model/envelope.ts'
 import { timeoutWithin, untilAborted } from '../../common/handlers/call-signal.ts'
 import { traceCall } from '../../common/handlers/trace-calls.ts'
 import type { FlowRequest } from '../../common/ports/flow-port.ts'
+import { keepFirstValue } from './first-value.ts'
 
 /** A request, with its options. */
 export interface ServiceRequest extends FlowRequest {
@@ -49,18 +50,17 @@ export function serviceRequest(
   { calls }: Flow,
   request: ServiceRequest,
   retry: MonoTypeOperatorFunction<Envelope | Final> | undefined,
-  unhandled?: () => Observable<Envelope> | undefined,
+  unhandled?: (sent: ServiceRequest) => Observable<Envelope> | undefined,
 ): Observable<Envelope> {
-  const { target, service, value, timeoutMs, scheduler, idempotent, maxAttempts, channel, meter } =
-    request
+  const { target, service, timeoutMs, scheduler, idempotent, maxAttempts, channel, meter } = request
   const history: History = { wasTooLate: false }
-  const attempt = (shared?: Attempts): Observable<Envelope> =>
-    traceCall(mailbox, request, (subscriber, headers) =>
+  const attempt = (sent: ServiceRequest, shared?: Attempts): Observable<Envelope> =>
+    traceCall(mailbox, sent, (subscriber, headers) =>
       calls.start(
         {
           target,
           service,
-          value,
+          value: sent.value,
           headers,
           timeoutMs: timeoutWithin(timeoutMs, request.signal),
           scheduler,
@@ -81,18 +81,26 @@ export function serviceRequest(
         subscriber,
       ),
     ) as Observable<Envelope>
-  if (retry === undefined) return unhandled ? defer(() => unhandled() ?? attempt()) : attempt()
+  if (retry === undefined)
+    return unhandled ? defer(() => unhandled(request) ?? attempt(request)) : attempt(request)
   return defer(() => {
     const attempts: Attempts = { left: maxAttempts }
     let tried = 0
-    const called = untilAborted(attempt(attempts), request.signal, 'repeated').pipe(
-      catchError((error: Error) => {
-        const isNewProvider = tried < (tried = attempts.tried?.size ?? 0)
-        if (mayRepeat(error, request, attempts, isNewProvider)) throw error
-        return of({ final: error })
-      }),
-    )
-    return defer(() => unhandled?.() ?? called).pipe(
+    const contents = keepFirstValue({ value: request.value, headers: request.headers })
+    let isFirst = true
+    const call = (sent: ServiceRequest): Observable<Envelope | Final> =>
+      untilAborted(attempt(sent, attempts), request.signal, 'repeated').pipe(
+        catchError((error: Error) => {
+          const isNewProvider = tried < (tried = attempts.tried?.size ?? 0)
+          if (mayRepeat(error, request, attempts, isNewProvider)) throw error
+          return of({ final: error })
+        }),
+      )
+    return defer(() => {
+      const sent = isFirst ? request : { ...request, ...contents() }
+      isFirst = false
+      return unhandled?.(sent) ?? call(sent)
+    }).pipe(
       retry,
       map((result) => {
         if ('final' in result) throw result.final

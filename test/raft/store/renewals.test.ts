@@ -89,7 +89,7 @@ it("says how many of a client's requests are waiting", () => {
     group.open(CLIENT)
     group.call(CLIENT, (store) => store.put('a', 1))
     world.inject('pause 1; pause 2; pause 3')
-    group.record(CLIENT, (store) => interval(10).pipe(take(7), mergeMap((at) => store.put('a', at))))
+    group.record(CLIENT, (store) => interval(10).pipe(take(7), mergeMap((at) => store.put(`${at}`, at))))
     world.run(6_000)
     expect(warn.mock.calls.join()).toContain('still waiting, in 7 requests: member 1')
   })

@@ -7,7 +7,7 @@
  *
  * A command that is sent again may be in the log twice. It has the number that it had, so it is
  * applied once. Only a window of commands is sent at a time, so that upkeep, which ignores the
- * window, never waits behind many of them.
+ * window, never waits behind many of them. `Turns` keeps repeats from changing the order of a key.
  */
 import { type BlockBudget, blockBudget } from '../members/message-budget.ts'
 import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
@@ -22,12 +22,14 @@ import type { CommandOutcome } from '../state/applier.ts'
 import { CommandWindow } from './command-window.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
 import type { Proposal } from '../../consensus/raft/raft-state.ts'
+import { type CommandKeys, type NumberedCommand as Numbered, Turns, blocksOf } from './turns.ts'
 
 /** A command without a result. */
 export interface PendingCommand {
   /** Has room for its header. */
   readonly payload: Uint8Array
   readonly isUpkeep?: boolean
+  readonly keys?: CommandKeys
   /** Called once. */
   settle(outcome: PendingOutcome): void
 }
@@ -44,7 +46,8 @@ export type Propose = (proposals: readonly Proposal[]) => void
 /** What may be sent and without a result: in bytes, and in full blocks. */
 const WINDOW_BYTES = 4 * 1024 * 1024
 const WINDOW_BLOCKS = 256
-const ENTRY_HEADER_BYTES = 5
+
+type NumberedCommand = Numbered<PendingCommand>
 
 /** The commands of one process, in one session at a time. */
 export class Proposals {
@@ -60,8 +63,9 @@ export class Proposals {
   /** Names the session that was asked for. */
   #nonce: number | undefined
   /** By number, ascending. */
-  readonly #numbered = new Map<number, PendingCommand>()
+  readonly #numbered = new Map<number, NumberedCommand>()
   #lastNumber = 0
+  readonly #turns = new Turns<PendingCommand>()
   /** Commands without a number, oldest first. */
   #queued = new Set<PendingCommand>()
   /** Those of them that are upkeep. */
@@ -71,7 +75,7 @@ export class Proposals {
   /** The results of commands up to this number may have been missed. */
   #missed = 0
   /** What had waited longest at the last `checkProgress`: a nonce, or a command. */
-  #oldestSeen: number | PendingCommand | undefined
+  #oldestSeen: number | NumberedCommand | undefined
   #stuckChecks = 0
 
   constructor(
@@ -87,7 +91,7 @@ export class Proposals {
   }
 
   get hasQueued(): boolean {
-    return this.#queued.size > 0
+    return this.#queued.size > 0 || this.#turns.hasWaiting
   }
 
   get isIdle(): boolean {
@@ -111,22 +115,23 @@ export class Proposals {
 
   /** Sends the queued commands, if there is a leader. */
   flush(): void {
-    if (!this.#isOpen || this.#queued.size === 0) return
+    if (!this.#isOpen || !this.hasQueued) return
     if (this.#session === undefined) {
       if (this.#nonce === undefined) this.#beginSession()
       return
     }
-    const { blockBytes, blockCommands } = this.#budget()
+    const budget = this.#budget()
+    const { blockBytes, blockCommands } = budget
     const windowBytes = Math.min(WINDOW_BYTES, WINDOW_BLOCKS * blockBytes)
     const windowCommands = Math.min(WINDOW_BLOCKS * blockCommands, this.#window.commands)
-    const numbers: number[] = []
+    const numbers: NumberedCommand[] = []
     for (const command of this.#queued) {
       if (this.#sentBytes >= windowBytes || this.#numbered.size >= windowCommands) break
       numbers.push(this.#number(command))
     }
     const upkeep = [...this.#upkeep].map((command) => this.#number(command))
-    this.#send(upkeep)
-    this.#send(numbers)
+    this.#send(this.#turns.admit(upkeep, budget))
+    this.#send(this.#turns.admit(numbers, budget))
   }
 
   /**
@@ -154,9 +159,8 @@ export class Proposals {
 
   /** Sends those of these commands again that have no result. */
   repeat(commands: readonly CommandHeader[]): void {
-    this.#send(
-      commands.filter(({ session }) => session === this.#session).map(({ number }) => number),
-    )
+    const own = commands.filter(({ session }) => session === this.#session)
+    this.#send([own.flatMap(({ number }) => this.#numbered.get(number) ?? [])])
   }
 
   /** Ends the commands that wait for a session which the group has refused. */
@@ -185,13 +189,15 @@ export class Proposals {
     outcome: CommandOutcome<unknown, unknown> | PendingOutcome,
   ): void {
     if (session !== this.#session) return
-    const command = this.#numbered.get(number)
-    if (command === undefined || outcome.type === 'outdated') return
+    const numbered = this.#numbered.get(number)
+    if (numbered === undefined || outcome.type === 'outdated') return
     if (outcome.type === 'expired') {
       this.#onExpired()
       return
     }
+    const { command } = numbered
     this.#numbered.delete(number)
+    this.#turns.end(numbered)
     this.#sentBytes -= command.payload.length
     this.#count(command, -1)
     const beganMs = this.#window.beginResult()
@@ -210,12 +216,13 @@ export class Proposals {
     const sent = [...this.#numbered.values()]
     const queued = [...this.#queued]
     this.#numbered.clear()
+    this.#turns.clear()
     this.#queued.clear()
     this.#upkeep.clear()
     this.size = 0
     this.bytes = 0
     this.#sentBytes = 0
-    for (const command of sent) command.settle({ type: 'ended', wasSent: true, cause })
+    for (const { command } of sent) command.settle({ type: 'ended', wasSent: true, cause })
     for (const command of queued) command.settle(unsent)
   }
 
@@ -225,12 +232,13 @@ export class Proposals {
     this.bytes += sign * payload.length
   }
 
-  #number(command: PendingCommand): number {
+  #number(command: PendingCommand): NumberedCommand {
     this.#queued.delete(command)
     this.#upkeep.delete(command)
     this.#sentBytes += command.payload.length
-    this.#numbered.set(++this.#lastNumber, command)
-    return this.#lastNumber
+    const numbered = { number: ++this.#lastNumber, command, block: 0 }
+    this.#numbered.set(numbered.number, numbered)
+    return numbered
   }
 
   #beginSession(): void {
@@ -241,7 +249,7 @@ export class Proposals {
 
   #resend(): void {
     if (this.#nonce !== undefined) this.#beginSession()
-    if (this.#numbered.size > 0) this.#send([...this.#numbered.keys()])
+    if (this.#numbered.size > 0) this.#send(blocksOf(this.#numbered.values(), this.#budget()))
   }
 
   /**
@@ -249,50 +257,41 @@ export class Proposals {
    * without a result go on in the next session, unless their result may have been missed.
    */
   #onExpired(): void {
-    const commands = [...this.#numbered]
-    const unknown = commands.filter(([number]) => number <= this.#missed)
-    const others = commands.filter(([number]) => number > this.#missed)
+    const commands = [...this.#numbered.values()]
+    const mayBeApplied = ({ number, block }: NumberedCommand): boolean =>
+      block > 0 && number <= this.#missed
+    const unknown = commands.filter(mayBeApplied)
+    const others = commands.filter((command) => !mayBeApplied(command))
     this.#session = undefined
     this.#lastNumber = 0
     this.#missed = 0
-    this.#queued = new Set([...others.map(([, command]) => command), ...this.#queued])
+    this.#queued = new Set([...others.map(({ command }) => command), ...this.#queued])
     this.#numbered.clear()
+    this.#turns.clear()
     this.#upkeep = new Set([...this.#queued].filter(({ isUpkeep }) => isUpkeep))
     this.#sentBytes = 0
     const cause = new ClusterError(
       'CLOSED',
       'to make room for newer clients, the group stopped tracking the commands of this client',
     )
-    for (const [, command] of unknown) {
+    for (const { command } of unknown) {
       this.#count(command, -1)
       command.settle({ type: 'ended', wasSent: true, cause })
     }
     this.flush()
   }
 
-  #send(numbers: readonly number[]): void {
+  #send(blocks: readonly (readonly NumberedCommand[])[]): void {
     const session = this.#session
-    if (session === undefined || numbers.length === 0) return
-    const { blockBytes, blockCommands } = this.#budget()
+    if (session === undefined) return
     const [settled = 1] = this.#numbered.keys()
-    const proposals: Proposal[] = []
-    let entries: LogEntry[] = []
-    let bytes = 0
-    const finish = (): void => {
-      proposals.push({ count: entries.length, bytes: encodeEntries(entries) })
-      entries = []
-      bytes = 0
-    }
-    for (const number of numbers) {
-      const payload = this.#numbered.get(number)?.payload
-      if (payload === undefined) continue
-      const isFull = bytes + payload.length > blockBytes || entries.length >= blockCommands
-      if (entries.length > 0 && isFull) finish()
+    const entryOf = ({ number, command: { payload } }: NumberedCommand): LogEntry => {
       encodeCommandHeader(payload, { session, number, settled })
-      entries.push({ kind: ENTRY_KIND.command, payload })
-      bytes += ENTRY_HEADER_BYTES + payload.length
+      return { kind: ENTRY_KIND.command, payload }
     }
-    if (entries.length > 0) finish()
-    this.#propose(proposals)
+    const proposals = blocks
+      .filter((block) => block.length > 0)
+      .map((block) => ({ count: block.length, bytes: encodeEntries(block.map(entryOf)) }))
+    if (proposals.length > 0) this.#propose(proposals)
   }
 }

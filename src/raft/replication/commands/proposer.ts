@@ -18,6 +18,7 @@ import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
+import type { CommandKeys } from './turns.ts'
 
 const PENDING_MAX = 10_000
 /** The bytes of the commands without a result, whatever their number. */
@@ -76,20 +77,24 @@ export class Proposer<Command, Result> {
   }
 
   /** Like `propose`, but copies nothing: the caller must neither change nor pass on the result. */
-  submit(command: Command): Observable<{ readonly result: Result }> {
-    return this.#propose(command, 'library')
+  submit(command: Command, keys?: CommandKeys): Observable<{ readonly result: Result }> {
+    return this.#propose(command, 'library', keys)
   }
 
   /** Proposes a command of the library itself. It is never `OVERLOADED`, and waits for no window. */
-  upkeep(command: Command): Observable<Applied<Command, Result>> {
-    return this.#propose(command, 'upkeep')
+  upkeep(command: Command, keys?: CommandKeys): Observable<Applied<Command, Result>> {
+    return this.#propose(command, 'upkeep', keys)
   }
 
-  #propose(command: Command, caller: Caller): Observable<Applied<Command, Result>> {
+  #propose(
+    command: Command,
+    caller: Caller,
+    keys?: CommandKeys,
+  ): Observable<Applied<Command, Result>> {
     let proposed: ProposedCommand<Command, Result> | undefined
     return new Observable((subscriber) => {
       try {
-        proposed ??= this.#begin(command, caller)
+        proposed ??= this.#begin(command, caller, keys)
       } catch (error) {
         subscriber.error(error)
         return undefined
@@ -110,7 +115,7 @@ export class Proposer<Command, Result> {
     this.proposals.close(cause)
   }
 
-  #begin(command: Command, caller: Caller): ProposedCommand<Command, Result> {
+  #begin(command: Command, caller: Caller, keys: CommandKeys): ProposedCommand<Command, Result> {
     const refusal = this.#end ?? this.#setup.refusal?.()
     if (refusal !== undefined) throw refusal
     const { group, maxPending = PENDING_MAX } = this.#setup
@@ -129,6 +134,7 @@ export class Proposer<Command, Result> {
       group,
       this.#onSettled,
     )
+    proposed.keys = keys
     this.proposals.add(proposed)
     this.#scheduleFlush()
     return proposed
@@ -151,7 +157,7 @@ export class Proposer<Command, Result> {
     ])
   }
 
-  /** A result makes room in the window. */
+  /** A result makes room in the window, and frees its keys. */
   readonly #onSettled = (): void => {
     if (this.proposals.hasQueued) this.#scheduleFlush()
   }
@@ -181,6 +187,7 @@ export class Proposer<Command, Result> {
 class ProposedCommand<Command, Result> implements PendingCommand {
   readonly payload: Uint8Array
   readonly isUpkeep: boolean
+  keys: CommandKeys
   readonly #onSettled: () => void
   readonly #group: string
   readonly #isCopied: boolean

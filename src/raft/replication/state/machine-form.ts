@@ -54,10 +54,12 @@ export class MachineForm {
     const isUnchanged = (after: unknown[] | undefined): boolean =>
       after?.length === before.length && after.every((value, at) => Object.is(value, before[at]))
     const isReduced = (result: unknown): boolean =>
-      isNextState(result, state, () => this.#valuesOf(command) ?? []) &&
-      isUnchanged(this.#valuesOf(state))
+      isNextState(result, state, () => this.#valuesOf(command) ?? [])
     return (result) => {
-      if (unlessThrown(() => isReduced(result)) !== true) return
+      // A machine that has once changed its state in place is no reducer.
+      const hasChanged = !isUnchanged(unlessThrown(() => this.#valuesOf(state)))
+      if (hasChanged) this.#commandsLeft = 0
+      if (hasChanged || unlessThrown(() => isReduced(result)) !== true) return
       this.#commandsLeft = 0
       const what = isObject(state) ? 'a changed copy of the state' : `a new ${typeof state}`
       this.#warn(`has an apply that returns ${what}, while the state stays as it was: ${IN_PLACE}`)

@@ -4,7 +4,10 @@
  * A lease gets its time only from the second clock entry after its grant (see `leases.ts`), which
  * leaves half a second. Writes with one `ttlMs` in the first half of that share a lease, so that a
  * busy writer needs four leases a second, and not one per key. A write that took longer renews its
- * lease once, so that the key's time counts from the write.
+ * lease until it is answered, so that the key's time counts from the write.
+ *
+ * In a stall, a lease may still end before its write arrives. That write has no effect. It is
+ * repeated with a new lease, unless a later write to one of its keys has begun, which it would undo.
  */
 import {
   AsyncSubject,
@@ -13,25 +16,29 @@ import {
   type SchedulerLike,
   defer,
   endWith,
+  finalize,
   forkJoin,
   ignoreElements,
   map,
+  merge,
   of,
   onErrorResumeNext,
+  repeat,
   share,
   switchMap,
+  takeUntil,
   tap,
+  timer,
 } from 'rxjs'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { LeaseId, StoreCommand, StoreResult, StoreWrite } from '../state/store-command.ts'
-import type { TransactResult } from '../state/store-command.ts'
+import { type TransactResult, keysOf } from '../state/store-command.ts'
 import { type StoreAccess, retryAfter } from './store-access.ts'
 import type { TimedWrite, WriteCommand } from './write-command.ts'
 import type { WriteGate } from './write-gate.ts'
-import { isClusterError } from '../../../common/model/cluster-error.ts'
+import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
 
 const FRESH_MS = 250
-/** A short lease may end before a slow write arrives, which then has no effect. */
 const ATTEMPTS_MAX = 3
 const KEPT = { resetOnError: false, resetOnComplete: false, resetOnRefCountZero: false }
 
@@ -51,6 +58,10 @@ export class ExpiringWrites {
   /** The grants since `#sinceMs`, by their `ttlMs`. Each is proposed once for all its subscribers. */
   readonly #grants = new Map<number, Observable<Answer>>()
   #sinceMs = -Infinity
+  /** The keys whose latest write expires and has no answer, with that write. */
+  readonly #latest = new Map<string, WriteCommand>()
+  /** The renewals of the leases whose writes have no answer. */
+  readonly #renewals = new Map<LeaseId, Observable<never>>()
 
   constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike) {
     this.#access = access
@@ -60,23 +71,33 @@ export class ExpiringWrites {
 
   /** Proposes a transaction once, as `StoreAccess.propose` does, in its turn among the writes. */
   propose(call: string, command: WriteCommand, heldMax?: number, attempt = 1): Observable<Answer> {
+    const keys = keysOf(command) ?? []
+    const isLatest = (key: string): boolean => this.#latest.get(key) === command
+    const forget = (): void => {
+      for (const key of keys) if (isLatest(key)) this.#latest.delete(key)
+    }
     let outcome: Observable<Answer> | undefined
     const begin = (granted: Granted): Observable<Answer> =>
       this.#access.propose(withLeases(command, granted)).pipe(
+        takeUntil(merge(...[...granted.leases.values()].map((lease) => this.#keepAlive(lease)))),
         // A write that was refused at once may come again, and then needs a fresh lease.
         tap({ error: (error) => isClusterError(error, 'OVERLOADED') && (outcome = undefined) }),
         switchMap((answer) => {
           if ((answer.result as TransactResult).outcome !== 'no-lease')
             return this.#renewIfSlow(granted).pipe(endWith(answer))
+          if (!keys.every(isLatest)) throw overtakenError(call)
           return attempt < ATTEMPTS_MAX
             ? this.propose(call, command, heldMax, attempt + 1)
             : of(answer)
         }),
+        finalize(forget),
         // It goes on without subscribers, so that a later one causes no late renewal.
         share({ connector: () => new AsyncSubject(), ...KEPT }),
       )
     return new Observable((subscriber) => {
       if (outcome !== undefined) return outcome.subscribe(subscriber)
+      for (const key of keys) this.#latest.set(key, command)
+      subscriber.add(() => outcome === undefined && forget())
       let granted: Granted | undefined
       // Later writes wait at the gate, behind this one, until the leases are there.
       const granting = this.#gate.before(this.#grant(call, command))
@@ -85,6 +106,30 @@ export class ExpiringWrites {
       const write = defer(() => (granted === undefined ? EMPTY : (outcome ??= begin(granted))))
       return this.#gate.pass(write, heldMax).subscribe(subscriber)
     })
+  }
+
+  /** Takes note of a write without `ttlMs`, which no earlier write may follow. */
+  onWrite(command: StoreCommand): void {
+    if (this.#latest.size === 0) return
+    if (command.type !== 'delete-prefix')
+      keysOf(command)?.forEach((key) => this.#latest.delete(key))
+    else
+      for (const key of this.#latest.keys())
+        if (key.startsWith(command.prefix)) this.#latest.delete(key)
+  }
+
+  /** Renews a lease while it is subscribed to: its write may wait behind many others. */
+  #keepAlive(lease: LeaseId): Observable<never> {
+    const renewals =
+      this.#renewals.get(lease) ??
+      timer(2 * FRESH_MS, this.#scheduler).pipe(
+        switchMap(() => this.#renew([lease])),
+        repeat(),
+        finalize(() => this.#renewals.delete(lease)),
+        share(),
+      )
+    this.#renewals.set(lease, renewals)
+    return renewals
   }
 
   #grant(call: string, { then, else: otherwise }: WriteCommand): Observable<Granted> {
@@ -119,13 +164,21 @@ export class ExpiringWrites {
   }
 
   #renewIfSlow({ leases, askedMs }: Granted): Observable<never> {
-    if (this.#scheduler.now() - askedMs < 2 * FRESH_MS) return EMPTY
-    const renewals = [...leases.values()].map((lease) =>
-      this.#access.upkeep({ type: 'renew', lease }),
-    )
-    // The write has taken effect, whatever becomes of a renewal.
+    return this.#scheduler.now() - askedMs < 2 * FRESH_MS
+      ? EMPTY
+      : this.#renew([...leases.values()])
+  }
+
+  /** The answer of the write says what matters, whatever becomes of a renewal. */
+  #renew(leases: readonly LeaseId[]): Observable<never> {
+    const renewals = leases.map((lease) => this.#access.upkeep({ type: 'renew', lease }))
     return onErrorResumeNext(renewals).pipe(ignoreElements())
   }
+}
+
+function overtakenError(call: string): ClusterError {
+  const problem = `${call} has written nothing, because its ttlMs ran out before it reached the store`
+  return new ClusterError('LEASE_LOST', `${problem}, and a later write to its key has replaced it`)
 }
 
 function withLeases(command: WriteCommand, { leases }: Granted): StoreCommand {

@@ -38,6 +38,7 @@ import { messageOf } from '../../../common/base/thrown-text.ts'
 import { currentContext, inSubscriberContext } from '../../../common/runtime/subscriber-context.ts'
 import { checkJobResult } from '../../../common/handlers/failure-reports.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
+import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import { lockLimit } from './lock-limit.ts'
 
 /** How long closing waits for the group to confirm releases: enough for one election. */
@@ -69,6 +70,7 @@ export class Holdings {
   readonly #signature: { readonly pid: Pid | undefined }
   readonly #waiters: LockWaiters
   readonly #tallies: Tallies | undefined
+  readonly #reports: ErrorReports
   readonly #subscribed = new Set<Holding>()
   readonly #unreleased = new Set<Holding>()
   /** The names of jobs whose promise has not settled. */
@@ -88,6 +90,7 @@ export class Holdings {
     this.#tallies = servicesOf(mailbox)?.tallies
     this.#signature = { pid: mailbox.pid }
     this.#access = access
+    this.#reports = new ErrorReports(access)
     this.#gate = gate
     this.#scheduler = scheduler
     this.#timers = new LeaseTimers(scheduler)
@@ -102,6 +105,12 @@ export class Holdings {
     return this.#lock({ type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
       holding.isBare = true
       observer.next(lock)
+      if (!holding.work.closed) return
+      this.#reports.warnOnce(
+        'released at once',
+        `the lock ${JSON.stringify(name)} was released as soon as it was granted, as happens with ` +
+          'firstValueFrom or take(1), so it protects nothing that follows: use withLock',
+      )
     })
   }
 

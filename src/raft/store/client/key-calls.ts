@@ -47,7 +47,13 @@ import {
   repairedError,
   retryAfter,
 } from './store-access.ts'
-import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
+import type {
+  Revision,
+  StoreChange,
+  StoreCommand,
+  StoreEntry,
+  TransactResult,
+} from '../state/store-command.ts'
 import { type Sink, emitTo } from '../../../common/handlers/sink.ts'
 import { type StoreRecord, entryOf } from '../state/store-record.ts'
 import { awaitable } from './awaitable.ts'
@@ -58,6 +64,7 @@ import {
   fullKey,
   fullPrefix,
   ofValue,
+  updateTtlOf,
   writeCommand,
 } from './write-command.ts'
 import { type Sliced, inSlices, joinSlices, slicing } from './change-slices.ts'
@@ -129,7 +136,6 @@ export class KeyCalls implements StoreView {
   }
 
   deletePrefix(prefix: string, options?: unknown): ReturnType<StoreView['deletePrefix']> {
-    const { access, gate, maxPending } = this.#setup
     const command = {
       type: 'delete-prefix',
       prefix: fullPrefix('deletePrefix', this.#setup.prefix, prefix),
@@ -139,7 +145,8 @@ export class KeyCalls implements StoreView {
       checkOptions('deletePrefix', options, { optional: { atomic: A_BOOLEAN } })
       if (options['atomic'] === false)
         return marked('store.deletePrefix', this.#deleteInParts(command.prefix))
-    }
+    } else if (isObject(options))
+      checkWriteOptions(this.#setup, 'deletePrefix', 'options', options, ['atomic'])
     const unsupported = (): never => {
       const advice = 'upgrade all members, and make sure that they are all running at the same time'
       throw new ClusterError(
@@ -148,7 +155,7 @@ export class KeyCalls implements StoreView {
           `is still on an earlier version: ${advice}`,
       )
     }
-    return inSubscriberContext(gate.pass(access.propose(command), maxPending)).pipe(
+    return inSubscriberContext(this.#propose(command)).pipe(
       // A member of an earlier release throws at a command that it does not know.
       catchError((error: unknown) =>
         isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),
@@ -189,16 +196,23 @@ export class KeyCalls implements StoreView {
     return marked('store.transact', this.#write('transact', transaction))
   }
 
-  update(key: string, change: (value: unknown) => unknown): ReturnType<StoreView['update']> {
+  update(
+    key: string,
+    change: (value: unknown) => unknown,
+    options?: unknown,
+  ): ReturnType<StoreView['update']> {
     const { access, prefix, turns } = this.#setup
     const full = fullKey('update', prefix, key)
     checkArgument('update', 'change', change, A_FUNCTION)
+    const ttlMs = updateTtlOf(this.#setup, options)
     /** A later subscription joins this write, unless its condition has failed. */
     let written: Observable<TransactionResult & { readonly value: unknown }> | undefined
     const write = ({ revision = 0, lease }: Partial<StoreRecord>, value: unknown) => {
       if (value === undefined)
         throw invalidArgument('update', ['change: the function returned no value'])
-      const then = [{ put: key, value, lease: lease === undefined ? undefined : { lease } }]
+      const then = [
+        { put: key, value, ...(lease === undefined ? { ttlMs } : { lease: { lease } }) },
+      ]
       const result = this.#write('update', { if: [{ key, ifRevision: revision }], then })
       return (written = result.pipe(map((outcome) => ({ ...outcome, value }))))
     }
@@ -360,13 +374,19 @@ export class KeyCalls implements StoreView {
   }
 
   #write(call: string, transaction: Transaction): Observable<TransactionResult> {
-    const { access, gate, guard, maxPending } = this.#setup
+    const { access, guard, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
     const written =
       command.then.some(expires) || command.else.some(expires)
         ? this.#setup.expiring.propose(call, command, maxPending)
-        : gate.pass(access.propose(command), maxPending)
+        : this.#propose(command)
     return mapInSubscriberContext(written, outcomeOf, this.#setup.meterOf(call), guard)
+  }
+
+  /** Proposes a write that does not expire, in its turn. */
+  #propose(command: StoreCommand): ReturnType<StoreAccess['propose']> {
+    const { access, expiring, gate, maxPending } = this.#setup
+    return gate.pass(access.propose(command), maxPending, () => expiring.onWrite(command))
   }
 
   /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */

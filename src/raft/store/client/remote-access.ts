@@ -25,7 +25,12 @@ import {
   compactedError,
 } from './store-access.ts'
 import type { PlainAnswer, StoreReply } from './store-requests.ts'
-import type { Revision, StoreCommand, StoreResult } from '../state/store-command.ts'
+import {
+  type Revision,
+  type StoreCommand,
+  type StoreResult,
+  keysOf,
+} from '../state/store-command.ts'
 import { recordOf, unpackRecords } from '../state/store-record.ts'
 import type { BlockOutcome } from '../../replication/commands/relayed-commands.ts'
 import type { ClusterError } from '../../../common/model/cluster-error.ts'
@@ -92,11 +97,11 @@ export class RemoteAccess implements StoreAccess {
   }
 
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
-    return this.#proposer.submit(command)
+    return this.#proposer.submit(command, keysOf(command))
   }
 
   upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
-    return this.#proposer.upkeep(command)
+    return this.#proposer.upkeep(command, keysOf(command))
   }
 
   read(query: StoreQuery, mode: ReadMode): Observable<Page> {

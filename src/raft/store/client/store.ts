@@ -245,10 +245,13 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
    *
    * @param change receives the current value as the schema has decoded it, or undefined if the key
    *   is missing. It returns the value to store, and may run several times
+   * @param options `ttlMs` gives an expiry to a key that has no lease, in the same transaction. A
+   *   key that already expires keeps its time
    */
   update(
     key: string,
     change: (value: Value | undefined) => Input | PromiseLike<Input>,
+    options?: { readonly ttlMs?: number | undefined },
   ): Observable<Written & { readonly value: Input }> &
     PromiseLike<Written & { readonly value: Input }>
   /**

@@ -14,6 +14,7 @@ import type { ClientSetup } from './client-options.ts'
 import { INTERNAL } from '../state/store-record.ts'
 import { closestName } from '../../../common/base/closest-name.ts'
 import { decodeValue } from '../state/stored-value.ts'
+import { isObject } from '../../../common/base/fields.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 
@@ -41,6 +42,10 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
     'for a conditional write, use cas or transact({ if: [{ key, ifRevision }], then })',
   ],
   [/^(otherwise|or$|orElse|failure)/i, 'in transact, this branch is named "else"'],
+]
+/** The same for every call but `deletePrefix`, which does what these names ask for. */
+const KEY_MISTAKES: typeof MISTAKES = [
+  ...MISTAKES,
   [/^(prefix|recurs|range)/i, 'a write affects only one key: see deletePrefix'],
 ]
 
@@ -143,13 +148,23 @@ export function checkWriteOptions(
     // Fields such as `atMs` are close to `ttlMs`, and only draw a warning.
     const missing = known.filter((one) => !(one in fields) && one !== 'ttlMs')
     const closest = name === 'id' ? undefined : closestName(name, missing)
+    const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
     const advice =
       closest === undefined
-        ? MISTAKES.find(([pattern]) => pattern.test(name))?.[1]
+        ? mistakes.find(([pattern]) => pattern.test(name))?.[1]
         : `did you mean ${closest}?`
     if (advice === undefined) onIgnored(call, name)
     else throw invalidArgument(call, [`${name}: unknown option (${advice})`])
   }
+}
+
+/** Checks the options of `update`, and returns its `ttlMs`. As a callback of `map`, it gets none. */
+export function updateTtlOf(setup: WriteSetup, options: unknown): number | undefined {
+  if (!isObject(options)) return undefined
+  checkWriteOptions(setup, 'update', 'options', options, ['ttlMs'])
+  const { ttlMs } = options
+  if (ttlMs !== undefined) checkArgument('update', 'ttlMs', ttlMs, A_TTL)
+  return ttlMs as number | undefined
 }
 
 /** Returns the `onIgnored` of one store handle. */

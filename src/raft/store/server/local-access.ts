@@ -30,7 +30,12 @@ import {
   type Warn,
   closedError,
 } from '../client/store-access.ts'
-import type { Revision, StoreCommand, StoreResult } from '../state/store-command.ts'
+import {
+  type Revision,
+  type StoreCommand,
+  type StoreResult,
+  keysOf,
+} from '../state/store-command.ts'
 import type { ChangeSource } from './change-source.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { ReplyRoom } from './reply-room.ts'
@@ -88,11 +93,11 @@ export class LocalAccess implements StoreAccess {
   }
 
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
-    return this.#replica.submit(command)
+    return this.#replica.submit(command, keysOf(command))
   }
 
   upkeep(command: StoreCommand): Observable<{ readonly result: StoreResult }> {
-    return this.#replica.upkeep(command)
+    return this.#replica.upkeep(command, keysOf(command))
   }
 
   read(query: StoreQuery, mode: ReadMode): Observable<Page> {

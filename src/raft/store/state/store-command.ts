@@ -135,6 +135,19 @@ export interface TransactResult {
 export type StoreResult =
   TransactResult | LeaseId | { readonly maxLeaseMs: number } | boolean | null
 
+/**
+ * Returns the keys that a transaction may write. Other changes only keep their turn among a
+ * handle's writes, and what keeps a lease alive has no turn.
+ */
+export function keysOf(command: StoreCommand): readonly string[] | undefined {
+  if (command.type === 'transact') {
+    const writes = command.else.length === 0 ? command.then : [...command.then, ...command.else]
+    return writes.map(({ key }) => key)
+  }
+  const isRenewal = command.type === 'renew' && command.leaving === undefined
+  return isRenewal || command.type === 'grant' ? undefined : []
+}
+
 /** Returns whether a value is a command. Other programs may send anything. */
 export function isStoreCommand(value: unknown): value is StoreCommand {
   if (!isObject(value)) return false

@@ -1,7 +1,7 @@
 /** `simulateAsync`: the same simulation, for code with promises and the timers of Node.js. */
 import { syncBuiltinESMExports } from 'node:module'
 import { type Rule, A_FUNCTION, checkArgument } from '../../../common/model/check-arguments.ts'
-import { warnOfAwaitedCalls } from '../../../common/runtime/awaited-calls.ts'
+import { warnOfAwaitedCalls } from '../../../common/runtime/unused-calls.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { simulation } from '../../../common/ports/stand-ins.ts'

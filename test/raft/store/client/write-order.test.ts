@@ -1,0 +1,182 @@
+/** The writes of one handle take effect in the order of their subscriptions. */
+import {
+  EMPTY,
+  type Observable,
+  catchError,
+  interval,
+  map,
+  merge,
+  mergeMap,
+  range,
+  take,
+} from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import type { Store } from '../../../../src/raft.ts'
+import { allowWarnings } from '../../../warnings.ts'
+import { type SimulatedGroup, withGroup } from '../simulated-group.ts'
+
+const WRITERS = {
+  client: () => 5,
+  leader: (group: SimulatedGroup) => group.leader,
+  follower: (group: SimulatedGroup) => (group.leader % 3) + 1,
+}
+
+const FAULTS: Record<string, (group: SimulatedGroup, leader: number, writer: number) => void> = {
+  'a stall of the leader': ({ world }, leader) => {
+    world.pause(leader)
+    world.run(9_000)
+    world.resume(leader)
+  },
+  'a partition': ({ world }, _, writer) => {
+    world.partition(
+      [writer],
+      [1, 2, 3, 4, 5, 6].filter((pid) => pid !== writer),
+    )
+    world.run(4_000)
+    world.heal()
+  },
+  'a change of leader': (group, leader) => {
+    group.record(leader, (store) => store.replica.transfer())
+  },
+}
+
+/** Every third write expires, and the subscriber of every fifth leaves at once. */
+function write(store: Store, number: number): Observable<unknown> {
+  const put = store.put('key', number, { ttlMs: number % 3 === 0 ? 500 : undefined })
+  if (number % 5 !== 0) return put
+  const subscription = put.subscribe({ error: () => {} })
+  return interval(1).pipe(
+    take(1),
+    map(() => subscription.unsubscribe()),
+  )
+}
+
+describe.each(Object.entries(WRITERS))('the writes of a %s', (_, writerOf) => {
+  it.each(Object.entries(FAULTS))('to one key keep their order through %s', (_, fault) =>
+    withGroup({}, (group) => {
+      allowWarnings(/store "s"/)
+      const [leader, writer] = [group.leader, writerOf(group)]
+      const changes = group.record(6, (store) => store.watch('key', { from: 1 }))
+      const codes = new Set<string>()
+      const noted = catchError((error) => (codes.add(error.code), EMPTY))
+      const writes = group.record(writer, (store) =>
+        interval(50).pipe(
+          take(240),
+          mergeMap((number) => write(store, number).pipe(noted)),
+        ),
+      )
+      group.world.run(507)
+      fault(group, leader, writer)
+      group.until('the writes', () => writes.hasEnded)
+      group.world.run(3_000)
+      const numbers = changes.values.flatMap((one) => (one.type === 'put' ? Number(one.value) : []))
+      expect(numbers).toEqual(numbers.toSorted((a, b) => a - b))
+      expect([numbers.length > 200, numbers.at(-1)]).toEqual([true, 239])
+      expect(['LEASE_LOST']).toEqual(expect.arrayContaining([...codes]))
+    }),
+  )
+
+  it('keep their order across keys, behind a write that waits for its key', () =>
+    withGroup({}, (group) => {
+      const writer = writerOf(group)
+      const lease = group.record(writer, (store) => store.lease(5_000))
+      const held = group.first(lease)
+      group.call(writer, (store) => store.put('leased', 0, { lease: held }))
+      const changes = group.record(6, (store) => store.watch(''))
+      group.world.run(100)
+      const calls: ((store: Store) => Observable<unknown>)[] = [
+        (store) => store.put('a', 1),
+        (store) => store.put('a', 2),
+        (store) => store.transact({ then: [{ put: 'b', value: 3 }] }),
+        (store) => store.deletePrefix('a'),
+      ]
+      for (const call of calls) {
+        group.record(writer, call)
+        group.world.run(0)
+      }
+      lease.stop()
+      group.record(writer, (store) => store.put('c', 4))
+      group.world.run(1_000)
+      expect(changes.values.map(({ type, key }) => `${type} ${key}`).join(', ')).toBe(
+        'put a, put a, put b, delete a, delete leased, put c',
+      )
+    }))
+})
+
+it('10,000 writes to one key take a few round trips, and each gets its own revision', () =>
+  withGroup({ unchecked: true }, (group) => {
+    const startMs = group.world.nowMs
+    const writes = group.record(5, (store) =>
+      range(10_000).pipe(mergeMap((n) => store.put('k', n))),
+    )
+    group.until('the writes', () => writes.hasEnded)
+    expect(writes.values.every(({ revision }, at) => revision === at + 1)).toBe(true)
+    expect([writes.values.length, group.world.nowMs - startMs < 100]).toEqual([10_000, true])
+  }))
+
+it.each([
+  ['fails if a later write has replaced it', (store: Store) => store.put('a', 2), 'LEASE_LOST', 2],
+  [
+    'fails if its prefix was deleted since',
+    (store: Store) => store.deletePrefix('a'),
+    'LEASE_LOST',
+  ],
+  ['is repeated beside other keys', (store: Store) => store.put('b', 2), undefined, 1],
+])('a write whose time has run out in a stall %s', (_, later, code, value = undefined) =>
+  withGroup({}, (group) => {
+    const { world } = group
+    group.call(5, (store) => store.put('other', 0, { ttlMs: 1_000 }))
+    world.partition([5], [1, 2, 3, 4, 6])
+    const first = group.record(5, (store) => store.put('a', 1, { ttlMs: 1_000 }))
+    group.record(5, later)
+    world.run(4_000)
+    world.heal()
+    group.until('the answer', () => first.hasEnded)
+    expect(first.error?.code).toBe(code)
+    expect(group.call(6, (store) => store.get('a'))?.value).toBe(value)
+  }),
+)
+
+it('writes with a short ttlMs that wait long for their key all succeed', () =>
+  withGroup({}, (group) => {
+    group.world.inject('delay 40ms')
+    const value = new Uint8Array(200_000)
+    const writes = group.record(5, (store) =>
+      merge(...Array.from({ length: 15 }, () => store.put('a', value, { ttlMs: 100 }))),
+    )
+    group.until('the writes', () => writes.hasEnded)
+    expect([writes.error, writes.values.length]).toEqual([undefined, 15])
+  }))
+
+describe('update with ttlMs', () => {
+  const count = (store: Store) => store.update('n', (n = 0) => Number(n) + 1, { ttlMs: 2_000 })
+
+  it('counts in windows that end, however steady the traffic is', () =>
+    withGroup({}, (group) => {
+      const counts = group.record(5, (store) => interval(100).pipe(mergeMap(() => count(store))))
+      group.world.run(10_000)
+      const values = counts.values.map(({ value }) => Number(value))
+      expect(Math.max(...values)).toSatisfy((most: number) => most >= 20 && most <= 36)
+    }))
+
+  it('gives a permanent key an expiry', () =>
+    withGroup({}, (group) => {
+      group.call(5, (store) => store.put('n', 7))
+      expect(group.call(5, count).value).toBe(8)
+      group.world.run(4_000)
+      expect(group.call(6, (store) => store.get('n'))).toBeUndefined()
+    }))
+})
+
+it('update and deletePrefix refuse options that ask for another write', () =>
+  withGroup({}, (group) => {
+    const store = group.stores.get(5)!
+    for (const options of [{ ttl: 5 }, { ifRevision: 1 }, { ttlMs: 0 }]) {
+      const refused = expect.objectContaining({ code: 'INVALID_ARGUMENT' })
+      expect(() => store.update('a', () => 1, options as never)).toThrow(refused)
+      expect(() => store.deletePrefix('a', options as never)).toThrow(refused)
+    }
+    allowWarnings(/ignoring the unknown option "recursive"/)
+    const deleted = group.call(5, (own) => own.deletePrefix('a', { recursive: true } as never))
+    expect(deleted.deleted).toBe(0)
+  }))
