@@ -175,8 +175,9 @@ async function bugsOfLibrary() {
 
 /** Returns a function that says whether the plan of a failure passes in a scenario without the bug. */
 async function passesIn(correct) {
-  const { runPlan } = await import(compiled('src/testing/explore/run-plan.ts'))
-  return ({ plan }) => runPlan(correct, plan).violation === undefined
+  const { planRun } = await import(compiled('src/testing/explore/run-plan.ts'))
+  const { finishNow } = await import(compiled('src/testing/explore/runs.ts'))
+  return ({ plan }) => finishNow(planRun(correct, plan)).violation === undefined
 }
 
 /** @param passes returns whether the plan of a failure passes without the bug */

@@ -84,7 +84,7 @@ export function durableFile<Handle>(
   const owner = { cluster: services?.cluster, pid: mailbox.pid, name: options.name ?? 'protocol' }
   const node = servicesBehind(mailbox) ?? systemEnvironment
   const handles = new Observable<Handle>((subscriber) => {
-    const folder = StateFolder.of(disk)
+    const folder = StateFolder.of(disk, node)
     const file = `${owner.name}.${kind}`
     const place = { kind, owner, files: folder.files, file, path: folder.pathOf(file) }
     const opened = new DurableFile(folder, place, create, subscriber, node)

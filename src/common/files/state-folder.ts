@@ -1,7 +1,7 @@
 /** The folder of the durable states of a process, which share its lock. */
 import { join, resolve } from 'node:path'
 import type { Files, FilesError } from '../ports/files.ts'
-import { standInFor } from '../ports/stand-ins.ts'
+import { FOLDERS_OF_NODE, standInFor } from '../ports/stand-ins.ts'
 import { nodeFiles } from './node-files.ts'
 import { StepsQueue } from './steps-queue.ts'
 import { type Steps, call } from './steps.ts'
@@ -22,14 +22,14 @@ export class StateFolder {
     this.#path = path
   }
 
-  /** Returns the same object for the same folder. */
-  static of(disk: string | Files): StateFolder {
+  /** Returns the same object for the same folder. @param node the services of the node that asks */
+  static of(disk: string | Files, node: object = {}): StateFolder {
     if (typeof disk !== 'string') {
       if (!BY_FILES.has(disk)) BY_FILES.set(disk, new StateFolder(disk, ''))
       return BY_FILES.get(disk) as StateFolder
     }
-    const simulated = standInFor<typeof nodeFiles>('folderFiles')
-    if (simulated !== undefined) return StateFolder.of(simulated(disk))
+    const simulated = FOLDERS_OF_NODE.get(node) ?? standInFor<typeof nodeFiles>('folderFiles')
+    if (simulated !== undefined) return StateFolder.of(simulated(disk), node)
     const path = resolve(disk)
     if (!BY_PATH.has(path)) BY_PATH.set(path, new StateFolder(nodeFiles(path), path))
     return BY_PATH.get(path) as StateFolder

@@ -1,5 +1,6 @@
 /** The environment port: time and randomness as arguments. */
 import type { SchedulerLike } from 'rxjs'
+import type { DeadReason } from '../model/dead-letter.ts'
 
 /**
  * The source of time and randomness. It uses the system's clock and randomness in production, and
@@ -34,6 +35,8 @@ export interface Environment {
    * Warns about a mistake that can no longer be reported through a stream. Default: does nothing.
    */
   warn?(message: string): void
+  /** @internal Returns whether a test means to cause a dead letter, which then needs no warning. */
+  expectsDeadLetter?(reason: DeadReason): boolean
 }
 
 /** After this long in one task, timers and sockets have their turn. */

@@ -36,7 +36,7 @@ export interface NodeServices {
   measureRoundTrips(): void
   /** Returns the tap points of the node and of the channels that are open now. */
   tapPoints(): readonly TapPoint[]
-  /** Warns of a mistake that no stream can report. Silent in a simulation. */
+  /** Warns of a mistake that no stream can report. A hint in a simulation. */
   warn(message: string): void
   /** Returns the `Flow`, which is opened at first use. `findFlow` gives it its type. */
   flow(): unknown

@@ -96,7 +96,10 @@ export class Pipeline {
     this.linkStates = new LinkStates(environment, [], shared.lazy && 'idle')
     this.deadLetters = new DeadLetters(
       node,
-      ({ reason, detail }) => environment.warn?.(deadLetterWarning(config.pid, reason, detail)),
+      ({ reason, detail }) => {
+        if (environment.expectsDeadLetter?.(reason) === true) return
+        environment.warn?.(deadLetterWarning(config.pid, reason, detail))
+      },
       () => environment.warn?.(deadLetterLoop(config.pid)),
       channel && { channel: channel.name, all: channel.main.deadLetters },
     )

@@ -39,12 +39,19 @@ export const DISK_KINDS = [
 ] as const
 
 /** Every kind of fault that `chaos` generates. */
-export const CHAOS_KINDS = [...DEFAULT_KINDS, 'skew', ...DISK_KINDS, 'disk-small'] as const
+export const CHAOS_KINDS = [
+  ...DEFAULT_KINDS,
+  'skew',
+  ...DISK_KINDS,
+  'disk-small',
+  'late-start',
+] as const
 
 /**
  * A kind of fault. A `partition` separates two groups of nodes. A `cut` separates two nodes that
  * the others can still reach, and `one-way` blocks one direction between two nodes. A `blackout`
- * crashes several nodes at the same time. A `power-off` hits one, several or all nodes.
+ * crashes several nodes at the same time. A `power-off` hits one, several or all nodes. A
+ * `late-start` starts the nodes one after another, before any other fault.
  */
 export type ChaosKind = (typeof CHAOS_KINDS)[number]
 
@@ -56,7 +63,7 @@ export interface ChaosOptions extends FormerChaosOptions {
   readonly untilMs: number
   /**
    * The kinds of faults to generate. The default is `DEFAULT_KINDS`, which excludes the
-   * `DISK_KINDS` and `skew` (few protocols tolerate skew). `disk-flip`, `disk-wipe` and
+   * `DISK_KINDS`, `late-start` and `skew` (few protocols tolerate skew). `disk-flip`, `disk-wipe` and
    * `disk-rewind` hit fewer than half of the disks. `disk-small`, which is in neither list, limits
    * a disk to between 64 KiB and 1 MiB.
    */

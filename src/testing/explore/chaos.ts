@@ -38,12 +38,15 @@ export function chaos(random: Random, options: ChaosOptions): readonly TimedFaul
   options = currentChaosOptions(options)
   checkChaosOptions(options)
   const { untilMs } = options
-  const { kinds, everyMs, durationMs } = swarmProfile(random, options)
-  const faults: TimedFault[] = []
+  const { kinds: all, everyMs, durationMs } = swarmProfile(random, options)
+  const kinds = all.filter((kind) => kind !== 'late-start')
+  const faults = kinds.length < all.length ? lateStarts(random, options, durationMs) : []
+  if (kinds.length === 0) return faults
+  const startedMs = faults.at(-1)?.atMs ?? 0
   const randomMs = (meanMs: number): number => Math.ceil(-Math.log(1 - random()) * meanMs)
   // A gap is at least half of the mean, so that faults do not all coincide.
   const randomGapMs = (): number => Math.ceil(everyMs / 2) + randomMs(everyMs / 2)
-  for (let atMs = randomGapMs(); atMs < untilMs; atMs += randomGapMs()) {
+  for (let atMs = startedMs + randomGapMs(); atMs < untilMs; atMs += randomGapMs()) {
     const kind = randomItem(random, kinds)
     // Half of all crashes are restarted almost at once, as a supervisor does.
     const restartsAtOnce = CRASHES.has(kind) && random() < 0.5
@@ -58,6 +61,17 @@ export function chaos(random: Random, options: ChaosOptions): readonly TimedFaul
   )
 }
 
+/** Starts the nodes in a random order, within half of the time. Short gaps are as likely as long. */
+function lateStarts(random: Random, { peers, untilMs }: ChaosOptions, gapMs: number): TimedFault[] {
+  const pids = Array.from({ length: peers }, (_, index) => index + 1)
+  const maxMs = Math.min(gapMs, untilMs / 2 / peers)
+  let atMs = 0
+  return (maxMs < 1 ? [] : shuffled(random, pids).slice(1)).map((pid) => ({
+    atMs: (atMs += Math.ceil(maxMs ** random())),
+    fault: { type: 'restart', pid, isLate: true },
+  }))
+}
+
 /** Leaves out faults that cannot happen where others overlap: a crash of a dead process. */
 function possibleFaults(faults: readonly TimedFault[], peers: number): readonly TimedFault[] {
   const dead = new Set<Pid>()
@@ -67,7 +81,7 @@ function possibleFaults(faults: readonly TimedFault[], peers: number): readonly 
       case 'crash':
         return !dead.has(fault.pid) && dead.add(fault.pid)
       case 'restart':
-        return dead.delete(fault.pid)
+        return fault.isLate === true || dead.delete(fault.pid)
       case 'pause':
       case 'skew':
         return !dead.has(fault.pid)
@@ -106,7 +120,11 @@ function swarmProfile(
 /** The faults that start a disturbance, and those that end it. */
 type FaultPair = readonly [begin: readonly Fault[], end: readonly Fault[]]
 
-function faultPair(kind: ChaosKind, random: Random, options: ChaosOptions): FaultPair {
+function faultPair(
+  kind: Exclude<ChaosKind, 'late-start'>,
+  random: Random,
+  options: ChaosOptions,
+): FaultPair {
   const pids = Array.from({ length: options.peers }, (_, index) => index + 1)
   const normal = { ...IDEAL_CONDITIONS, ...defined(options.conditions) }
   const fraction = (max: number): number => Math.ceil(random() * max * 100) / 100

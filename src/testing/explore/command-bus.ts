@@ -20,7 +20,6 @@ export class CommandBus {
   /** The commands that were lost because their process had never subscribed yet. */
   readonly early: PlanCommand[] = []
   readonly #subscribed = new Set<Pid>()
-  readonly #subjects = new Map<Pid, Subject<PlanCommand>>()
   readonly #queued = new Map<Pid, PlanCommand[]>()
   readonly #onCommand: (pid: Pid) => void
 
@@ -28,12 +27,11 @@ export class CommandBus {
     this.#onCommand = onCommand
   }
 
-  commandsFor(pid: Pid): Observable<PlanCommand> {
-    const subject = new Subject<PlanCommand>()
-    this.#subjects.set(pid, subject)
+  /** Returns the commands of a process, and notes when its protocol subscribes to them. */
+  watch(pid: Pid, commands: Observable<PlanCommand>): Observable<PlanCommand> {
     return defer(() => {
       this.#subscribed.add(pid)
-      return subject
+      return commands
     })
   }
 
@@ -43,7 +41,7 @@ export class CommandBus {
     if (queued !== undefined) queued.push(command)
     else if (pid <= world.pids.length && world.alive(pid)) {
       this.#onCommand(pid)
-      const subject = this.#subjects.get(pid)
+      const subject = world.cluster.instances.get(pid)?.process.commands
       if (subject?.observed === true) {
         this.taken++
         world.census.count('command', name, 'taken')

@@ -1,7 +1,7 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
 import { isUrl } from '../../common/base/built-ins.ts'
 import { type Absence, type ExploreFailure, errorOf, failureAt, missedFailure } from './failure.ts'
-import { NO_RESULTS, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
+import { NO_RESULTS, type OnTrace, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
 import { type SeedCounts, checkFaultsMet, coverageOf } from './coverage.ts'
 import { availableParallelism } from 'node:os'
 import {
@@ -16,7 +16,7 @@ import {
 } from '../../common/model/check-arguments.ts'
 import { A_SIGNAL } from '../../common/handlers/call-signal.ts'
 import { A_SEED } from '../simulation/check-options.ts'
-import { AFTER_THE_SEARCH, rememberRun } from './check-repeatable.ts'
+import { AFTER_THE_SEARCH, rememberRun, repeatHint, textOf } from './check-repeatable.ts'
 import { finish } from './runs.ts'
 import { checkScenario } from './check-scenario.ts'
 import { isRecord } from '../../node/config/strict-object.ts'
@@ -154,7 +154,8 @@ const SLOW_RANGE_MS = 30_000
  *   violation (the error gives the time, seed and plan) or a thread dies (the error gives its
  *   seeds); `FAULT_INVALID` if one of the scenario's faults matches no envelope; `NONDETERMINISTIC`
  *   if the first seed of an async scenario produces a different trace when it is run again, which is done
- *   before and after the search
+ *   before and after the search. A synchronous search repeats its first seed at the end, and gives
+ *   a hint instead
  */
 export function explore(
   options: ExploreOptions,
@@ -195,12 +196,17 @@ async function search(options: ExploreOptions): Promise<Exploration> {
     isUrl(options.scenario) && workers > 1
       ? await runInWorkers(options.scenario, range, workers, reporter, signal)
       : undefined
-  const results = workerResults ?? (await runInThisThread(scenario, range, reporter, signal))
+  let first: readonly string[] | undefined
+  const remember: OnTrace = (trace) => (first = trace.map(textOf))
+  const results =
+    workerResults ?? (await runInThisThread(scenario, range, reporter, signal, remember))
   const seconds = (performance.now() - startMs) / 1_000
   if (repeat && workerResults === undefined) await finish(repeat(AFTER_THE_SEARCH))
   const { failedSeed, ...counts } = results
   const coverage = coverageOf(counts.coverage)
-  const report = reportOf(scenario, results)
+  const isRepeated = !repeat && results.seeds > 1 && failedSeed === undefined
+  const hint = isRepeated ? repeatHint(scenario, firstSeed, first) : undefined
+  const report = reportOf(scenario, results, hint)
   const summary = {
     ...counts,
     coverage,
@@ -297,14 +303,16 @@ async function runInThisThread(
   { firstSeed, seeds, chunkSize, untilMs }: ChunkedSeedRange,
   reporter: ProgressReporter,
   signal: AbortSignal | undefined,
+  onFirstTrace: OnTrace,
 ): Promise<SeedResults> {
   let results = NO_RESULTS
   while (results.seeds < seeds && results.failedSeed === undefined) {
     signal?.throwIfAborted()
     const count = Math.min(signal === undefined ? chunkSize : 1, seeds - results.seeds)
+    const onTrace = results.seeds === 0 ? onFirstTrace : undefined
     results = mergeResults(
       results,
-      await finish(trySeeds(scenario, firstSeed + results.seeds, count)),
+      await finish(trySeeds(scenario, firstSeed + results.seeds, count, onTrace)),
     )
     reporter.update(results)
     // Yield between chunks: a test runner pings its threads.

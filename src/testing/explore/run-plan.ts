@@ -2,7 +2,12 @@
 import { isObservable, takeUntil } from 'rxjs'
 import type { Plan, PlanCommand } from './plan.ts'
 import type { RunCoverage } from './coverage.ts'
-import type { CallFault, Fault, TimedFault } from '../simulation/faults/fault.ts'
+import {
+  type CallFault,
+  type Fault,
+  type TimedFault,
+  lateStartsIn,
+} from '../simulation/faults/fault.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Protocol, Violation, World } from '../simulation/world.ts'
 import type { Scenario } from './scenario.ts'
@@ -20,7 +25,7 @@ import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
 import { CommandBus, copyCommands } from './command-bus.ts'
 import { aimAtCalls } from './aim/call-adversary.ts'
-import { type Runs, finishNow } from './runs.ts'
+import type { Runs } from './runs.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
 import type { ExploreWarning } from '../simulation/census/counts.ts'
@@ -55,7 +60,7 @@ export interface PlanOutcome extends PlanRun {
   readonly mistake: ExploreWarning | undefined
 }
 
-/** Options of `runPlan`. */
+/** Options of `planRun`. */
 export interface PlanRunOptions {
   readonly keepTrace?: boolean
   /**
@@ -74,11 +79,6 @@ export interface PlanRunOptions {
 /** Names an output by its process, that process's restarts, and its index there (from 0). */
 export function outputName(pid: Pid, restarts: number, index: number): string {
   return `${pid} ${restarts} ${index}`
-}
-
-/** Runs a plan of a synchronous scenario. */
-export function runPlan(scenario: Scenario, plan: Plan, options: PlanRunOptions = {}): PlanRun {
-  return finishNow(planRun(scenario, plan, options))
 }
 
 /** Runs a plan to its end, or to the first check that does not hold. */
@@ -109,6 +109,8 @@ export function* planRun(
     for (const { atMs, fault } of plan.faults.filter(inTime))
       if (isForOneCall(fault)) world.calls.add(fault, atMs)
     for (const [index, rate] of drift.entries()) world.cluster.rates.set(index + 1, rate)
+    const latePids = lateStartsIn(plan.faults.filter(inTime))
+    world.latePids = latePids.filter((pid) => !scenario.spared?.includes(pid))
     return (world.search = new FaultInjector(world, commandBus, scenario))
   }
   /** @returns the result of `checks` */
@@ -223,12 +225,12 @@ function failAssertion(world: SimWorld, error: unknown): void {
 }
 
 /** Returns the protocol with the plan's commands. */
-function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol {
-  return (node, local) => {
+function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol<PlanCommand> {
+  return (node, local, commands) => {
     const result: ReturnType<Protocol> = scenario.protocol(
       node,
       local,
-      commandBus.commandsFor(local.pid),
+      commandBus.watch(local.pid, commands),
     )
     if (scenario.async === true) return result
     if (isObservable(result)) return result.pipe(takeUntil(commandBus.ended))

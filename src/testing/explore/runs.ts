@@ -3,11 +3,6 @@
 /** Work that runs plans. It yields the promise of each async run, and gets its result back. */
 export type Runs<Result> = Generator<Promise<unknown>, Result, unknown>
 
-/** Waits for an async run. */
-export function* awaited<Result>(promise: Promise<Result>): Runs<Result> {
-  return (yield promise) as Result
-}
-
 /** Finishes work that has no async runs. */
 export function finishNow<Result>(runs: Runs<Result>): Result {
   const { done, value } = runs.next()

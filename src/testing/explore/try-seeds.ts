@@ -24,6 +24,9 @@ export interface SeedResults {
   readonly failedSeed?: number
 }
 
+/** Receives the trace of a run. */
+export type OnTrace = (trace: PlanRun['trace']) => void
+
 /** The result before any seed was run. */
 export const NO_RESULTS: SeedResults = {
   seeds: 0,
@@ -37,14 +40,25 @@ export const NO_RESULTS: SeedResults = {
 /**
  * Runs seeds up to the first that fails.
  *
+ * @param onTrace receives the trace of the first seed
  * @throws ClusterError that names the plan, if a run throws anything but a violation, which is then
  *   its cause
  */
-export function* trySeeds(scenario: Scenario, firstSeed: number, seeds: number): Runs<SeedResults> {
+export function* trySeeds(
+  scenario: Scenario,
+  firstSeed: number,
+  seeds: number,
+  onTrace?: OnTrace,
+): Runs<SeedResults> {
   let results = NO_RESULTS
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const coverage = new RunCoverage()
-    const { violation, events, faults } = yield* seedRun(scenario, seed, { coverage })
+    const keepTrace = onTrace !== undefined && seed === firstSeed
+    const { violation, events, faults, trace } = yield* seedRun(scenario, seed, {
+      coverage,
+      keepTrace,
+    })
+    if (keepTrace) onTrace(trace)
     const result = { seeds: 1, events, faults, minEvents: events, minFaults: faults }
     results = mergeResults(results, { ...result, coverage: coverage.end() })
     if (violation !== undefined) return { ...results, failedSeed: seed }

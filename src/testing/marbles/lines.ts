@@ -1,12 +1,12 @@
 /** Splits a marble file into lines, however an editor or a web page has stored it. */
 import { LINE_END } from '../../common/base/text-position.ts'
 
-/** Returns the lines without a byte order mark and trailing white space. */
+/** Returns the lines without a byte order mark, indentation and trailing white space. */
 export function marbleLines(text: string): readonly string[] {
   return text
     .replace(/^\uFEFF/, '')
     .split(LINE_END)
-    .map((line) => withPlainSpaces(line.trimEnd()))
+    .map((line) => withPlainSpaces(line.trim()))
 }
 
 /** Replaces no-break spaces in the syntax. Titles, errors, comments and strings keep theirs. */

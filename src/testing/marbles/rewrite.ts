@@ -5,7 +5,14 @@ import { parseMarbleTests } from './parse.ts'
 import { columnFor, renderPart } from './render.ts'
 import { runMarbleTest } from './run.ts'
 import { A_MARBLE_TEST, type LocatedMarbleTest, MarbleTestError, tickMsOf } from './marble-test.ts'
-import { A_STRING, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
+import {
+  A_BOOLEAN,
+  A_STRING,
+  type Rule,
+  checkArgument,
+  checkOptions,
+} from '../../common/model/check-arguments.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
 import { isRecord } from '../../node/config/strict-object.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
 import { LINE_END } from '../../common/base/text-position.ts'
@@ -105,16 +112,25 @@ export function compareMarbleTest(
  * @param text the contents of the file
  * @param path the file name to use in error messages
  * @param commands the known commands
+ * @param options `throwOnFailure` throws the differences, so that a test cannot overlook them
  * @returns a comparison for each test; a passing one has no `difference`
- * @throws MarbleTestError if a test cannot be parsed or run
+ * @throws MarbleTestError if a test cannot be parsed or run; with `throwOnFailure`, ClusterError
+ *   `CHECK_FAILED` if any differs
  */
 export function runMarbleTests(
   text: string,
   path: string,
   commands: readonly (MarbleCommand | MarbleRunner)[],
+  options: { readonly throwOnFailure?: boolean | undefined } = {},
 ): readonly MarbleComparison[] {
   checkFile('runMarbleTests', text, path, commands)
-  return parseMarbleTests(text, path).map((located) => compareMarbleTest(text, located, commands))
+  checkOptions('runMarbleTests', options, { optional: { throwOnFailure: A_BOOLEAN } })
+  const results = parseMarbleTests(text, path).map((one) => compareMarbleTest(text, one, commands))
+  const failures = results.flatMap(({ located: { test, range }, difference }) =>
+    difference ? `${path}:${range.firstLine}: ${escapeText(test.title)}\n${difference}` : [],
+  )
+  if (options.throwOnFailure !== true || failures.length === 0) return results
+  throw new ClusterError('CHECK_FAILED', failures.join('\n\n'))
 }
 
 /**
@@ -137,8 +153,10 @@ export function rewriteMarbleTests(
   for (const located of parseMarbleTests(text, path).toReversed()) {
     const { actual, aligned } = compareMarbleTest(text, located, commands)
     const { callLine, separatorLine, lastLine } = located.range
-    lines.splice(separatorLine, lastLine - separatorLine, ...actual)
-    lines.splice(callLine, separatorLine - 1 - callLine, ...aligned)
+    const indent = /^\s*/.exec(lines[callLine - 1] as string)?.[0]
+    const indented = (line: string): string => `${indent}${line}`
+    lines.splice(separatorLine, lastLine - separatorLine, ...actual.map(indented))
+    lines.splice(callLine, separatorLine - 1 - callLine, ...aligned.map(indented))
   }
   return lines.join(LINE_END.exec(text)?.[0] ?? '\n')
 }

@@ -17,6 +17,9 @@ import type { Environment } from '../../common/ports/environment.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
 import { memoryTransport } from '../../node/transports/memory/memory-transport.ts'
 import { VirtualScheduler } from '../simulation/time/virtual-scheduler.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import { FOLDERS_OF_NODE } from '../../common/ports/stand-ins.ts'
+import { instantFolders } from './instant-folders.ts'
 import { NodeTime } from './node-time.ts'
 import type { HandlerObserver } from '../../common/ports/handler-observer.ts'
 import { isObservable } from 'rxjs'
@@ -48,7 +51,8 @@ const OPTIONS = {
 
 /**
  * Opens connected nodes with the pids 1, 2 and so on, whose timers and network run on a
- * `TestScheduler`. Messages take no time.
+ * `TestScheduler`. Messages take no time. The folder of a `durableState` or a `durableLog` is on
+ * a simulated disk, which takes none either.
  *
  *     scheduler.run(({ cold, expectObservable }) => {
  *       const [web, worker] = testNodes(scheduler, 2)
@@ -86,6 +90,11 @@ export function testNodes<Count extends number>(
     peers: pids.map((pid) => ({ pid, endpoint: `inproc://${pid}` })),
   }
   const nodes = pids.map((pid) => openNode(config, pid, { transport, environment }))
+  for (const node of nodes)
+    FOLDERS_OF_NODE.set(
+      servicesOf(node) as object,
+      instantFolders(node.pid, time, seededRandom(seed)),
+    )
   time.runDue()
   aroundFlush(
     scheduler,

@@ -24,7 +24,7 @@ export interface LaneValues<T> {
 }
 
 /** The type of events on each kind of lane, besides the close of the node. */
-const EVENT_TYPES: Readonly<Record<LaneKind, NodeTraceEvent['type']>> = {
+export const EVENT_TYPES: Readonly<Record<LaneKind, NodeTraceEvent['type']>> = {
   inbox: 'received',
   output: 'output',
   links: 'link',

@@ -1,4 +1,5 @@
 /** Converts between the notation of values and values at run time. */
+import { inspect } from 'node:util'
 import { isError, isMap, isSet } from '../../common/base/built-ins.ts'
 import { marbleProblem } from './marble-test.ts'
 import type {
@@ -202,6 +203,9 @@ function parseJson(json: string): unknown {
 function stringify(value: unknown): string {
   return (
     JSON.stringify(value, (_key, inner: unknown) => {
+      // A matcher of Jest or Vitest, such as `expect.any(Number)`.
+      const { asymmetricMatch, sample } = Object(inner) as Record<string, unknown>
+      if (typeof asymmetricMatch === 'function') return `${String(inner)} ${inspect(sample)}`
       if (isMap(inner)) return Object.fromEntries(inner)
       if (isSet(inner)) return [...inner]
       if (isError(inner)) return errorTextOf(inner)

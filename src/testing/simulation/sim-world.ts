@@ -2,13 +2,17 @@
 import { Observable, Subject, concat, defer, filter, take } from 'rxjs'
 import type { DiskRange } from './disk/sim-disk.ts'
 import type { Expectation } from './checks/expectations.ts'
-import type { Conditions, Fault, TimedFault } from './faults/fault.ts'
+import { type Conditions, type Fault, type TimedFault, lateStartsIn } from './faults/fault.ts'
 import type { SimulatedLocal, SimulationOptions, Violation, World } from './world.ts'
 import { IDEAL_CONDITIONS, NetworkConditions } from './network/conditions.ts'
 import { CallFaults } from './faults/call-faults.ts'
 import { type EnvelopeHost, EnvelopeFaults } from './envelopes/envelope-faults.ts'
 import { Checks } from './checks/checks.ts'
 import { ExpectedLanes } from './checks/expected-lanes.ts'
+import { ExpectedObservables, SILENCE_MS } from './checks/expected-observables.ts'
+import { type FailedExpectation, PendingExpectations } from './checks/pending-expectations.ts'
+import { RunHints } from './census/run-hints.ts'
+import { Inputs } from './inputs.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { type NodeInstance, SimCluster } from './cluster/sim-cluster.ts'
@@ -79,24 +83,34 @@ export class SimWorld implements World {
   readonly envelopes: EnvelopeFaults
   readonly calls: CallFaults
   readonly census: Census
+  readonly hints: RunHints
+  readonly inputs: Inputs
   readonly traceChecks: TraceChecks
   /** Whether each check of `sometimes` has held. */
   readonly happened = new Map<string, boolean>()
   /** Set if this run is one of many in a search. */
   search: Search | undefined
+  /** The nodes that `start` leaves to a fault `late-start`. */
+  latePids: readonly Pid[]
   readonly time: VirtualTime
+  /** Set by `conclude` for a lane that lacks values. The run goes on, to show where they come. */
+  protected shortLane: FailedExpectation | undefined
   readonly #initialConditions: Conditions
   #failure: { readonly error: unknown } | undefined
   readonly #livelock = new LivelockDetector()
   readonly #options: SimulationOptions
   readonly #faults: readonly TimedFault[]
-  readonly #expectations: ExpectedLanes
+  readonly #expectations = new PendingExpectations(this)
+  readonly #lanes: ExpectedLanes
+  readonly #observables: ExpectedObservables
   readonly #trace = new Subject<TraceEvent>()
   readonly #checks: Checks
   readonly #roles: Roles
   /** For each place that has called `at`, the earliest time that it has given. */
   readonly #callsOfAt = new Map<string, number>()
   #startEvents: TraceEvent[] = []
+  /** When the body of the test began. */
+  #beganMs = 0
 
   constructor(options: SimulationOptions) {
     options = currentSimulationOptions(options)
@@ -107,6 +121,7 @@ export class SimWorld implements World {
     this.pids =
       typeof peers === 'number' ? Array.from({ length: peers }, (_, index) => index + 1) : peers
     this.#faults = faultsOf(options, this.pids)
+    this.latePids = lateStartsIn(this.#faults)
     this.trace = this.#trace.asObservable()
     this.#initialConditions = { ...IDEAL_CONDITIONS, ...defined(options.conditions) }
     const { drop, duplicate, reorder } = IDEAL_CONDITIONS
@@ -118,6 +133,8 @@ export class SimWorld implements World {
     this.network = new SimNetwork(this.clock, this.conditions, seededRandom(seed))
     this.#checks = new Checks(this)
     this.census = new Census(this.pids, seed)
+    this.hints = new RunHints(this.census)
+    this.inputs = new Inputs(this, frameMs)
     this.traceChecks = new TraceChecks(this, options.strict === true)
     const timer = (pid: Pid): void => this.cluster.timer(pid)
     this.time = worldTime(
@@ -141,9 +158,11 @@ export class SimWorld implements World {
       },
       trace: (event) => this.emit(event),
       census: this.census,
+      envelopes: this.hints.envelopes,
       violated: (check, detail, cause) => this.#checks.fail(check, detail, cause),
     })
-    this.#expectations = new ExpectedLanes(this, frameMs)
+    this.#lanes = new ExpectedLanes(this, this.#expectations, frameMs)
+    this.#observables = new ExpectedObservables(this, this.#expectations, frameMs)
     if (options.connected !== true) this.#scheduleFaults()
     this.#audit()
   }
@@ -171,18 +190,22 @@ export class SimWorld implements World {
    * @param onBegin called before any protocol runs
    */
   start(onBegin: () => void = () => undefined): void {
+    // Under the faults of a search, most warnings of a node would say nothing about the test.
+    if (this.search === undefined && this.#options.strict !== false)
+      this.cluster.warningsOf = (pid) => this.hints.warningsOf(pid)
     if (this.#options.connected !== true) onBegin()
     // The start events omit `started`, by which checks recognise a restart.
     const recording = this.trace.subscribe((event) => {
       if (event.type !== 'started' && this.#options.connected !== true)
         this.#startEvents.push(event)
     })
-    for (const pid of this.pids) this.cluster.start(pid)
+    for (const pid of this.pids) if (!this.latePids.includes(pid)) this.cluster.start(pid)
     this.microtasks.drain()
     recording.unsubscribe()
     if (this.#options.connected !== true) return
     this.awaitLinks()
     this.conditions.setInitial(this.#initialConditions)
+    this.#beganMs = this.nowMs
     onBegin()
     // Scheduled, so that `body` can set its expectations first.
     this.schedule(this.nowMs, () => this.cluster.startProtocols())
@@ -282,6 +305,7 @@ export class SimWorld implements World {
         ? fault.split(';').flatMap(parseFault)
         : [currentFault<Fault>(fault)]
     for (const one of faults) checkFault(one, this.pids)
+    this.hints.hasFault = true
     for (const one of faults) {
       if (one.type === 'role') {
         this.#roles.apply(one)
@@ -357,30 +381,37 @@ export class SimWorld implements World {
   }
 
   expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation {
-    return this.#expectations.expectInbox(pid, from, channel)
+    return this.#lanes.expectInbox(pid, from, channel)
   }
 
   expectOutput(pid: Pid): Expectation {
-    return this.#expectations.expectOutput(pid)
+    if (this.#options.protocol === undefined) this.hints.lacksProtocol()
+    return this.#lanes.expectOutput(pid)
   }
 
   expectLinks(pid: Pid): Expectation {
-    return this.#expectations.expectLinks(pid)
+    return this.#lanes.expectLinks(pid)
   }
 
   expectDead(pid: Pid): Expectation {
-    return this.#expectations.expectDead(pid)
+    return this.#lanes.expectDead(pid)
   }
 
   /** These three are bound, so that they can be destructured like the helpers of RxJS. */
   readonly expectObservable: World['expectObservable'] = (...args) =>
-    this.#expectations.observables.expectObservable(...args)
+    this.#observables.expectObservable(...args)
   readonly expectSubscriptions: World['expectSubscriptions'] = (...args) =>
-    this.#expectations.observables.expectSubscriptions(...args)
-  readonly cold: World['cold'] = (...args) => this.#expectations.observables.cold(...args)
+    this.#observables.expectSubscriptions(...args)
+  readonly cold: World['cold'] = (...args) => this.#observables.cold(...args)
 
   sends(...lane: Parameters<World['sends']>): void {
-    this.#expectations.sends(...lane)
+    this.#expectations.checkPid(lane[0])
+    this.inputs.sends(...lane)
+  }
+
+  commands(...lane: Parameters<World['commands']>): void {
+    this.#expectations.checkPid(lane[0])
+    this.inputs.commands(...lane)
   }
 
   check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {
@@ -413,7 +444,11 @@ export class SimWorld implements World {
   protected conclude(): void {
     if (this.search === undefined) this.#checkAllHappened()
     this.traceChecks.noteUnused()
-    this.#expectations.evaluate()
+    this.inputs.noteUnused()
+    if (this.search === undefined) this.hints.end(this.nowMs - this.#beganMs)
+    const failed = this.#expectations.evaluate()
+    if (failed?.isShort() === true && this.search === undefined) this.shortLane = failed
+    else if (failed !== undefined) throw failed.error()
     this.cluster.audit()
   }
 
@@ -427,6 +462,15 @@ export class SimWorld implements World {
     // RxJS throws the error of a condition in a timer.
     if (this.search === undefined && this.happened.size > 0) this.run(0)
     this.conclude()
+    const { shortLane } = this
+    if (shortLane !== undefined) {
+      try {
+        this.runUntil(() => !shortLane.isShort(), SILENCE_MS)
+      } catch {
+        // The lane has failed first, and this error comes after the end of the test.
+      }
+      throw shortLane.error()
+    }
     const instances: [Pid, NodeInstance][] = [...this.cluster.instances]
     for (const [, { process, node, running }] of instances) {
       process.runAs(() => {
@@ -462,10 +506,15 @@ export class SimWorld implements World {
       }))
   }
 
-  /** Shows the warnings and hints of a simulation outside a search. Call it in real time. */
-  warn(): void {
-    const showsHints = this.traceChecks.isComplete && this.#options.strict !== false
-    if (this.search === undefined) this.census.warn(showsHints)
+  /**
+   * Shows the warnings and hints of a simulation outside a search. Call it in real time.
+   *
+   * @param prefix names the test
+   */
+  warn(prefix = ''): void {
+    if (this.search !== undefined) return
+    const hints = this.traceChecks.isComplete ? 'all' : 'certain'
+    this.census.warn(this.#options.strict === false ? 'none' : hints, prefix)
   }
 
   #checkAllHappened(): void {
@@ -490,9 +539,8 @@ export class SimWorld implements World {
 
   /** Schedules the faults of the options, counted from now. */
   #scheduleFaults(): void {
-    const { nowMs } = this
     for (const { atMs, fault } of this.#faults)
-      this.schedule(nowMs + atMs, () => this.inject(fault))
+      this.inputs.add(`the fault "${renderFault(fault)}"`, atMs, () => this.inject(fault))
   }
 
   /** Completes an event: drains its microtasks and evaluates the checks. */

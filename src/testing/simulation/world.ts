@@ -56,7 +56,7 @@ export interface SimulatedLocal extends Local {
  * or Subscription is unsubscribed when the process ends.
  *
  * With a `Command` type, the protocol also receives an Observable of its node's commands, which
- * come from an `explore` plan or from the `commandN` lane of a marble test.
+ * come from `world.commands`, an `explore` plan or the `commandN` lane of a marble test.
  */
 export type Protocol<Command = never> = (
   node: ClusterNode,
@@ -83,7 +83,13 @@ export interface SimulationOptions extends FormerSimulationOptions {
   readonly peers: number | readonly Pid[]
   /** The initial peers of each node. Default: all other nodes. */
   readonly peersOf?: ((pid: Pid) => readonly Pid[]) | undefined
-  readonly protocol?: Protocol | undefined
+  /**
+   * The code of each process. It gets the commands of `world.commands` if it declares a third
+   * parameter without a default. One with a default keeps it, and so may have any type.
+   */
+  readonly protocol?:
+    // oxlint-disable-next-line typescript/no-explicit-any
+    ((node: ClusterNode, local: Local, commands?: any) => ReturnType<Protocol>) | undefined
   readonly limits?: OptionalFields<Limits & FormerLimits> | undefined
   /** The `admit` option for every node. Default: none. */
   readonly admit?: Admit | undefined
@@ -228,5 +234,12 @@ export interface AsyncWorld<Output = unknown> extends World<Output> {
 
 /** The options of `simulate`, with a protocol that may be async. */
 export interface AsyncSimulationOptions extends Omit<SimulationOptions, 'protocol'> {
-  readonly protocol?: AsyncProtocol | undefined
+  /* oxlint-disable typescript/no-explicit-any */
+  readonly protocol?:
+    | (<Given extends SimulatedLocal = any>(
+        node: ClusterNode,
+        local: [Given][Given extends unknown ? 0 : never],
+        commands?: any,
+      ) => ReturnType<AsyncProtocol>)
+    | undefined
 }

@@ -1,6 +1,6 @@
 /** Runs with the faults that the search aims. */
 import { generatePlan } from '../../../src/testing/explore/generate-plan.ts'
-import { runPlan } from '../../../src/testing/explore/run-plan.ts'
+import { runPlan } from './run-plan.ts'
 import { type Scenario } from '../../../src/testing.ts'
 
 export const aimed = (scenario: Scenario, seed: number) =>

@@ -1,7 +1,7 @@
 /** The search with `envelopeFaults`. `npm run -s bench -- planted --only example` has all bugs. */
 import * as examples from '../../scenarios/consensus/examples.ts'
 import { describe, expect, it } from 'vitest'
-import { runPlan } from '../../../src/testing/explore/run-plan.ts'
+import { runPlan } from './run-plan.ts'
 import { explore, parsePlan, renderPlan, replay } from '../../../src/testing.ts'
 import { commitScenario, electionScenario, paxosScenario } from '../../scenarios/consensus/examples.ts'
 import { CONSENSUS_BUGS, type Example, consensusScenario } from '../../scenarios/consensus/planted-bugs.ts'

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import type { OpenFile } from '../../../src/common/ports/files.ts'
 import { generatePlan } from '../../../src/testing/explore/generate-plan.ts'
 import { outputs } from '../../scenarios/planted/outputs.ts'
-import { runPlan } from '../../../src/testing/explore/run-plan.ts'
+import { runPlan } from './run-plan.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 
 type Bug =

@@ -2,7 +2,7 @@
 import * as rx from 'rxjs'
 import { type Scenario, type TraceEvent } from '../../../src/testing.ts'
 import { generatePlan } from '../../../src/testing/explore/generate-plan.ts'
-import { runPlan } from '../../../src/testing/explore/run-plan.ts'
+import { runPlan } from './run-plan.ts'
 
 export const idle: Scenario = { peers: 3, untilMs: 3_000, protocol: () => rx.NEVER }
 export const traces = (scenario: Scenario, seeds: number) =>

@@ -57,6 +57,8 @@ it.skipIf(executablePath === '')(`steps through a failure, shows messages and st
 
   expect(await page.locator('h1').innerText()).toBe(`Failed: ${MARKUP}`)
   expect(await page.locator('#heads text').allTextContents()).toEqual(['ms', 'node 1', 'node 2'])
+  expect(await page.locator('.step.violation.on').count()).toBe(1)
+  await page.keyboard.press('Home')
   expect(await textOf('step')).toContain(MARKUP)
   expect(await textOf('node 1')).toContain('cannot be shown: Error: no state')
   await page.getByRole('button', { name: 'Next' }).click()

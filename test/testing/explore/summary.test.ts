@@ -99,7 +99,10 @@ describe('strict', () => {
 
   it.each([simulate, simulateAsync])('completes the trace of a check in %o', async (run) => {
     const check = async (strict: boolean, violations: typeof counted) =>
-      run({ peers: 1, strict, protocol: () => rx.of(1, 2) }, (world) => world.check('three', violations))
+      run({ peers: 1, strict, protocol: () => rx.of(1, 2) }, (world) => {
+        world.check('three', violations)
+        world.run(1)
+      })
     await expect(check(true, counted)).rejects.toThrow('three: 2 outputs')
     await check(true, (trace) => trace.pipe(rx.first(({ type }) => type === 'crashed'), rx.map(String)))
     await check(false, counted)
@@ -149,7 +152,10 @@ describe('a warning', () => {
     }
     const scheduler = new TestScheduler(() => {})
     scheduler.run(() => send(testNodes(scheduler, 2)[0]))
-    simulate({ peers: 2 }, (world) => send(world.node(1)))
+    simulate({ peers: 2 }, (world) => {
+      send(world.node(1))
+      world.run(1)
+    })
     expect(takeWarnings()).toEqual(Array(2).fill(expect.stringMatching(/not-encodable.*Map/)))
   })
 })

@@ -3,7 +3,7 @@ import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { raftScenario } from '../../scenarios/consensus/examples.ts'
 import { DISK_KINDS, type Scenario, type TraceEvent, parsePlan, renderPlan } from '../../../src/testing.ts'
-import { runPlan } from '../../../src/testing/explore/run-plan.ts'
+import { runPlan } from './run-plan.ts'
 import { faultsIn, idle, traces } from './idle-runs.ts'
 
 describe('a turnover', () => {

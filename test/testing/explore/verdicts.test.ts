@@ -139,6 +139,29 @@ describe.each([simulate, simulateAsync])('a check in %o', (run) => {
   it('is not judged by the rounds that begin after the end', async () => {
     const pairs = (trace: Trace) => outputs(trace).pipe(rx.take(2), rx.count(), rx.filter((count) => count === 0), rx.map(() => 'empty'), rx.repeat())
     await check(true, ['a', 'b', 'c'], pairs)
+    expect(takeWarnings()).toEqual([expect.stringMatching(/^lock never ended.*"empty" was ignored/)])
+  })
+
+  it.each([19, 20, 200])('looks at %i keys in turn, and finds the last one twice', async (size) => {
+    const keys = Array.from({ length: size }, (_, key) => `key ${key}`)
+    const inTurn = (trace: Trace) => {
+      const all = outputs(trace).pipe(rx.shareReplay())
+      const twice = (key: unknown) => all.pipe(rx.filter((one) => one === key), rx.skip(1))
+      const distinct = all.pipe(rx.distinct(), rx.toArray(), rx.mergeAll())
+      return distinct.pipe(rx.concatMap(twice), rx.map(String))
+    }
+    const protocol = () => rx.from([...keys, keys.at(-1)])
+    const test = async () =>
+      run({ peers: 1, strict: true, protocol }, (world) => {
+        world.check('once', inTurn)
+        world.run(10)
+      })
+    await expect(test()).rejects.toThrow(`once: key ${size - 1}`)
+  })
+
+  it('may repeat on a replayed trace', async () => {
+    const again = (trace: Trace) => trace.pipe(rx.shareReplay(1), rx.ignoreElements(), rx.repeat())
+    await check(true, ['a', 'b'], again)
     expect(takeWarnings()).toEqual([])
   })
 

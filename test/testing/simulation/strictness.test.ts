@@ -372,11 +372,11 @@ describe('an argument of a method of the world', () => {
     ['no toBe', (world) => world.expectInbox(2), 'expectInbox(2): this expectation is incomplete: call toBe'],
     ["toBe('')", (world) => world.expectLinks(2).toBe(''), "' 100ms ' to expect no events"],
     ['toBe(5)', (world) => world.expectDead(2).toBe(wrong(5)), 'marbles: expected marbles'],
-    [
-      'a value that is not expected',
-      (world) => world.expectInbox(2).toBe('-a', { a: 1, b: 2 }),
-      'expectInbox(2).toBe: values.b: this letter does not appear in the marbles: draw it, or remove it',
-    ],
+    ['values that are text', (world) => world.expectInbox(2).toBe('-a', wrong('a')), 'values: expected'],
+    ['commands for no node', (world) => world.commands(7, 'a'), 'there is no node 7'],
+    ['commands that end', (world) => world.commands(1, 'a|'), 'commands never end'],
+    ['a time without its unit', (world) => world.commands(1, '10 a'), '"1" is not a mark'],
+    ['a command without a value', (world) => world.commands(1, 'ab', { a: 1 }), 'a command for "b"'],
     [
       'a value that is not sent',
       (world) => world.sends(1, '-a', { ab: { pid: 2, msg: 1 } }),
@@ -392,7 +392,7 @@ describe('an argument of a method of the world', () => {
       (world) => world.sends(1, '-a', { a: wrong({ pid: 2, mgs: 1 }) }),
       'sends: values.a.mgs: unknown key, got 1 (did you mean msg?)',
     ],
-    ['toBe()', (world) => world.expectOutput(2).toBe(wrong(undefined)), 'got nothing'],
+    ['toBe()', (world) => world.expectInbox(2).toBe(wrong(undefined)), 'got nothing'],
   ])('%s: is refused', (_, call, message) => {
     const refused = refusal({ peers: 2 }, (world) => void call(world))
     expect(refused).toContain('INVALID_ARGUMENT: ')

@@ -1,5 +1,6 @@
 /** The warnings and metrics that tell when a retained topic loses a value, or is about to. */
 import { servicesOf } from '../../../common/ports/node-services.ts'
+import { simulation } from '../../../common/ports/stand-ins.ts'
 import { systemEnvironment } from '../../../common/runtime/system.ts'
 import { type Tallies, Tally } from '../../../common/ports/tallies.ts'
 import type { TopicDefinition } from '../definitions.ts'
@@ -25,6 +26,7 @@ export class Losses {
   /** This topic's part of the gauges, which it may share with others under the name `_OTHER`. */
   readonly #counted = { bytes: 0, size: 0 }
   readonly #warned: Set<string>
+  readonly #isSimulated: boolean
 
   constructor(shared: Shared, definition: TopicDefinition, retention: Retention) {
     this.#shared = shared
@@ -34,7 +36,8 @@ export class Losses {
     tallies?.of('evicted', definition.name)
     this.#bytes = tallies?.of('retained-bytes', definition.name) ?? new Tally()
     this.#subjects = tallies?.of('retained-subjects', definition.name) ?? new Tally()
-    const isSimulated = shared.flow.mesh.environment.warn === undefined
+    const isSimulated = !shared.flow.mesh.environment.warn || simulation.folders !== undefined
+    this.#isSimulated = isSimulated
     this.#warned = (isSimulated && SIMULATED.get(definition)) || new Set()
     if (isSimulated) SIMULATED.set(definition, this.#warned)
   }
@@ -77,7 +80,7 @@ export class Losses {
 
   #warnOfClock(ignored: Entry, kept: Entry): void {
     // In a simulation, wrong clocks are injected on purpose.
-    if (this.#retention.count > 1 || this.#shared.flow.mesh.environment.warn === undefined) return
+    if (this.#retention.count > 1 || this.#isSimulated) return
     this.#warn(
       'clock',
       `ignores a new value of subject "${ignored.subject}" from node ${ignored.pid}, which is dated ` +
@@ -91,7 +94,7 @@ export class Losses {
     if (this.#warned.has(kind)) return
     this.#warned.add(kind)
     const { pid, environment } = this.#shared.flow.mesh
-    const output = environment.warn === undefined ? systemEnvironment : environment
+    const output = this.#isSimulated ? systemEnvironment : environment
     output.warn?.(`topic "${this.#definition.name}" on node ${pid} ${text}`)
   }
 }

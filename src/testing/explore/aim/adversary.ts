@@ -11,6 +11,7 @@ import { AimedFaults, type Hit } from './aimed-faults.ts'
 import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
 import { Turnover } from './turnover.ts'
 import { turnoverOf } from './turnover-tactics.ts'
+import { aimAtSaves } from './saves.ts'
 import { type Send, Sends } from './sends.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
@@ -62,6 +63,8 @@ export function aimAt(world: SimWorld, scenario: Scenario, plan: Plan, faults: T
   const turnover = style && new Turnover(world, scenario, plan, aimed, style)
   const sends = new Sends()
   const adversary = new Adversary(world, scenario, plan, aimed)
+  const crash = crashKindOf(allowedKinds(scenario))
+  if (crash !== undefined) aimAtSaves(world, crash, aimed)
   world.trace.subscribe((event) => {
     turnover?.note(event)
     if (turnover?.isActive !== true) sends.note(event)

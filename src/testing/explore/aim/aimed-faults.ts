@@ -79,8 +79,13 @@ export class AimedFaults {
    * @returns when
    */
   inject(faults: readonly Fault[], inMs: number): number {
-    const { nowMs, clock, search } = this.#world
-    let atMs = toMicros(Math.floor((nowMs + inMs) * 10 + 1) / 10)
+    return this.injectAt(faults, Math.floor((this.#world.nowMs + inMs) * 10 + 1) / 10)
+  }
+
+  /** Like `inject`, at the first free microsecond from `fromMs` on. */
+  injectAt(faults: readonly Fault[], fromMs: number): number {
+    const { clock, search } = this.#world
+    let atMs = toMicros(fromMs)
     // A replay sets these timers first, which would change their order among tasks of the same moment.
     while (clock.hasTaskAt(atMs)) atMs = toMicros(atMs + 0.001)
     for (const fault of atMs < this.#endMs ? faults : []) {

@@ -81,5 +81,6 @@ addEventListener('keydown', (event) => {
   event.preventDefault()
   show(event.shiftKey ? nextCause(way) : current + way)
 })
-show(0)
+// The last row is the violation.
+show(rows.length - 1)
 `

@@ -53,10 +53,11 @@ const HOW_TO_LOSE_A_PEER = [
   `set untilMs: 30_000 (faults need ${OUTAGE_ROOM_MS / 1_000} s), allow partitions, and set no faults.durationMs.`,
 ].map((line) => ' '.repeat(LABEL_COLUMNS) + line)
 
-/** Creates the report of a search. */
+/** Creates the report of a search. @param hint one that no single run has given */
 export function reportOf(
   scenario: Scenario,
   { seeds, failedSeed, coverage }: SeedResults,
+  hint?: ExploreWarning,
 ): ExploreReport {
   const { census, mistakes, situations } = coverage
   const table = <T>(subject: Subject, project: (outcomes: Outcomes) => T): Record<string, T> =>
@@ -74,6 +75,7 @@ export function reportOf(
     ...absences.filter(({ isHint }) => !isHint),
   ]
   const hints = [
+    ...(hint ? [hint] : []),
     ...(failedSeed === undefined ? hintsIn(coverage.suspicions) : []),
     ...absences.filter(({ isHint }) => isHint),
   ]

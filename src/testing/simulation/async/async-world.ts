@@ -4,6 +4,7 @@ import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import { simulation } from '../../../common/ports/stand-ins.ts'
+import { SILENCE_MS } from '../checks/expected-observables.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 import type { Fault } from '../faults/fault.ts'
 import { MILLISECONDS, SimWorld } from '../sim-world.ts'
@@ -136,6 +137,15 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     this.waits.check()
     // The nodes stay open: the application cannot be stopped, and closing would fail its calls.
     this.conclude()
+    const { shortLane } = this
+    if (shortLane !== undefined) {
+      try {
+        yield* this.#passTime(this.nowMs + SILENCE_MS, () => !shortLane.isShort())
+      } catch {
+        // The lane has failed first, and this error comes after the end of the test.
+      }
+      throw shortLane.error()
+    }
     this.checkEvent()
     this.completeChecks(replacements)
     if (this.cluster.options.strict === true) yield* this.#passTime(this.nowMs)

@@ -1,4 +1,4 @@
-/** What `createNode`, `joinCluster` and `fileStorage` do in a simulated process. */
+/** What `createNode` and `joinCluster` do in a simulated process. */
 import { isUrl } from '../../../common/base/built-ins.ts'
 import { existsSync, readFileSync } from 'node:fs'
 import { firstValueFrom } from 'rxjs'
@@ -17,12 +17,9 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { SimulatedHost } from '../../../node/simulated-host.ts'
 import { SIM_PORT, simHost } from '../cluster/sim-config.ts'
 import { simTransport } from '../network/sim-transport.ts'
-import { environmentOf, localOf } from '../cluster/run-protocol.ts'
 import type { NodeInstance } from '../cluster/sim-cluster.ts'
-import { simStorage } from '../disk/sim-storage.ts'
+import { callerOf } from '../disk/folder-stand-ins.ts'
 import type { SimWorld } from '../sim-world.ts'
-import { EXITED } from './process-calls.ts'
-import { SimFolders } from './sim-folders.ts'
 
 const LIMITS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
 
@@ -38,16 +35,10 @@ const REFUSED = [
 
 /** Returns the functions of a world. */
 export function standInsOf(world: SimWorld): StandIns {
-  const folders = new SimFolders()
   const nodes = new AppNodes(world)
   return {
     createNode: (config: unknown, options: NodeOptions) => nodes.create(config, options),
     joinCluster: (options: object) => nodes.hostFor(options),
-    folderFiles: (folder: string) => folders.of(callerOf(world, 'durableState').process, folder),
-    fileStorage: (folder: string) => {
-      const { process, scheduler } = callerOf(world, 'fileStorage')
-      return simStorage({ ...localOf(process, scheduler), disk: folders.of(process, folder) })
-    },
   }
 }
 
@@ -96,7 +87,7 @@ class AppNodes {
       hosts: pids.map(simHost),
       permanentPids: this.#permanentPids,
       limits: defined(cluster.options.limits),
-      environment: environmentOf(process),
+      environment: cluster.environmentOf(process),
       transport: simTransport(network, process),
       open: (config, setup) => {
         this.#taken.add(cluster.reopen(instance, config, setup))
@@ -106,7 +97,8 @@ class AppNodes {
   }
 
   #check(call: string, options: object): NodeInstance {
-    const instance = callerOf(this.#world, call)
+    const { cluster, microtasks } = this.#world
+    const instance = cluster.instances.get(callerOf(microtasks, call).pid) as NodeInstance
     const refused = REFUSED.filter((key) => Reflect.get(options, key) !== undefined)
     if (Reflect.get(options, 'hardened')) refused.push('hardened')
     const issues = refused.map(
@@ -119,15 +111,6 @@ class AppNodes {
     }
     return instance
   }
-}
-
-function callerOf({ microtasks: { process }, cluster }: SimWorld, call: string): NodeInstance {
-  if (process === undefined) {
-    const advice = 'call it in the protocol, or within world.as(pid, …)'
-    throw invalidArgument(call, [`called outside a simulated process: ${advice}`])
-  }
-  if (!process.alive) throw EXITED
-  return cluster.instances.get(process.pid) as NodeInstance
 }
 
 /** A file that only a deployment has may be missing: the simulation provides the peers. */

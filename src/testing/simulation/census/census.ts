@@ -43,8 +43,12 @@ export class Census implements HandlerObserver {
   /** Returns whether a fault has caused an error. */
   isInjected: (error: unknown) => boolean = () => false
   readonly #pids: readonly Pid[]
-  readonly #flows: Flow[] = []
-  readonly #tallies: Tallies[] = []
+  /** The flows whose meters have yet to be read. Each keeps its whole node in memory. */
+  readonly #flows = new Set<Flow>()
+  readonly #nodes = new Map<Pid, ClusterNode>()
+  #usedPresence = false
+  /** The keys of the hints that no later event could have cleared. */
+  readonly #certain = new Set<string>()
   readonly #bugs = new WeakSet<Error>()
   /** The mistakes that a single simulation warns of. A test with one run sees its other errors. */
   readonly #hidden: ExploreWarning[] = []
@@ -62,6 +66,12 @@ export class Census implements HandlerObserver {
   /** Notes a mistake that the application cannot see either. */
   noteHidden(mistake: ExploreWarning): void {
     if (this.#note(mistake)) this.#hidden.push(mistake)
+  }
+
+  /** Notes a hint that also holds for a run that fails, and may explain why. */
+  hint(name: string, problem: string, remedy: string, key: string = name): void {
+    this.#certain.add(key)
+    this.suspicions.raise(key, () => ({ name, problem, remedy }))
   }
 
   /** Notes an error if it, or one of its first causes, is a bug. */
@@ -96,9 +106,12 @@ export class Census implements HandlerObserver {
     }))
   }
 
+  /** Watches a new node, and lets go of the one that has had its pid. */
   watch(node: ClusterNode): void {
+    const former = this.#nodes.get(node.pid)
+    if (former !== undefined) this.#release(former)
+    this.#nodes.set(node.pid, node)
     const tallies = servicesOf(node)?.tallies as Tallies
-    this.#tallies.push(tallies)
     tallies.added.subscribe(({ type, name }) => {
       if (type !== 'rejected') return
       const problem = `node ${node.pid} got a value that does not match the schema`
@@ -123,7 +136,7 @@ export class Census implements HandlerObserver {
 
   flowOpened(flow: unknown): void {
     const { meters } = flow as Flow
-    this.#flows.push(flow as Flow)
+    this.#flows.add(flow as Flow)
     meters.failures.subscribe(({ meter: { name, lastError = '' }, code }) => {
       if (!MISTAKEN_CODES.has(code) || isLibraryCall(name)) return
       const remedy = 'Send plain data that matches the schema of the definition'
@@ -146,31 +159,47 @@ export class Census implements HandlerObserver {
 
   /** Whether a node has used topics, presence or jobs so far. */
   get usesPresence(): boolean {
-    return this.#flows.some((flow) => {
-      const { published = 0, presences = 0 } = flow.stats() ?? {}
-      return published + presences > 0
-    })
+    return this.#usedPresence || [...this.#flows].some(usesPresence)
   }
 
   /** Adds what the nodes have counted themselves, those of crashed processes too. Call it once. */
   readMeters(): void {
-    for (const stats of this.#flows.flatMap(({ meters }) => meters.stats() ?? [])) {
+    for (const node of this.#nodes.values()) this.#release(node)
+    for (const flow of this.#flows) this.#readFlow(flow)
+  }
+
+  /**
+   * Emits the hidden mistakes and the hints as process warnings.
+   *
+   * @param hints which hints to show: a run that was cut short proves no absence
+   * @param prefix names the test
+   */
+  warn(hints: 'all' | 'certain' | 'none', prefix: string): void {
+    const isShown = (key: string): boolean =>
+      hints === 'all' || (hints === 'certain' && this.#certain.has(key))
+    const shown = hintsIn(new Map([...this.suspicions.all].filter(([key]) => isShown(key))))
+    for (const { name, problem, remedy } of [...this.#hidden, ...shown])
+      systemEnvironment.warn?.(`${prefix}${name}: ${problem}${remedy && `. ${remedy}`}`)
+  }
+
+  #release(node: ClusterNode): void {
+    for (const flow of this.#flows)
+      if (flow.mesh.incarnation === node.incarnation) this.#readFlow(flow)
+    for (const { type, name, total } of servicesOf(node)?.tallies?.report() ?? [])
+      if ((type === 'published' || type === 'heard') && !isLibraryCall(name))
+        this.count('topic', name, type, total)
+  }
+
+  #readFlow(flow: Flow): void {
+    this.#flows.delete(flow)
+    this.#usedPresence ||= usesPresence(flow)
+    for (const stats of flow.meters.stats() ?? []) {
       const { side, name, succeeded, cancelled, running, waiting, errors } = stats
       if (isLibraryCall(name)) continue
       const outcomes = { ok: succeeded, cancelled, unfinished: running + waiting }
       for (const [outcome, by] of [...Object.entries(outcomes), ...errors])
         this.count(side === 'caller' ? 'caller' : 'handler', name, outcome, by)
     }
-    for (const { type, name, total } of this.#tallies.flatMap((tallies) => tallies.report()))
-      if ((type === 'published' || type === 'heard') && !isLibraryCall(name))
-        this.count('topic', name, type, total)
-  }
-
-  /** Emits the hidden mistakes as process warnings. */
-  warn(showsHints: boolean): void {
-    const hints = showsHints ? hintsIn(this.suspicions.all) : []
-    for (const { name, problem, remedy } of [...this.#hidden, ...hints])
-      systemEnvironment.warn?.(`${name}: ${problem}. ${remedy}`)
   }
 
   /** @returns whether the mistake is new, and not allowed */
@@ -180,6 +209,11 @@ export class Census implements HandlerObserver {
     this.onMistake?.(mistake, cause)
     return true
   }
+}
+
+function usesPresence(flow: Flow): boolean {
+  const { published = 0, presences = 0 } = flow.stats() ?? {}
+  return published + presences > 0
 }
 
 /** Returns the word under which a failed call is counted. */

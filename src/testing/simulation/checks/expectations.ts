@@ -8,21 +8,21 @@ import type { Pid } from '../../../common/model/pid.ts'
 export interface Expectation {
   /**
    * Sets the expected marbles. `simulate` compares them after `body` has returned and the time that
-   * the marbles cover has passed. Later events are ignored.
+   * the marbles cover has passed. Later values only cause a hint.
    *
    * ```ts
    * world.expectInbox(2).toBe('--a 500ms (bc)|', { a: 'hi', b: { term: 1 }, c: [] })
    * ```
    *
-   * @param marbles `-` and letters take one frame each; `(ab)` is one moment, and takes as many
+   * @param marbles `-`, letters and digits take one frame each; `(ab)` is one moment, and takes as many
    *   frames as it has characters; ` 500ms ` and ` 2s ` let time pass; `|` means that the node
    *   closes
-   * @param values the value of each letter, compared deeply; default: the letter itself
-   * @throws DrawingError immediately if the marbles cannot be parsed; ClusterError
-   *   `INVALID_ARGUMENT` immediately if a value's letter is not in the marbles; SimulationError
+   * @param values the value of each character, compared deeply; it may contain matchers such as
+   *   `expect.any(Number)`. Default: the character itself
+   * @throws DrawingError immediately if the marbles cannot be parsed; SimulationError
    *   (`CHECK_FAILED`) at the end if the events differ, showing both diagrams
    */
-  toBe(marbles: string, values?: Readonly<Record<string, unknown>>): void
+  toBe(marbles: string, values?: Readonly<Record<string, unknown>> | readonly unknown[]): void
 }
 
 /**
@@ -57,6 +57,21 @@ export interface Expectations {
    *   value is not an envelope or its letter is not in the marbles
    */
   sends(pid: Pid, marbles: string, values?: Readonly<Record<string, OutgoingEnvelope>>): void
+  /**
+   * Gives commands to a node's protocol, as its third argument, starting now. A command waits while
+   * the process is paused, and is lost while it is down or the protocol is not subscribed.
+   *
+   *     world.commands(1, '10ms a', { a: { name: 'propose', args: 'tea' } })
+   *
+   * @param values the command for each character. Default: each letter stands for itself
+   * @throws DrawingError if the marbles cannot be parsed; ClusterError `INVALID_ARGUMENT` if
+   *   `values` lacks one of their characters
+   */
+  commands(
+    pid: Pid,
+    marbles: string,
+    values?: Readonly<Record<string, unknown>> | readonly unknown[],
+  ): void
   /**
    * Subscribes to an Observable as one of the processes, and expects what it emits. The first frame
    * begins now.

@@ -1,9 +1,7 @@
 /** Marbles for the application's own Observables, with the meaning that RxJS gives them. */
 import { isDeepStrictEqual } from 'node:util'
 import { Observable, type Subscription, isObservable, timer } from 'rxjs'
-import { isError, isPlainObject } from '../../../common/base/built-ins.ts'
 import {
-  AN_OBJECT,
   AN_OBSERVABLE,
   A_FUNCTION,
   A_STRING,
@@ -15,7 +13,8 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { DrawingError, type MarbleDrawing, parseDrawing } from '../../marbles/drawing.ts'
 import { frameAt } from '../../marbles/trace-lanes.ts'
 import type { ExpectationHost, PendingExpectations } from './pending-expectations.ts'
-import { type ActualMark, renderDifference, valueOf } from './marble-difference.ts'
+import { differenceOf, isDrawn } from './compare-marbles.ts'
+import { type ActualMark, SOME_VALUES, valueOf } from './marble-difference.ts'
 import type {
   ColdObservable,
   Expectations,
@@ -24,10 +23,12 @@ import type {
 } from './expectations.ts'
 
 /** For how long an Observable that is expected to stay open must then be silent. */
-const SILENCE_MS = 10_000
+export const SILENCE_MS = 10_000
+
+const ENDLESS =
+  "to test the start of an endless Observable, pass subscription marbles such as '^---!'"
 
 const A_SOURCE = anyOf(AN_OBSERVABLE, A_FUNCTION)
-const SOME_VALUES = anyOf(AN_OBJECT, { expected: 'an array', accepts: Array.isArray })
 const SOME_MARBLES = anyOf(A_STRING, {
   expected: 'an array of strings',
   accepts: (value) => Array.isArray(value) && value.every((one) => typeof one === 'string'),
@@ -100,7 +101,10 @@ export class ExpectedObservables {
         const untilMs = fromMs + frames * this.#frameMs + (isOpen ? SILENCE_MS : 0)
         this.#pending.add(expectation, untilMs, () => {
           stop()
-          return this.#compare(drawing, actual, values, error)
+          const legend = { values, error, frameMs: this.#frameMs, endless: ENDLESS }
+          return isDrawn(drawing, actual, legend)
+            ? undefined
+            : differenceOf(drawing, actual, legend)
         })
       },
     }
@@ -159,29 +163,6 @@ export class ExpectedObservables {
     return { actual, stop }
   }
 
-  #compare(
-    drawing: MarbleDrawing,
-    actual: readonly ActualMark[],
-    values: object,
-    error: unknown,
-  ): string | undefined {
-    const isSame = (found: ActualMark, at: number): boolean => {
-      const mark = drawing.marks[at]
-      if (mark?.frame !== found.frame || mark.kind !== found.kind) return false
-      if (found.kind === 'error') return error === undefined || isExpectedError(found.error, error)
-      return found.kind !== 'next' || matches(found.value, valueOf((mark as Letter).letter, values))
-    }
-    if (actual.length === drawing.marks.length && actual.every(isSame)) return undefined
-    // A value that a matcher accepts is drawn with that matcher's letter.
-    const shown = actual.map((found, at): ActualMark => {
-      const mark = drawing.marks[at]
-      if (found.kind !== 'next' || mark?.kind !== 'next') return found
-      const value = valueOf(mark.letter, values)
-      return matches(found.value, value) ? { ...found, value } : found
-    })
-    return renderDifference(drawing, shown, { values, error, frameMs: this.#frameMs })
-  }
-
   #parseValues(call: string, marbles: string, values: object): MarbleDrawing {
     checkArgument(call, 'marbles', marbles, A_STRING)
     checkArgument(call, 'values', values, SOME_VALUES)
@@ -203,37 +184,9 @@ export class ExpectedObservables {
   }
 }
 
-type Letter = { readonly letter: string }
-
 const A_PID_FIRST: Rule = {
   expected: 'the pid of the node that subscribes, as in expectObservable(1, (node) => source)',
   accepts: (value) => typeof value === 'number',
-}
-
-/** Compares deeply, and applies the asymmetric matchers of Jest and Vitest. */
-function matches(actual: unknown, expected: unknown): boolean {
-  const { asymmetricMatch } = Object(expected) as { readonly asymmetricMatch?: unknown }
-  if (typeof asymmetricMatch === 'function') return asymmetricMatch.call(expected, actual) === true
-  const areArrays = Array.isArray(actual) && Array.isArray(expected)
-  if (!areArrays && !(isPlainObject(actual) && isPlainObject(expected))) {
-    return isDeepStrictEqual(actual, expected)
-  }
-  const [found, wanted] = [actual, expected] as [Record<string, unknown>, Record<string, unknown>]
-  const keys = Object.keys(wanted)
-  if (keys.length !== Object.keys(found).length) return false
-  return keys.every((key) => key in found && matches(found[key], wanted[key]))
-}
-
-/** An error has more fields than a test wants to list, so an object names only some of them. */
-function isExpectedError(actual: unknown, expected: unknown): boolean {
-  if (typeof actual !== 'object' || actual === null) return matches(actual, expected)
-  const fields = isError(expected)
-    ? { ...expected, name: expected.name, message: expected.message }
-    : expected
-  if (!isPlainObject(fields) || 'asymmetricMatch' in fields) return matches(actual, expected)
-  return Object.entries(fields).every(([key, value]) =>
-    isExpectedError((actual as Record<string, unknown>)[key], value),
-  )
 }
 
 function renderSpans(spans: readonly (readonly number[])[]): string {

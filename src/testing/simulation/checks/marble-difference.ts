@@ -1,6 +1,7 @@
 /** Shows how what has happened differs from the expected marbles. */
 import { inspect } from 'node:util'
 import { isError } from '../../../common/base/built-ins.ts'
+import { AN_OBJECT, type Rule, anyOf } from '../../../common/model/check-arguments.ts'
 import { type MarbleDrawing, type MarbleMark, renderDrawing } from '../../marbles/drawing.ts'
 import { assignLabels } from '../../marbles/labels.ts'
 import type { MarbleDefinition } from '../../marbles/marble-test.ts'
@@ -13,12 +14,17 @@ export type ActualMark =
   LaneMark<unknown> | { readonly frame: number; readonly kind: 'error'; readonly error: unknown }
 
 /** What the marks of a drawing stand for. */
-interface Legend {
+export interface Legend {
   readonly values: object
   /** The expected error, if the test names one. */
   readonly error?: unknown
   readonly frameMs: number
+  /** The advice for a source that has more values than are shown. */
+  readonly endless?: string
 }
+
+/** Accepts the values of marbles. */
+export const SOME_VALUES: Rule = anyOf(AN_OBJECT, { expected: 'an array', accepts: Array.isArray })
 
 /** An endless source is shown up to this many marks beyond the expected ones. */
 const EXTRA_MARKS_MAX = 5
@@ -32,7 +38,7 @@ export function valueOf(letter: string, values: object): unknown {
 export function renderDifference(
   drawing: MarbleDrawing,
   all: readonly ActualMark[],
-  { values, error, frameMs }: Legend,
+  { values, error, frameMs, endless }: Legend,
 ): string {
   const later = all.filter(({ frame }) => frame >= drawing.frames).length
   const actual = all.slice(0, all.length - Math.max(0, later - EXTRA_MARKS_MAX))
@@ -59,7 +65,7 @@ export function renderDifference(
     ...definitionLines(drawing.marks, marks, new Map(Object.entries(values)), labels.assigned),
     ...errors,
     ...(expected === received && errors.length === 0 ? [SAME_TEXT] : []),
-    ...(actual.length < all.length ? [ENDLESS] : []),
+    ...(actual.length < all.length && endless !== undefined ? [endless] : []),
     ...(drawing.marks.some(isEnd) && !all.some(isEnd) && later === 0 ? [UNFINISHED] : []),
   ]
   return ['', ...lines.map((line) => `  ${line}`), ' '].join('\n')
@@ -78,9 +84,6 @@ function isEnd({ kind }: { readonly kind: string }): boolean {
 const UNFINISHED =
   'the source was still open when the marbles ended, and later values are not shown: a message ' +
   'takes 1 ms, so try a larger frameMs'
-
-const ENDLESS =
-  "to test the start of an endless Observable, pass subscription marbles such as '^---!'"
 
 const SAME_TEXT =
   'the values print the same, but their types differ, or only one has a key set to undefined'

@@ -1,6 +1,8 @@
 /** The expectations of a simulation, which are evaluated at its end. */
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Census } from '../census/census.ts'
+import type { RunHints } from '../census/run-hints.ts'
 import { unknownNode } from '../faults/check-fault.ts'
 import type { World } from '../world.ts'
 import { SimulationError } from './simulation-error.ts'
@@ -11,6 +13,8 @@ export interface ExpectationHost extends Pick<
   'alive' | 'as' | 'nowMs' | 'pids' | 'seed' | 'trace'
 > {
   readonly schedule: World['at']
+  readonly census: Census
+  readonly hints: RunHints
 }
 
 /** What an `expect…` method returns. */
@@ -27,7 +31,17 @@ interface Pending {
   /** Its stack begins where `toBe` was called. */
   readonly callSite: { readonly stack: string }
   readonly evaluate: Evaluate
+  /** Returns whether fewer values have come than are drawn. */
+  readonly isShort?: () => boolean
 }
+
+/** A failed expectation. If values are missing, its error shows those that come until it is made. */
+export interface FailedExpectation {
+  readonly isShort: () => boolean
+  readonly error: () => SimulationError
+}
+
+const NEVER_SHORT = (): boolean => false
 
 /** Each is announced by its `expect…` method, and added by its `toBe`. */
 export class PendingExpectations {
@@ -52,8 +66,8 @@ export class PendingExpectations {
     return expectation
   }
 
-  add(expectation: Announced, untilMs: number, evaluate: Evaluate): void {
-    this.#pending.push(this.#complete(expectation, untilMs, evaluate))
+  add(expectation: Announced, untilMs: number, evaluate: Evaluate, isShort = NEVER_SHORT): void {
+    this.#pending.push({ ...this.#complete(expectation, untilMs, evaluate), isShort })
   }
 
   addFirst(expectation: Announced, untilMs: number, evaluate: Evaluate): void {
@@ -68,24 +82,26 @@ export class PendingExpectations {
   }
 
   /**
-   * @throws SimulationError for the first violation, if any; its stack is that of its `toBe`;
-   *   ClusterError `INVALID_ARGUMENT` for an expectation without `toBe`
+   * @returns the first that fails, if any; the stack of its error is that of its `toBe`
+   * @throws ClusterError `INVALID_ARGUMENT` for an expectation without `toBe`
    */
-  evaluate(): void {
+  evaluate(): FailedExpectation | undefined {
     for (const expectation of this.#unset) {
       throw invalidArgument(this.#names.get(expectation) as string, [
         'this expectation is incomplete: call toBe(marbles) on it, or remove it',
       ])
     }
-    for (const { name, callSite, evaluate } of this.#pending) {
-      const detail = evaluate()
-      if (detail === undefined) continue
-      const { nowMs: atMs, seed } = this.#host
-      const error = new SimulationError({ atMs, check: name, detail }, seed)
+    const { nowMs: atMs, seed } = this.#host
+    const failed = this.#pending.find(({ evaluate }) => evaluate() !== undefined)
+    if (failed === undefined) return undefined
+    const { name, callSite, evaluate, isShort = NEVER_SHORT } = failed
+    const error = (): SimulationError => {
+      const made = new SimulationError({ atMs, check: name, detail: evaluate() as string }, seed)
       const frames = callSite.stack.split('\n').slice(1).join('\n')
-      error.stack = `${String(error)}\n${frames}`
-      throw error
+      made.stack = `${String(made)}\n${frames}`
+      return made
     }
+    return { isShort, error }
   }
 
   #complete(expectation: Announced, untilMs: number, evaluate: Evaluate): Pending {

@@ -11,8 +11,11 @@ import type { Replacements } from '../time/replacements.ts'
 /** The errors of `first`, `last`, `single` and `elementAt` if the trace ends without a match. */
 const NO_MATCH = /^(Empty|NotFound|ArgumentOutOfRange)Error$/
 
-/** A check that subscribes anew after so many completions is a loop, and no series of stages. */
-const STAGES_MAX = 20
+/**
+ * No exact rule tells an endless `repeat` from a long series of stages. A check may have this many,
+ * which is more than anyone writes by hand, and one more for each event, such as one for each key.
+ */
+const STAGES_MIN = 20
 
 const READ_COUNTERS = new WeakMap<object, (by?: number) => void>()
 
@@ -77,6 +80,8 @@ export class TraceChecks {
     })
     wholeTrace.subscribe((event) => early.next(event)).unsubscribe()
     isAdded = true
+    let stagesLeft = STAGES_MIN
+    wholeTrace.subscribe(() => stagesLeft++)
     this.#names.add(name)
     // A check that is added at the end of a run may still see the rest of that moment.
     wholeTrace
@@ -86,12 +91,15 @@ export class TraceChecks {
       ended.next()
       late = []
       const isOpen = (): boolean => ended.observed || this.#latecomers.length > 0
-      for (let stage = 1; stage < STAGES_MAX && isOpen(); stage++) {
+      for (let stage = 1; (stage < STAGES_MIN || stagesLeft > 0) && isOpen(); stage++) {
+        // Each subscriber counts, or a `repeat` in every group would take quadratic time.
+        stagesLeft -= Math.max(1, this.#latecomers.length)
         for (const subscriber of this.#latecomers.splice(0)) subscriber.complete()
         ended.next()
       }
       // The rounds of a `repeat` that begin after the end of the run say nothing about it.
       if (!isOpen()) for (const detail of late) this.#fail(name, detail)
+      else if (late[0] !== undefined) this.#noteLoop(name, late[0])
       this.#latecomers.length = 0
       late = undefined
     })
@@ -125,6 +133,12 @@ export class TraceChecks {
         },
     )
     for (const complete of this.#completers) complete()
+  }
+
+  #noteLoop(check: string, detail: string): void {
+    const problem = `it kept subscribing after the end of the run, so "${detail}" was ignored`
+    const remedy = 'If that is a violation, use mergeMap in place of concatMap or repeat'
+    this.#host.census.hint(`${check} never ended`, problem, remedy)
   }
 
   #noteEnd(check: string, type: string): void {

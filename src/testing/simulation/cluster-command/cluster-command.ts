@@ -1,6 +1,6 @@
 /** The marble command `cluster`: runs real nodes in virtual time, and draws what each one sees. */
+import { escapeText } from '../../../common/base/escape-text.ts'
 import { marbleProblem } from '../../marbles/marble-test.ts'
-import { NEVER, Subject } from 'rxjs'
 import type { MarbleLane, MarblePart, MarbleTest } from '../../marbles/marble-test.ts'
 import type { Protocol } from '../world.ts'
 import { USAGE, parseClusterCall, parseLaneName } from './cluster-call.ts'
@@ -43,7 +43,8 @@ import { valueOf } from '../../marbles/values.ts'
  * @param protocols the protocols that `protocol=` can select, by name
  */
 export function clusterCommand(
-  protocols: Readonly<Record<string, Protocol<unknown>>> = {},
+  // oxlint-disable-next-line typescript/no-explicit-any
+  protocols: Readonly<Record<string, Protocol<any>>> = {},
 ): MarbleRunner {
   return { name: 'cluster', usage: USAGE, run: (test) => runClusterTest(test, protocols) }
 }
@@ -55,15 +56,13 @@ function runClusterTest(
   const call = parseClusterCall(test.call, Object.keys(protocols))
   const { seed, pids, tickMs, connected, limits } = call
   const recorder = new LaneRecorder(call)
-  const commands = new Map(pids.map((pid) => [pid, new Subject<unknown>()]))
   const protocol = protocols[call.protocol ?? '']
-  const nodeProtocol: Protocol = (node, local) => {
-    for (const { pid = node.pid, channel } of protocol === undefined ? call.lanes : []) {
+  const listen: Protocol = (node) => {
+    for (const { pid = node.pid, channel } of call.lanes) {
       if (pid === node.pid && channel !== undefined) node.channel(channel).inbox.subscribe()
     }
     // Subscribe anyway: without a subscriber, envelopes would wait in the inbox.
-    if (protocol === undefined) return node.inbox.subscribe()
-    return protocol(node, local, commands.get(local.pid) ?? NEVER)
+    return node.inbox.subscribe()
   }
   const world = new SimWorld({
     seed,
@@ -71,8 +70,14 @@ function runClusterTest(
     connected,
     limits: { startMsgId: 1, ...limits },
     frameMs: tickMs,
-    protocol: nodeProtocol,
+    // A text test always passes the commands, however the protocol declares its parameters.
+    protocol: protocol ? (node, local, commands) => protocol(node, local, commands) : listen,
   })
+  for (const { kind, pid } of call.lanes) {
+    if (kind === 'output' && protocol === undefined) world.hints.lacksProtocol()
+    if (kind === 'dead')
+      for (const one of pid === undefined ? pids : [pid]) world.hints.watchesDead(one)
+  }
   const frames = Math.max(...test.given.lanes.map(({ drawing }) => drawing.frames), 1)
   let fromMs = 0
   inVirtualTime(world.time, () => {
@@ -82,7 +87,7 @@ function runClusterTest(
       fromMs = world.nowMs
       recorder.reset()
     })
-    for (const action of actionsOf(test, pids, { world, recorder, commands })) {
+    for (const action of actionsOf(test, pids, { world, recorder })) {
       world.schedule(fromMs + action.frame * tickMs, action.work)
     }
     world.run(frames * tickMs)
@@ -90,13 +95,13 @@ function runClusterTest(
     world.network.tap = undefined
     world.end()
   })
+  world.warn(`in the marble test "${escapeText(test.title)}", `)
   return recorder.toPart(test, fromMs, frames)
 }
 
 interface TestRun {
   readonly world: SimWorld
   readonly recorder: LaneRecorder
-  readonly commands: ReadonlyMap<Pid, { next(value: unknown): void }>
 }
 
 interface TimedAction {
@@ -150,7 +155,7 @@ function parseAction(
   { kind, pid, channel, letter, notation }: InputMark,
   testRun: TestRun,
 ): () => void {
-  const { world, recorder, commands } = testRun
+  const { world, recorder } = testRun
   if (kind === 'outbox') {
     const value = notation === undefined ? undefined : valueOf(letter, notation)
     const envelope = (value ?? { pid: BROADCAST, msg: letter }) as OutgoingEnvelope
@@ -175,7 +180,7 @@ function parseAction(
     return () => world.as(pid, (node) => action(node))
   }
   const value = valueOf(letter, notation)
-  return () => world.as(pid, () => commands.get(pid)?.next(value))
+  return () => world.as(pid, () => world.inputs.command(pid, value))
 }
 
 function isLaneOfNode(name: string, pid: Pid): boolean {

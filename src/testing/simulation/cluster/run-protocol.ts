@@ -3,7 +3,7 @@ import { isError, isPromise } from '../../../common/base/built-ins.ts'
 import { EMPTY, Observable, Subscription, concat, from, isObservable, mergeMap } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
-import type { Protocol, SimulatedLocal } from '../world.ts'
+import type { SimulatedLocal, SimulationOptions } from '../world.ts'
 import type { SimProcess } from './sim-process.ts'
 import { checkArgument, withMethods } from '../../../common/model/check-arguments.ts'
 import { simulation } from '../../../common/ports/stand-ins.ts'
@@ -85,7 +85,7 @@ function outputsOf(result: Promise<unknown>, process: SimProcess): Observable<un
 
 /** Runs a protocol; call it as its process. Unsubscribing ends the protocol. */
 export function runProtocol(
-  protocol: Protocol,
+  protocol: NonNullable<SimulationOptions['protocol']>,
   node: ClusterNode,
   process: SimProcess,
   scheduler: VirtualScheduler,
@@ -98,7 +98,9 @@ export function runProtocol(
   }
   try {
     process.isStarting = true
-    const returned = protocol(node, localOf(process, scheduler))
+    // `length` omits a third parameter with a default, which has another purpose and keeps it.
+    const commands = protocol.length < 3 ? [] : [process.commands.asObservable()]
+    const returned = protocol(node, localOf(process, scheduler), ...commands)
     process.isStarting = isPromise(returned) && simulation.standIns !== undefined
     const result = process.isStarting ? outputsOf(returned as never, process) : returned
     const next = (value: unknown): void => observer.output(value)

@@ -7,6 +7,7 @@ import { Subscription } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { Config, NodeConfig } from '../../../node/config/config.ts'
 import { DeliveryCheck } from '../checks/delivery-check.ts'
+import type { Environment } from '../../../common/ports/environment.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { SimDisks } from '../disk/sim-disk.ts'
 import { SimProbe, type TraceSink } from './sim-probe.ts'
@@ -50,6 +51,8 @@ export class SimCluster {
   hidesOutput: ((pid: Pid, restarts: number, index: number) => boolean) | undefined
   /** Returns true if it has dealt with the error of a protocol, which then fails no check. */
   excusesError: ((process: SimProcess, error: unknown) => boolean) | undefined
+  /** Returns where the warnings of a node go. Default: nowhere. */
+  warningsOf: ((pid: Pid) => Partial<Environment>) | undefined
   /** The rate of each node's clocks in all its processes; default: 1. */
   readonly rates = new Map<Pid, number>()
   /** The `local.storage` of each node. */
@@ -249,7 +252,7 @@ export class SimCluster {
     setup: Setup,
   ): Pick<NodeInstance, 'node' | 'config' | 'probe' | 'phase'> {
     const transport = simTransport(this.#network, process)
-    const environment = environmentOf(process)
+    const environment = this.environmentOf(process)
     const probe = new SimProbe(process.pid, this.#clock, this.#deliveryCheck, this.#sink)
     const gate = this.#gates.of(process, probe)
     const node = openConfigured(config, environment, transport, { ...setup, probe, gate })
@@ -314,6 +317,10 @@ export class SimCluster {
       },
     }
     running.add(runProtocol(protocol, node, process, scheduler, observer))
+  }
+
+  environmentOf(process: SimProcess): Environment {
+    return { ...environmentOf(process), ...this.warningsOf?.(process.pid) }
   }
 
   /** Returns the config of a node: `peersOf` may give each node other peers. */

@@ -10,6 +10,7 @@ import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-eve
 import type { VirtualClock } from '../time/virtual-clock.ts'
 import { channelField } from '../../../common/model/channel.ts'
 import type { Census } from '../census/census.ts'
+import type { RunHints } from '../census/run-hints.ts'
 
 /** Where trace events and violations of a simulated cluster go. */
 export interface TraceSink {
@@ -17,6 +18,7 @@ export interface TraceSink {
   readonly traced: boolean
   trace(event: TraceEvent): void
   readonly census: Pick<Census, 'dead' | 'watch'>
+  readonly envelopes: RunHints['envelopes']
   violated(check: string, detail: string, cause?: unknown): void
 }
 
@@ -48,6 +50,7 @@ export class SimProbe implements Probe {
     channel?: string,
   ): void {
     this.changedSinceAudit = true
+    this.#sink.envelopes.isSent = true
     this.#deliveryCheck.on(channel).sent(this.incarnation, to, msgId)
     if (!this.#sink.traced) return
     const event = { atMs: this.#clock.nowMs, pid: this.#pid, type: 'sent', to, msgId } as const
@@ -80,11 +83,13 @@ export class SimProbe implements Probe {
     const event = { atMs: this.#clock.nowMs, pid: this.#pid, type: 'dead', ...fields } as const
     if (this.#sink.traced) this.#sink.trace(event)
     this.#sink.census.dead(event)
+    this.#sink.envelopes.isSettled = true
   }
 
   received(envelope: Envelope, _bytes: unknown, channel?: string): void {
     const { pid: from, incarnation, msgId } = envelope
     const pid = this.#pid
+    this.#sink.envelopes.isSettled = true
     this.#reportAnomaly(
       this.#deliveryCheck.on(channel).delivered(incarnation, pid, msgId, this.incarnation),
       msgId,

@@ -1,4 +1,5 @@
 /** A simulated process: its clock, its random source, and whether it runs. */
+import { Subject } from 'rxjs'
 import {
   ScheduledTask,
   type Timer,
@@ -81,6 +82,8 @@ export class SimProcess implements TimedProcess {
   readonly random: Random
   readonly storage: Map<string, unknown>
   readonly shared: Map<unknown, unknown>
+  /** The third argument of its protocol. */
+  readonly commands = new Subject<unknown>()
   /** Receives the values of `local.output`. */
   onOutput: ((value: unknown) => void) | undefined
   /** Whether its protocol has yet to return, or to resolve. */

@@ -1,7 +1,7 @@
 /** The calls of one process on its disk, and the time that they take. */
 import type { FilesCallback } from '../../../common/ports/files.ts'
-import type { SimDisk } from './sim-disk.ts'
-import type { VirtualClock, Work } from '../time/virtual-clock.ts'
+import type { DiskClock, SimDisk } from './sim-disk.ts'
+import type { Work } from '../time/virtual-clock.ts'
 import { toMicros } from '../time/micros.ts'
 
 /** How long every call but a sync takes, in milliseconds. */
@@ -30,12 +30,12 @@ export interface CallingProcess {
 export class DiskCalls {
   readonly disk: SimDisk
   readonly #process: CallingProcess
-  readonly #clock: VirtualClock
+  readonly #clock: DiskClock
   /** Those with calls that have not ended. */
   readonly #busy = new Set<CallQueue>()
   #isDead = false
 
-  constructor(process: CallingProcess, clock: VirtualClock, disk: SimDisk) {
+  constructor(process: CallingProcess, clock: DiskClock, disk: SimDisk) {
     this.#process = process
     this.#clock = clock
     this.disk = disk

@@ -20,6 +20,9 @@ export interface DiskRange extends ByteRange {
   readonly file: string
 }
 
+/** The clock on which the calls of a disk take their time. */
+export type DiskClock = Pick<VirtualClock, 'nowMs' | 'at'>
+
 /** Survives the processes that use it. */
 export class SimDisk {
   folder = new SimFolder()
@@ -28,7 +31,9 @@ export class SimDisk {
   lockedBy: object | undefined
   isFull = false
   sizeBytes = Infinity
-  readonly #clock: VirtualClock
+  /** Called as each sync ends, before its caller learns of it. */
+  onSync: (() => void) | undefined
+  readonly #clock: DiskClock
   #sync = SYNC
   #isStalled = false
   #failsNextSync = false
@@ -40,7 +45,7 @@ export class SimDisk {
   #nextImageMs = 0
   #durableFiles: ReadonlyMap<string, Uint8Array> | undefined
 
-  constructor(clock: VirtualClock, random: Random) {
+  constructor(clock: DiskClock, random: Random) {
     this.#clock = clock
     this.random = random
   }
@@ -77,6 +82,7 @@ export class SimDisk {
 
   /** Returns whether a sync that ends now errors. Call it before the durable files change. */
   endSync(): boolean {
+    this.onSync?.()
     this.#keepImage()
     this.#durableFiles = undefined
     const fails = this.#failsNextSync

@@ -72,6 +72,8 @@ export function applyFault(
       return cluster.pause(fault.pid)
     case 'restart':
       if (cluster.restart(fault.pid)) return
+      if (fault.isLate)
+        throw invalidFault(fault, 'only a plan or the option network can delay a start')
       throw invalidFault(fault, `node ${fault.pid} is running: crash or close it first`)
     case 'skew':
       return runningInstance(cluster, fault, fault.pid).process.skew(fault.rate, fault.offsetMs)

@@ -24,7 +24,7 @@ const WORDS = `
   cut 1>2            cut 1-2           restore 1>2         restore 1-2
   drop 30% [path]    duplicate 5% …    reorder 10% …
   delay 5ms [path]   delay 1..100ms …  delay ~20ms …    bandwidth 1000000 … (bytes/s)
-  pause 2            resume 2          crash 3          restart 3
+  pause 2            resume 2          crash 3          restart 3        late-start 3
   skew 2 x1.1 +500ms                    power-off 2      timeout 2 (fires its next timer)
   disk 2 slow 5..50ms    disk 2 stall      disk 2 run        disk 2 full    disk 2 room
   disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind  disk 2 size 500000 (bytes)
@@ -100,6 +100,8 @@ function parseWords(type: string, rest: readonly string[]): readonly Fault[] | u
       const pid = more.length === 0 ? pidOf(first) : undefined
       return pid === undefined ? undefined : [{ type, pid }]
     }
+    case 'late-start':
+      return parseWords('restart', rest)?.map((fault) => ({ ...fault, isLate: true }))
     case 'skew':
       return parseSkew(first, more)
     case 'disk':
@@ -210,10 +212,11 @@ export function renderFault(fault: Fault | FormerFault<Conditions>): string {
     case 'pause':
     case 'resume':
     case 'crash':
-    case 'restart':
     case 'timeout':
     case 'power-off':
       return `${fault.type} ${fault.pid}`
+    case 'restart':
+      return `${fault.isLate ? 'late-start' : fault.type} ${fault.pid}`
     case 'isolate':
       return `isolate ${fault.pids.join(',') || 'none'}`
     case 'role':

@@ -131,8 +131,11 @@ export type Fault =
   | { readonly type: 'role'; readonly text: string }
   /** Like SIGSTOP and SIGCONT: work that is due during the pause runs after it. */
   | { readonly type: 'pause' | 'resume'; readonly pid: Pid }
-  /** Like SIGKILL; `restart` starts a process with a new incarnation and the same storage. */
-  | { readonly type: 'crash' | 'restart'; readonly pid: Pid }
+  /**
+   * Like SIGKILL; `restart` starts a process with a new incarnation and the same storage. With
+   * `isLate`, in a plan or in `network`, the process does not start before this fault.
+   */
+  | { readonly type: 'crash' | 'restart'; readonly pid: Pid; readonly isLate?: true | undefined }
   /**
    * A crash that loses unsynced data. Each sector and each directory change is lost or kept
    * independently.
@@ -168,4 +171,9 @@ export type Fault =
 export interface TimedFault {
   readonly atMs: number
   readonly fault: Fault
+}
+
+/** @internal Returns the nodes whose first start is among these faults. */
+export function lateStartsIn(faults: readonly TimedFault[]): readonly Pid[] {
+  return faults.flatMap(({ fault }) => (fault.type === 'restart' && fault.isLate ? fault.pid : []))
 }

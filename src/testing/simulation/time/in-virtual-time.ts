@@ -1,4 +1,5 @@
 /** Runs synchronous code in virtual time: RxJS, `Date` and `Math.random` follow it. */
+import { type FolderStandIns, simulation } from '../../../common/ports/stand-ins.ts'
 import { type RxTime, useRxTime } from './rx-time.ts'
 import { Replacements } from './replacements.ts'
 import { detectNondeterminism } from './nondeterminism.ts'
@@ -12,6 +13,8 @@ export interface VirtualTime extends RxTime {
   random(): number
   /** For saved references to `Math.random`, which thus do not shift the numbers of `random`. */
   readonly savedRandom?: () => number
+  /** Stands in for real folders, whose I/O cannot finish in virtual time. */
+  readonly folders?: FolderStandIns
   /**
    * Called when code uses a Promise, a real timer, I/O or another source of time or randomness. It
    * must not throw: it runs inside an `async_hooks` callback.
@@ -55,6 +58,7 @@ export function useVirtualTime(time: VirtualTime, replacements: Replacements): v
   replacements.replace(performance, 'now', () => () => time.nowMs())
   replacements.replace(performance, 'timeOrigin', () => originMs)
   replacements.replace(Math, 'random', () => () => time.random())
+  replacements.replace(simulation, 'folders', () => time.folders)
   virtualDateTimeFormat(replacements, wallMs)
   refuseCalls(replacements, (error) => time.onNondeterminism(error))
   useRxTime(time, replacements)

@@ -3,6 +3,7 @@
  * process.
  */
 import type { Pid } from '../../../common/model/pid.ts'
+import { folderStandIns } from '../disk/folder-stand-ins.ts'
 import type { MicrotaskQueue } from './microtask-queue.ts'
 import type { VirtualClock } from './virtual-clock.ts'
 import type { VirtualTime } from './in-virtual-time.ts'
@@ -49,6 +50,7 @@ export function worldTime(
       if (process === undefined) microtasks.enqueue(work)
       else process.microtask(work)
     },
+    folders: folderStandIns(microtasks, timer),
     onNondeterminism,
   }
 }

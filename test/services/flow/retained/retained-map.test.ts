@@ -55,7 +55,8 @@ function lots(
   options: Partial<SimulationOptions> = {},
 ) {
   const warnings = collectWarnings()
-  cluster((on, world) => body({ ...tools(on, world, limits), warnings }), options)
+  const withoutHints = { strict: false, ...options }
+  cluster((on, world) => body({ ...tools(on, world, limits), warnings }), withoutHints)
   expect(warnings).toEqual([])
 }
 

@@ -6,7 +6,7 @@ import { type TurnoverTactics, seedsLike, turnoverOf } from '../../../../src/tes
 import { Turnover } from '../../../../src/testing/explore/aim/turnover.ts'
 import { generatePlan } from '../../../../src/testing/explore/generate-plan.ts'
 import { parsePlan, renderPlan } from '../../../../src/testing/explore/plan.ts'
-import { runPlan } from '../../../../src/testing/explore/run-plan.ts'
+import { runPlan } from '../run-plan.ts'
 import type { Scenario } from '../../../../src/testing/explore/scenario.ts'
 import { interval } from 'rxjs'
 import { seeds } from '../aimed-runs.ts'

@@ -1,6 +1,7 @@
 /** `expectObservable`, `cold` and `expectSubscriptions` in a simulation. */
 import { NEVER, finalize, ignoreElements, interval, map, of, shareReplay, throwError } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { allowWarnings } from '../../../warnings.ts'
 import * as rx from '../../../../src/index.ts'
 import { type World, simulate, simulateAsync } from '../../../../src/testing.ts'
 import { AnyWork, Anything } from '../../../services/flow/cluster.ts'
@@ -160,5 +161,8 @@ describe('expectObservable fails for', () => {
     ['world.cold()', (world) => world.expectSubscriptions([])],
     ['use expectObservable', (world) => world.expectOutput(1).toBe('#')],
     ['use expectObservable', (world) => world.expectOutput(1).toBe('-|')],
-  ])('a mistake, with "%s"', (message, test) => expect(() => run(test)).toThrow(message))
+  ])('a mistake, with "%s"', (message, test) => {
+    allowWarnings(/^no protocol/)
+    expect(() => run(test)).toThrow(message)
+  })
 })

@@ -1,5 +1,6 @@
 /** Expectations: marbles of what nodes receive and emit. */
 import { describe, expect, it } from 'vitest'
+import { allowWarnings } from '../../../warnings.ts'
 import { filter, map } from 'rxjs'
 import { SimulationError, type World, simulate } from '../../../../src/testing.ts'
 import { BROADCAST } from '../../../../src/common/model/pid.ts'
@@ -190,7 +191,7 @@ describe('a failed expectation', () => {
     }
     expect(failureOf(body)).toMatchObject({
       detail:
-        '\n  expected -(ab)\n  actual   a at 1 ms, b at 1 ms, p at 2 ms\n  p = "c" (actual only)\n ',
+        '\n  expected -(ab)\n  actual   a at 1 ms, b at 1 ms, p at 2 ms, p at 5 ms\n  p = "c" (actual only)\n ',
     })
   })
 
@@ -209,6 +210,7 @@ describe('a failed expectation', () => {
   })
 
   it('ignores events after the marbles', () => {
+    allowWarnings(/^the run ended too early/)
     expect(
       failureOf((world) => {
         world.sends(1, 'a--b')
@@ -218,13 +220,13 @@ describe('a failed expectation', () => {
   })
 
   it('rejects invalid marbles at once', () => {
-    const errors = ['-(a', '-#', '-?'].map((marbles) =>
+    const errors = ['-(a', '-#', '-|a'].map((marbles) =>
       failureOf((world) => world.expectInbox(2).toBe(marbles)),
     )
     expect(errors.map(String)).toEqual([
       'DrawingError [INVALID_ARGUMENT]: a group is not closed: add ")" (at 4 ms, seed 1)',
       'DrawingError [INVALID_ARGUMENT]: a cluster lane may only contain letters and a final |: to expect an error, use expectObservable (at 4 ms, seed 1)',
-      expect.stringContaining('"?" is not a mark'),
+      expect.stringContaining('there are marks after the end'),
     ])
     expect(String(failureOf((world) => world.sends(1, '-|')))).toContain(
       'outbox marbles may only contain letters',

@@ -4,12 +4,15 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Files } from '../../../common/ports/files.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 
+/** What a folder needs of the process that uses it. */
+type DiskUser = Pick<SimProcess, 'pid' | 'disk' | 'microtask'>
+
 /** The first path of a disk is its own folder, which `flip` damages; others are `1/`, `2/`, … in it. */
 export class SimFolders {
   readonly #paths = new Map<Pid, string[]>()
-  readonly #files = new WeakMap<SimProcess, Files[]>()
+  readonly #files = new WeakMap<DiskUser, Files[]>()
 
-  of(process: SimProcess, folder: string): Files {
+  of(process: DiskUser, folder: string): Files {
     const paths = this.#paths.get(process.pid) ?? []
     const path = resolve(folder)
     if (!paths.includes(path)) this.#paths.set(process.pid, [...paths, path])
@@ -20,7 +23,7 @@ export class SimFolders {
   }
 }
 
-function subfolder(process: SimProcess, prefix: string): Files {
+function subfolder(process: DiskUser, prefix: string): Files {
   const { disk } = process
   const isOwn = (name: string): boolean =>
     name.startsWith(prefix) && !name.includes('/', prefix.length)

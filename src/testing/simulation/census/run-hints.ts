@@ -1,0 +1,58 @@
+/** The hints of a single simulation: what its nodes would print, and what it has left untested. */
+import { type DeadReason, MISTAKEN_REASONS } from '../../../common/model/dead-letter.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Environment } from '../../../common/ports/environment.ts'
+import type { Census } from './census.ts'
+
+/** Follows what a test does and watches, to tell its mistakes from its intentions. */
+export class RunHints {
+  /** Whether the test has injected a fault so far. */
+  hasFault = false
+  /** Whether any envelope has been sent, and whether any has arrived or become a dead letter. */
+  readonly envelopes = { isSent: false, isSettled: false }
+  readonly #census: Census
+  readonly #watchedDead = new Set<Pid>()
+  /** Whether the test has ended. What the nodes say as they close is not about the test. */
+  #isOver = false
+
+  constructor(census: Census) {
+    this.#census = census
+  }
+
+  /** Returns the part of a node's environment that makes its warnings hints. */
+  warningsOf(pid: Pid): Pick<Environment, 'warn' | 'expectsDeadLetter'> {
+    return {
+      warn: (text) => {
+        if (!this.#isOver) this.#census.hint(`a real node ${pid} would warn`, text, '', text)
+      },
+      expectsDeadLetter: (reason) => this.#expects(pid, reason),
+    }
+  }
+
+  watchesDead(pid: Pid): void {
+    this.#watchedDead.add(pid)
+  }
+
+  /** Call it if a test without a protocol watches outputs. */
+  lacksProtocol(): void {
+    const remedy = 'Give the test a protocol, or watch the inbox instead'
+    this.#census.hint('no protocol', 'the test watches outputs, but nothing can emit any', remedy)
+  }
+
+  /** @param lastedMs the virtual time for which the test has run */
+  end(lastedMs: number): void {
+    this.#isOver = true
+    const { isSent, isSettled } = this.envelopes
+    const remedy = 'Let the run last longer, with world.run or world.sleep'
+    if (lastedMs === 0) this.#census.hint('no time passed', 'the test ended as it began', remedy)
+    else if (isSent && !isSettled && !this.hasFault)
+      this.#census.hint('no envelope arrived', 'all were still under way at the end', remedy)
+  }
+
+  #expects(pid: Pid, reason: DeadReason): boolean {
+    // The census has its own warning for these.
+    if (MISTAKEN_REASONS.has(reason)) return true
+    // No fault makes a node address itself.
+    return this.#watchedDead.has(pid) || (this.hasFault && reason !== 'self')
+  }
+}
