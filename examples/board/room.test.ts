@@ -1,23 +1,20 @@
-import { publish } from 'rx-cluster'
-import { testNodes } from 'rx-cluster/testing'
+import { type ClusterNode, publish } from 'rx-cluster'
+import { simulate } from 'rx-cluster/testing'
 import { filter, map } from 'rxjs'
-import { TestScheduler } from 'rxjs/testing'
-import { expect, it } from 'vitest'
+import { it } from 'vitest'
 import { Chat, visitsOf } from './room.ts'
 
 it('a late visitor gets the earlier lines at once, and then the live ones', () => {
-  const scheduler = new TestScheduler((actual, expected) => expect(actual).toEqual(expected))
-  scheduler.run(({ hot, expectObservable }) => {
-    const [one, two] = testNodes(scheduler, 2)
+  simulate({ peers: 2, connected: true, frameMs: 100 }, (world) => {
     const lineOf = (text: string) => ({ room: 'lobby' as const, user: 'ann', id: text, text })
-    hot('-a-b------c')
-      .pipe(map(lineOf), publish(one, Chat, 'lobby'))
-      .subscribe()
-    const texts = visitsOf(two)({ room: 'lobby', user: 'bob' }).pipe(
-      filter((event) => 'line' in event),
-      map(({ line }) => line.text),
-    )
+    const lines = world.cold('-a-b------c').pipe(map(lineOf))
+    world.as(1, (node) => lines.pipe(publish(node, Chat, 'lobby')).subscribe())
+    const texts = (node: ClusterNode) =>
+      visitsOf(node)({ room: 'lobby', user: 'bob' }).pipe(
+        filter((event) => 'line' in event),
+        map(({ line }) => line.text),
+      )
 
-    expectObservable(texts, '-----^').toBe('-----(ab)-c')
+    world.expectObservable(2, texts, '-----^').toBe('-----(ab)-c')
   })
 })

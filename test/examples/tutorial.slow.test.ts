@@ -33,7 +33,7 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
     `import { simulate } from 'rx-cluster/testing'
     import { of } from 'rxjs'
     import { paxos } from './paxos.mjs'
-    simulate({ peers: 3, protocol: (node, { disk }) => paxos(node, disk, of(node.pid)) }, (world) => {
+    simulate({ peers: 3, protocol: (node, local) => paxos(node, local, of({ name: node.pid })) }, (world) => {
       for (const pid of [2, 3]) world.crash(pid)
       world.run(20_000)
       world.trace.subscribe(({ type, pid }) => type === 'output' && console.log(pid))

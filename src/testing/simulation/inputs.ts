@@ -19,10 +19,6 @@ import { toMicros } from './time/micros.ts'
 
 type Host = ExpectationHost & { readonly cluster: SimCluster }
 
-const UNHEARD =
-  'Send it once the protocol has subscribed to its third parameter, which must be declared ' +
-  'without a default'
-
 /** The inputs of one simulation. None of them extends the run. */
 export class Inputs {
   readonly #host: Host
@@ -73,6 +69,11 @@ export class Inputs {
         this.command(pid, valueOf(letter, values ?? {})),
       )
     }
+    const { census, cluster } = this.#host
+    if ((cluster.options.protocol?.length ?? 0) < 3) {
+      const remedy = 'Declare it by name, without a default'
+      census.hint('world.commands', 'the protocol has no third parameter for them', remedy)
+    }
   }
 
   /** Gives a command to a process now, or after its pause. */
@@ -86,7 +87,8 @@ export class Inputs {
     process?.receive(() => {
       census.suspicions.clear(name)
       if (process.commands.observed) return process.commands.next(command)
-      census.hint(`node ${pid} lost a command`, 'no protocol was subscribed to it', UNHEARD)
+      const problem = 'no protocol was subscribed to it'
+      census.hint(`node ${pid} lost a command`, problem, 'Send it later, or subscribe earlier')
     })
   }
 

@@ -397,21 +397,20 @@ export class SimWorld implements World {
     return this.#lanes.expectDead(pid)
   }
 
-  /** These three are bound, so that they can be destructured like the helpers of RxJS. */
+  /** These are bound, so that they can be destructured like the helpers of RxJS. */
   readonly expectObservable: World['expectObservable'] = (...args) =>
     this.#observables.expectObservable(...args)
   readonly expectSubscriptions: World['expectSubscriptions'] = (...args) =>
     this.#observables.expectSubscriptions(...args)
   readonly cold: World['cold'] = (...args) => this.#observables.cold(...args)
+  readonly commands: World['commands'] = (...lane) => {
+    this.#expectations.checkPid(lane[0])
+    this.inputs.commands(...lane)
+  }
 
   sends(...lane: Parameters<World['sends']>): void {
     this.#expectations.checkPid(lane[0])
     this.inputs.sends(...lane)
-  }
-
-  commands(...lane: Parameters<World['commands']>): void {
-    this.#expectations.checkPid(lane[0])
-    this.inputs.commands(...lane)
   }
 
   check(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {

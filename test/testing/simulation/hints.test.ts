@@ -33,6 +33,7 @@ function burst(world: World) {
 describe.each([simulate, simulateAsync])('%o', (run) => {
   const test = async (options: Options, body: Body) =>
     run({ peers: 2, connected: true, protocol: messages, ...options }, body)
+  const deaf: Options = { protocol: (_node, _local, _commands) => rx.NEVER }
   const small = { connected: false, limits: { bufSize: 1 } }
 
   const SLIPS: [string, Options, Body][] = [
@@ -44,10 +45,19 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
     ['no protocol', { protocol: undefined }, (world) => world.expectOutput(1).toBe('-')],
     ['no time passed', {}, () => undefined],
     ['no envelope arrived', { connected: false }, (world) => (world.sends(1, 'a'), world.run(2))],
-    ['node 1 lost a command', {}, (world) => (world.commands(1, 'a'), wait(world))],
+    ['node 1 lost a command', deaf, (world) => (world.commands(1, 'a'), wait(world))],
+    ['has no third parameter', {}, (world) => (world.commands(1, '-'), wait(world))],
+    [
+      'expectInbox(1): the run ended before its marbles',
+      {},
+      (world) => {
+        world.expectLinks(1).toBe('100ms ')
+        world.at(50, () => world.expectInbox(1).toBe('1s '))
+      },
+    ],
     [
       'node 1 took no command',
-      { network: '(crash 1)' },
+      { ...deaf, network: '(crash 1)' },
       (world) => (world.commands(1, '-a'), wait(world)),
     ],
     [

@@ -127,7 +127,7 @@ describe.each([simulate, simulateAsync])('a command in %o', (run) => {
   })
 
   it('leaves a third parameter its default', () => {
-    allowWarnings(/^node 1 lost a command.*without a default/)
+    allowWarnings(/^node 1 lost a command|without a default$/)
     return test({ protocol: (_node, _local, word = 'hi') => rx.of(word) }, (world) => {
       world.commands(1, 'a')
       world.expectOutput(1).toBe('a', { a: 'hi' })

@@ -13,7 +13,7 @@ import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-eve
 import { truncate } from '../../../common/base/describe-value.ts'
 import { type Rule, checkArgument } from '../../../common/model/check-arguments.ts'
 import { differenceOf, isDrawn } from './compare-marbles.ts'
-import { inspect, isDeepStrictEqual } from 'node:util'
+import { inspect } from 'node:util'
 import { SOME_VALUES, lettersOf } from './marble-difference.ts'
 import type { ExpectationHost, PendingExpectations } from './pending-expectations.ts'
 
@@ -49,7 +49,8 @@ export class ExpectedLanes {
   readonly #host: ExpectationHost
   readonly #frameMs: number
   readonly #pending: PendingExpectations
-  readonly #lanes: ExpectedLane[] = []
+  /** For each lane, tells its latest expectation that another one has taken over. */
+  readonly #handOvers = new Map<string, () => void>()
 
   constructor(host: ExpectationHost, pending: PendingExpectations, frameMs: number) {
     this.#host = host
@@ -80,6 +81,11 @@ export class ExpectedLanes {
     const fromMs = this.#host.nowMs
     const events: TraceEvent[] = []
     let count = 0
+    /** How many of the events came before the next expectation of this lane. */
+    let own = Infinity
+    const key = JSON.stringify(query)
+    this.#handOvers.get(key)?.()
+    this.#handOvers.set(key, () => (own = events.length))
     const subscription = this.#host.trace.subscribe((event) => {
       if (event.type === 'received' && event.channel !== query.channel) return
       if (!matches(event, query)) return
@@ -96,11 +102,11 @@ export class ExpectedLanes {
           throw new DrawingError(LETTERS_ONLY)
         const untilMs = fromMs + drawing.frames * this.#frameMs
         const lane = { query, drawing, values, fromMs }
-        this.#lanes.push(lane)
         const evaluate = (): string | undefined => {
           const difference = this.#compare(lane, events)
-          if (difference === undefined) subscription.unsubscribe()
-          return difference
+          if (difference !== undefined) return difference
+          subscription.unsubscribe()
+          return void this.#noteLater(lane, events.slice(0, own))
         }
         const { length } = lettersOf(drawing.marks)
         this.#pending.add(expectation, untilMs, evaluate, () => count < length)
@@ -114,25 +120,16 @@ export class ExpectedLanes {
     const actual = this.#marksOf(lane, events)
     const legend = { values, frameMs: this.#frameMs }
     const inTime = actual.filter(({ frame }) => frame < drawing.frames)
-    if (isDrawn(drawing, inTime, legend)) return void this.#noteLater(lane, events)
+    if (isDrawn(drawing, inTime, legend)) return undefined
     const difference = differenceOf(drawing, actual, legend)
     if (query.kind !== 'output' || drawing.marks.at(-1)?.kind !== 'complete') return difference
     return `${difference} the outputs have no |: to expect a completion, use expectObservable\n `
   }
 
-  /** Gives a hint for a value after the marbles, unless other marbles of the same lane cover it. */
   #noteLater(lane: ExpectedLane, events: readonly TraceEvent[]): void {
-    const same = this.#lanes.filter(({ query }) => isDeepStrictEqual(query, lane.query))
-    const isCovered = ({ atMs }: TraceEvent): boolean =>
-      same.some(({ fromMs, drawing }) => {
-        const frame = frameAt(atMs, fromMs, this.#frameMs)
-        return frame >= 0 && frame < drawing.frames
-      })
-    const later = this.#marksOf(
-      lane,
-      events.filter((event) => !isCovered(event)),
-    )
-    const [first, ...others] = later.filter((mark) => mark.kind === 'next')
+    const [first, ...others] = this.#marksOf(lane, events)
+      .filter((mark) => mark.kind === 'next')
+      .filter(({ frame }) => frame >= lane.drawing.frames)
     if (first === undefined) return
     const more = others.length === 0 ? '' : `, and ${others.length} more after it`
     this.#host.census.hint(

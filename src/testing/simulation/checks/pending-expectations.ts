@@ -4,6 +4,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Census } from '../census/census.ts'
 import type { RunHints } from '../census/run-hints.ts'
 import { unknownNode } from '../faults/check-fault.ts'
+import { toMicros } from '../time/micros.ts'
 import type { World } from '../world.ts'
 import { SimulationError } from './simulation-error.ts'
 
@@ -91,7 +92,10 @@ export class PendingExpectations {
         'this expectation is incomplete: call toBe(marbles) on it, or remove it',
       ])
     }
-    const { nowMs: atMs, seed } = this.#host
+    const { nowMs: atMs, seed, census } = this.#host
+    const early = this.#pending.find(({ untilMs }) => toMicros(untilMs - atMs) > 0)
+    if (early !== undefined)
+      census.hint(early.name, 'the run ended before its marbles', 'Call it before the body returns')
     const failed = this.#pending.find(({ evaluate }) => evaluate() !== undefined)
     if (failed === undefined) return undefined
     const { name, callSite, evaluate, isShort = NEVER_SHORT } = failed
