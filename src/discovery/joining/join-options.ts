@@ -178,7 +178,7 @@ export function joinSettings(options: JoinOptions): JoinSettings {
     isPermanent,
     minPeers,
     graceMs,
-    resolver: resolver ?? new SearchingResolver(systemResolver, (text) => environment.warn?.(text)),
+    resolver: resolver ?? new SearchingResolver(systemResolver, environment),
     secrets: { clusterSecret, clusterSecretFile },
     shared,
   }

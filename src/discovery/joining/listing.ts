@@ -2,14 +2,19 @@
 import { type Observable, catchError, concatMap, map, of, tap } from 'rxjs'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import type { ClusterError } from '../../common/model/cluster-error.ts'
-import { type HostEndpoint, formatEndpoint } from '../../common/model/endpoint.ts'
+import {
+  type HostEndpoint,
+  formatEndpoint,
+  parseHostEndpoint,
+} from '../../common/model/endpoint.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { LookUpFailure } from '../../common/ports/instance-view.ts'
 import { internalsOf } from '../../node/node-internals.ts'
+import { SearchingResolver } from '../search-domains.ts'
 import { shuffled } from '../shuffled.ts'
 import { SourceReports } from '../source-reports.ts'
 import type { SearchParts } from './introductions.ts'
-import { LOOK_UP_MS, adviceFor, isService, isUnanswered, lookUp } from './look-up.ts'
+import { LOOK_UP_MS, adviceFor, hostOf, isService, isUnanswered, lookUp } from './look-up.ts'
 
 /** The time limit of a look-up doubles up to this, for name servers that are slow. */
 const LOOK_UP_MS_MAX = 12_000
@@ -37,6 +42,8 @@ export class Listing {
     this.#parts = parts
     this.#lookUps = new SourceReports(internalsOf(parts.node).peers.discovering)
     this.isDnsUnanswered = parts.settings.dns !== undefined
+    const { resolver } = parts.settings
+    if (resolver instanceof SearchingResolver) resolver.listsUs = (hosts) => this.#listsUs(hosts)
   }
 
   /** The seeds, and the endpoints of the last answer that lead to other processes. */
@@ -92,6 +99,13 @@ export class Listing {
         return of(seeds)
       }),
     )
+  }
+
+  #listsUs(hosts: readonly string[]): boolean {
+    const { place, roster } = this.#parts
+    const answered = [...this.aliases.keys()].map((endpoint) => parseHostEndpoint(endpoint)?.host)
+    const ours = new Set([place.endpoint.host, ...roster.memberHosts, ...answered])
+    return hosts.some((host) => ours.has(hostOf(host)))
   }
 
   /** An address names a host. If one process there is known, the others are known through it. */

@@ -33,9 +33,12 @@ export interface Profile {
 export function profileOf(settings: JoinSettings): Omit<Profile, 'hasJoined'> {
   const { resolver, seeds, port } = settings
   // One short name stands for another cluster in each namespace.
-  const name = (resolver instanceof SearchingResolver && resolver.form) || settings.dns
-  const dns = name?.toLowerCase().replace(/\.$/, '')
-  const listed = [...(dns === undefined ? [] : [dns]), ...seeds.map(formatEndpoint).sort()]
+  const isSearched = resolver instanceof SearchingResolver && resolver.forms.length > 0
+  const forms = isSearched ? resolver.forms : [settings.dns]
+  const names = forms.flatMap((name) => name?.toLowerCase().replace(/\.$/, '') ?? [])
+  // A form that may be a stranger's says nothing about which clusters have met.
+  const dns = isSearched && resolver.proven === undefined ? undefined : names[0]
+  const listed = [...names, ...seeds.map(formatEndpoint).sort()]
   const sources = listed.length > 0 ? listed.slice(0, SOURCES_MAX) : [`port ${port} of its host`]
   return { sources, dns, port }
 }
