@@ -10,6 +10,7 @@ import {
   debounceTime,
   defer,
   distinctUntilChanged,
+  map,
   merge,
   of,
   switchMap,
@@ -32,6 +33,7 @@ import { fileChanges } from './file-changes.ts'
 import { fileURLToPath } from 'node:url'
 import { type Peers, frozenPeer } from '../common/model/peer.ts'
 import { frozenMap } from '../common/base/frozen-map.ts'
+import type { Config } from '../node/config/config.ts'
 import { readConfig } from '../node/config/read-config.ts'
 import { samePeers } from './same-peers.ts'
 
@@ -62,10 +64,10 @@ export interface ConfigFileOptions {
  * other settings do not affect a running node. A peer that is deleted from the file is removed
  * immediately, and its queued envelopes become dead letters.
  *
- * The file is read 100 ms after a change. If it is unreadable or invalid, the peers stay as they
- * are, and `node.events` emits one `discovery-failed` event that lists the problems. While the
- * Observable is subscribed, SIGHUP reloads the file instead of ending the process; pass `changes`
- * to avoid that.
+ * The file is read 100 ms after a change. If it is unreadable or invalid, or its `cluster` changes
+ * to another name than the node's, the peers stay as they are, and `node.events` emits one
+ * `discovery-failed` event that lists the problems. While the Observable is subscribed, SIGHUP
+ * reloads the file instead of ending the process; pass `changes` to avoid that.
  *
  * @param path the path or `file:` URL of a JSON file
  * @returns an Observable that never completes
@@ -77,7 +79,17 @@ export function configFile(path: string | URL, options: ConfigFileOptions = {}):
   const { scheduler = defaultScheduler, changes = fileChanges(file, scheduler) } = options
   return new PeerSource((node) => {
     const reports = new SourceReports(node)
-    const read = defer(() => readMembers(file)).pipe(
+    // A node may have been given another name than its file has, so only a change is a mistake.
+    let accepted: string | undefined
+    const read = defer(() => readConfig(file)).pipe(
+      map((config) => {
+        const { cluster } = config
+        if (node !== undefined && cluster !== node.cluster && cluster !== (accepted ?? cluster))
+          throw otherCluster(file, cluster, node.cluster)
+        const members = membersOf(file, config)
+        accepted = cluster
+        return members
+      }),
       tap(() => reports.works()),
       catchError((error: ClusterError) => {
         reports.failed(error)
@@ -105,8 +117,13 @@ const A_FILE_URL = {
 }
 const OPTIONS = { optional: { changes: AN_OBSERVABLE, scheduler: A_SCHEDULER } }
 
-async function readMembers(path: string): Promise<Peers> {
-  const { members, self } = await readConfig(path)
+function otherCluster(path: string, found: string, own: string): ClusterError {
+  const issue = `cluster: expected ${JSON.stringify(own)}, got ${JSON.stringify(found)}`
+  const message = `${path} now describes another cluster (${issue}): restore it, or restart the node`
+  return new ClusterError('CONFIG_INVALID', message, { issues: [issue] })
+}
+
+function membersOf(path: string, { members, self }: Config): Peers {
   if (self === undefined) {
     return frozenMap([...members].map(([pid, member]) => [pid, frozenPeer(member)] as const))
   }

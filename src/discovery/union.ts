@@ -2,6 +2,8 @@
 import { type Observable, combineLatest, filter, map, startWith } from 'rxjs'
 import type { Peers } from '../common/model/peer.ts'
 import { AN_OBSERVABLE, invalidArgument } from '../common/model/check-arguments.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { partialAnswers, withUnanswered } from '../common/ports/peer-maps.ts'
 import { PeerSource, observedBy } from './peer-source.ts'
 import { SourceReports } from './source-reports.ts'
 import { mergerOf } from './merge-peers.ts'
@@ -14,7 +16,8 @@ import { mergerOf } from './merge-peers.ts'
  * ```
  *
  * If two sources give different endpoints for one pid, the first source wins, and `node.events`
- * emits `pid-taken`. A peer is removed when no source lists it any more.
+ * emits `pid-taken`. A peer is removed when no source lists it any more. Until every source
+ * has answered, the node also keeps its own peers, except those that a source has listed and dropped.
  *
  * @see {@link steady}
  */
@@ -27,11 +30,22 @@ export function union(...sources: readonly Observable<Peers>[]): Observable<Peer
   }
   return new PeerSource((node) => {
     const merge = mergerOf(new SourceReports(node))
+    const named = new Set<Pid>()
     return combineLatest(
       sources.map((source) => observedBy(source, node).pipe(startWith(undefined))),
     ).pipe(
       filter((latest) => latest.some((peers) => peers !== undefined)),
-      map((latest) => merge(latest.flatMap((peers) => [...(peers?.values() ?? [])]))),
+      map((latest) => {
+        // A union among the sources counts only with what its own sources list.
+        const answers = latest.map((peers) => peers && (partialAnswers.get(peers)?.listed ?? peers))
+        const listed = merge(answers.flatMap((peers) => [...(peers?.values() ?? [])]))
+        if (latest.every((peers) => peers && !partialAnswers.has(peers))) return listed
+        for (const pid of listed.keys()) named.add(pid)
+        // An operator may copy the map, and so hide from the node that it is partial.
+        const peers = withUnanswered({ listed, named }, node?.current() ?? listed)
+        partialAnswers.set(peers, { listed, named })
+        return peers
+      }),
     )
   })
 }

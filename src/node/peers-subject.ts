@@ -11,17 +11,25 @@ import {
 import { LazySubject } from './subjects/lazy-subject.ts'
 import type { NodeEvents } from './node-events.ts'
 import { PeerIndex } from './peer-index.ts'
+import { PeerOrigins } from './peer-origins.ts'
+import { usablePeers } from './usable-peers.ts'
+import {
+  type LoggedMembers,
+  loggedMembers,
+  partialAnswers,
+  withUnanswered,
+} from '../common/ports/peer-maps.ts'
 import { SerialQueue } from '../common/base/serial-queue.ts'
 import { toText } from '../common/base/thrown-text.ts'
 import type { Shutdown } from './shutdown.ts'
 import {
   PID_RANGE,
-  PeerChoice,
   type PeerRules,
   checkPeer,
   checkPeers,
   isSamePeer,
 } from './config/check-peers.ts'
+import type { NodeConfig } from './config/config.ts'
 import { describeValue } from '../common/base/describe-value.ts'
 import { isMap } from '../common/base/built-ins.ts'
 import { type Pid, isPid, textPidAdvice } from '../common/model/pid.ts'
@@ -30,7 +38,7 @@ import { parseHostEndpoint } from '../common/model/endpoint.ts'
 
 /** The parts of a node that follow its peers, and those that limit them. */
 export interface PeersParts {
-  readonly rules: PeerRules
+  readonly rules: PeerRules & Pick<NodeConfig, 'cluster'>
   readonly channels: Channels
   readonly shutdown: Shutdown
   readonly events: Pick<NodeEvents, 'next' | 'report' | 'isObserved' | 'errors'>
@@ -42,6 +50,7 @@ const CLOSING = 'the node is closing'
 
 type PeersChange =
   | { readonly type: 'replace'; readonly peers: Peers }
+  | { readonly type: 'log'; readonly log: LoggedMembers }
   | { readonly type: 'add'; readonly peer: Peer }
   | { readonly type: 'remove' | 'forget'; readonly pid: Pid }
 
@@ -62,6 +71,9 @@ export class PeersSubject extends LazySubject<Peers> {
   readonly #removed = new Set<Pid>()
   /** The peers that a source or `admit` has brought. */
   readonly #discovered = new Set<Pid>()
+  readonly #origins: PeerOrigins
+  /** The result of `#usable`, if it has an error and nothing has replaced the peers since. */
+  #unusable: UsablePeers | undefined
   /** Whether the last emitted map is out of date. */
   #changed = false
 
@@ -70,6 +82,7 @@ export class PeersSubject extends LazySubject<Peers> {
     // The peers of a decoded config are frozen, and all its nodes share them.
     super(isFrozenMap(peers) ? peers : frozenCopy(peers), () => this.#refresh())
     this.#parts = parts
+    this.#origins = new PeerOrigins(parts.rules)
   }
 
   static #run(this: void, change: PeersChange, subject: PeersSubject): void {
@@ -85,11 +98,15 @@ export class PeersSubject extends LazySubject<Peers> {
   get discovering(): DiscoveringNode {
     return {
       scheme: parseHostEndpoint(this.#parts.rules.bind)?.scheme,
+      cluster: this.#parts.rules.cluster,
       links: this.#parts.channels.main.linkStates.published,
       closing: this.#parts.shutdown.started,
       report: (event) => this.#reportDiscovery(event),
       found: (pids) => this.found(pids),
+      current: () => this.current,
+      isDropped: (pid) => this.#origins.isDropped(pid),
       usable: (peers) => this.#usable(peers),
+      unusable: () => this.#unusable,
     }
   }
 
@@ -125,13 +142,17 @@ export class PeersSubject extends LazySubject<Peers> {
    * @throws ClusterError as `addPeer` does, where nothing is subscribed to the events of the node
    */
   override next(peers: Peers): void {
+    const log = loggedMembers.get(peers)
+    if (log?.isFollowed()) return this.#queue.run({ type: 'log', log })
+    const partial = partialAnswers.get(peers)
     let valid: Peers
     try {
-      valid = this.#validate(peers)
+      valid = this.#validate(partial ? withUnanswered(partial, this.current) : peers)
     } catch (error) {
       this.#reject(error as ClusterError)
       return
     }
+    if (peers !== this.#unusable?.peers) this.#unusable = undefined
     this.#queue.run({ type: 'replace', peers: valid })
   }
 
@@ -220,11 +241,12 @@ export class PeersSubject extends LazySubject<Peers> {
     const { rules, channels, shutdown } = this.#parts
     if (change.type === 'replace') {
       if (shutdown.isStarted) throw invalidPeers([CLOSING])
-      this.#reconcile(change.peers)
-      for (const pid of this.#removed) if (change.peers.has(pid)) this.#removed.delete(pid)
-      for (const pid of this.#discovered) if (!change.peers.has(pid)) this.#discovered.delete(pid)
-      this.#index = undefined
-      this.#emit(change.peers)
+      const peers = this.#origins.answered(change.peers, this.current)
+      return this.#replace(peers === change.peers ? peers : frozenMap(peers))
+    }
+    if (change.type === 'log') {
+      const peers = this.#origins.logged(change.log, this.current)
+      if (peers !== this.current) this.#replace(this.#validate(peers))
       return
     }
     const index = this.#indexed()
@@ -233,6 +255,7 @@ export class PeersSubject extends LazySubject<Peers> {
       // Peers may have changed while the change was queued.
       this.checkPeer(peer)
       const former = index.peers.get(peer.pid)
+      this.#origins.added(peer.pid, former === undefined)
       if (former !== undefined && isSamePeer(former, peer)) return
       rules.keys?.setPeer(peer)
       channels.addPeer(peer)
@@ -246,21 +269,27 @@ export class PeersSubject extends LazySubject<Peers> {
       if (change.type === 'remove') this.#removed.add(pid)
       this.#discovered.delete(pid)
       index.delete(pid)
+      this.#origins.removed(pid, change.type === 'remove')
     }
     this.#changed = true
     if (this.observed) this.#refresh()
   }
 
+  #replace(peers: Peers): void {
+    this.#reconcile(peers)
+    for (const pid of this.#removed) if (peers.has(pid)) this.#removed.delete(pid)
+    for (const pid of this.#discovered) if (!peers.has(pid)) this.#discovered.delete(pid)
+    this.#index = undefined
+    this.#emit(peers)
+  }
+
   #usable(candidates: Peers): UsablePeers {
     const { channels, rules } = this.#parts
-    const choice = new PeerChoice(rules).add(candidates.values())
-    const { problems } = choice
-    const peers = choice.toPeers()
-    const shortage = channels.descriptorShortage(endpointsOf(peers))
-    if (shortage !== undefined) return { peers: this.current, error: shortage }
-    if (problems.length === 0) return { peers }
-    const message = `some discovered peers were ignored: ${problems.join('; ')}`
-    return { peers, error: new ClusterError('PEER_INVALID', message, { issues: problems }) }
+    const usable = usablePeers(candidates, this.current, rules)
+    const shortage = channels.descriptorShortage(endpointsOf(usable.peers))
+    const result = shortage === undefined ? usable : { peers: this.current, error: shortage }
+    this.#unusable = result.error && result
+    return result
   }
 
   #reportDiscovery(event: DiscoveryEvent): void {
@@ -291,7 +320,7 @@ export class PeersSubject extends LazySubject<Peers> {
       if (problems.length > 0) throw invalidPeers(problems)
       const shortage = channels.descriptorShortage(endpointsOf(others))
       if (shortage !== undefined) throw shortage
-      return frozenCopy(others)
+      return frozenCopy(others, this.current)
     } catch (error) {
       throw error instanceof ClusterError
         ? error
@@ -322,6 +351,9 @@ function readPeer(peer: unknown): Peer {
   throw invalidPeers([`pid: expected ${PID_RANGE}, got ${describeValue(pid)}${textPidAdvice(pid)}`])
 }
 
-function frozenCopy(peers: Peers): Peers {
-  return frozenMap([...peers].map(([pid, peer]) => [pid, frozenPeer(peer)] as const))
+/** @param own entries that are frozen already, and keep their identity */
+function frozenCopy(peers: Peers, own?: Peers): Peers {
+  return frozenMap(
+    [...peers].map(([pid, peer]) => [pid, peer === own?.get(pid) ? peer : frozenPeer(peer)]),
+  )
 }

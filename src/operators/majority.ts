@@ -56,7 +56,8 @@ export interface MajorityOptions {
  *
  * This node counts as one answer, so the operator needs ⌊(peers + 1) / 2⌋ answers from peers, and
  * none in a single-node cluster. Answers from other senders are ignored. The result emits,
- * completes and errors like `quorum`.
+ * completes and errors like `quorum`. An occasional client is no voter for its peers, but counts
+ * itself, so pass the voters' pids there.
  *
  * If you pass the peers of a `withSelf` mailbox, this node votes like any other. It is counted only
  * after its own answer has arrived, and that answer is included in `answers`.

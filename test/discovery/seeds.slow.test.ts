@@ -112,6 +112,10 @@ describe('a member that lies', () => {
       report: (event) => events.push(event),
       usable: (candidates) => ({ peers: candidates }),
       found: () => {},
+      cluster: 'test',
+      current: () => new Map(),
+      isDropped: () => false,
+      unusable: () => undefined,
     }
     const node = { askMembers: (one: Seed) => of(toMap(answer(one))), peers: subject, links }
     const options = { scheduler, random: () => 0, everyMs: 1_000 }

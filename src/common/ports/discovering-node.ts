@@ -12,10 +12,13 @@ export type DiscoveryEvent = Extract<NodeEvent, { readonly type: 'discovery-fail
 export interface UsablePeers {
   readonly peers: Peers
   readonly error?: ClusterError
+  /** Whether an entry needs other keys or another transport than the node was started with. */
+  readonly needsRestart?: boolean
 }
 
 /** The node whose `peers` follow a source. */
 export interface DiscoveringNode {
+  readonly cluster: string
   /** The scheme for peers that are known by host and port. */
   readonly scheme?: 'tcp' | 'tls' | undefined
   /** A peer whose link is up has not left. */
@@ -26,8 +29,14 @@ export interface DiscoveringNode {
   report(event: DiscoveryEvent): void
   /** Notes that a source is about to emit these peers. */
   found(pids: Iterable<Pid>): void
+  /** Returns the node's present peers. */
+  current(): Peers
+  /** Returns whether `removePeer` or a source has removed a pid that nobody has added since. */
+  isDropped(pid: Pid): boolean
   /** Returns those peers that the node can have. */
   usable(peers: Peers): UsablePeers
+  /** Returns the result of `usable` that the peers have come from, if it has an error. */
+  unusable(): UsablePeers | undefined
 }
 
 /** Describes an event of a source in one sentence. */

@@ -149,7 +149,6 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#scheduler = scheduler
     this.#tuning = tuning
     this.#guard = lateGuard(servicesOf(mailbox)?.late, () => this.#life.end !== undefined)
-    this.#peers = new MemberPeers(mailbox.peers.value)
     this.#condition = new ReplicaCondition({
       ...{ mailbox, group },
       nowMs: () => scheduler.now(),
@@ -192,10 +191,12 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.relayed = this.#commands.relayed
     this.standing = new ReadOnlySubject(this.#condition.standing)
     this.status = new ReadOnlySubject(this.#condition.status)
+    const { subscriptions } = this.#life
+    const warnOnce = (text: string): void => this.#condition.warnOnce(text)
+    this.#peers = new MemberPeers({ mailbox, group, scheduler, subscriptions, warnOnce })
     this.peers = new ReadOnlySubject(this.#peers.merged)
     this.applied = inSubscriberContext(this.#commands.applied)
     this.events = inSubscriberContext(this.#condition.events)
-    const { subscriptions } = this.#life
     // `peers` completes before `closed` emits, and would end what is added to its subscription.
     subscriptions.add(mailbox.peers.subscribe(() => this.#updatePeers()))
     subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#life.shutDown()))
@@ -441,7 +442,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   #updatePeers(): void {
-    this.#peers.update(this.#mailbox.peers.value, this.#raft)
+    this.#peers.update(this.#raft)
     // Followers send each other nothing, but an election must not wait for a connection.
     const replicas =
       this.#raft && !this.#life.isShutDown ? replicasOf(this.#raft.log.membership) : []

@@ -148,8 +148,9 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
   readonly events: Observable<ReplicaEvent>
   /**
    * The node's peers, plus the members that were added by `change`.
-   * `replica.peers.subscribe(node.peers)` connects to new members and never removes a peer. An
-   * address from the config or from discovery takes precedence over the address in the log.
+   * `replica.peers.subscribe(node.peers)` connects to new members, and removes them again after
+   * they have left all groups of the node. The config and discovery take precedence over the log:
+   * their address counts, and a member that they or `removePeer` have removed stays out.
    */
   readonly peers: Observable<Peers> & { readonly value: Peers }
   /**

@@ -1,41 +1,106 @@
 /** The peers of a node, together with the members whose addresses only the log has. */
 import type { Peer, Peers } from '../../../common/model/peer.ts'
-import { BehaviorSubject } from 'rxjs'
+import { BehaviorSubject, type SchedulerLike, type Subscription, timer } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import { servicesBehind } from '../../../common/ports/node-services.ts'
+import { loggedMembers } from '../../../common/ports/peer-maps.ts'
 import type { Raft } from '../../consensus/raft/raft-state.ts'
+
+/**
+ * A removed member stays a peer for this long plus two election timeouts. If its removal has not
+ * reached it, it misses the leader after 2 s and asks the voters, and asks again 2 s later.
+ */
+const FAREWELL_MS = 4_000
+
+export interface MemberPeersParts {
+  readonly mailbox: Pick<Mailbox, 'peers'>
+  readonly group: string
+  readonly scheduler: SchedulerLike
+  /** Owns the timers. */
+  readonly subscriptions: Subscription
+  /** @param text the rest of a sentence about the replica */
+  warnOnce(text: string): void
+}
 
 /** Merges both. What the node has from its config or from discovery takes precedence. */
 export class MemberPeers {
   readonly merged: BehaviorSubject<Peers>
+  readonly #parts: MemberPeersParts
   /** The addresses that came from the log. The log may replace those. */
   readonly #supplied = new Map<Pid, string>()
+  /** The timers of the members that have left the group, and may not know that yet. */
+  readonly #farewells = new Map<Pid, Subscription>()
+  /** The logged members, and those with a farewell. Undefined until the storage is open. */
+  #members: Map<Pid, Peer> | undefined
   #known: Peers
+  #emitted = ''
 
-  constructor(known: Peers) {
-    this.#known = known
-    this.merged = new BehaviorSubject(known)
+  constructor(parts: MemberPeersParts) {
+    this.#parts = parts
+    this.#known = parts.mailbox.peers.value
+    this.merged = new BehaviorSubject(this.#known)
+    this.update(undefined)
   }
 
   /** @param raft undefined until the storage is open */
-  update(known: Peers, raft: Raft | undefined): void {
+  update(raft: Raft | undefined): void {
+    const { mailbox, group } = this.#parts
+    const known = mailbox.peers.value
     const hasNodeChanged = known !== this.#known
     this.#known = known
+    if (raft !== undefined) this.#follow(raft)
+    const members = this.#members && new Map(this.#members)
+    const node = servicesBehind(mailbox)?.peers.discovering
     const peers = new Map(known)
-    // The latest membership counts before it is committed: committing it may need its members.
-    const logged = [
-      ...(raft?.membership.addresses ?? []),
-      ...(raft?.log.membership.addresses ?? []),
-    ]
-    for (const [pid, peer] of new Map(logged)) {
+    for (const [pid, peer] of members ?? []) {
       const own = known.get(pid)
-      if (pid === raft?.pid || (own !== undefined && textOf(own) !== this.#supplied.get(pid)))
+      if (own === undefined ? node?.isDropped(pid) : textOf(own) !== this.#supplied.get(pid))
         continue
       peers.set(pid, peer)
       this.#supplied.set(pid, textOf(peer))
     }
-    // A source of peers that does not know a member has taken it from the node again.
-    const isDropped = hasNodeChanged && peers.size > known.size
-    if (isDropped || listOf(peers) !== listOf(this.merged.value)) this.merged.next(peers)
+    // The node has lost a member that the operator has not removed.
+    const isLost = hasNodeChanged && peers.size > known.size
+    const text = JSON.stringify([[...peers], members && [...members]])
+    if (!isLost && text === this.#emitted) return
+    this.#emitted = text
+    loggedMembers.set(peers, {
+      group,
+      members,
+      isFollowed: () => this.merged.observed,
+      onWithheld: (pid) => {
+        if (raft?.log.membership.addresses.has(pid)) this.#parts.warnOnce(stillMember(pid))
+      },
+    })
+    this.merged.next(peers)
+  }
+
+  #follow(raft: Raft): void {
+    const members = (this.#members ??= new Map())
+    // The latest membership counts before it is committed: committing it may need its members.
+    // The committed one only keeps members, because a restart replays those that have long left.
+    for (const [pid, peer] of raft.log.membership.addresses)
+      if (pid !== raft.pid) members.set(pid, peer)
+    for (const pid of members.keys()) {
+      if ([raft.log.membership, raft.membership].some(({ addresses }) => addresses.has(pid))) {
+        this.#farewells.get(pid)?.unsubscribe()
+        this.#farewells.delete(pid)
+      } else if (!this.#farewells.has(pid)) this.#beginFarewell(pid, raft)
+    }
+  }
+
+  #beginFarewell(pid: Pid, raft: Raft): void {
+    const { scheduler, subscriptions } = this.#parts
+    const ms = FAREWELL_MS + 2 * raft.tuning.electionTimeoutMs
+    const farewell = timer(ms, scheduler).subscribe(() => {
+      this.#farewells.delete(pid)
+      // A leader that is still sending it the log begins another farewell.
+      if (raft.role !== 'leader' || !raft.followers.has(pid)) this.#members?.delete(pid)
+      this.update(raft)
+    })
+    this.#farewells.set(pid, farewell)
+    subscriptions.add(farewell)
   }
 }
 
@@ -43,6 +108,7 @@ function textOf({ pid, endpoint, publicKey }: Peer): string {
   return `${pid} ${endpoint} ${publicKey}`
 }
 
-function listOf(peers: Peers): string {
-  return JSON.stringify([...peers])
+function stillMember(pid: Pid): string {
+  const advice = 'remove it from the group too, or the log will supply it again after a restart'
+  return `still has the member ${pid}, which was removed from the node's peers: ${advice}`
 }

@@ -88,6 +88,10 @@ function observed(context: MarbleContext, source: Observable<Peers>) {
       events.next(event.type === 'discovery-failed' ? event.error.message : event.detail),
     usable: (peers) => ({ peers }),
     found: () => {},
+    cluster: 'test',
+    current: () => new Map(),
+    isDropped: () => false,
+    unusable: () => undefined,
   }
   const result = observedBy(source, node).pipe(map((peers) => [...peers.keys()]))
   return { result, lanes: { events } }
