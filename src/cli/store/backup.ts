@@ -15,7 +15,7 @@ const CLEAR = '\u001B[2K'
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
-/** Saves the keys of one revision, except leased keys, which their owners write again. */
+/** Saves the keys of one revision, except leased and expiring ones. */
 export function backup(
   config: string,
   file: string,
@@ -29,8 +29,14 @@ export function backup(
     )
     if (saved === undefined) return
     const text = `${formatCount(saved.keys, 'key')} saved at revision ${saved.revision}`
-    print(options.json === true ? jsonLine(saved) : text)
+    const rest = saved.leasedKeys ? `; ${leftOutText(saved.leasedKeys)}` : ''
+    print(options.json === true ? jsonLine(saved) : text + rest)
   })
+}
+
+/** Words how many keys a backup or a recovery lacks. */
+export function leftOutText(leasedKeys: number): string {
+  return `${formatCount(leasedKeys, 'leased or expiring key')} left out`
 }
 
 /** Writes the keys of a backup into a store that is empty, unless `overwrite` is set. */

@@ -67,7 +67,7 @@ export async function useNode(
 /** Connects to the store for the time of `work`. */
 export function useStore(
   config: string,
-  options: StoreOptions,
+  options: StoreOptions & { readonly local?: boolean },
   work: (connection: StoreConnection) => Promise<void>,
 ): Promise<void> {
   const { group, timeout: timeoutMs } = options
@@ -81,7 +81,7 @@ export function useStore(
     return firstValueFrom(source.pipe(timeout({ first: timeoutMs, with: noAnswer })))
   }
   return useNode(config, options, async (node) => {
-    const members = await findMembers(node, group, timeoutMs)
+    const members = await findMembers(node, group, timeoutMs, options.local)
     await work({ node, store: connectStore(node, { group, members }), members, first })
   })
 }

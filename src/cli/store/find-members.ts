@@ -11,11 +11,14 @@ import { askStatus } from './ask-status.ts'
 /**
  * Asks all nodes at once: in turn, each one without a replica would cost a timeout. If none
  * answers, all are returned, since their replicas may still be starting.
+ *
+ * @param isLocal without a leader, returns only the members whose state is the newest
  */
 export async function findMembers(
   node: ClusterNode,
   group: string,
   timeoutMs: number,
+  isLocal = false,
 ): Promise<readonly Pid[]> {
   const peers = regularPids(node.peers.value)
   const answerMs = Math.min(timeoutMs, ANSWER_MS)
@@ -28,6 +31,11 @@ export async function findMembers(
       toArray(),
     ),
   )
+  if (isLocal && replies.at(-1)?.msg.leader === null) {
+    const revision = Math.max(...replies.map(({ msg }) => msg.status?.revision ?? 0))
+    const newest = replies.filter(({ msg }) => msg.status?.revision === revision)
+    if (newest.length > 0) return newest.map(({ pid }) => pid)
+  }
   const found = new Set(replies.flatMap(({ pid, msg }) => [pid, ...(msg.status?.voters ?? [])]))
   if (found.size === 0) await refuseOtherMachine(node, peers, group, answerMs)
   return found.size === 0 ? peers : peers.filter((pid) => found.has(pid))

@@ -7,7 +7,7 @@ import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { EXIT } from '../exit-codes.ts'
 import { UsageError } from '../errors.ts'
 import { integerParser } from '../numbers.ts'
-import { printerBeside } from './backup.ts'
+import { leftOutText, printerBeside } from './backup.ts'
 
 type Row = readonly [name: string, value: string]
 type Output = { readonly json?: boolean }
@@ -73,13 +73,14 @@ async function recover(
   const print = 'backup' in options ? printerBeside(options.backup) : console.log
   const report = await recoverReplica(folder, options)
   if (json === true) return print(jsonLine(report))
-  const { machine, written, last } = report
+  const { machine, written, last, leasedKeys } = report
   const restore = machine === 'store' ? '`store restore`' : 'restoreReplica'
   const lines = [
     table([...rowsOf(report), ['machine', machine], ['written', written.join(', ')]]),
     '',
     `The log was kept up to entry ${last.index}. ` +
       'Writes that had not reached this replica are lost.',
+    ...(leasedKeys ? [`${leftOutText(leasedKeys)}.`] : []),
     'to' in options
       ? 'Next: start each member on its new folder. Never use the old folders again.'
       : `Next: load the backup into a new group with ${restore}.`,

@@ -36,6 +36,11 @@ export function isPermanent({ key, lease }: StoreRecord): boolean {
   return lease === undefined && !key.startsWith(INTERNAL)
 }
 
+/** Returns how many keys of the application a backup or a recovery leaves out. */
+export function countLeased(records: readonly StoreRecord[]): number {
+  return records.filter(({ key, lease }) => lease !== undefined && !key.startsWith(INTERNAL)).length
+}
+
 /** Saves the permanent entries of one revision. */
 export function writeBackup(
   path: string,
@@ -47,6 +52,7 @@ export function writeBackup(
     const summary = { group, revision: 0, keys: 0 }
     const checksum = new BackupChecksum()
     let lines = ''
+    let leasedKeys = 0
     const flush = async (): Promise<void> => {
       checksum.add(lines)
       await file.writeFile(lines)
@@ -55,6 +61,7 @@ export function writeBackup(
     await file.writeFile(headerLine({ ...summary, sha256: undefined }))
     for await (const { records, revision } of pages) {
       summary.revision = revision
+      leasedKeys += countLeased(records)
       for (const { key, value } of records.filter(isPermanent)) {
         summary.keys++
         lines += keyLine(key, decodeValue(value as StoredValue))
@@ -63,7 +70,7 @@ export function writeBackup(
     }
     await flush()
     await file.write(headerLine({ ...summary, sha256: checksum.finish(summary) }), 0)
-    return summary
+    return leasedKeys === 0 ? summary : { ...summary, leasedKeys }
   }
   return writeAtomically(path, write, (real, summary) => protectFormer(real, summary, options))
 }

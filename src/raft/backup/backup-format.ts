@@ -25,6 +25,8 @@ export interface BackupSummary {
   /** The store revision that the backup captures. */
   readonly revision: Revision
   readonly keys: number
+  /** How many leased or expiring keys a new backup has left out. Absent if there are none. */
+  readonly leasedKeys?: number | undefined
 }
 
 /** The first line. */

@@ -9,7 +9,7 @@ import {
 import { NEW_GROUP_RULES, type NewGroupOptions, foundGroup } from './found-group.ts'
 import type { ReadOptions, Replica, SnapshotSummary } from '../replication/replica.ts'
 import { type ReplicaImage, imageParts, verifyImage, writeImage } from './replica-image.ts'
-import { isStoreImage, renewedStore } from './store-image.ts'
+import { isStoreImage, renewedStore, storeOf } from './store-image.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { OpenReplica } from '../replication/live-replica.ts'
 import { firstValueFrom } from 'rxjs'
@@ -86,6 +86,7 @@ export async function restoreReplica(
     const image = (): ReplicaImage => ({ group, last, membership, parts: imageParts(handle, file) })
     // A backup that carries a log is of a custom machine, whatever its commands look like.
     const isStore = await isStoreImage(image(), { bySnapshotOnly: true })
-    return foundGroup(isStore ? await renewedStore(image()) : image(), options)
+    if (!isStore) return foundGroup(image(), options)
+    return foundGroup(renewedStore(image(), (await storeOf(image())).state), options)
   })
 }

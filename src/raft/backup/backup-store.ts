@@ -36,6 +36,9 @@ export async function backupStore<Value, Input>(
   options: BackupOptions & StoreReadOptions & { readonly force?: boolean | undefined } = {},
 ): Promise<BackupSummary> {
   const link = new StoreLink('backupStore', store, file, options, RULES)
+  if (options.read !== 'local') {
+    link.alternative = "; without a majority that can write, pass --local (read: 'local')"
+  }
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     try {
       return await writeBackup(file, link.access.group, pagesOf(link, options.read), {

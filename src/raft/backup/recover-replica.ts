@@ -42,6 +42,8 @@ export interface RecoveryReport extends FolderReport {
   readonly machine: 'store' | 'custom'
   /** The paths of the new folders, or the path of the backup file. */
   readonly written: readonly string[]
+  /** How many leased or expiring keys of a store were left out. Absent if there are none. */
+  readonly leasedKeys?: number | undefined
 }
 
 /**
@@ -91,21 +93,20 @@ export async function recoverReplica(
   }
   const machine = await machineOf(content, options.machine)
   const image = imageOf(content)
+  const { state, leasedKeys } = machine === 'store' ? await storeOf(image) : {}
+  const result = { ...report, machine, ...(leasedKeys ? { leasedKeys } : {}) }
   if ('to' in options) {
-    const written = await foundGroup(
-      machine === 'store' ? await renewedStore(image) : image,
-      options,
-    )
-    return { ...report, machine, written }
+    const written = await foundGroup(state ? renewedStore(image, state) : image, options)
+    return { ...result, written }
   }
-  if (machine === 'custom') await writeImage(options.backup, image)
+  if (state === undefined) await writeImage(options.backup, image)
   else {
-    const { sorted, revision } = await storeOf(image)
+    const { sorted, revision } = state
     await writeBackup(options.backup, image.group, [{ records: [...sorted.from('')], revision }], {
       force: options.force,
     })
   }
-  return { ...report, machine, written: [options.backup] }
+  return { ...result, written: [options.backup] }
 }
 
 async function machineOf(

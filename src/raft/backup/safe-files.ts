@@ -35,7 +35,9 @@ export async function writeAtomically<T>(
 ): Promise<T> {
   const send = (destination: () => Writable): Promise<T> =>
     withScratchFile(async (scratch) => {
-      const result = await replace(scratch, write)
+      const result = await replace(scratch, write).catch((error: unknown) => {
+        throw scratchError(error)
+      })
       await pipeline(createReadStream(scratch), destination())
       return result
     })
@@ -67,7 +69,9 @@ export async function withInput<T>(
     if (!isStandard && (await stat(path)).isFile()) return await use(path)
     return await withScratchFile(async (scratch) => {
       const source = isStandard ? process.stdin : createReadStream(path)
-      await pipeline(source, createWriteStream(scratch))
+      await pipeline(source, createWriteStream(scratch)).catch((error: NodeJS.ErrnoException) => {
+        throw error.syscall === 'write' ? scratchError(error) : error
+      })
       return use(scratch)
     })
   } catch (error) {
@@ -123,12 +127,14 @@ async function replace<T>(
   }
 }
 
+function scratchError(error: unknown): unknown {
+  const need = 'using a pipe requires a temporary directory (set TMPDIR)'
+  return fileError(`${need}: cannot write to ${tmpdir()}`, error)
+}
+
 async function withScratchFile<T>(use: (path: string) => Promise<T>): Promise<T> {
   const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-')).catch((error: unknown) => {
-    throw fileError(
-      `using a pipe requires a temporary directory (set TMPDIR): cannot write to ${tmpdir()}`,
-      error,
-    )
+    throw scratchError(error)
   })
   return use(join(folder, 'backup')).finally(() => rm(folder, { recursive: true }))
 }

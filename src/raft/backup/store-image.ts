@@ -7,7 +7,7 @@ import type { StateMachine } from '../replication/state/state-machine.ts'
 import { floorAbove } from './clock-floor.ts'
 import { encodeState } from '../replication/state/state-bytes.ts'
 import { isObject } from '../../common/base/fields.ts'
-import { isPermanent } from './backup-file.ts'
+import { countLeased, isPermanent } from './backup-file.ts'
 import { isStoreCommand } from '../store/state/store-command.ts'
 import { messagePack } from '../../common/codec/message-pack.ts'
 import { saveStore } from '../store/state/store-snapshot.ts'
@@ -40,8 +40,10 @@ export async function isStoreImage(
   return verdict
 }
 
-/** Returns the permanent keys of a store, at its last revision. */
-export async function storeOf(image: ReplicaImage): Promise<StoreState> {
+/** Returns the permanent keys of a store at its last revision, and the number of its other keys. */
+export async function storeOf(
+  image: ReplicaImage,
+): Promise<{ state: StoreState; leasedKeys: number }> {
   const { version = 1 } = image.membership
   if (version > STORE_VERSION) {
     throw new ClusterError(
@@ -52,13 +54,13 @@ export async function storeOf(image: ReplicaImage): Promise<StoreState> {
   }
   const { revision, limits, sorted } = await replay(image, storeMachine({ next: () => undefined }))
   const state = Object.assign(new StoreState(), { revision, limits })
-  for (const record of sorted.from('')) if (isPermanent(record)) state.set(record)
-  return state
+  const records = [...sorted.from('')]
+  for (const record of records) if (isPermanent(record)) state.set(record)
+  return { state, leasedKeys: countLeased(records) }
 }
 
 /** Returns the image of a store without leases, locks and history, whose revision has jumped. */
-export async function renewedStore(image: ReplicaImage): Promise<ReplicaImage> {
-  const state = await storeOf(image)
+export function renewedStore(image: ReplicaImage, state: StoreState): ReplicaImage {
   state.revision = floorAbove(state.revision)
   // The new group raises the version once all of its members support a later one.
   const version = Math.max(2, image.membership.version ?? 1)

@@ -48,6 +48,8 @@ export interface BackupOptions {
 export class StoreLink {
   readonly access: StoreAccess
   readonly #options: BackupOptions
+  /** What else to do if the group does not answer. */
+  alternative = ''
 
   /** Checks the arguments of `call`. */
   constructor(
@@ -83,7 +85,7 @@ export class StoreLink {
       const what = `no replica of the group "${this.access.group}" answered within ${timeoutMs} ms`
       throw new ClusterError(
         'NO_ANSWER',
-        `${what}: check the group name, and that a majority of its members is running`,
+        `${what}: check the group name, and that a majority of its members is running${this.alternative}`,
       )
     }
     const aborted = signal === undefined ? EMPTY : fromEvent(signal, 'abort').pipe(map(abort))

@@ -96,6 +96,26 @@ it('backs up and restores', async () => {
   expect((await first(next.lock('job', { ttlMs: 60_000 }))).token).toBeGreaterThan(token)
 })
 
+it('keeps the backups of the nightly job while the store is down or empty', async () => {
+  const [nightly] = blocksOf('backup', 'text')[0]!.split('\n')
+  const job = `"$0" "$1" ${nightly!.replace('rx-cluster store backup', 'store backup --timeout 3000')}`
+  const backups = () =>
+    readdirSync(cwd).flatMap((name) => (name.startsWith('store.jsonl') ? [readFileSync(join(cwd, name))] : []))
+  await sh(job)
+  const saved = backups()
+  expect(saved).toHaveLength(2)
+  await kill(...MEMBERS)
+  await expect(sh(job)).rejects.toMatchObject(refusal('--local'))
+  await sh('mv data data.kept')
+  start(...MEMBERS)
+  await first(connect().list(''))
+  await expect(sh(job)).rejects.toMatchObject(refusal('the store is empty'))
+  expect(backups()).toEqual(saved)
+  await kill(...MEMBERS)
+  await sh('rm -r data; mv data.kept data')
+  start(...MEMBERS)
+})
+
 it('backs up and restores from a program', async () => {
   const program = `
     import { createNode } from 'rx-cluster/index'

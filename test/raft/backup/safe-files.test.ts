@@ -1,7 +1,14 @@
 /** The errors of the files of a backup. */
 import { expect, it } from 'vitest'
-import { constants } from 'node:os'
-import { fileError } from '../../../src/raft/backup/safe-files.ts'
+import { constants, tmpdir } from 'node:os'
+import { fileError, writeAtomically } from '../../../src/raft/backup/safe-files.ts'
+
+it('names the temporary directory if a backup for a pipe does not fit there', async () => {
+  const full = Object.assign(new Error(), { syscall: 'write', code: 'ENOSPC' })
+  await expect(writeAtomically('-', () => Promise.reject(full))).rejects.toThrow(
+    `cannot write to ${tmpdir()}: the disk is full`,
+  )
+})
 
 it('names a used-up quota, for which Node.js 20 has no code', () => {
   const errno = -constants.errno.EDQUOT

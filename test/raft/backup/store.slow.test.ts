@@ -34,7 +34,7 @@ it('restores values of every type and of the largest size, without leased keys',
     await first(source.put(key, value))
   const lease = await first(source.lease(60_000).pipe(shareReplay(1)))
   const { revision } = await first(source.put('leased', 1, { lease }))
-  expect(await backupStore(client('a'), path('file'))).toEqual({ group: 'a', revision, keys: 9 })
+  expect(await backupStore(client('a'), path('file'))).toEqual({ group: 'a', revision, keys: 9, leasedKeys: 1 })
   await restoreStore(client('b'), path('file'))
   const { bytes: restored, ...others } = await contentOf(target)
   expect(others).toStrictEqual(VALUES)
