@@ -71,7 +71,8 @@ export interface Health {
     readonly problem: string | undefined
     /**
      * Problems that need attention but do not affect `ready`. Absent if there are none. The types
-     * are `state-mismatch`, `snapshot-failed`, `disk-nearly-full`, `disk-stalled` and `disk-slow`.
+     * are `state-mismatch`, `snapshot-failed`, `disk-nearly-full`, `disk-stalled`, `disk-slow` and
+     * `folder-missing`.
      */
     readonly warnings?: readonly { readonly type: string; readonly problem: string }[]
   }[]

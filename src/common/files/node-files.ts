@@ -10,17 +10,28 @@ const NOT_OPEN = 2 ** 31 - 1
 
 type Done = (error?: Error | null) => void
 
+/** What a file needs of its folder. */
+interface FileOwner {
+  /** The descriptors of the open files that were synced. Only a stranger deletes such a file. */
+  readonly synced: Set<number>
+  whenThere(done: FilesCallback<never>, work: () => void, descriptors: Iterable<number>): void
+}
+
 /** Returns the files of a folder. Nothing is opened before `lock`. */
 export function nodeFiles(folder: string, { isReadOnly = false } = {}): Files {
   return new NodeFiles(resolve(folder), isReadOnly ? fs.constants.O_RDONLY : fs.constants.O_RDWR)
 }
 
-class NodeFiles implements Files {
+class NodeFiles implements Files, FileOwner {
+  onMissing: Files['onMissing']
+  readonly synced = new Set<number>()
   readonly #folder: string
   readonly #access: number
   #unlock: Unlock | undefined
   /** Open while the folder is reserved: a sync of it then needs no free descriptor. */
   #descriptor = NOT_OPEN
+  /** The reserved folder. While the descriptor is open, no other one gets its inode. */
+  #reserved: fs.Stats | undefined
 
   constructor(folder: string, access: number) {
     this.#access = access
@@ -38,30 +49,57 @@ class NodeFiles implements Files {
   }
 
   list(done: FilesCallback<readonly string[]>): void {
-    fs.readdir(this.#folder, (error, names) => {
-      if (error !== null) done(errorOf(error))
-      else
-        done(
-          undefined,
-          names.filter((name) => !name.startsWith('.')),
-        )
-    })
+    this.whenThere(done, () =>
+      fs.readdir(this.#folder, (error, names) => {
+        if (error !== null) done(errorOf(error))
+        else
+          done(
+            undefined,
+            names.filter((name) => !name.startsWith('.')),
+          )
+      }),
+    )
   }
 
   open(name: string, create: boolean, done: FilesCallback<OpenFile>): void {
     const flags = this.#access | (create ? fs.constants.O_CREAT : 0)
-    fs.open(join(this.#folder, name), flags, 0o600, (error, descriptor) => {
-      if (error !== null) done(errorOf(error))
-      else done(undefined, new NodeFile(descriptor))
-    })
+    this.whenThere(done, () =>
+      fs.open(join(this.#folder, name), flags, 0o600, (error, descriptor) => {
+        if (error !== null) done(errorOf(error))
+        else done(undefined, new NodeFile(descriptor, this))
+      }),
+    )
   }
 
   rename(from: string, to: string, done: FilesCallback): void {
-    fs.rename(join(this.#folder, from), join(this.#folder, to), doneOf(done))
+    this.whenThere(done, () =>
+      fs.rename(join(this.#folder, from), join(this.#folder, to), doneOf(done)),
+    )
   }
 
   remove(name: string, done: FilesCallback): void {
-    fs.unlink(join(this.#folder, name), doneOf(done))
+    this.whenThere(done, () => fs.unlink(join(this.#folder, name), doneOf(done)))
+  }
+
+  /** The kernel keeps open inodes in memory, so these calls do not wait for a local disk. */
+  findMissing(descriptors: Iterable<number> = this.synced): FilesError | undefined {
+    if (this.#reserved === undefined) return undefined
+    try {
+      const { dev, ino } = fs.statSync(this.#folder)
+      const isSame = dev === this.#reserved.dev && ino === this.#reserved.ino
+      if (isSame && [...descriptors].every((one) => fs.fstatSync(one).nlink > 0)) return undefined
+    } catch (error) {
+      // Other errors say nothing about the folder, and the next call reports them.
+      if (!['ENOENT', 'ENOTDIR'].includes(errorOf(error).code)) return undefined
+    }
+    return { code: 'MISSING', message: `${this.#folder} was deleted, emptied, moved or replaced` }
+  }
+
+  whenThere(done: FilesCallback<never>, work: () => void, descriptors?: Iterable<number>): void {
+    const error = this.findMissing(descriptors)
+    if (error === undefined) work()
+    else if (!this.onMissing?.(() => this.whenThere(done, work, descriptors)))
+      void Promise.resolve(error).then(done)
   }
 
   syncFolder(done: FilesCallback): void {
@@ -86,6 +124,7 @@ class NodeFiles implements Files {
   close(done: FilesCallback): void {
     const unlock = this.#unlock ?? (() => Promise.resolve())
     this.#unlock = undefined
+    this.#reserved = undefined
     if (this.#descriptor !== NOT_OPEN) fs.closeSync(this.#descriptor)
     this.#descriptor = NOT_OPEN
     unlock()
@@ -98,6 +137,7 @@ class NodeFiles implements Files {
     const unlock = await lockFolder(this.#folder)
     if (unlock === undefined) return false
     try {
+      this.#reserved = fs.statSync(this.#folder)
       this.#descriptor = fs.openSync(this.#folder, 'r')
     } catch (error) {
       await unlock()
@@ -114,12 +154,14 @@ class NodeFiles implements Files {
  */
 class NodeFile implements OpenFile {
   readonly #descriptor: number
+  readonly #owner: FileOwner
   /** The calls that wait, behind the one that runs. */
   readonly #waiting: (() => void)[] = []
   #isBusy = false
 
-  constructor(descriptor: number) {
+  constructor(descriptor: number, owner: FileOwner) {
     this.#descriptor = descriptor
+    this.#owner = owner
   }
 
   size(done: FilesCallback<number>): void {
@@ -158,7 +200,12 @@ class NodeFile implements OpenFile {
   }
 
   sync(done: FilesCallback): void {
-    this.#run(() => fs.fdatasync(this.#descriptor, (error) => this.#finish(done, error)))
+    this.#owner.synced.add(this.#descriptor)
+    const finish = (error?: FilesError): void => this.#end(() => done(error))
+    // A sync of a deleted file succeeds, although no later process can read it.
+    const confirm: Done = (error) =>
+      error ? finish(errorOf(error)) : this.#owner.whenThere(finish, finish, [this.#descriptor])
+    this.#run(() => fs.fdatasync(this.#descriptor, confirm))
   }
 
   truncate(size: number, done: FilesCallback): void {
@@ -166,6 +213,7 @@ class NodeFile implements OpenFile {
   }
 
   close(done: FilesCallback): void {
+    this.#owner.synced.delete(this.#descriptor)
     this.#run(() => fs.close(this.#descriptor, (error) => this.#finish(done, error)))
   }
 

@@ -37,6 +37,13 @@ export interface Files {
   freeBytes?(done: FilesCallback<number>): void
   /** @internal Reports the free and total bytes of the disk, or `Infinity` if they are unknown. */
   space?(done: (freeBytes: number, totalBytes: number) => void): void
+  /**
+   * @internal Returns an error while the locked folder, or a file that is being written in it, is
+   * no longer at its path. Syncs and calls that use the path then fail with it.
+   */
+  findMissing?(): FilesError | undefined
+  /** @internal If this is set, it gets such a call instead, and returns whether it will repeat it. */
+  onMissing?: ((repeat: () => void) => boolean) | undefined
   /** Releases the lock. All files must be closed first. */
   close(done: FilesCallback): void
 }

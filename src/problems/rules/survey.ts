@@ -61,8 +61,12 @@ export type FindingDetail = Readonly<
   | { cause: 'stalled'; leader: Surveyed }
   | { cause: 'no-answer'; otherGroups: readonly string[] }
   | { cause: 'election'; silentLeader: Pid | undefined; waiting: Surveyed | undefined }
-  | { cause: 'no-majority'; available: number; voters: number }
+  | { cause: 'no-majority'; available: number; voters: number; hindrance?: Hindrance | undefined }
 >
+
+/** The states of voters that run, and yet cannot make a majority. */
+const HINDRANCES = ['disk-full', 'recovering'] as const
+type Hindrance = (typeof HINDRANCES)[number]
 
 /** Something that is wrong with a group, or with its replica at `pid`. */
 export interface Finding {
@@ -90,8 +94,10 @@ export function diagnose(survey: Survey): Finding[] {
   const agreeing = nodes.filter(({ pid, state }) => voters.includes(pid) && state !== 'diverged')
   const isUndecided = !isMajority(agreeing, voters)
   const findings = members.flatMap((member): Finding[] => {
-    const { pid, state: type, stateAgeMs: ageMs = absenceMs(survey, pid) } = member
-    if (foreign.includes(member) || (canChange ? type === 'current' : !FAULTS.has(type))) return []
+    const { pid, state, stateAgeMs: ageMs = absenceMs(survey, pid) } = member
+    if (foreign.includes(member) || (canChange ? state === 'current' : !FAULTS.has(state)))
+      return []
+    const type = hasLostFolder(member) ? 'folder-missing' : state
     return [{ pid, type, ageMs, detail: { cause: 'member', member, canChange, isUndecided } }]
   })
   findings.push(...undecidedMismatch(members))
@@ -114,6 +120,10 @@ export function diagnose(survey: Survey): Finding[] {
   return [...(ofGroup === undefined ? [] : [ofGroup]), ...ofFolders, ...findings]
 }
 
+export function hasLostFolder({ warnings = [] }: Surveyed): boolean {
+  return warnings.some(({ type }) => type === 'folder-missing')
+}
+
 /** A holder that keeps others waiting for this long needs attention. */
 export const LOCK_BLOCKED_MS = 8_000
 
@@ -127,8 +137,8 @@ export function warningsOf({ nodes }: Survey): Finding[] {
   }
   const ofReplicas = nodes.flatMap(({ pid, warnings = [] }) =>
     warnings
-      // A mismatch is a finding about the replica that is wrong.
-      .filter(({ type }) => type !== 'state-mismatch')
+      // These are findings of `diagnose`.
+      .filter(({ type }) => type !== 'state-mismatch' && type !== 'folder-missing')
       .map((warning): Finding => {
         const { type, ageMs } = warning
         return { pid, type, ageMs, detail: { cause: 'warning', warning } }
@@ -204,7 +214,11 @@ export function outageOf(survey: Survey): Finding | undefined {
     return { type, ageMs, detail: { cause: 'election', silentLeader, waiting } }
   }
   const detail = { cause: 'no-majority', available: running.length, voters: voters.length } as const
-  return { type, ageMs, detail }
+  const hindrance = HINDRANCES.find((state) => {
+    const hindered = nodes.filter((one) => voters.includes(one.pid) && one.state === state)
+    return isMajority([...running, ...hindered], voters)
+  })
+  return { type, ageMs, detail: { ...detail, hindrance } }
 }
 
 /** Returns for how long the other replicas have missed a node. */

@@ -1,7 +1,7 @@
 /** The words for the findings about a group, which `store status` and the dashboard share. */
 import type { Pid } from '../../common/model/pid.ts'
 import type { ReplicaWarning } from '../../raft/replication/admin/report.ts'
-import type { Finding, FindingDetail } from '../rules/survey.ts'
+import { type Finding, type FindingDetail, hasLostFolder } from '../rules/survey.ts'
 
 /** What to do about a replica's warning. A later release may report other types. */
 const WARNING_ADVICE: Readonly<Partial<Record<ReplicaWarning['type'], string>>> = {
@@ -15,9 +15,16 @@ const WARNING_ADVICE: Readonly<Partial<Record<ReplicaWarning['type'], string>>> 
 }
 
 export const SET_ASIDE = 'stop the node, move its folder aside, and restart it with an empty folder'
-const UNDECIDED =
-  'check that all members run the same build and that apply() is deterministic; there is no ' +
-  'majority to decide which state is correct'
+const SAME_CODE = 'check that all members run the same build and that apply() is deterministic'
+const UNDECIDED = `${SAME_CODE}; there is no majority to decide which state is correct`
+const NO_MAJORITY = {
+  absent:
+    'restart the other voters; if their folders are lost, run "store recover" on a surviving folder',
+  'disk-full': 'keep the members running, and follow the advice for each one that cannot write',
+  recovering:
+    'start a member whose log is whole; if there is none, put back the files that a copy has missed, or run ' +
+    '"store recover --accept-loss" on the newest folder',
+}
 /** Fallbacks for when a replica's own text is withheld as a payload, or its release has none. */
 const REPLICA_TEXTS: Readonly<Record<string, string>> = {
   stalled: 'is not committing, although entries are waiting',
@@ -86,8 +93,10 @@ export function phraseOf(
         WARNING_ADVICE[type] ?? 'see its log',
       ]
     }
-    case 'mismatch':
-      return ['', `nodes ${detail.pids.join(' and ')} have different states`, UNDECIDED]
+    case 'mismatch': {
+      const next = `${SAME_CODE} (even a fix of it needs a new version); then replace the folder of the wrong replica with an empty one`
+      return ['', `nodes ${detail.pids.join(' and ')} have different states`, next]
+    }
     case 'store-full': {
       const next = 'delete keys, or raise maxStoreBytes on every replica'
       return ['store', `has reached ${detail.percent}% of its size limit`, next]
@@ -136,7 +145,7 @@ export function phraseOf(
       return [
         'group',
         `has no majority (voters available: ${detail.available} of ${detail.voters})`,
-        'restart the other voters; if their folders are lost, run "store recover" on a surviving folder',
+        NO_MAJORITY[detail.hindrance ?? 'absent'],
       ]
   }
 }
@@ -160,8 +169,14 @@ function phraseOfMember(
       const next = canChange ? replace : 'run "store member replace" once the group has a leader'
       return says('has a folder that the group does not recognize', next)
     }
-    case 'failed':
-      return ['failed-replica', problem, 'fix the cause, then restart the replica']
+    case 'failed': {
+      // Releases before 0.8.0 name the code only in their text.
+      const next = (member.errorCode ?? problem).includes('INVARIANT_VIOLATED')
+        ? 'its folder may have writes that the others lack: to keep them, run "store recover" on it; ' +
+          `to give them up, set it aside, start the node with an empty one, then: ${replace}`
+        : 'fix the cause, then restart the replica'
+      return ['failed-replica', problem, next]
+    }
     case 'diverged': {
       const next =
         'make sure it runs the same build as the others; if its state still differs, ' +
@@ -169,6 +184,15 @@ function phraseOfMember(
       return says(problem, isUndecided ? UNDECIDED : next)
     }
     case 'disk-full':
+      if (hasLostFolder(member)) {
+        const next =
+          'before any member stops, run "rx-cluster store backup <config> <file> --local"; then put ' +
+          'the folder back if it was moved, or else ' +
+          (canChange
+            ? `start the node with an empty one, then: ${replace}`
+            : 'restore that backup into a new group')
+        return says('has lost its folder, which was deleted, emptied, moved or replaced', next)
+      }
       return says('cannot write to its disk', 'free disk space or file descriptors on that node')
     case 'cut-off':
       return says('is not hearing from the leader', 'check its links to and from the leader')

@@ -115,7 +115,7 @@ class NewFolder {
       this.#storage.open({ group, pid: this.pid }, 0, {
         opened,
         written: () => this.#onWritten?.(),
-        fullChanged: () => this.#failed.error(this.#error()),
+        fullChanged: () => this.#failed.error(this.#error(this.#storage.missing)),
         failed: (error) =>
           this.#failed.error(this.#error(((error.cause ?? error) as Error).message)),
       }),

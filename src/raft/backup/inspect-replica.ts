@@ -51,24 +51,19 @@ export function reportOf({
   recovered,
   isSnapshotDamaged,
 }: FolderContent): FolderReport {
-  const { group, pid, replicaId, format, committed } = identity
-  const { log, recovering } = recovered
+  const { group, pid, replicaId, format } = identity
+  const { log, recovering, commitIndex = 0 } = recovered
   const { voters, learners } = log.membership
   const { index, term } = log.last
   const snapshotIndex = snapshot?.last.index ?? 0
-  // An entry that any earlier run saw committed still is.
-  const closedAt =
-    committed !== undefined &&
-    (committed.index > index || log.termAt(committed.index) === committed.term)
-      ? committed.index
-      : 0
-  const first = Math.max(snapshotIndex, closedAt) + 1
+  // A log that has lost committed entries has only such entries left.
+  const isCut = recovering !== undefined && (identity.committed?.index ?? 0) > index
+  const first = Math.max(snapshotIndex, isCut ? index : commitIndex) + 1
   const problems = []
   if (isSnapshotDamaged) problems.push('the snapshot is damaged')
-  const reached = Math.max(recovering?.index ?? 0, closedAt)
-  if (recovering !== undefined || reached > index) {
+  if (recovering !== undefined) {
     problems.push(
-      `the log is readable only up to entry ${index}, although it had reached entry ${reached}`,
+      `the log is readable only up to entry ${index}, although it had reached entry ${recovering.index}`,
     )
   }
   return {

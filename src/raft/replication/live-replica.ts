@@ -75,6 +75,7 @@ import { messageLimitsOf } from './members/message-budget.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
 import { serveAdmin } from './admin/admin-requests.ts'
+import { stateDigest } from './state/state-digest.ts'
 import { tuningOf } from './replica-options.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
 
@@ -397,12 +398,16 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     if (!mayRepair && machine.version !== undefined) {
       this.#condition.warn('is ignoring machine.version: expected an integer of at least 1')
     }
+    const isImplicit = machine.hash === undefined
     this.#raft = running.raft
     this.#monitor = new ReplicaMonitor(running, {
-      // Until the first version entry, members may run code whose hash is another one.
+      // Until a version entry, members may run code with another hash, or with further fields.
       isCompared: () =>
-        machine.hash !== undefined && (this.version > 1 || this.#tuning.version === 1),
-      hash: () => this.#commands.applier.hash(),
+        isImplicit
+          ? machine.save === undefined && this.version === this.#tuning.version
+          : this.version > 1 || this.#tuning.version === 1,
+      hash: () => (isImplicit ? stateDigest(this.state) : this.#commands.applier.hash()),
+      isImplicit,
       mayRepair,
       onRepair: () => this.repairs.next(this.repairs.value + 1),
       peers: () => this.#mailbox.peers.value,
@@ -471,7 +476,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#life.finish(error)
     this.#condition.status.error(error)
     if (!isSeen) this.#condition.warn(`ended: ${error.message}`)
-    // Releases the folder. What a failed replica takes for committed is not saved.
+    // Releases the folder. The next start must not serve the state of a failed replica.
     this.#monitor = undefined
     this.#life.shutDown()
   }

@@ -15,14 +15,14 @@ import { type SnapshotDone, SnapshotWriter, isOutOfSpace } from './state/snapsho
 import { type DrivenState, StateUpdater } from './state/state-updater.ts'
 import { type SchedulerLike, Subscription, asapScheduler, timer } from 'rxjs'
 import { GroupLink } from './members/group-link.ts'
-import { InvariantViolation } from '../consensus/raft/invariant.ts'
+import { CommitConflict, InvariantViolation } from '../consensus/raft/invariant.ts'
 import type { MessageLimits } from './members/message-budget.ts'
 import type { MessageProblem } from './replica.ts'
 import type { Note } from './members/notes.ts'
 import { nextTimerMs, stepRaft } from '../consensus/raft/raft.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Envelope } from '../../common/model/envelope.ts'
-import type { Index } from '../consensus/raft/raft-log.ts'
+import type { Index, LogPosition } from '../consensus/raft/raft-log.ts'
 import type { ChangeAnswer, MembershipChange, RaftMessage } from '../consensus/raft/raft-message.ts'
 import { type Membership, versionOf } from '../consensus/raft/membership.ts'
 import type { Links } from '../../common/model/peer.ts'
@@ -117,6 +117,8 @@ export class ReplicaDriver {
   /** Proposals of this task: they become one event, and one write. */
   #proposals: Proposal[] = []
   #isClosed = false
+  /** The end of the log, once the replica has stopped to protect it. */
+  #disputed: LogPosition | undefined
 
   constructor(setup: ReplicaSetup, handler: ReplicaHandler) {
     this.#setup = setup
@@ -218,7 +220,10 @@ export class ReplicaDriver {
     this.#stop()
     const index = this.#raft?.commitIndex ?? 0
     const term = this.#raft?.log.termAt(index)
-    this.#setup.storage.close(done, hasState && term ? { index, term } : undefined)
+    const parting = term
+      ? { committed: { index, term }, hasState, disputed: this.#disputed }
+      : undefined
+    this.#setup.storage.close(done, parting)
   }
 
   #stop(): void {
@@ -237,7 +242,7 @@ export class ReplicaDriver {
     if (!this.#checkVersion(raft)) return
     this.#raft = raft
     observation.observer?.started(raft, group)
-    this.#openState(raft, saved.commitIndex !== undefined)
+    this.#openState(raft, saved.wasClosed === true)
     this.#subscriptions.add(mailbox.links.subscribe((links) => this.#onLinks(links)))
     this.#subscriptions.add(
       mailbox.inbox.subscribe({
@@ -355,7 +360,10 @@ export class ReplicaDriver {
       observation.observer?.violated(raft.pid, this.#setup.group, error.message)
       const problem = `a Raft invariant was violated (${error.message}) in term ${raft.term}`
       const advice =
-        "keep every member's data folder, and check whether any folder was copied or restored"
+        "keep every member's data folder, and check whether any folder was copied or restored. " +
+        'This one may have writes that the others lack: run "rx-cluster store recover" on it, ' +
+        'or set it aside to give them up'
+      if (error instanceof CommitConflict) this.#disputed = raft.log.last
       this.#halt(new ClusterError('INVARIANT_VIOLATED', `${problem}: ${advice}`, { cause: error }))
       return
     }

@@ -40,8 +40,10 @@ export interface SavedIdentity {
    * before it.
    */
   readonly segment: number
-  /** The last committed entry when this incarnation closed. After a later one it is outdated. */
+  /** The last entry known as committed, and the incarnation that closed with its state, if any. */
   readonly committed?: LogPosition & { readonly incarnation: number | undefined }
+  /** The end of the log when the replica stopped to protect it: see `Raft.isDisputed`. */
+  readonly disputed?: LogPosition | undefined
 }
 
 /** Returns the identity; only its format where that is a newer one; undefined if it is damaged. */

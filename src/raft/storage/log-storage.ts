@@ -1,7 +1,13 @@
 /** The storage port on a folder of files: one log for entries, truncations, terms and votes. */
-import type { EntryBlock, Index, LogPosition } from '../consensus/raft/raft-log.ts'
+import { type EntryBlock, type Index, isAsNew } from '../consensus/raft/raft-log.ts'
 import { type LogFolder, type OpenedLog, openLog } from './open-log.ts'
-import type { DiskUse, ReplicaName, Storage, StorageHandler } from '../consensus/log/storage.ts'
+import type {
+  DiskUse,
+  Parting,
+  ReplicaName,
+  Storage,
+  StorageHandler,
+} from '../consensus/log/storage.ts'
 import { type Steps, call, runSteps } from '../../common/files/steps.ts'
 import type { Checksum } from '../../common/codec/bytes/checksum.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
@@ -50,6 +56,7 @@ export function logStorage(
 
 class LogStorage implements Storage {
   readonly checksum: Checksum
+  missing: string | undefined
   readonly #folder: LogFolder
   readonly #reader: LogReader
   /** Reads and removes segments: none is removed while it is read. */
@@ -60,6 +67,9 @@ class LogStorage implements Storage {
   #isLocked = false
   #isClosing = false
   #hasFailed = false
+  #isFull = false
+  /** Calls that wait for the folder. If they failed, the state in memory would be lost too. */
+  readonly #postponed: (() => void)[] = []
   #identity: SavedIdentity | undefined
   #log: OpenLog | undefined
   #writer: LogWriter | undefined
@@ -69,7 +79,7 @@ class LogStorage implements Storage {
   #held: LogWrite[] = []
   /** The end of a snapshot that is ahead of the log on the disk, which is compacted as it follows. */
   #coveredIndex: Index | undefined
-  #committed: LogPosition | undefined
+  #parting: Parting | undefined
   #closed: (() => void) | undefined
 
   constructor(folder: LogFolder) {
@@ -98,9 +108,18 @@ class LogStorage implements Storage {
             if (this.#coveredIndex !== undefined) this.compact(this.#coveredIndex)
             handler.written(number)
           },
-          fullChanged: (isFull) => handler.fullChanged(isFull),
+          fullChanged: (isFull) => {
+            this.#isFull = isFull
+            handler.fullChanged(isFull || this.missing !== undefined)
+          },
           failed: (error) => this.#fail(error),
         })
+        files.onMissing = (repeat) => {
+          if (this.#isClosing) return false
+          this.#postponed.push(repeat)
+          this.#later(() => this.#lookForFolder())
+          return true
+        }
         if (this.#closed === undefined) handler.opened(saved)
         else this.#close()
       },
@@ -156,6 +175,7 @@ class LogStorage implements Storage {
   }
 
   space(done: (freeBytes: number, totalBytes: number) => void): void {
+    this.#lookForFolder()
     this.#folder.files.space?.(done)
   }
 
@@ -188,11 +208,12 @@ class LogStorage implements Storage {
     this.#queue(this.#snapshotQueue, () => this.#whenPossible(read), done)
   }
 
-  close(done: () => void, committed?: LogPosition): void {
-    this.#committed = committed
+  close(done: () => void, parting?: Parting): void {
+    this.#parting = parting
     this.#isClosing = true
     this.#closed = done
     this.#later(() => this.#close())
+    for (const repeat of this.#postponed.splice(0)) this.#later(repeat)
   }
 
   get #snapshotFile(): SnapshotFile {
@@ -201,6 +222,15 @@ class LogStorage implements Storage {
 
   get #supply(): SegmentSupply {
     return (this.#writer as LogWriter).supply
+  }
+
+  #lookForFolder(): void {
+    if (this.#isClosing) return
+    const before = this.missing
+    this.missing = this.#folder.files.findMissing?.()?.message
+    const isThere = this.missing === undefined
+    if (this.missing !== before) this.#handler?.fullChanged(this.#isFull || !isThere)
+    if (isThere) for (const repeat of this.#postponed.splice(0)) repeat()
   }
 
   *#measure(): Steps<DiskUse> {
@@ -354,10 +384,14 @@ class LogStorage implements Storage {
   *#closeFiles(): Steps<void> {
     yield* this.#reader.close()
     if (this.#snapshot !== undefined) yield* this.#snapshot.close()
-    if (this.#committed === undefined || this.#identity === undefined || this.#hasFailed) return
+    const [identity, parting] = [this.#identity, this.#parting]
+    if (parting === undefined || identity === undefined || this.#hasFailed) return
     const { files, checksum } = this.#folder
-    const committed = { ...this.#committed, incarnation: this.#identity.incarnations.at(-1) }
-    const next = { ...this.#identity, committed }
+    const { committed, hasState, disputed = identity.disputed } = parting
+    // A recovering replica knows less than its folder.
+    if (!isAsNew(committed, identity.committed ?? committed)) return
+    const incarnation = hasState ? identity.incarnations.at(-1) : undefined
+    const next = { ...identity, committed: { ...committed, incarnation }, disputed }
     yield* withRoom(
       () => writeIdentity(files, next, checksum),
       () => removeIfThere(files, RESERVE_FILE),
@@ -393,6 +427,7 @@ function clusterErrorOf(error: FilesError): ClusterError {
       `${message}: stop that process, or use a different folder`,
     )
   }
+  if (code === 'MISSING') return new ClusterError('STORAGE_FAILED', message, { cause: error })
   if (lacksSpace(error)) {
     const advice = 'free a few megabytes, and restart the replica'
     return new ClusterError('STORAGE_FAILED', `the disk is full (${message}): ${advice}`, {

@@ -12,7 +12,7 @@ import {
   readIdentity,
   writeIdentity,
 } from './identity-file.ts'
-import { type LastRecord, NO_CHECKPOINT, type RecoveredLog, recoverLog } from './format/recovery.ts'
+import { type LastRecord, NO_CHECKPOINT, type RecoveredLog } from './format/recovery.ts'
 import {
   NEW_SEGMENT_FILE,
   smallestSegment,
@@ -21,7 +21,9 @@ import {
   segmentName,
   segmentsOf,
 } from './segments.ts'
-import { NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, checkSnapshot } from './snapshot-file.ts'
+import { NEW_SNAPSHOT_FILE } from './snapshot-file.ts'
+import { isAsNew } from '../consensus/raft/raft-log.ts'
+import { judgeFolder } from './judge-folder.ts'
 import { type Steps, call } from '../../common/files/steps.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Files, OpenFile } from '../../common/ports/files.ts'
@@ -61,9 +63,8 @@ export function* openLog(
   reader: LogReader,
 ): Steps<OpenedLog> {
   const { files, environment, checksum, segmentBytes } = folder
-  const names = yield* call<readonly string[]>((done) => files.list(done))
-  const { first, end: lastEnd } = segmentsOf(names)
-  let endSegment = lastEnd
+  let names = yield* call<readonly string[]>((done) => files.list(done))
+  const { first, end: endSegment } = segmentsOf(names)
   const hasLog = endSegment > 0
   const known = names.includes(IDENTITY_FILE)
     ? checkIdentity(yield* readIdentity(files, checksum), owner, hasLog)
@@ -75,28 +76,16 @@ export function* openLog(
     else {
       const { file } = yield* createSegment(files, 0, smallestSegment(segmentBytes))
       yield* call((done) => file.close(done))
-      endSegment = 1
+      names = [...names, segmentName(0)]
     }
   }
   yield* removeRemains(files, names)
   const identity = known ?? newIdentity(owner, environment)
   const format = { checksum, logId: identity.logId }
-  const snapshot = names.includes(SNAPSHOT_FILE) ? yield* checkSnapshot(files, checksum) : undefined
-  const firstSegment = snapshot === undefined ? first : Math.max(first, identity.segment)
-  const recovered = yield* reader.run(
-    recoverLog({ firstSegment, endSegment, snapshot }, format, memoryBytesMax, identity.checkpoint),
-  )
-  if (recovered.isSnapshotForeign) {
-    const advice =
-      "put this replica's own snapshot back, or replace the replica with one that has an " +
-      'empty folder'
-    throw new ClusterError(
-      'STORAGE_FOREIGN',
-      `the file "snapshot" belongs to a different group than the log: ${advice}`,
-    )
-  }
+  const recovered = yield* judgeFolder({ ...folder, reader }, names, identity, memoryBytesMax)
   const incarnations = nextIncarnations(identity, recovered, environment)
-  const { checkpoint, term, votedFor, recovering, log, lastRecord, end } = recovered
+  const { checkpoint, term, votedFor, recovering, log, lastRecord, end, commitIndex } = recovered
+  const { committed, disputed } = identity
   const segment = yield* openSegment(files, end.segment)
   const present = { ...identity, incarnations, checkpoint }
   try {
@@ -117,7 +106,7 @@ export function* openLog(
       format,
       index: recovered.index,
       segmentBytes,
-      segments: { first, end: endSegment },
+      segments: { first, end: segmentsOf(names).end },
       segment,
       offset: end.offset,
       number: recovered.nextNumber,
@@ -130,20 +119,14 @@ export function* openLog(
       term,
       votedFor,
       log,
-      snapshot,
-      commitIndex: savedCommit(identity, recovered),
+      snapshot: recovered.snapshot,
+      commitIndex,
+      wasClosed:
+        commitIndex !== undefined && committed?.incarnation === identity.incarnations.at(-1),
+      isDisputed: disputed !== undefined && isAsNew(disputed, log.last),
       recovering,
     },
   }
-}
-
-/** Returns the commit index of the last run, if that has closed and the log has the entry. */
-function savedCommit(
-  { committed, incarnations }: SavedIdentity,
-  { log }: RecoveredLog,
-): number | undefined {
-  if (committed === undefined || committed.incarnation !== incarnations.at(-1)) return undefined
-  return log.termAt(committed.index) === committed.term ? committed.index : undefined
 }
 
 /** Removes what a former process has left: old segments, and files that are not complete. */

@@ -1,13 +1,12 @@
 /** Reads the folder of a stopped replica without writing to it, so that it may be read-only. */
 import { IDENTITY_FILE, type SavedIdentity, readIdentity } from './identity-file.ts'
-import { type RecoveredLog, recoverLog } from './format/recovery.ts'
-import { SNAPSHOT_FILE, checkSnapshot } from './snapshot-file.ts'
+import { type FolderVerdict, judgeFolder } from './judge-folder.ts'
+import { SNAPSHOT_FILE } from './snapshot-file.ts'
 import { type Steps, call, runSteps } from '../../common/files/steps.ts'
 import { Observable, firstValueFrom } from 'rxjs'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { FilesError } from '../../common/ports/files.ts'
 import { LogReader } from './log-reader.ts'
-import type { Reading } from './format/segment-reader.ts'
 import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
 import { checkFormat } from './open-log.ts'
 import { crc32 } from 'node:zlib'
@@ -24,7 +23,7 @@ export interface FolderContent {
   readonly path: string
   readonly identity: SavedIdentity
   readonly snapshot: SavedSnapshot | undefined
-  readonly recovered: RecoveredLog
+  readonly recovered: FolderVerdict
   readonly isSnapshotDamaged: boolean
   /** Yields the entries behind the snapshot, and fails if a replica has started meanwhile. */
   blocks(): AsyncGenerator<EntryBlock>
@@ -34,6 +33,7 @@ export interface FolderContent {
 export async function readFolder(path: string): Promise<FolderContent> {
   const files = nodeFiles(path, { isReadOnly: true })
   const fail = (error: FilesError): never => {
+    if (error instanceof ClusterError) throw error
     if (error.code === 'LOCKED') throw new ClusterError('STORAGE_LOCKED', error.message)
     throw new ClusterError('STORAGE_FAILED', `cannot read ${path} (${error.message})`, {
       cause: error,
@@ -50,8 +50,7 @@ export async function readFolder(path: string): Promise<FolderContent> {
       ),
     ).catch(fail)
   const reader = new LogReader(files)
-  const read = <T>(reading: Reading<T>): Promise<T> =>
-    run(reader.run(reading)).finally(() => run(reader.close()))
+  const read = <T>(steps: Steps<T>): Promise<T> => run(steps).finally(() => run(reader.close()))
   const inUse = new ClusterError(
     'STORAGE_LOCKED',
     `a running replica is using ${path}: stop it first`,
@@ -68,26 +67,16 @@ export async function readFolder(path: string): Promise<FolderContent> {
     throw corrupt('has a damaged identity file: use a different folder, or a backup')
   }
   const identity = checkFormat(found)
-  const hasSnapshot = names.includes(SNAPSHOT_FILE)
-  const snapshot = hasSnapshot ? await run(checkSnapshot(files, crc32)) : undefined
-  const { first, end: endSegment } = segmentsOf(names)
-  if (endSegment === 0) throw corrupt('is missing its log: use a different folder, or a backup')
-  const firstSegment = snapshot === undefined ? first : Math.max(first, identity.segment)
+  if (segmentsOf(names).end === 0)
+    throw corrupt('is missing its log: use a different folder, or a backup')
   const format = { checksum: crc32, logId: identity.logId }
-  const recovered = await read(
-    recoverLog({ firstSegment, endSegment, snapshot }, format, 0, identity.checkpoint),
-  )
-  if (recovered.isSnapshotForeign) {
-    throw new ClusterError(
-      'STORAGE_FOREIGN',
-      `${path} has a snapshot and a log from different groups`,
-    )
-  }
+  const recovered = await read(judgeFolder({ files, checksum: crc32, reader }, names, identity, 0))
+  const { snapshot } = recovered
 
   async function* blocks(): AsyncGenerator<EntryBlock> {
     let next: Index = (snapshot?.last.index ?? 0) + 1
     while (next <= recovered.log.last.index) {
-      const some = await read(readBlocks(recovered.index, next, READ_BYTES, format))
+      const some = await read(reader.run(readBlocks(recovered.index, next, READ_BYTES, format)))
       if (some.length === 0)
         throw corrupt(`changed or became unreadable while entry ${next} was being read`)
       for (const block of some) {
@@ -105,7 +94,7 @@ export async function readFolder(path: string): Promise<FolderContent> {
     identity,
     snapshot,
     recovered,
-    isSnapshotDamaged: hasSnapshot && snapshot === undefined,
+    isSnapshotDamaged: names.includes(SNAPSHOT_FILE) && snapshot === undefined,
     blocks,
   }
 }

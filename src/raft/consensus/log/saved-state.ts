@@ -35,8 +35,12 @@ export interface SavedState {
   readonly votedFor: Pid | undefined
   /** The replica goes on with this object. It begins at the snapshot, or before it. */
   readonly log: RaftLog
-  /** What was committed when the replica last closed; unknown after a crash. */
+  /** What an earlier run has noted as committed. */
   readonly commitIndex?: Index | undefined
+  /** Whether the last run has closed with the state at `commitIndex`. */
+  readonly wasClosed?: boolean
+  /** See `Raft.isDisputed`. */
+  readonly isDisputed?: boolean
   readonly snapshot?: SavedSnapshot | undefined
   readonly recovering: LogPosition | undefined
 }

@@ -50,7 +50,12 @@ export interface Storage extends ReplicaStorage {
   /** Lets `compact` remove all entries so far, also those that share a large file with later ones. */
   leaveSegment(done: () => void): void
   measure(done: (use: DiskUse) => void): void
-  /** Gives the size of the disk and what is free of it. A simulated disk never answers. */
+  /** What has become of the folder, while it is missing. The disk then counts as full. */
+  readonly missing?: string | undefined
+  /**
+   * Gives the size of the disk and what is free of it, and looks for the folder. A simulated disk
+   * never answers.
+   */
   space?(done: (freeBytes: number, totalBytes: number) => void): void
   /**
    * Writes bytes of a new snapshot behind those that were written. At offset 0 a new one begins,
@@ -71,12 +76,17 @@ export interface Storage extends ReplicaStorage {
   keepSnapshots(ids: readonly number[]): void
   /** Gives bytes of the snapshot with this id: none where it was replaced and not kept. */
   readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void
-  /**
-   * Finishes the writes, and releases the folder. `done` is called once, also after a failure.
-   *
-   * @param committed is kept for the next start only
-   */
-  close(done: () => void, committed?: LogPosition): void
+  /** Finishes the writes, and releases the folder. `done` is called once, also after a failure. */
+  close(done: () => void, parting?: Parting): void
+}
+
+/** What a replica leaves to its later runs. */
+export interface Parting {
+  readonly committed: LogPosition
+  /** Whether the next start may serve local reads from `committed`. */
+  readonly hasState: boolean
+  /** The end of the log, if the replica has stopped to protect it. */
+  readonly disputed?: LogPosition | undefined
 }
 
 /** Learns what becomes of the calls. */
@@ -85,8 +95,8 @@ export interface StorageHandler {
   /** All writes up to this number are durable. */
   written(number: number): void
   /**
-   * The disk is full or no file can be opened, or that is over. Earlier writes wait, and become
-   * durable then.
+   * The disk is full, no file can be opened or the folder is missing, or that is over. Earlier
+   * writes wait, and become durable then.
    */
   fullChanged(isFull: boolean): void
   /** The storage has looked at the disk: at the start, and whenever its files grow or shrink. */

@@ -1,11 +1,11 @@
 /** What a follower does: takes over the log of its leader, and says what is on its disk. */
-import { invariant } from './invariant.ts'
+import { invariant, protectCommitted } from './invariant.ts'
 import type { AppendAnswer, AppendRequest } from './raft-message.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
-import { appendBlock, truncateLog } from './writes.ts'
+import { appendBlock, truncateLog, unsavedOf } from './writes.ts'
 import { becomeFollower, postponeElection, setCommit, setLeader } from './roles.ts'
 import { type EntryBlock, type LogPosition, type Term, isAsNew, lastIndexOf } from './raft-log.ts'
 
@@ -46,6 +46,7 @@ export function onAppendRequest(
     return
   }
   raft.leaderRound = Math.max(raft.leaderRound, round)
+  checkCommitted(raft, previous)
   const { log } = raft
   if (previous.index > log.last.index || !isInLog(raft, previous)) {
     const index = log.lastIndexWithTerm(previous.index, previous.term)
@@ -65,6 +66,14 @@ export function onAppendRequest(
   if (committed > raft.commitIndex) setCommit(raft, committed, effects)
   // New entries are acknowledged when they are on the disk.
   if (!isNew) raft.answerDue = true
+}
+
+/**
+ * Stops the replica if an entry of the leader cannot be one of the committed ones. Terms never
+ * decrease, so this also holds for entries that only the snapshot has.
+ */
+export function checkCommitted({ log, commitIndex }: Raft, { index, term }: LogPosition): void {
+  protectCommitted(index > commitIndex || term <= (log.termAt(commitIndex) ?? term))
 }
 
 /** Entries before the base are committed: they are the same in every log. */
@@ -108,7 +117,10 @@ export function checkRecovery(raft: Raft): void {
   if (recovering === undefined) return
   const index = Math.min(log.durableIndex, raft.comparedIndex)
   const durable = { index, term: log.termAt(index) ?? 0 }
-  if (isAsNew(durable, recovering)) raft.recovering = undefined
+  if (!isAsNew(durable, recovering)) return
+  raft.recovering = undefined
+  // The folder counts as damaged until a record says otherwise.
+  unsavedOf(raft)
 }
 
 function sendAnswer(

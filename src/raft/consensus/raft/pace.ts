@@ -13,12 +13,22 @@ const NEGLIGIBLE = { roundTrip: 1 / 50, sync: 1 / 20 } as const
 const TIMEOUTS_MAX = 10
 const MEMORY_TIMEOUTS = 30
 const SLOW_SYNC_MS = 250
+/** On a steady disk, a write that waits for a seal and begins a file takes fewer syncs than this. */
+const STALL_FACTOR = 8
 
-/** Notes a sync that has ended. One quick sync does not end a slow period. */
-export function noteSync(raft: Raft, tookMs: number, nowMs: number): void {
-  raft.pace.syncMs = Math.max(tookMs, ownSyncMs(raft, nowMs) / 2)
-  raft.pace.syncedMs = nowMs
-  raft.pace.slowSyncs = tookMs > SLOW_SYNC_MS ? raft.pace.slowSyncs + 1 : 0
+/**
+ * Notes a sync that has ended. One quick sync does not end a slow period.
+ *
+ * @returns false if the disk has stalled. Only another sync can tell whether that is over.
+ */
+export function noteSync(raft: Raft, tookMs: number, nowMs: number): boolean {
+  const { pace, tuning } = raft
+  const isKnown = tookMs <= Math.max(tuning.diskStallMs, STALL_FACTOR * pace.latestMs)
+  pace.latestMs = tookMs
+  pace.syncMs = Math.max(isKnown ? tookMs : 0, ownSyncMs(raft, nowMs) / 2)
+  pace.syncedMs = nowMs
+  pace.slowSyncs = tookMs > SLOW_SYNC_MS ? pace.slowSyncs + 1 : 0
+  return isKnown
 }
 
 /** Notes what a packet says. */

@@ -50,6 +50,11 @@ export interface Raft {
    * as that, the replica does not lead, and votes for no older log.
    */
   recovering: LogPosition | undefined
+  /**
+   * Whether an earlier run has stopped to protect committed entries, and no leader has continued
+   * the log since. A snapshot may not replace such a log: nothing shows that it has those entries.
+   */
+  isDisputed: boolean
   disk: DiskState
   /** The highest version of the state machine that each replica supports. */
   readonly versions: Map<Pid, number>
@@ -132,6 +137,8 @@ export interface Pace {
   /** How long the latest syncs of its disk have taken, and when the last one ended. */
   syncMs: number
   syncedMs: number
+  /** How long the last sync alone has taken. */
+  latestMs: number
   /** How many syncs in a row have been slow enough to delay every write noticeably. */
   slowSyncs: number
   /** Only the replicas that are slow or hindered. */
@@ -371,13 +378,14 @@ const REQUEST_IDS = 2 ** 48
  */
 export function createRaft(
   pid: Pid,
-  { identity, term, votedFor, log, snapshot, recovering, commitIndex: saved = 0 }: SavedState,
+  saved: SavedState,
   tuning: RaftTuning,
   { nowMs, random }: StepContext,
   members: readonly Pid[] = [],
 ): Raft {
+  const { identity, term, votedFor, log, snapshot, recovering, isDisputed = false } = saved
   log.durableIndex = log.last.index
-  const commitIndex = Math.max(log.base.index, snapshot?.last.index ?? 0, saved)
+  const commitIndex = Math.max(log.base.index, snapshot?.last.index ?? 0, saved.commitIndex ?? 0)
   const membership = log.membershipIndex <= commitIndex ? log.membership : NO_MEMBERS
   const { electionTimeoutMs, leaseClockDrift } = tuning
   const raft: Raft = {
@@ -394,6 +402,7 @@ export function createRaft(
     commitIndex,
     membership,
     recovering,
+    isDisputed,
     disk: 'ready',
     versions: new Map([[pid, tuning.version]]),
     isExcluded: false,
@@ -402,7 +411,7 @@ export function createRaft(
     foreigners: new Map(),
     claim: undefined,
     bootstrap: log.membership.voters.length > 0 ? undefined : createBootstrap(pid, members, nowMs),
-    pace: { syncMs: 0, syncedMs: -Infinity, slowSyncs: 0, peers: new Map() },
+    pace: { syncMs: 0, syncedMs: -Infinity, latestMs: Infinity, slowSyncs: 0, peers: new Map() },
     leaderSeenMs: -Infinity,
     lostLeader: undefined,
     electionAtMs: nowMs + firstElectionMs(tuning) * (1 + random()),

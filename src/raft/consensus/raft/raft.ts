@@ -37,7 +37,7 @@ import { campaign, extendElection, onVoteAnswer, onVoteRequest } from './electio
 import { advanceChange, onChangeRequest } from './reconfiguration.ts'
 import { advanceTransfer, onTimeoutNow, resign, startTransfer } from './transfer.ts'
 import { checkExclusion, checkIdentity, onExclusion } from './exclusion.ts'
-import { emitWrite, noteWritten, stallsAtMs, syncBeganMs } from './writes.ts'
+import { emitWrite, noteWritten, stallsAtMs, syncBeganMs, unsavedOf } from './writes.ts'
 import {
   compactFully,
   onSnapshotAnswer,
@@ -232,8 +232,10 @@ function onTimer(raft: Raft, context: StepContext, effects: RaftEffect[]): void 
 function onWritten(raft: Raft, number: number, context: StepContext, effects: RaftEffect[]): void {
   const before = raft.log.durableIndex
   const beganMs = syncBeganMs(raft)
-  if (beganMs < Infinity) noteSync(raft, context.nowMs - beganMs, context.nowMs)
+  const isKnown = beganMs === Infinity || noteSync(raft, context.nowMs - beganMs, context.nowMs)
   const released = noteWritten(raft, number)
+  // An empty write measures the disk: without a leader, nothing else would.
+  if (!isKnown && raft.writesInFlight.length === 0) unsavedOf(raft)
   if (raft.log.durableIndex > before) raft.answerDue = true
   checkRecovery(raft)
   // The time for a vote begins when it leaves, and the disk may just have turned out to be slow.

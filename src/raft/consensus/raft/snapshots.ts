@@ -14,10 +14,11 @@ import type { Raft, RaftEffect, RaftEvent } from './raft-state.ts'
 import type { SnapshotAnswer, SnapshotPart } from './raft-message.ts'
 import type { Index } from './raft-log.ts'
 import type { StepContext } from '../../../common/model/step.ts'
-import { acceptLeader, checkRecovery } from './following.ts'
+import { acceptLeader, checkCommitted, checkRecovery } from './following.ts'
 import { becomeFollower } from './roles.ts'
 import { slackMs } from './pace.ts'
 import { type Progress, type SnapshotTransfer, probeAt } from './progress.ts'
+import { protectCommitted } from './invariant.ts'
 import { restartLog } from './writes.ts'
 
 /** A snapshot's window, in windows of entries. The link decides how much of it is in flight. */
@@ -181,12 +182,14 @@ export function onSnapshotPart(
     answer(raft, from, id, 0, effects)
     return
   }
+  checkCommitted(raft, last)
   if (last.index <= raft.commitIndex) {
     // Committed entries are the same in every log: the leader learns that they are here.
     raft.comparedIndex = Math.max(raft.comparedIndex, last.index)
     raft.answerDue = true
     return
   }
+  protectCommitted(!raft.isDisputed || raft.log.termAt(last.index) === last.term)
   if (raft.disk !== 'ready') return
   if (offset === 0 && raft.receiving?.id !== id) {
     raft.receiving = { id, last, from, size, arrived: 0, written: 0 }

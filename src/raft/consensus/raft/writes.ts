@@ -4,7 +4,7 @@
  * A vote that is forgotten elects two leaders, and an acknowledged entry that is lost was perhaps
  * committed. Both are promises, and no promise leaves before the disk has it (thesis, section 3.8).
  */
-import { invariant } from './invariant.ts'
+import { invariant, protectCommitted } from './invariant.ts'
 import type { EntryBlock, Index, LogPosition } from './raft-log.ts'
 import type { Membership } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -27,12 +27,13 @@ export function appendBlock(raft: Raft, block: EntryBlock): void {
   invariant(block.first === index + 1, 'the log must have no gaps')
   invariant(block.term >= term, 'terms in the log must never decrease')
   raft.log.append(block)
+  raft.isDisputed = false
   unsavedOf(raft).blocks.push(block)
 }
 
 /** Removes the entry at `index` and all entries behind it from the log. */
 export function truncateLog(raft: Raft, index: Index): void {
-  invariant(index > raft.commitIndex, 'committed entries must never be removed')
+  protectCommitted(index > raft.commitIndex)
   raft.log.truncateFrom(index)
   const unsaved = unsavedOf(raft)
   unsaved.truncateFrom = Math.min(unsaved.truncateFrom ?? Infinity, index)
@@ -53,7 +54,8 @@ export function restartLog(raft: Raft, base: LogPosition, membership: Membership
   }
 }
 
-function unsavedOf(raft: Raft): Unsaved {
+/** Returns the changes of this step. The step ends with a write, even if they stay empty. */
+export function unsavedOf(raft: Raft): Unsaved {
   raft.unsaved ??= { isRestart: false, truncateFrom: undefined, blocks: [] }
   return raft.unsaved
 }

@@ -31,6 +31,7 @@ export const REPLICA_WARNINGS = [
   'disk-nearly-full',
   'disk-stalled',
   'disk-slow',
+  'folder-missing',
 ] as const
 
 /** A warning that holds now. `problem` is the rest of a sentence about the replica. */
@@ -51,6 +52,8 @@ export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRec
   readonly absences: readonly (readonly [pid: Pid, ageMs: number])[]
   /** Why the replica has failed, or what it waits for, as the rest of a sentence about it. */
   readonly problem: string | undefined
+  /** The code of the error with which it has failed. Releases before 0.8.0 do not say. */
+  readonly errorCode?: string | undefined
   /** Whether a snapshot is on its way to the replica. Releases before 0.6.0 do not say. */
   readonly isReceiving?: boolean
   readonly warnings: readonly ReplicaWarning[]

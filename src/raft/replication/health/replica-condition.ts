@@ -101,6 +101,7 @@ export class ReplicaCondition {
       problem: error
         ? `has failed with ${error.code}: ${error.message}`
         : (problems?.describe(state) ?? problem),
+      errorCode: error?.code,
       isReceiving: receiving !== undefined,
       warnings: problems?.warnings() ?? [],
       differsFrom: problems?.differsFrom ?? [],
@@ -226,6 +227,8 @@ const ADVICE: Partial<Record<MessageProblem, string>> = {
   conflict: "whose version of rx-cluster cannot read the group's log: upgrade that replica",
   'other-group':
     'whose folder belongs to a different group with the same name: run "rx-cluster store status"',
+  'snapshot-damaged':
+    'whose snapshot is damaged: check its disk, and let another member lead ("rx-cluster store transfer")',
   'other-members': 'which lists different members: give all founding members the same list',
 }
 

@@ -19,6 +19,8 @@ export interface MonitorSetup {
   /** Whether states are compared at present. */
   isCompared(): boolean
   hash(): number | undefined
+  /** Whether the machine has no `hash`. A difference of its states is then only reported. */
+  readonly isImplicit?: boolean
   readonly mayRepair: boolean
   onRepair(): void
   peers(): Peers
@@ -49,6 +51,7 @@ export class ReplicaMonitor {
 
   constructor(replica: RunningReplica, setup: MonitorSetup) {
     const { scheduler } = replica
+    const { isImplicit = false } = setup
     this.#replica = replica
     this.#setup = setup
     this.#wellMs = scheduler.now()
@@ -57,11 +60,14 @@ export class ReplicaMonitor {
       setup.onEvent({ type: 'state-repaired', pid, index })
     })
     this.check = new StateCheck(replica, {
+      isImplicit,
       digest: () => this.#digest(),
       onMismatch: (pid, index) => setup.onEvent({ type: 'state-mismatch', pid, index }),
-      onMatch: (pid, index) => this.failures.onMatch(pid, index),
+      onMatch: (pid, index) => {
+        if (!isImplicit) this.failures.onMatch(pid, index)
+      },
       onOutvoted: (majority) => {
-        if (setup.mayRepair && this.repair.start(majority)) setup.onRepair()
+        if (!isImplicit && setup.mayRepair && this.repair.start(majority)) setup.onRepair()
         this.update()
       },
     })
@@ -73,8 +79,10 @@ export class ReplicaMonitor {
       setup.onEvent({ type: 'state-mismatch', pid, index, reason })
     })
     this.problems = new ReplicaProblems(replica, {
-      differs: (pid) => this.check.differs(pid) || this.failures.differs(pid),
+      differs: (pid) => (!isImplicit && this.check.differs(pid)) || this.failures.differs(pid),
+      seemsToDiffer: (pid) => this.check.differs(pid),
       log: setup.log,
+      warn: setup.warn,
     })
     this.ticks = interval(TICK_MS, scheduler).subscribe(() => this.#tick(scheduler.now()))
   }
@@ -122,8 +130,9 @@ export class ReplicaMonitor {
 
   #digest(): string | undefined {
     try {
+      if (!this.#setup.isCompared()) return undefined
       // As text, NaN equals itself.
-      return this.#setup.isCompared() ? String(this.#setup.hash()) : undefined
+      return this.#setup.isImplicit ? this.#setup.hash()?.toString() : String(this.#setup.hash())
     } catch (error) {
       if (!this.#hasHashThrown) this.#setup.warn(`cannot hash its state: ${messageOf(error)}`)
       this.#hasHashThrown = true

@@ -24,8 +24,12 @@ const SPARE = { share: 0.1, bytesMax: 2 ** 30 } as const
 export interface ProblemsSetup {
   /** Returns whether the state of a replica is known to differ from this one's. */
   differs(pid: Pid): boolean
+  /** As `differs`, for a difference that is only reported. */
+  seemsToDiffer?(pid: Pid): boolean
   /** Takes the rest of a sentence about the replica. */
   log(text: string): void
+  /** As `log`, with a process warning. */
+  warn?(text: string): void
 }
 
 /** Watches one replica. */
@@ -41,6 +45,7 @@ export class ReplicaProblems {
   #write: { readonly number: number | undefined; ticks: number } = { number: undefined, ticks: 0 }
   #ticksToMeasure = 0
   #isNearlyFull = false
+  #warnedLoss: string | undefined
   /** Since when each warning holds. */
   #warnedMs = new Map<ReplicaWarning['type'], number>()
   /** The latest failure, and the snapshot that the replica had then. */
@@ -53,7 +58,9 @@ export class ReplicaProblems {
 
   /** Only members count: a difference ends when its replica is removed. */
   get differsFrom(): readonly Pid[] {
-    return replicasOf(this.#replica.raft.log.membership).filter(this.#setup.differs)
+    const { differs, seemsToDiffer } = this.#setup
+    const members = replicasOf(this.#replica.raft.log.membership)
+    return members.filter((pid) => differs(pid) || seemsToDiffer?.(pid))
   }
 
   /** Whether no majority can have the state of this replica. */
@@ -75,7 +82,8 @@ export class ReplicaProblems {
   /** Returns why the replica is in a state, as the rest of a sentence. */
   describe(state: ReplicaState): string | undefined {
     if (state === 'diverged') return this.#mismatch()
-    if (state === 'disk-full') return 'cannot write: it is out of disk space or file descriptors'
+    if (state === 'disk-full')
+      return this.#loss() ?? 'cannot write: it is out of disk space or file descriptors'
     const { receiving } = this.#replica.raft
     if (receiving !== undefined && state !== 'cut-off' && state !== 'stalled') {
       const [arrived, size] = [receiving.arrived, receiving.size].map(mebibytes)
@@ -102,6 +110,8 @@ export class ReplicaProblems {
     if (this.differsFrom.length > 0 && !this.isDiverged) {
       warnings.push({ type: 'state-mismatch', problem: this.#mismatch() })
     }
+    const loss = this.#loss()
+    if (loss !== undefined) warnings.push({ type: 'folder-missing', problem: loss })
     const failed = this.#failedSnapshot
     if (failed !== undefined && failed.id === this.#replica.raft.snapshot?.id) {
       warnings.push({
@@ -134,6 +144,9 @@ export class ReplicaProblems {
     this.#stalledTicks = isWaiting ? this.#stalledTicks + 1 : 0
     this.#commitIndex = commitIndex
     this.warnings()
+    const loss = this.#loss()
+    if (loss !== undefined && loss !== this.#warnedLoss) this.#setup.warn?.(loss)
+    this.#warnedLoss = loss
     // A full disk has a state of its own.
     const number = raft.disk === 'ready' ? raft.writesInFlight.at(0)?.number : undefined
     if (number === undefined || number !== this.#write.number) this.#write = { number, ticks: 0 }
@@ -153,6 +166,14 @@ export class ReplicaProblems {
     this.freeBytes = freeBytes === Infinity ? undefined : freeBytes
     this.#isNearlyFull = freeBytes < Math.max(spareBytes, snapshotBytes)
     if (this.#isNearlyFull && !wasNearlyFull) this.#setup.log(this.#shortage())
+  }
+
+  #loss(): string | undefined {
+    const { missing } = this.#replica.storage
+    const advice =
+      'before any member stops, save the state in memory with "rx-cluster store backup --local" ' +
+      "or backupReplica() in mode 'local'"
+    return missing && `has lost its folder (${missing}): ${advice}`
   }
 
   #mismatch(): string {

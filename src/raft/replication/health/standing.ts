@@ -41,7 +41,7 @@ function pidsText(pids: readonly Pid[]): string {
 export class StandingJudge {
   readonly #replica: RunningReplica
   readonly #openedMs: number
-  /** What the disk knew to be committed. */
+  /** The state with which the last run has closed, or else that of the snapshot. */
   readonly #savedIndex: Index
   /** After a crash: the last entry of the log, which the last run may have applied. */
   readonly #reachedIndex: Index
@@ -60,8 +60,8 @@ export class StandingJudge {
   constructor(replica: RunningReplica) {
     this.#replica = replica
     this.#openedMs = replica.scheduler.now()
-    const { commitIndex, log, recovering } = replica.raft
-    this.#savedIndex = commitIndex
+    const { commitIndex, log, recovering, snapshot } = replica.raft
+    this.#savedIndex = replica.wasClosed ? commitIndex : (snapshot?.last.index ?? 0)
     this.#reachedIndex = replica.wasClosed ? 0 : Math.max(log.last.index, recovering?.index ?? 0)
   }
 

@@ -15,9 +15,16 @@ const CHECK_MS = 2_000
 /** A slow hash is taken less often: for at most this share of the time. */
 const TIME_SHARE = 0.02
 const ROUNDS_MAX = 8
+/**
+ * Added to the id of a round by replicas whose machine has no `hash`. While a `hash` is rolled out,
+ * no member of any release then compares the two kinds of digests. The ids of leaders are lower.
+ */
+const WITHOUT_HASH = 2 ** 52
 
 /** Takes digests, and learns how they compare. */
 export interface CheckHandler {
+  /** Whether the digest is that of `stateDigest`. */
+  readonly isImplicit?: boolean
   /** Returns the digest of the present state; undefined if it is not to be compared. */
   digest(): string | undefined
   /** The state of `pid` has begun to differ from that of this replica. */
@@ -68,7 +75,8 @@ export class StateCheck {
     const { raft, link } = this.#replica
     const members = replicasOf(raft.log.membership)
     if (!members.includes(from) || (note.type === 'check' && from !== raft.leader)) return
-    const { id, index } = note
+    const { index } = note
+    const id = note.id + (note.type === 'check' && this.#handler.isImplicit ? WITHOUT_HASH : 0)
     const round = this.#rounds.get(id) ?? { index, digests: new Map(), isDue: false }
     if (round.index !== index) return
     this.#rounds.set(id, round)

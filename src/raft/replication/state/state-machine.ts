@@ -16,7 +16,8 @@ import type { Index, Term } from '../../consensus/raft/raft-log.ts'
 export interface StateMachine<State, Command = unknown, Result = unknown> {
   /**
    * The highest version of `apply` that this code implements: an integer of at least 1. Raise it
-   * when you change the effect of a command, and keep the old behaviour for older versions.
+   * when you change the effect of a command, even to fix a bug, and keep the old behaviour for older
+   * versions.
    *
    * Once every member supports a new version, the group switches to it at a single log entry. From
    * then on, a replica with a lower `version` fails with `STORAGE_VERSION`. `apply`, `save`, `load`
@@ -60,6 +61,8 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    * and emit `state-mismatch` if they differ. If the machine declares a `version`, and a majority
    * of the replicas agree, any replica that differs loads a snapshot from that majority.
    * `raftSafety` compares the hashes after every command.
+   *
+   * Without `hash` and `save`, states of up to 256 KiB are compared, but never repaired.
    */
   hash?(state: State, version?: number): number
   /**

@@ -56,6 +56,19 @@ describe('the measurements', () => {
     expect(after).toEqual([[251, 1], [800, 2], [400, 0], [200, 0], [250, 0], [300, 1]])
   })
 
+  it('take a stall for the pace only if a further, empty write is slow too', () => {
+    const after = (ms: number) => {
+      const script = ledByOne()
+      const raft = script.raft(1)
+      script.propose(1, 'a')
+      const effects = step(raft, { type: 'written', number: raft.lastWrite }, 30_000)
+      expect(effects).toContainEqual({ type: 'write', write: expect.objectContaining({ blocks: [] }) })
+      step(raft, { type: 'written', number: raft.lastWrite }, 30_000 + ms)
+      return [ownSyncMs(raft, 30_000 + ms), raft.writesInFlight.length]
+    }
+    expect([after(1), after(5_000)]).toEqual([[0, 0], [5_000, 0]])
+  })
+
   it('take a sync from when the disk was free for it', () => {
     const script = ledByOne()
     const raft = script.raft(1)

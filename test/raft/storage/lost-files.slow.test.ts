@@ -1,0 +1,136 @@
+/** Real folders that lose their end, or disappear under a running replica or durable file. */
+import { cpSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { firstValueFrom as first, shareReplay } from 'rxjs'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { createNode, durableLog, durableState } from '../../../src/index.ts'
+import { type ReplicatedStore, backupStore, inspectReplica } from '../../../src/raft.ts'
+import { recoverReplica } from '../../../src/raft.ts'
+import type { OpenReplica } from '../../../src/raft/replication/live-replica.ts'
+import { failure, localGroup } from '../backup/local-group.ts'
+
+function warnings() {
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => spy.mockRestore())
+  return () => spy.mock.calls.map(([warning]) => `${warning}`).join('\n')
+}
+
+const reportOf = (store: ReplicatedStore) =>
+  (store.replica as OpenReplica<unknown, unknown, unknown>).report()
+const reaches = (store: ReplicatedStore, state: string) =>
+  expect.poll(() => reportOf(store).state, { timeout: 12_000 }).toBe(state)
+
+const LOSSES: Record<string, (folder: string) => void> = {
+  deleted: (folder) => rmSync(folder, { recursive: true }),
+  emptied: (folder) => {
+    for (const name of readdirSync(folder)) if (name[0] !== '.') rmSync(join(folder, name))
+  },
+  'created again': (folder) => {
+    rmSync(folder, { recursive: true })
+    mkdirSync(folder)
+  },
+}
+
+async function cutFolder(members: number[]) {
+  const { store, path } = await localGroup()
+  const open = () => members.map((pid) => store('a', { members }, pid))
+  const stores = open()
+  for (let key = 0; key < 15; key++) await first(stores[0]!.put(`${key}`, 'x'.repeat(100_000)))
+  await Promise.all(stores.map((one) => one.close()))
+  const segments = readdirSync(path('a/1')).filter((name) => name.startsWith('log-'))
+  for (const name of segments.toSorted().slice(1)) rmSync(path('a/1', name))
+  return { open, problems: async () => (await inspectReplica(path('a/1'))).problems }
+}
+
+it('a folder without its last segment is recovering at every start, as inspect says', async () => {
+  warnings()
+  const { open, problems } = await cutFolder([1])
+  const found = await problems()
+  expect(found).toEqual([expect.stringContaining('readable only up to')])
+  for (const _ of 'ab') {
+    const [store] = open()
+    await reaches(store!, 'recovering')
+    await store!.close()
+    expect(await problems()).toEqual(found)
+  }
+})
+
+it('such a folder is intact again once a leader has sent the rest', async () => {
+  const { open, problems } = await cutFolder([1, 2, 3])
+  const stores = open()
+  await reaches(stores[0]!, 'current')
+  expect(await first(stores[0]!.list(''))).toHaveLength(15)
+  await Promise.all(stores.map((one) => one.close()))
+  expect(await problems()).toEqual([])
+})
+
+it.each(Object.keys(LOSSES))('a folder that is %s confirms no write', async (how) => {
+  const warned = warnings()
+  const { store, path } = await localGroup()
+  const source = store('a')
+  await first(source.put('kept', 1))
+  LOSSES[how]!(path('a/1'))
+  const confirmed = vi.fn()
+  source.put('late', 1).subscribe({ next: confirmed, error() {} })
+  source.replica.snapshot().subscribe({ next: confirmed, error() {} })
+  await expect.poll(warned, { timeout: 3_000 }).toMatch(/has lost its folder.*backup --local/)
+  const { state, warnings: held } = reportOf(source)
+  expect([state, held.map(({ type }) => type)]).toEqual(['disk-full', ['folder-missing']])
+  await expect(backupStore(source, path('file'), { timeoutMs: 50 })).rejects.toMatchObject(
+    failure('NO_ANSWER', '--local'),
+  )
+  expect(await backupStore(source, path('file'), { read: 'local' })).toMatchObject({ keys: 1 })
+  await source.close()
+  expect(confirmed).not.toHaveBeenCalled()
+  if (how !== 'deleted') expect(readdirSync(path('a/1'))).toEqual([])
+})
+
+it('an idle replica notices a moved folder, and goes on when it is back', async () => {
+  warnings()
+  const { store, path } = await localGroup()
+  const source = store('a')
+  await first(source.put('key', 1))
+  await first(source.replica.snapshot())
+  renameSync(path('a'), path('moved'))
+  await reaches(source, 'disk-full')
+  const written = first(source.put('key', 2))
+  renameSync(path('moved'), path('a'))
+  await written
+  expect(reportOf(source).warnings).toEqual([])
+}, 30_000)
+
+it.each([
+  ['log', 'deleted'],
+  ['log', 'emptied'],
+  ['log', 'created again'],
+  ['state', 'deleted'],
+  ['state', 'created again'],
+])('a change of a durable %s fails if its folder is %s', async (kind, how) => {
+  const { path } = await localGroup()
+  await using node = await createNode({ peers: [{ pid: 1, endpoint: 'inproc://lost' }] }, 1)
+  const log = durableLog<number>(node, path('log')).pipe(shareReplay(1))
+  const state = durableState(node, path('state'), 0).pipe(shareReplay(1))
+  const change = async (value: number) =>
+    kind === 'log'
+      ? first((await first(log)).append([value]))
+      : first((await first(state)).save(value))
+  await change(1)
+  LOSSES[how]!(path(kind))
+  await expect(change(2)).rejects.toMatchObject(failure('STORAGE_FAILED', 'was deleted'))
+})
+
+it('a backup and a recovery count the keys that they leave out', async () => {
+  const { store, path } = await localGroup()
+  const source = store('a')
+  await first(source.put('kept', 1))
+  expect(await backupStore(source, path('file'))).not.toHaveProperty('leasedKeys')
+  for (const key of 'xy') await first(source.put(key, 1, { ttlMs: 60_000 }))
+  const lock = source.lock('job', { ttlMs: 60_000 }).subscribe()
+  await first(source.put('kept', 2))
+  expect(await backupStore(source, path('file'))).toMatchObject({ keys: 1, leasedKeys: 2 })
+  cpSync(path('a/1'), path('copy'), { recursive: true, filter: (name) => !name.includes('.lock') })
+  lock.unsubscribe()
+  for (const options of [{ to: path('new') }, { backup: path('other') }]) {
+    expect(await recoverReplica(path('copy'), options)).toMatchObject({ leasedKeys: 2 })
+  }
+})
