@@ -131,6 +131,8 @@ export interface NodeStatus {
   readonly jobs?: readonly JobReport[] | undefined
   readonly missing?: readonly MissingMember[] | undefined
   readonly lookUp?: LookUpFailure | undefined
+  /** Why the node cannot use all entries of a source of its peers. */
+  readonly unusable?: { readonly reason: string; readonly needsRestart: boolean } | undefined
   readonly deadPaths?: readonly DeadPath[]
   /** Messages of topics that publishers have dropped for this node. */
   readonly missed?: number

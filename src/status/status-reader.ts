@@ -104,8 +104,12 @@ export function presentOf(
   node: ClusterNode,
   allowsPayloads: boolean,
   all: readonly Stats[] = [],
-): Pick<NodeStatus, 'links' | 'replicas' | 'tallies' | 'missing' | 'lookUp' | 'deadPaths'> {
-  const { tallies, watchers, instance } = servicesOf(node) as NodeServices
+): Pick<
+  NodeStatus,
+  'links' | 'replicas' | 'tallies' | 'missing' | 'lookUp' | 'unusable' | 'deadPaths'
+> {
+  const { tallies, watchers, instance, peers: own } = servicesOf(node) as NodeServices
+  const { error, needsRestart = false } = own.discovering.unusable() ?? {}
   const links = [...node.links.value]
     .filter(([pid, { occasional }]) => occasional !== true && !watchers.has(pid))
     .map(([pid, { state, reason = null }]): LinkStatus => {
@@ -118,6 +122,10 @@ export function presentOf(
     links,
     missing: instance?.missing(),
     lookUp: instance?.lookUp(),
+    unusable: error && {
+      reason: shorten(error.issues?.[0] ?? error.message, TEXT_MAX),
+      needsRestart,
+    },
     deadPaths: deadPaths(findFlow(node), node.links.value),
     replicas: replicasOf(node, allowsPayloads),
     tallies: tallies?.report().filter(({ type, episode }) => episode ?? TOTALS.has(type)) ?? [],

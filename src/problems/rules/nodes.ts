@@ -20,6 +20,7 @@ export type NodeDetail = Readonly<
   | { cause: 'hidden'; reason: string | undefined; witnesses: readonly Pid[] }
   | { cause: 'link-down'; to: Pid; reason: string | undefined; isOneWay: boolean }
   | { cause: 'backlog'; queues: readonly { from: Pid; channel: string | null; count: number }[] }
+  | { cause: 'unusable'; reason: string; needsRestart: boolean }
   | { cause: Rise; amount: number }
   | { cause: 'expiry'; isOfCa: boolean; leftMs: number }
 >
@@ -32,12 +33,19 @@ export function diagnoseLinks(evidence: Evidence): Found[] {
   return [...duplicatePids(evidence), ...absent, ...failedLinks(nodes)]
 }
 
-/** Finds the nodes that stall, fall behind, lose messages or need a certificate. */
+/** Finds the nodes that stall, fall behind, lose messages, or need a certificate or a restart. */
 export function diagnoseProcesses({ nodes, recent, nowMs }: Evidence): Found[] {
   const own = nodes.flatMap(({ pid, status }) =>
     status ? [...rises(pid, recent.get(pid) ?? []), ...certificates(pid, status, nowMs)] : [],
   )
-  return [...slowConsumers(nodes), ...own]
+  return [...slowConsumers(nodes), ...own, ...nodes.flatMap(unusablePeers)]
+}
+
+function unusablePeers({ pid, status }: NodeReport): Found[] {
+  if (!status?.unusable) return []
+  const cause = status.unusable.needsRestart ? 'needs-restart' : 'invalid'
+  const detail = { ...status.unusable, cause: 'unusable' } as const
+  return [{ type: 'peers-unusable', cause, tone: 'warn', pids: [pid], detail }]
 }
 
 function duplicatePids({ nodes, claims }: Evidence): Found[] {

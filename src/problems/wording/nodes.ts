@@ -35,6 +35,13 @@ export function wordNode({ pids, detail }: Diagnosis<NodeDetail>, nodes: NodesTe
       const text = `The link from ${node} to ${nodes(detail.to)} is down${because}.${back}`
       return { text, next: 'Check the address in the config, and the firewall.', mark: 'link down' }
     }
+    case 'unusable': {
+      const text = `${capitalized(node)} cannot use some discovered entries, and keeps those that it has${because}.`
+      const next = detail.needsRestart
+        ? 'Restart the node with the keys and the scheme that the new entries need, or restore the old ones.'
+        : 'Correct the entries at their source.'
+      return { text, next, mark: 'unusable peers' }
+    }
     case 'backlog': {
       const { queues } = detail
       const places = [...new Set(queues.map(({ channel }) => placeOf(channel)))].join(' and ')

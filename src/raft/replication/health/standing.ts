@@ -151,7 +151,9 @@ export class StandingJudge {
     const members = bootstrap?.members ?? replicasOf(log.membership)
     const strangers = members.filter((one) => one !== pid && !peers.has(one))
     if (strangers.length > 0) {
-      const advice = 'add them to the config, or call replica.peers.subscribe(node.peers)'
+      const advice =
+        'add them to the config, or call replica.peers.subscribe(node.peers); ' +
+        'if they were shut out, remove them from the group'
       const who = `members that are not peers of its node (${pidsText(strangers)})`
       return `is waiting for ${who}: ${advice}`
     }
