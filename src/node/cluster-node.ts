@@ -162,13 +162,13 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    */
   pause(): Subscription & Disposable & FormerResume
   /**
-   * Sends the queued envelopes, waiting for up to `closeTimeoutMs`, and closes the node. Every call
-   * returns the same promise.
+   * Waits for draining handlers, jobs, pending writes and queued envelopes, in this order and for up
+   * to `closeTimeoutMs`, and closes the node. Every call returns the same promise.
    *
-   * Envelopes sent after this call become dead letters with the reason `closed`, as do envelopes
-   * that are still unacknowledged at the deadline. Then `inbox`, `links`, `peers` and `events`
-   * complete, followed by `deadLetters`. The promise also waits for the node's replicas to release
-   * their folders.
+   * Unless such a handler, job or write is running, envelopes sent after this call become dead
+   * letters with the reason `closed`, as do envelopes that are still unacknowledged at the
+   * deadline. Then `inbox`, `links`, `peers` and `events` complete, followed by `deadLetters`. The
+   * promise also waits for the node's replicas to release their folders.
    */
   close(): Promise<void>
   /**

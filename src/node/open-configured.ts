@@ -235,7 +235,8 @@ class OpenNode implements ClusterNode {
       handMadeGroups: new Set(),
       awaitRelease: (released) => shutdown.awaitRelease(released),
       holdLinks: (owner, pids) => channels.lazy?.hold(owner, pids),
-      holdClose: (work) => shutdown.hold(work),
+      work: shutdown.work,
+      oldestCallToDrain: () => this.#flow?.providers.oldestToDrain ?? Infinity,
       flow: () => this.#flow ?? this.#openFlow(),
       loopbackOf: (outbox) => this.#loopbacks.get(outbox),
       peers,
@@ -373,10 +374,7 @@ class OpenNode implements ClusterNode {
       bus: this.#asker.transport.bus?.({ cluster: this.cluster, pid: this.pid }),
       openChannel: (handler) => openFlowChannel(this.#channels, this.#events, handler),
     }))
-    this.#shutdown.hasHandlers = () => flow.providers.hasCallsToDrain || flow.jobs.isBusy
-    this.#shutdown.jobNames = () => flow.jobs.names
-    if (this.isClosing) flow.closing().subscribe().unsubscribe()
-    else this.#shutdown.hold(flow.closing())
+    flow.closeWith(this.#shutdown.work)
     return flow
   }
 

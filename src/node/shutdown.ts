@@ -1,12 +1,13 @@
 /**
- * Closes a node: waits up to `closeTimeoutMs` until nothing is in flight, disconnects, completes
- * the streams.
+ * Closes a node: waits up to `closeTimeoutMs` for its running work and then for the envelopes in
+ * flight, disconnects, and completes the streams.
  */
 import { closePromise } from '../common/base/promise-of.ts'
-import { AsyncSubject, type Observable, Subscription, finalize } from 'rxjs'
+import { AsyncSubject, type Observable } from 'rxjs'
 import type { Channels } from './channels/channels.ts'
 import { warnOfSlowClose } from './sending/slow-close.ts'
 import type { Environment } from '../common/ports/environment.ts'
+import { RunningWork } from '../common/ports/running-work.ts'
 
 /** How long `close` waits for the folders of replicas, in case a disk has stalled. */
 const RELEASE_MS_MAX = 5_000
@@ -15,15 +16,11 @@ const RELEASE_MS_MAX = 5_000
 export class Shutdown {
   /** Emits when the node begins to close, and to later subscribers at once. */
   readonly started = new AsyncSubject<void>()
-  /** Whether handlers are running that `close` waits for. They may still send. */
-  hasHandlers: () => boolean = () => false
-  /** The jobs of `onOneNode` that `close` waits for. */
-  jobNames: () => readonly string[] = () => []
+  readonly work: RunningWork
   readonly #environment: Environment
   readonly #timeoutMs: number
   readonly #channels: Channels
   readonly #complete: () => void
-  readonly #holds = new Set<Subscription>()
   #unreleased = 0
   #phase: 'open' | 'draining' | 'tearing-down' | 'closed' = 'open'
   #promise: Promise<void> | undefined
@@ -41,6 +38,7 @@ export class Shutdown {
     this.#timeoutMs = timeoutMs
     this.#channels = channels
     this.#complete = complete
+    this.work = new RunningWork({ scheduler: environment.scheduler, timeoutMs })
   }
 
   get isStarted(): boolean {
@@ -54,22 +52,17 @@ export class Shutdown {
     this.#promise = closePromise((resolve) => (this.#resolve = resolve))
     this.#phase = 'draining'
     const timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
-    timer.add(warnOfSlowClose(this.#environment, this.#timeoutMs, this.#channels, this.jobNames))
+    const { work } = this
+    timer.add(warnOfSlowClose(this.#environment, this.#timeoutMs, this.#channels, work))
     this.#timer = timer
-    const starting = this.#addHold()
     this.started.next()
     this.started.complete()
-    if (!this.hasHandlers()) this.#channels.stop()
-    starting.unsubscribe()
+    work.stop()
+    // Whatever `close` waits for can still send.
+    if (work.awaited.length === 0) this.#channels.stop()
+    // A durable change may begin while the envelopes drain.
+    work.finish(() => this.#channels.drain(() => work.isEmpty && this.#tearDown()))
     return this.#promise
-  }
-
-  /** See `NodeServices.holdClose`. */
-  hold(work: Observable<unknown>): Subscription {
-    const hold = this.#addHold()
-    const held = work.pipe(finalize(() => hold.unsubscribe()))
-    hold.add(this.started.subscribe(() => hold.add(held.subscribe())))
-    return hold
   }
 
   /** See `NodeServices.awaitRelease`. */
@@ -83,22 +76,11 @@ export class Shutdown {
     released.subscribe({ complete })
   }
 
-  #addHold(): Subscription {
-    const hold: Subscription = new Subscription(() => {
-      this.#holds.delete(hold)
-      if (this.#holds.size > 0 || this.#phase !== 'draining') return
-      // A durable change may begin while the envelopes drain.
-      this.#channels.drain(() => this.#holds.size === 0 && this.#tearDown())
-    })
-    this.#holds.add(hold)
-    return hold
-  }
-
   #tearDown(): void {
     if (this.#phase !== 'draining') return
     this.#phase = 'tearing-down'
     this.#timer?.unsubscribe()
-    for (const hold of this.#holds) hold.unsubscribe()
+    this.work.abandon()
     this.#channels.close(() => this.#onReceiverClosed())
   }
 

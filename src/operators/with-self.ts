@@ -5,7 +5,7 @@ import type { Envelope, OutgoingEnvelope } from '../common/model/envelope.ts'
 import type { Link } from '../common/model/peer.ts'
 import { BROADCAST, type Pid } from '../common/model/pid.ts'
 import type { Loopback } from '../common/ports/loopback.ts'
-import { servicesOf } from '../common/ports/node-services.ts'
+import { keepNode, servicesOf } from '../common/ports/node-services.ts'
 import type { Channel, Mailbox, Receipts } from '../common/ports/mailbox.ts'
 import { A_MAILBOX } from '../common/handlers/mailbox-rules.ts'
 import { ownPeer } from './internal/own-peer.ts'
@@ -59,11 +59,12 @@ export function withSelf<In, Out>(mailbox: Mailbox<In, Out>): Mailbox<In, Out> {
   if (OUTBOXES.has(mailbox.outbox)) return mailbox
   let result = RESULTS.get(mailbox)
   if (result === undefined) {
-    result = includeSelf(mailbox as Mailbox)
+    const view = includeSelf(mailbox as Mailbox)
+    result = keepNode(view, mailbox)
     RESULTS.set(mailbox, result)
     OUTBOXES.add(result.outbox)
     const raw = rawMailboxOf(mailbox)
-    if (raw !== mailbox) setRawMailbox(result, withSelf(raw))
+    if (raw !== mailbox) for (const one of [view, result]) setRawMailbox(one, withSelf(raw))
   }
   return result as Mailbox<In, Out>
 }

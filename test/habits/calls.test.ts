@@ -16,6 +16,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { StateFolder } from '../../src/common/files/state-folder.ts'
+import { runtime } from '../../src/common/runtime/runtime.ts'
 import { warnedCalls } from '../../src/common/runtime/unused-calls.ts'
 import * as dashboard from '../../src/dashboard.ts'
 import * as discovery from '../../src/discovery.ts'
@@ -184,7 +185,8 @@ const OTHERS = {
   'constants and classes': `BROADCAST CLUSTER_NODE CLUSTER_STORE ClusterContext ClusterError
     ClusterHealthIndicator ClusterModule ClusterServer DEFAULT_LIMITS ERROR_CODES MemoryNetwork`,
   'not part of the API': `replica.saveState replica.upkeep replica.submit replica.query replica.report
-    replica.closing replica.restored replica.repairs replica.standing`,
+    replica.closing replica.restored replica.repairs replica.standing replica.outOfContact
+    replica.untilAnswered`,
 }
 
 const HABITS: Record<string, (call: () => unknown) => Promise<unknown>> = {
@@ -311,7 +313,12 @@ describe('the warning of await', () => {
     const [node] = await openNodes(1)
     const warnings = collectWarnings()
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-    onTestFinished(() => void vi.useRealTimers())
+    const real = { ...runtime }
+    Object.assign(runtime, { setTimeout, clearTimeout })
+    onTestFinished(() => {
+      Object.assign(runtime, real)
+      vi.useRealTimers()
+    })
     for (let round = 0; round < 1_000; round++) await node.bound()
     vi.advanceTimersByTime(4_000)
     const late = await node.ready()

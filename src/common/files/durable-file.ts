@@ -1,5 +1,5 @@
 /** What `durableState` and `durableLog` share: a reserved file, and writes that cover many changes. */
-import { AsyncSubject, Observable, type Subscriber, of, takeUntil } from 'rxjs'
+import { AsyncSubject, Observable, type Subscriber, type Unsubscribable, of, takeUntil } from 'rxjs'
 import {
   AN_OBSERVABLE,
   A_PID,
@@ -63,7 +63,7 @@ export interface Changes {
 }
 
 /** The node of a file. A hand-made mailbox can only warn. */
-type Owner = Pick<Environment, 'warn'> & Partial<Pick<NodeServices, 'holdClose'>>
+type Owner = Pick<Environment, 'warn'> & Partial<Pick<NodeServices, 'work'>>
 
 const CALLS = { state: 'durableState', log: 'durableLog' } as const
 
@@ -102,7 +102,7 @@ class DurableFile<Handle> implements Changes {
   readonly #subscriber: Subscriber<Handle>
   /** Reports errors that come after the end of the subscription. */
   readonly #warn: Environment['warn']
-  readonly #holdClose: Owner['holdClose']
+  readonly #work: Owner['work']
   /** Changes whose results have not emitted yet. */
   #unreported = 0
   /** The results of the changes that the next write will cover. */
@@ -115,10 +115,10 @@ class DurableFile<Handle> implements Changes {
     place: FilePlace,
     create: (place: FilePlace, changes: Changes) => Content<Handle>,
     subscriber: Subscriber<Handle>,
-    { warn, holdClose }: Owner,
+    { warn, work }: Owner,
   ) {
     this.#warn = warn
-    this.#holdClose = holdClose
+    this.#work = work
     this.#folder = folder
     this.#place = place
     this.#subscriber = subscriber
@@ -173,7 +173,7 @@ class DurableFile<Handle> implements Changes {
 
   #queueWrite(): void {
     const results = this.#waiting
-    const release = this.#keepNodeOpen()
+    const listed = this.#listWrite()
     this.#folder.queue.run(
       () => this.#write(),
       () => {
@@ -181,30 +181,27 @@ class DurableFile<Handle> implements Changes {
           saved.complete()
           this.#unreported--
         }
-        release()
+        listed?.unsubscribe()
       },
       (error) => {
         this.#failure ??= this.#errorOf('write', error)
         if (this.#subscriber.closed) this.#warn?.(this.#failure.message)
         this.#subscriber.error(this.#failure)
         for (const saved of results) saved.error(this.#failure)
-        release()
+        listed?.unsubscribe()
       },
     )
   }
 
-  /** Makes `close()` wait for a write. @returns a function to call when the write has ended */
-  #keepNodeOpen(): () => void {
-    let hasEnded = false
-    const onReleased = (): void => {
-      const problem = `${this.#place.path} was still being written when close() timed out`
-      if (!hasEnded) this.#warn?.(`${problem}: check the disk, or raise closeTimeoutMs`)
-    }
-    const hold = this.#holdClose?.(new Observable(() => onReleased))
-    return () => {
-      hasEnded = true
-      hold?.unsubscribe()
-    }
+  /** Makes `close()` wait for a write, until the result is unsubscribed. */
+  #listWrite(): Unsubscribable | undefined {
+    const { path } = this.#place
+    const problem = `${path} was still being written when close() timed out`
+    return this.#work?.add({
+      stage: 'writes',
+      awaited: () => [`${path} to be written`],
+      onTimeout: () => this.#warn?.(`${problem}: check the disk, or raise closeTimeoutMs`),
+    })
   }
 
   *#write(): Steps<void> {

@@ -3,6 +3,12 @@ import type { Environment } from '../ports/environment.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 
 const contexts = new WeakMap<AbortSignal, CallContext>()
+let lastOrder = 0
+
+/** Returns the `order` of the latest call of a handler. */
+export function latestCallOrder(): number {
+  return lastOrder
+}
 
 /** Returns the time that is left to the handler whose signal this is, if it has a deadline. */
 export function remainingMsOf(signal: AbortSignal): number | undefined {
@@ -23,6 +29,12 @@ export class CallContext implements HandlerContext {
   #isAborted = false
   #clock: Pick<Environment, 'monotonicMs'> | undefined
   #deadlineMs = 0
+  readonly #order = ++lastOrder
+
+  /** Grows from call to call, in this process. */
+  get order(): number {
+    return this.#order
+  }
 
   get signal(): AbortSignal {
     if (this.#controller === undefined) {

@@ -1,5 +1,5 @@
 /** What a node offers the library's own protocols, beyond a mailbox. Not part of the API. */
-import type { Observable, Unsubscribable } from 'rxjs'
+import type { Observable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { DiscoveringNode } from './discovering-node.ts'
@@ -8,6 +8,7 @@ import type { InstanceView } from './instance-view.ts'
 import type { LateEnds } from './late-ends.ts'
 import type { Loopback } from './loopback.ts'
 import type { Channel, Mailbox } from './mailbox.ts'
+import type { RunningWork } from './running-work.ts'
 import type { Tallies } from './tallies.ts'
 import type { TapPoint } from './tap.ts'
 
@@ -48,13 +49,10 @@ export interface NodeServices {
   groupChannel(traffic: GroupTraffic, group: string): Mailbox
   /** The groups that run on a hand-made mailbox around this node, and so need its main inbox. */
   readonly handMadeGroups: Set<string>
-  /**
-   * Subscribes to `work` when the node begins to close. The library's channels stay usable until
-   * it has ended; after `closeTimeoutMs` it is unsubscribed.
-   *
-   * @returns withdraws the work
-   */
-  holdClose(work: Observable<unknown>): Unsubscribable
+  /** What `close` waits for. All channels stay usable until it has ended. */
+  readonly work: RunningWork
+  /** Returns the `order` of the oldest call of a handler that `close` waits for, or Infinity. */
+  oldestCallToDrain(): number
   /** Keeps a lazy node connected to these peers, instead of those of the owner's last call. */
   holdLinks(owner: object, pids: readonly Pid[]): void
   /** Keeps the promise of `close` pending until `released` has completed. */
@@ -64,6 +62,8 @@ export interface NodeServices {
 const SERVICES = new WeakMap<object, NodeServices>()
 /** A hand-made mailbox usually passes on some of these from the node that it wraps. */
 const PARTS = ['peers', 'closed', 'links', 'outbox', 'inbox'] as const
+/** For each `withSelf` or `typed` of a channel, the same mailbox without its node. */
+const BARE_VIEWS = new WeakMap<object, object>()
 /** Groups on hand-made mailboxes whose node is unknown, as `pid group`. */
 const untracedGroups = new Set<string>()
 
@@ -71,6 +71,24 @@ const untracedGroups = new Set<string>()
 export function provideServices(mailbox: Mailbox, services: NodeServices): void {
   SERVICES.set(mailbox, services)
   for (const part of PARTS) SERVICES.set(mailbox[part], services)
+}
+
+/** Returns a view of a mailbox that belongs to the same node. A channel's would not by itself. */
+export function keepNode<M extends object>(view: M, mailbox: object): M {
+  const services = servicesOf(mailbox)
+  if (services === undefined || servicesOf(view) !== undefined) return view
+  const kept = { ...view }
+  SERVICES.set(kept, services)
+  BARE_VIEWS.set(kept, view)
+  return kept
+}
+
+/**
+ * Returns the mailbox that a group runs on. The view of a channel counts as hand-made, and carries
+ * the traffic itself, because members of earlier releases listen there.
+ */
+export function mailboxOfGroup<M extends object>(mailbox: M): M {
+  return (BARE_VIEWS.get(mailbox) as M | undefined) ?? mailbox
 }
 
 /** Returns the services behind a mailbox; undefined for a hand-made one without `channel`. */

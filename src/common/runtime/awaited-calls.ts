@@ -153,8 +153,11 @@ export function isDurableResult(value: object): boolean {
 
 /** Withdraws the warning about a value that is used, or whose mistake is reported otherwise. */
 export function excuse(value: object): void {
-  // Unlike an assignment, this does not throw for a frozen call.
-  if (value instanceof MarkedCall) Reflect.set(value, 'isSubscribed', true)
+  try {
+    if (value instanceof MarkedCall) value.isSubscribed = true
+  } catch {
+    // A frozen call runs all the same.
+  }
   excuseCall(value)
 }
 

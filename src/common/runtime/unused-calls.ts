@@ -1,5 +1,6 @@
 /** Warns of the calls and operators that were awaited, and that nobody has used since. */
 import { simulation } from '../ports/stand-ins.ts'
+import { runtime } from './runtime.ts'
 import { systemEnvironment } from './system.ts'
 
 const PAGE = 'docs/how-to/async-code.md'
@@ -53,10 +54,8 @@ export function suspectCall(call: object, name: string, given?: Site): void {
   }
   const timer =
     simulation.standIns === undefined
-      ? setTimeout(() => judge(call, systemEnvironment.warn), GRACE_MS)
+      ? runtime.setTimeout(() => judge(call, systemEnvironment.warn), GRACE_MS).unref()
       : undefined
-  // A fake timer of a test runner may be a number.
-  timer?.unref?.()
   if (suspects.size === 0) process.on('exit', warnAtExit)
   suspects.set(call, { name, site, timer, crowdedPlace })
 }
@@ -64,7 +63,7 @@ export function suspectCall(call: object, name: string, given?: Site): void {
 export function excuseCall(call: object): void {
   const suspect = suspects.size > 0 ? suspects.get(call) : undefined
   if (suspect === undefined) return
-  if (suspect.timer !== undefined) clearTimeout(suspect.timer)
+  runtime.clearTimeout(suspect.timer)
   crowdedPlaces.delete(suspect.crowdedPlace)
   suspects.delete(call)
   if (suspects.size === 0) process.off('exit', warnAtExit)

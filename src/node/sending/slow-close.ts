@@ -1,4 +1,4 @@
-/** Says for whom a closing node waits. */
+/** Says what a closing node waits for. */
 import type { Unsubscribable } from 'rxjs'
 import { describeLink } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -6,7 +6,7 @@ import type { Environment } from '../../common/ports/environment.ts'
 import type { Dispatcher } from './dispatcher.ts'
 
 const SLOW_MS = 1_000
-const PEERS_NAMED_MAX = 5
+const NAMED_MAX = 5
 
 /** The pipelines of a node. */
 interface Pipelines {
@@ -19,13 +19,15 @@ export function warnOfSlowClose(
   environment: Environment,
   timeoutMs: number,
   { main, open }: Pipelines,
-  jobNames: () => readonly string[],
+  work: { readonly awaited: readonly string[] },
 ): Unsubscribable {
   return environment.scheduler.schedule(() => {
     if (timeoutMs <= SLOW_MS) return
-    const jobs = jobNames().map((name) => `the job ${JSON.stringify(name)} to end`)
+    const running = work.awaited
+    const more = running.length - NAMED_MAX
+    const named = [...running.slice(0, NAMED_MAX), ...(more > 0 ? [`${more} more like these`] : [])]
     const peers = describePeers([main, ...open.values()].map(({ dispatcher }) => dispatcher))
-    const awaited = [...jobs, ...peers].join('; ') || 'its calls, streams and replicas to end'
+    const awaited = [...named, ...peers].join('; ') || 'its calls, streams and replicas to end'
     const limit = `up to ${timeoutMs / 1_000} s (closeTimeoutMs)`
     environment.warn?.(
       `node ${main.dispatcher.pid} is closing, and will wait ${limit} for ${awaited}`,
@@ -44,7 +46,7 @@ function describePeers(dispatchers: readonly Dispatcher[]): string[] {
       peers.set(pid, { ...known, count: known.count + inFlight })
     }
   }
-  const named = [...peers].slice(0, PEERS_NAMED_MAX).map(([pid, { count, link }]) => {
+  const named = [...peers].slice(0, NAMED_MAX).map(([pid, { count, link }]) => {
     const envelopes = count === 1 ? '1 envelope' : `${count} envelopes`
     return `peer ${pid}, which is ${link}, to accept ${envelopes}`
   })

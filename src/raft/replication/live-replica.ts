@@ -9,6 +9,7 @@ import {
   filter,
   map,
   switchMap,
+  takeUntil,
   throwError,
 } from 'rxjs'
 import { type LateGuard, lateGuard } from '../../common/runtime/late-subscriptions.ts'
@@ -66,6 +67,9 @@ import { SLOW_LINK_MS } from './health/replica-problems.ts'
 import type { ReplicaStatus } from '../consensus/raft/status.ts'
 import type { Storage } from '../consensus/log/storage.ts'
 import { closedForOthers } from './closed-for-others.ts'
+import { outOfContact } from './members/out-of-contact.ts'
+import { workWithin } from '../../common/handlers/run-job.ts'
+import type { RunningWork, Work } from '../../common/ports/running-work.ts'
 import { handOver } from './members/hand-over.ts'
 import {
   inSubscriberContext,
@@ -106,6 +110,10 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /** Whether it keeps up with its group. Completes when the replica ends. */
   readonly standing: ReadOnlySubject<Standing>
   readonly disk: ReplicaDisk
+  /** The jobs of `whileLeader`. */
+  readonly jobs: RunningWork
+  /** Emits when no majority is known to be within reach, or at once if that is so. */
+  readonly outOfContact: Observable<unknown>
   /** False once it has failed or begun to close. */
   isLive = true
   /** Set if the state machine is a store. */
@@ -203,7 +211,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#life.shutDown()))
     servicesOf(mailbox)?.awaitRelease(this.#life.closed)
     replicasOfNode(mailbox).byGroup.set(group, this)
-    REPLICA_OWNERS.set(this.status, { mailbox, group })
+    this.jobs = workWithin(mailbox, scheduler)
+    this.outOfContact = outOfContact(this, mailbox.links)
+    subscriptions.add(() => this.jobs.stop())
+    subscriptions.add(servicesOf(mailbox)?.work.add(this.#pendingCommands()))
+    REPLICA_OWNERS.set(this.status, { mailbox, group, work: this.jobs })
     serveAdmin(mailbox)
     this.#driver.open()
   }
@@ -255,6 +267,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /** See `Proposer.submit`. */
   submit(command: Command, keys?: readonly string[]): Observable<{ readonly result: Result }> {
     return this.#commands.proposer.submit(command, keys)
+  }
+
+  /** See `Proposer.untilAnswered`. */
+  untilAnswered(): Observable<never> {
+    return this.#commands.proposer.untilAnswered()
   }
 
   propose(command: Command): Observable<Applied<Command, Result>> {
@@ -325,7 +342,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   closing(): Observable<void> {
     return defer(() => {
       this.#unlist()
-      this.#life.close()
+      // The jobs stop first, so that the next leader does not run them beside this one.
+      this.jobs.close().subscribe({ complete: () => this.#life.close() })
       return this.#life.closed
     })
   }
@@ -337,6 +355,18 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /** Why calls that need the group fail. */
   get #refusal(): ClusterError | undefined {
     return this.#life.end ?? this.#removal
+  }
+
+  /** The close of the node finishes the commands that were proposed before. */
+  #pendingCommands(): Work {
+    const { proposals } = this.#commands.proposer
+    const what = `the group "${this.group}" to answer its commands`
+    return {
+      stage: 'writes',
+      finish: this.untilAnswered().pipe(takeUntil(this.outOfContact)),
+      // A store names its writes by itself.
+      awaited: () => (proposals.size > 0 && this.store === undefined ? [what] : []),
+    }
   }
 
   #handler(): ReplicaHandler {

@@ -5,7 +5,7 @@ import { A_MAILBOX } from '../../common/handlers/mailbox-rules.ts'
 import { OpenReplica } from './live-replica.ts'
 import { checkReplicaOptions } from './replica-options.ts'
 import { replicasOfNode } from './admin/node-replicas.ts'
-import { servicesOf } from '../../common/ports/node-services.ts'
+import { mailboxOfGroup, servicesOf } from '../../common/ports/node-services.ts'
 
 /**
  * Opens this node's replica of a state machine. All replicas apply the same commands in the same
@@ -41,6 +41,7 @@ export function openReplica<State, Command = unknown, Result = unknown>(
   options: ReplicaOptions<State, Command, Result>,
 ): Replica<State, Command, Result> {
   checkArgument('openReplica', 'mailbox', mailbox, A_MAILBOX)
+  mailbox = mailboxOfGroup(mailbox)
   if (servicesOf(mailbox)?.hasChosenPid) {
     const problem =
       `joinCluster chose pid ${mailbox.pid} automatically, so a later process may get the ` +

@@ -1,26 +1,23 @@
 /** The creation function `whileLeader`. */
 import {
   EMPTY,
-  defer,
+  Observable,
+  type ObservableInput,
+  Subscription,
   distinctUntilChanged,
   endWith,
-  finalize,
-  from,
-  isObservable,
   map,
   switchMap,
-  tap,
+  takeUntil,
 } from 'rxjs'
-import type { Observable, ObservableInput } from 'rxjs'
 import type { Index, Term } from '../consensus/raft/raft-log.ts'
 import type { Replica } from './replica.ts'
 import { A_FUNCTION, checkArgument, withMethods } from '../../common/model/check-arguments.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
-import { checkJobResult } from '../../common/handlers/failure-reports.ts'
+import { STOP_ADVICE, runJob, workWithin } from '../../common/handlers/run-job.ts'
 import { REPLICA_OWNERS } from './admin/node-replicas.ts'
 import { servicesBehind } from '../../common/ports/node-services.ts'
-import { codeOf } from '../../services/flow/call-meters.ts'
-import { isPromiseLike } from '../../common/base/fields.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
 
 const A_REPLICA = withMethods('a replica returned by openReplica', 'read')
 
@@ -62,7 +59,9 @@ export interface LeadershipTerm {
  *
  * @param replica the result of `openReplica`, or `store.replica`
  * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed,
- *   so its `signal` is aborted instead when the leadership, the subscription or the job ends
+ *   so its `signal` is aborted instead when the leadership, the subscription or the job ends, or the
+ *   replica or its node begins to close. The close and the next run on this node wait for the
+ *   promise, for up to `closeTimeoutMs`
  * @returns an Observable of the values from each term's job, in order
  */
 export function whileLeader<T>(
@@ -72,7 +71,34 @@ export function whileLeader<T>(
 ): Observable<T> {
   checkArgument('whileLeader', 'replica', replica, A_REPLICA)
   checkArgument('whileLeader', 'project', project, A_FUNCTION)
-  const values = replica.status.pipe(
+  const { status } = replica
+  const { mailbox, group, work } = REPLICA_OWNERS.get(status) ?? {
+    mailbox: status,
+    group: '',
+    work: workWithin(status),
+  }
+  const services = servicesBehind(mailbox)
+  const jobOf = (term: Term, token: Index): Observable<T> =>
+    new Observable((subscriber) => {
+      const run = new Subscription()
+      subscriber.add(run)
+      const job = {
+        mailbox,
+        work,
+        key: `whileLeader ${group}`,
+        what: `the job of whileLeader in "${group}"`,
+        ifAbandoned: `and the next leader may now start it: ${STOP_ADVICE}`,
+        warn: (services ?? systemEnvironment).warn,
+        // The signal is not enumerable, so that the term and the token can be sent or stored.
+        start: (signal: AbortSignal) =>
+          project(Object.defineProperty({ term, token, signal }, 'signal', { enumerable: false })),
+        onEnded: (hasFailed: boolean) => {
+          if (hasFailed) services?.tallies?.add('job-failed', `whileLeader ${group}`)
+        },
+      }
+      runJob(job, run, subscriber)
+    })
+  const values = status.pipe(
     map(({ role, term }) => (role === 'leader' ? term : undefined)),
     // A closed replica leads no more.
     endWith(undefined),
@@ -80,35 +106,11 @@ export function whileLeader<T>(
     switchMap((term) => {
       if (term === undefined) return EMPTY
       const token = (replica as Replica<unknown, never, unknown>).read((_, index) => index)
-      const job = new AbortController()
       return token.pipe(
-        switchMap((index) => {
-          const leadership = { term, token: index, signal: job.signal }
-          // The term and the token can still be sent or stored as one value.
-          Object.defineProperty(leadership, 'signal', { enumerable: false })
-          return reportedJob(replica.status, () => project(leadership))
-        }),
-        finalize(() => job.abort()),
+        switchMap((index) => jobOf(term, index)),
+        takeUntil(work.stopping),
       )
     }),
   )
   return marked('whileLeader', values)
-}
-
-/** Runs a job, and tells the node of the replica with this status if it fails or has the wrong form. */
-function reportedJob<T>(status: object, job: () => ObservableInput<T>): Observable<T> {
-  const { mailbox = status, group = '' } = REPLICA_OWNERS.get(status) ?? {}
-  const tallies = servicesBehind(mailbox)?.tallies
-  const onError = (error: unknown): void => {
-    if (tallies?.expected.has(codeOf(error)) === false)
-      tallies.add('job-failed', `whileLeader ${group}`)
-  }
-  const check = (value: T): void =>
-    checkJobResult(mailbox, `the job of whileLeader in "${group}"`, value)
-  return defer(() => {
-    const result = job()
-    return !isObservable(result) && isPromiseLike(result)
-      ? from(result).pipe(tap<T>(check))
-      : result
-  }).pipe(tap({ error: onError }))
 }

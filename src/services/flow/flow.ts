@@ -10,6 +10,7 @@ import type { Bus } from '../../common/ports/bus.ts'
 import { runTask } from '../../common/ports/environment.ts'
 import type { Channel } from '../../common/ports/mailbox.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
+import type { RunningWork } from '../../common/ports/running-work.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
 import { busFabric } from './bus/bus-fabric.ts'
 import { CallMeters } from './call-meters.ts'
@@ -18,7 +19,6 @@ import type { TopicDefinition } from './definitions.ts'
 import { Directory } from './directory/directory.ts'
 import { allToAll } from './fabric.ts'
 import { Presences } from './presence/presences.ts'
-import { RunningJobs } from './presence/running-jobs.ts'
 import { Calls } from './streams/calls.ts'
 import { Providers } from './streams/providers.ts'
 import { Listeners } from './topics/listeners.ts'
@@ -47,9 +47,8 @@ export class Flow {
   readonly presences: Presences
   readonly publishers: Publishers
   readonly listeners: Listeners
-  readonly jobs: RunningJobs = new RunningJobs()
   readonly meters: CallMeters
-  /** Present once a topic is retained: what `closing` waits for after the last message. */
+  /** Present once a topic is retained: what the close waits for after the last message. */
   handover: { whenDone(onDone: () => void): void; end(): void } | undefined
   readonly #topics: TopicCarrier
   readonly #fanOut: TopicCarrier
@@ -137,36 +136,40 @@ export class Flow {
   }
 
   /**
-   * Drains the services, which may still use everything else; then ends the rest, sends what is
-   * queued or owed, and says goodbye. Unsubscribing skips the waiting.
+   * Drains the services first, which may still use everything else. Ends the rest last: sends what
+   * is queued or owed, and says goodbye.
    */
-  closing(): Observable<never> {
-    return new Observable((subscriber) => {
-      const { environment } = this.mesh
-      const finish = (): void => this.mesh.whenFlushed(() => subscriber.complete())
-      const flush = (): void =>
-        this.jobs.whenIdle(() => {
-          this.#end()
-          this.#rendezvous.whenFound(() =>
-            this.handover ? this.handover.whenDone(finish) : finish(),
-          )
-        })
+  closeWith(work: RunningWork): void {
+    const { providers, mesh } = this
+    const { environment } = mesh
+    const drain = new Observable<never>((subscriber) => {
+      const done = (): void => subscriber.complete()
       // Later than the application's own reactions to `node.closing`, such as `until`.
       environment.microtask(() => {
+        if (subscriber.closed) return
         // The last reply to a caller on this node arrives in a later task.
-        const { hasCallsToDrain } = this.providers
-        this.providers.close(hasCallsToDrain ? () => runTask(environment, flush) : flush)
+        providers.close(providers.hasCallsToDrain ? () => runTask(environment, done) : done)
       })
-      return () => {
-        this.#end()
+    })
+    const leave = new Observable<never>((subscriber) => {
+      const finish = (): void => mesh.whenFlushed(() => subscriber.complete())
+      subscriber.add(() => {
         this.#rendezvous.close()
         this.handover?.end()
         this.directory.close()
-        this.providers.warnOfUndrained()
-        this.jobs.abandon(environment)
-        this.mesh.close((association) => this.providers.lastOpened(association))
-        this.providers.complete()
-      }
+        mesh.close((association) => providers.lastOpened(association))
+        providers.complete()
+      })
+      this.#end()
+      this.#rendezvous.whenFound(() => (this.handover ? this.handover.whenDone(finish) : finish()))
+    })
+    if (work.isReleasing) return leave.subscribe().unsubscribe()
+    work.add({ stage: 'releases', finish: leave })
+    work.add({
+      stage: 'handlers',
+      finish: drain,
+      awaited: () => providers.undrained.map((calls) => `its calls to end (${calls})`),
+      onTimeout: () => providers.warnOfUndrained(),
     })
   }
 

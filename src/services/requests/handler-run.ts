@@ -64,13 +64,10 @@ export class HandlerRun {
     const onRefused = (): void => {
       if (slots.replied >= concurrency / 2) this.#warnOfFollowed()
     }
-    const calls = this.#calls
     const slots = (this.#slots = {
       concurrency,
       running: 0,
-      get ofInbox() {
-        return calls.size
-      },
+      ofInbox: this.#calls,
       replied: 0,
       abandonAfterMs,
       onRefused,

@@ -10,7 +10,7 @@ import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-ar
 import type { Envelope } from '../../common/model/envelope.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { emitTo } from '../../common/handlers/sink.ts'
-import { servicesOf } from '../../common/ports/node-services.ts'
+import { keepNode, servicesOf } from '../../common/ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
@@ -104,6 +104,7 @@ export function typed<S extends AnySchema>(
       : { ignoreReplies: mailbox.ignoreReplies.bind(mailbox) }),
     ...(mailbox.channel === undefined ? {} : { channel: mailbox.channel.bind(mailbox) }),
   }
-  setRawMailbox(result, mailbox)
-  return result
+  const kept = keepNode(result, mailbox)
+  for (const one of [result, kept]) setRawMailbox(one, mailbox)
+  return kept
 }

@@ -3,6 +3,7 @@ import type { GroupMembers, MemberChange, ReplicaEvent } from '../replica.ts'
 import type { CompactionReport, LockReport, ReplicaReport, StoreReport } from './report.ts'
 import { type Observable, Subject } from 'rxjs'
 import { nodePart } from '../../../common/ports/node-services.ts'
+import type { RunningWork } from '../../../common/ports/running-work.ts'
 
 /** What can be seen of a replica, and done to it, from outside. */
 export interface ManagedReplica {
@@ -43,7 +44,7 @@ export const replicasOfNode = nodePart<NodeReplicas>(() => ({
 /** The node and the group of each replica, by its `status`, which a wrapper passes on too. */
 export const REPLICA_OWNERS = new WeakMap<
   object,
-  { readonly mailbox: object; readonly group: string }
+  { readonly mailbox: object; readonly group: string; readonly work: RunningWork }
 >()
 
 /** Returns a report of each replica of a node in this process. */

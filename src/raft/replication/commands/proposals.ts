@@ -98,6 +98,12 @@ export class Proposals {
     return this.#queued.size + this.#numbered.size === 0
   }
 
+  /** The users' commands without a result. */
+  get pending(): PendingCommand[] {
+    const numbered = [...this.#numbered.values()].map(({ command }) => command)
+    return [...numbered, ...this.#queued].filter(({ isUpkeep }) => isUpkeep !== true)
+  }
+
   /** Adds a command; `flush` sends it. */
   add(command: PendingCommand): void {
     this.#queued.add(command)

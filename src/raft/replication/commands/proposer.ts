@@ -4,6 +4,7 @@ import { detached } from '../state/applier.ts'
 import {
   Observable,
   type SchedulerLike,
+  Subject,
   type Subscriber,
   type Subscription,
   asapScheduler,
@@ -51,6 +52,8 @@ export class Proposer<Command, Result> {
   readonly proposals: Proposals
   readonly #setup: ProposerSetup
   readonly #codec: Codec = messagePack()
+  /** Emits each command that has been settled or cancelled. */
+  readonly #ended = new Subject<PendingCommand>()
   #flush: Subscription | undefined
   #progressTimer: Subscription | undefined
   /** Why the proposer has closed. */
@@ -102,7 +105,20 @@ export class Proposer<Command, Result> {
       const current = proposed
       return current.subscribe(subscriber, () => {
         // The next subscription begins anew.
-        if (this.proposals.cancel(current)) proposed = undefined
+        if (!this.proposals.cancel(current)) return
+        proposed = undefined
+        this.#ended.next(current)
+      })
+    })
+  }
+
+  /** Completes once the users' commands that are pending at the subscription have ended. */
+  untilAnswered(): Observable<never> {
+    return new Observable((subscriber) => {
+      const left = new Set(this.proposals.pending)
+      if (left.size === 0) subscriber.complete()
+      return this.#ended.subscribe((command) => {
+        if (left.delete(command) && left.size === 0) subscriber.complete()
       })
     })
   }
@@ -158,8 +174,9 @@ export class Proposer<Command, Result> {
   }
 
   /** A result makes room in the window, and frees its keys. */
-  readonly #onSettled = (): void => {
-    if (this.proposals.hasQueued) this.#scheduleFlush()
+  readonly #onSettled = (command: PendingCommand): void => {
+    if (this.proposals.hasQueued && this.#end === undefined) this.#scheduleFlush()
+    if (this.#ended.observed) this.#ended.next(command)
   }
 
   /** The commands of one task go to the leader in one message. */
@@ -188,13 +205,18 @@ class ProposedCommand<Command, Result> implements PendingCommand {
   readonly payload: Uint8Array
   readonly isUpkeep: boolean
   keys: CommandKeys
-  readonly #onSettled: () => void
+  readonly #onSettled: (command: PendingCommand) => void
   readonly #group: string
   readonly #isCopied: boolean
   #subscribers: Subscriber<Applied<Command, Result>>[] = EMPTY_LIST
   #outcome: PendingOutcome | undefined
 
-  constructor(payload: Uint8Array, caller: Caller, group: string, onSettled: () => void) {
+  constructor(
+    payload: Uint8Array,
+    caller: Caller,
+    group: string,
+    onSettled: (command: PendingCommand) => void,
+  ) {
     this.isUpkeep = caller === 'upkeep'
     this.#isCopied = caller === 'user'
     this.#onSettled = onSettled
@@ -218,11 +240,11 @@ class ProposedCommand<Command, Result> implements PendingCommand {
       this.#isCopied && shared.type === 'applied'
         ? { type: shared.type, applied: detached(shared.applied) }
         : shared
-    this.#onSettled()
     this.#outcome = outcome
     const subscribers = this.#subscribers
     this.#subscribers = EMPTY_LIST
     for (const subscriber of subscribers) this.#emit(subscriber, outcome)
+    this.#onSettled(this)
   }
 
   #emit(subscriber: Subscriber<Applied<Command, Result>>, outcome: PendingOutcome): void {

@@ -19,7 +19,7 @@ import type { RequestMailbox } from '../../../services/requests/request.ts'
 import type { ClientOptions, Store } from './store.ts'
 import { StoreClient } from './store-client.ts'
 import { systemRandom } from '../../../common/runtime/system.ts'
-import { groupChannel } from '../../../common/ports/node-services.ts'
+import { groupChannel, mailboxOfGroup } from '../../../common/ports/node-services.ts'
 
 /** Options for `connectStore`. */
 export interface ConnectOptions extends ClientOptions {
@@ -84,6 +84,7 @@ export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): St
 /** Connects to a store, with or without a schema. */
 export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): Store {
   checkArgument('connectStore', 'mailbox', mailbox, A_MAILBOX)
+  mailbox = mailboxOfGroup(mailbox)
   checkOptions('connectStore', options, OPTIONS)
   const { random = systemRandom } = options
   const setup = clientSetupOf('connectStore', options)

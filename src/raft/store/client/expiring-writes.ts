@@ -79,7 +79,7 @@ export class ExpiringWrites {
     let outcome: Observable<Answer> | undefined
     const begin = (granted: Granted): Observable<Answer> =>
       this.#access.propose(withLeases(command, granted)).pipe(
-        takeUntil(merge(...[...granted.leases.values()].map((lease) => this.#keepAlive(lease)))),
+        takeUntil(this.#keepAllAlive(granted)),
         // A write that was refused at once may come again, and then needs a fresh lease.
         tap({ error: (error) => isClusterError(error, 'OVERLOADED') && (outcome = undefined) }),
         switchMap((answer) => {
@@ -102,7 +102,11 @@ export class ExpiringWrites {
       // Later writes wait at the gate, behind this one, until the leases are there.
       const granting = this.#gate.before(this.#grant(call, command))
       const error = (thrown: unknown): void => subscriber.error(thrown)
-      subscriber.add(granting.subscribe({ next: (leases) => (granted = leases), error }))
+      const next = (leases: Granted): void => {
+        granted = leases
+        subscriber.add(this.#keepAllAlive(leases).subscribe())
+      }
+      subscriber.add(granting.subscribe({ next, error }))
       const write = defer(() => (granted === undefined ? EMPTY : (outcome ??= begin(granted))))
       return this.#gate.pass(write, heldMax).subscribe(subscriber)
     })
@@ -118,7 +122,11 @@ export class ExpiringWrites {
         if (key.startsWith(command.prefix)) this.#latest.delete(key)
   }
 
-  /** Renews a lease while it is subscribed to: its write may wait behind many others. */
+  /** Renews the leases while it is subscribed to: their write may wait behind many others. */
+  #keepAllAlive({ leases }: Granted): Observable<never> {
+    return merge(...[...leases.values()].map((lease) => this.#keepAlive(lease)))
+  }
+
   #keepAlive(lease: LeaseId): Observable<never> {
     const renewals =
       this.#renewals.get(lease) ??

@@ -26,7 +26,10 @@ import {
   Subject,
   type Subscriber,
   Subscription,
+  defer,
+  filter,
   map,
+  merge,
   timer,
 } from 'rxjs'
 import { type RequestMailbox, request } from '../../../services/requests/request.ts'
@@ -44,6 +47,8 @@ const PAGE_BYTES_MIN = 16 * 1024
 /** A reply counts for this many times as long as the client waits before it asks elsewhere. */
 const LATE_FACTOR = 8
 const WARN_MS = 5_000
+/** A close gives a new client this long to reach its group: several round trips between continents. */
+const FIRST_CONTACT_MS = 1_000
 /** An older member holds a request for changes this long. */
 const PLAIN_CHANGES_MS = 5_000
 /** Codes of a member that cannot answer, where another one may. */
@@ -90,6 +95,9 @@ export class GroupRequests {
   readonly ended = new Subject<never>()
   /** Emits when a member that has served this client reports a repair since. */
   readonly repaired = new Subject<void>()
+  /** See `StoreAccess.outOfContact`. */
+  readonly outOfContact: Observable<unknown>
+  readonly #missed = new Subject<void>()
   readonly #repairs = new Map<Pid, number>()
   readonly #mailbox: RequestMailbox<never>
   readonly #options: GroupOptions
@@ -107,11 +115,14 @@ export class GroupRequests {
   /** The write that each member has served last: its number among the attempts, and when. */
   readonly #servedWrites = new Map<Pid, { readonly number: number; readonly atMs: number }>()
   #attemptCount = 0
+  #firstAskMs: number | undefined
   #founding: number | undefined
   /** Follows the speed of the link, so that a page arrives well within the timeout. */
   #pageBytes = PAGE_BYTES_MAX / 4
   /** The pending warning, and the other peers asked, since a member last served a request. */
-  #outage: { readonly warning: Subscription; readonly probed: Set<Pid> } | undefined
+  #outage:
+    | { readonly sinceMs: number; readonly warning: Subscription; readonly probed: Set<Pid> }
+    | undefined
   #end: ClusterError | undefined
 
   /** @param onMissed called when the outcome of a write may have been lost */
@@ -123,6 +134,16 @@ export class GroupRequests {
     this.#definition = storeRequests(options.group)
     this.#members = new MemberList(mailbox, options.members, options.random)
     this.limits = messageLimitsOf(mailbox)
+    const { scheduler } = options
+    const isNew = (): boolean => this.#servedWrites.size === 0 && this.#founding === undefined
+    const neverServed = defer(() => {
+      const waitedMs = scheduler.now() - (this.#firstAskMs ?? scheduler.now())
+      return timer(Math.max(0, FIRST_CONTACT_MS - waitedMs), scheduler).pipe(filter(isNew))
+    })
+    const lost = merge(mailbox.links, this.#missed).pipe(
+      filter(() => !this.#members.mayHaveMajority(this.#outage?.sinceMs ?? Infinity)),
+    )
+    this.outOfContact = merge(lost, neverServed)
   }
 
   /**
@@ -136,6 +157,7 @@ export class GroupRequests {
     return new Observable((subscriber) => {
       if (this.#end !== undefined) throw this.#end
       const sinceMs = scheduler.now()
+      this.#firstAskMs ??= sinceMs
       let misses = 0
       let timeouts = 0
       const onMiss = (): void => {
@@ -149,6 +171,7 @@ export class GroupRequests {
         this.#onOutage(sinceMs)
         const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
         subscriber.add(timer(pauseMs, scheduler).subscribe(attempt))
+        this.#missed.next()
       }
       const attempt = (): void => {
         const pid = typeof target === 'number' ? target : this.#members.choose(target)
@@ -315,6 +338,7 @@ export class GroupRequests {
       this.warn(`${what}, so ${waiting}: ${this.#members.describe()}`)
     }
     this.#outage ??= {
+      sinceMs,
       warning: timer(Math.max(PAUSE_MS, WARN_MS - waitedMs), scheduler).subscribe(report),
       probed: new Set(this.#members.all),
     }

@@ -62,6 +62,8 @@ export class LeaseHolder {
   /** The ask after that one, until it is answered in time. */
   #pending: Ask | undefined
   #nextRenewal: Unsubscribable | undefined
+  /** How long the group has taken for the latest ask that it answered in time. */
+  roundTripMs = 0
 
   constructor(setup: LeaseSetup) {
     this.#setup = setup
@@ -151,6 +153,7 @@ export class LeaseHolder {
     }
     this.#latest?.timer.unsubscribe()
     this.#latest = ask
+    this.roundTripMs = timers.now() - ask.atMs
     this.#pending = undefined
     // The wait counts from the ask, as the lease does, so that a slow answer does not use it twice.
     this.#nextRenewal = timers.renewAt(ask.atMs + begin.ttlMs / ASKS, () => this.#renew(lease))

@@ -14,17 +14,14 @@ import {
   concat,
   defer,
   finalize,
-  from,
   ignoreElements,
-  isObservable,
   merge,
   startWith,
   takeUntil,
   takeWhile,
-  tap,
   timer,
 } from 'rxjs'
-import type { StoreAccess } from './store-access.ts'
+import { type StoreAccess, closedError } from './store-access.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { LeaseTimers } from './lease-timers.ts'
 import { LockWaiters } from './lock-waiters.ts'
@@ -32,78 +29,104 @@ import type { WriteGate } from './write-gate.ts'
 import type { JobState } from '../../../common/ports/job-subscribers.ts'
 import type { Tallies } from '../../../common/ports/tallies.ts'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
-import { codeOf } from '../../../services/flow/call-meters.ts'
-import { isPromiseLike } from '../../../common/base/fields.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { currentContext, inSubscriberContext } from '../../../common/runtime/subscriber-context.ts'
-import { checkJobResult } from '../../../common/handlers/failure-reports.ts'
+import { latestCallOrder } from '../../../common/handlers/handler-context.ts'
+import { STOP_ADVICE, runJob } from '../../../common/handlers/run-job.ts'
+import type { RunningWork } from '../../../common/ports/running-work.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import { lockLimit } from './lock-limit.ts'
 
 /** How long closing waits for the group to confirm releases: enough for one election. */
 const RELEASE_MS = 2_500
+const IF_ABANDONED =
+  `so its lock is left to expire: ${STOP_ADVICE}, even while its calls wait for a group ` +
+  'without a leader'
+
+/** A `lock` is held by a subscriber that runs its own work, which only an error can stop. */
+type Kind = 'lease' | 'lock' | 'withLock' | 'singleton'
 
 /** One lease with what depends on it. */
 interface Holding {
+  readonly kind: Kind
   readonly holder: LeaseHolder
   /** The wait for a lock, and the job. */
   readonly work: Subscription
   readonly fail: (error: unknown) => void
-  /** The subscriber holds a lock and runs its own work, which only an error can stop. */
-  isBare: boolean
+  /** Only a handler whose `order` is at most this one can have subscribed to it. */
+  readonly callOrder: number
   /** For a lock: whether the holding has its place in the queue, and the lock itself. */
   hasLease: boolean
   hasLock: boolean
+  /** Whether its job has begun, and has not settled. */
+  isRunning: boolean
+  /** Whether the close has aborted its job, or ended its wait. */
+  isInterrupted: boolean
   /** Ends the monitoring of a singleton. */
   unlist?: (() => void) | undefined
 }
 
-/** Everything that one store handle holds. */
+/** The parts of a store handle that its holdings use. */
+export interface HoldingsSetup {
+  readonly access: StoreAccess
+  readonly gate: WriteGate
+  readonly mailbox: { readonly pid?: Pid }
+  readonly work: RunningWork
+}
+
+/**
+ * Everything that one store handle holds. During a close, less and less may begin:
+ *
+ *     open ── stopping ──────────────── late-jobs ───────── releases ──►
+ *     all     no singleton              no withLock either   nothing
+ */
 export class Holdings {
   readonly #access: StoreAccess
-  readonly #mailbox: object
+  readonly #mailbox: HoldingsSetup['mailbox']
   readonly #gate: WriteGate
+  readonly #work: RunningWork
   readonly #scheduler: SchedulerLike
   readonly #timers: LeaseTimers
-  /** Goes with the commands of a lock, so that `store locks` can name its node. */
-  readonly #signature: { readonly pid: Pid | undefined }
   readonly #waiters: LockWaiters
   readonly #tallies: Tallies | undefined
   readonly #reports: ErrorReports
   readonly #subscribed = new Set<Holding>()
   readonly #unreleased = new Set<Holding>()
-  /** The names of jobs whose promise has not settled. */
-  readonly #running = new Map<Holding, string>()
-  /** Emits when `#unreleased` or `#running` shrinks. */
+  /** Emits when `#unreleased` shrinks. */
   readonly #progress = new Subject<void>()
-  #isClosing = false
+  #phase: 'open' | 'stopping' | 'jobs-ended' | 'released' = 'open'
+  /** Whether the store closes while its node stays open. Subscribers are then told early. */
+  #closesByItself = false
+  /** Whether it held anything when the close began. */
+  #hadLeases = false
   #error: unknown
 
-  constructor(
-    access: StoreAccess,
-    gate: WriteGate,
-    scheduler: SchedulerLike,
-    mailbox: { readonly pid?: Pid } = {},
-  ) {
+  constructor({ access, gate, mailbox, work }: HoldingsSetup) {
     this.#mailbox = mailbox
     this.#tallies = servicesOf(mailbox)?.tallies
-    this.#signature = { pid: mailbox.pid }
     this.#access = access
     this.#reports = new ErrorReports(access)
     this.#gate = gate
-    this.#scheduler = scheduler
-    this.#timers = new LeaseTimers(scheduler)
+    this.#work = work
+    this.#scheduler = work.limit.scheduler
+    this.#timers = new LeaseTimers(this.#scheduler)
     this.#waiters = new LockWaiters(access)
+    work.stopping.subscribe(() => this.#onStopping())
+  }
+
+  get isClosing(): boolean {
+    return this.#phase !== 'open'
   }
 
   lease(ttlMs: number): Observable<Lease> {
-    return this.#hold({ type: 'grant', ttlMs }, (lease, _, observer) => observer.next({ lease }))
+    return this.#hold('lease', { type: 'grant', ttlMs }, (lease, _, observer) =>
+      observer.next({ lease }),
+    )
   }
 
   lock(name: string, ttlMs: number, waitMs = Infinity): Observable<HeldLock> {
-    return this.#lock({ type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
-      holding.isBare = true
+    return this.#lock('lock', { type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
       observer.next(lock)
       if (!holding.work.closed) return
       this.#reports.warnOnce(
@@ -118,51 +141,41 @@ export class Holdings {
   job<T>(
     name: string,
     ttlMs: number,
-    job: (lock: JobLock) => ObservableInput<T>,
+    start: (lock: JobLock) => ObservableInput<T>,
     isSingleton = false,
     waitMs = Infinity,
   ): Observable<T> {
-    return this.#lock(
-      { type: 'lock', name, ttlMs, ...(isSingleton && { isSingleton }) },
-      waitMs,
-      (lock, holding, observer) => {
-        const controller = new AbortController()
-        const { signal } = controller
-        const check = (value: T): void =>
-          checkJobResult(this.#mailbox, `the job ${JSON.stringify(name)}`, value)
-        const values = defer(() => {
-          // The job may unsubscribe, or close the store, before it returns its promise.
-          this.#running.set(holding, name)
-          let promise: Promise<T> | undefined
-          try {
-            // Not enumerable, so that the lock can be sent or stored.
-            const result = job(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock)
-            if (!isObservable(result) && isPromiseLike(result)) promise = Promise.resolve(result)
-            return promise && isSingleton ? from(promise).pipe(tap(check)) : from(promise ?? result)
-          } finally {
-            if (promise === undefined) this.#onSettled(holding)
-            else void this.#await(promise, name, signal).then(() => this.#onSettled(holding))
-          }
-        })
-        // The names of locks are often made from data.
-        const countEnd = this.#tallies?.startJob(isSingleton ? name : 'withLock')
-        let hasFailed = false
-        holding.work.add(() => {
-          controller.abort()
+    const kind = isSingleton ? 'singleton' : 'withLock'
+    return this.#lock(kind, { type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
+      // The names of locks are often made from data.
+      const countEnd = this.#tallies?.startJob(isSingleton ? name : 'withLock')
+      holding.isRunning = true
+      const job = {
+        mailbox: this.#mailbox,
+        work: this.#work,
+        key: JSON.stringify([this.#access.group, name]),
+        what: `the job ${JSON.stringify(name)}`,
+        isLate: this.isClosing,
+        hasResult: !isSingleton,
+        ifAbandoned: IF_ABANDONED,
+        warn: this.#access.warn,
+        // The signal is not enumerable, so that the lock can be sent or stored.
+        start: (signal: AbortSignal) =>
+          start(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock),
+        onEnded: (hasFailed: boolean) => {
           countEnd?.(hasFailed)
-        })
-        // An observer of its own: stopping the job must not unsubscribe the subscriber.
-        const stopped = new Observable<void>((stop) => holding.work.add(() => stop.next()))
-        values.pipe(takeUntil(stopped)).subscribe({
-          next: (value) => observer.next(value),
-          error: (error) => {
-            hasFailed = !signal.aborted && this.#tallies?.expected.has(codeOf(error)) !== true
-            if (!signal.aborted) observer.error(error)
-          },
-          complete: () => signal.aborted || observer.complete(),
-        })
-      },
-    )
+          holding.isRunning = false
+          if (holding.isInterrupted) this.#interrupt(holding)
+          else this.#stop(holding)
+        },
+        onAbandoned: () => {
+          holding.unlist?.()
+          holding.holder.abandon()
+          this.#unreleased.delete(holding)
+        },
+      }
+      runJob(job, holding.work, isSingleton ? observer : this.#endAfterRelease(holding, observer))
+    })
   }
 
   /** Ends all present and future subscriptions with an error. */
@@ -171,28 +184,107 @@ export class Holdings {
     for (const holding of [...this.#subscribed]) holding.fail(error)
   }
 
-  /**
-   * Stops jobs and releases everything; unsubscribing gives up. Subscribers are not told, because
-   * those with `takeUntil(node.closed)` expect no error before it. So the lock of one that runs its
-   * own work is released by the members, after the node has closed.
-   *
-   * @param pid that of this node
-   */
-  release(pid: Pid | undefined): Observable<unknown> {
-    return defer(() => {
-      this.#isClosing = true
-      const hasLeases = this.#unreleased.size > 0 && this.#access.hasContact
-      for (const holding of [...this.#unreleased]) if (!holding.isBare) this.#stop(holding)
-      const confirmed = defer(() => {
-        for (const { holder } of [...this.#unreleased]) holder.releaseWithNode(pid)
-        return concat(this.#untilEmpty(this.#unreleased), this.#access.handOver())
-      }).pipe(takeUntil(timer(RELEASE_MS, this.#scheduler)))
-      return concat(this.#untilEmpty(this.#running), hasLeases ? confirmed : EMPTY)
-    }).pipe(finalize(() => this.#abandon()))
+  /** The store closes, and not its node: no job is spared for a handler. */
+  closeByItself(): void {
+    this.#closesByItself = true
+    this.#interruptJobs(() => true)
+    if (this.#phase === 'released') this.fail(closedError())
   }
 
-  #untilEmpty(items: { readonly size: number }): Observable<never> {
-    return this.#until(() => items.size === 0)
+  /**
+   * A `withLock` may belong to a draining handler if that handler has begun before it. Such a job
+   * goes on until the handlers have ended, and one that begins during the close until the earlier
+   * jobs have too. Neither takes more than half of the time, so that it can still stop in order.
+   */
+  #onStopping(): void {
+    this.#phase = 'stopping'
+    this.#hadLeases = this.#unreleased.size > 0
+    const work = this.#work
+    const oldestCall = servicesOf(this.#mailbox)?.oldestCallToDrain() ?? Infinity
+    const earlier = new Set(this.#subscribed)
+    this.#interruptJobs(({ kind, callOrder }) => kind === 'singleton' || callOrder < oldestCall)
+    const endJobs = (): void => {
+      if (this.#phase === 'stopping') this.#phase = 'jobs-ended'
+      this.#interruptJobs(() => true)
+    }
+    const halfTime = timer(work.limit.timeoutMs / 2, this.#scheduler).subscribe(endJobs)
+    work.add({ stage: 'jobs', finish: doing(() => this.#interruptJobs((one) => earlier.has(one))) })
+    work.add({ stage: 'late-jobs', finish: doing(endJobs) }).add(halfTime)
+    const releases = `the store "${this.#access.group}" to confirm the release of its leases`
+    work.add({
+      stage: 'releases',
+      finish: defer(() => this.#release()),
+      awaited: () => (this.#phase === 'released' ? [releases] : []),
+    })
+  }
+
+  #interruptJobs(isChosen: (holding: Holding) => boolean): void {
+    for (const holding of [...this.#subscribed]) {
+      const isJob = holding.kind === 'withLock' || holding.kind === 'singleton'
+      if (isJob && isChosen(holding)) this.#interrupt(holding)
+    }
+  }
+
+  /**
+   * Other work may be waiting for a `withLock`, so it fails as soon as its job has settled. A
+   * singleton with `takeUntil(node.closed)` expects no error before that.
+   */
+  #interrupt(holding: Holding): void {
+    holding.isInterrupted = true
+    this.#stop(holding)
+    const isDue = holding.kind === 'withLock' ? !holding.isRunning : this.#closesByItself
+    if (!isDue) return
+    const cause = new DOMException('the job was aborted', 'AbortError')
+    holding.fail(
+      new ClusterError('CLOSED', 'the store is closed, and has aborted the job', { cause }),
+    )
+  }
+
+  /**
+   * Releases what is left. While the node closes, subscribers are not told yet, so the members
+   * release a plain lock after the node has closed.
+   */
+  #release(): Observable<unknown> {
+    this.#phase = 'released'
+    const { hasContact, warn } = this.#access
+    const hasLeases = this.#hadLeases || this.#unreleased.size > 0
+    if (this.#closesByItself) this.fail(closedError())
+    for (const holding of [...this.#unreleased]) {
+      if (holding.kind === 'lock' && holding.hasLock)
+        holding.holder.releaseWithNode(this.#mailbox.pid)
+      else this.#stop(holding)
+    }
+    if (!hasLeases || !hasContact) return EMPTY
+    const released = this.#until(() => this.#unreleased.size === 0)
+    return concat(released, this.#access.handOver()).pipe(
+      takeUntil(merge(timer(RELEASE_MS, this.#scheduler), this.#access.outOfContact)),
+      finalize(() => {
+        const { size } = this.#unreleased
+        if (size === 0) return
+        warn(
+          `closed before the group confirmed that all leases were released (${size} left to expire)`,
+        )
+      }),
+    )
+  }
+
+  /**
+   * Ends a `withLock` once the group has its release, so that the next try on any node finds the
+   * lock free. A group that takes longer than the lock's own round trip is not waited for.
+   */
+  #endAfterRelease<T>(holding: Holding, observer: Observer<T>): Observer<T> {
+    const afterRelease = (end: () => void): void => {
+      this.#subscribed.delete(holding)
+      this.#stop(holding)
+      const roundTrip = timer(Math.ceil(holding.holder.roundTripMs), this.#scheduler)
+      const released = this.#until(() => !this.#unreleased.has(holding)).pipe(takeUntil(roundTrip))
+      inSubscriberContext(released).subscribe({ complete: end })
+    }
+    return {
+      next: (value) => observer.next(value),
+      error: (error: unknown) => afterRelease(() => observer.error(error)),
+      complete: () => afterRelease(() => observer.complete()),
+    }
   }
 
   #until(isDone: () => boolean): Observable<never> {
@@ -203,31 +295,15 @@ export class Holdings {
     )
   }
 
-  #abandon(): void {
-    const { warn, hasContact } = this.#access
-    for (const [holding, name] of this.#running) {
-      warn(
-        `the job ${JSON.stringify(name)} was still running when close() timed out, so its lock ` +
-          'is left to expire: make the job stop when its signal is aborted, even while its calls ' +
-          'wait for a group without a leader',
-      )
-      holding.unlist?.()
-      holding.holder.abandon()
-      this.#unreleased.delete(holding)
-    }
-    const { size } = this.#unreleased
-    if (size === 0 || !hasContact) return
-    warn(`closed before the group confirmed that all leases were released (${size} left to expire)`)
-  }
-
   #lock<T>(
+    kind: Kind,
     begin: Extract<Grant, { readonly type: 'lock' }>,
     waitMs: number,
     use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
     const { name } = begin
     const wait = (queued?: Subject<LeaseId>, acquired?: Subject<void>): Observable<T> =>
-      this.#hold(begin, (lease, holding, observer) => {
+      this.#hold(kind, begin, (lease, holding, observer) => {
         holding.hasLease = true
         const next = (token: number): void => {
           holding.hasLock = true
@@ -249,12 +325,13 @@ export class Holdings {
 
   /** A job's caller goes on before the release is confirmed, and may try the same lock again. */
   #untilReleased(): Observable<never> {
-    const isReleasing = (one: Holding): boolean => one.work.closed && !this.#running.has(one)
+    const isReleasing = (one: Holding): boolean => one.work.closed && !one.isRunning
     const releasing = [...this.#unreleased].filter(isReleasing)
     return this.#until(() => !releasing.some((one) => this.#unreleased.has(one)))
   }
 
   #hold<T>(
+    kind: Kind,
     begin: Grant,
     use: (lease: LeaseId, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
@@ -267,8 +344,12 @@ export class Holdings {
         this.#stop(holding)
         context.runInAsyncScope(() => subscriber.error(error))
       }
-      // A singleton keeps its lock for good, which monitoring must not take for a stuck one.
-      const signature = { ...this.#signature, ...('isSingleton' in begin && { isSingleton: true }) }
+      // The pid lets `store locks` name the node. A singleton keeps its lock for good, which
+      // monitoring must not take for a stuck one.
+      const signature = {
+        pid: this.#mailbox.pid,
+        ...(kind === 'singleton' && { isSingleton: true }),
+      }
       const holder = new LeaseHolder({
         begin,
         timers: this.#timers,
@@ -279,27 +360,35 @@ export class Holdings {
         onReleased: (error) => this.#onReleased(holding, error),
       })
       const holding: Holding = {
+        kind,
         holder,
         fail,
         work: new Subscription(),
-        isBare: false,
+        callOrder: latestCallOrder(),
         hasLease: false,
         hasLock: false,
+        isRunning: false,
+        isInterrupted: false,
       }
       this.#subscribed.add(holding)
-      if (!this.#isClosing) {
-        if (begin.type === 'lock' && 'isSingleton' in begin) {
+      if (this.#mayBegin(kind)) {
+        if (begin.type === 'lock' && kind === 'singleton') {
           const { group } = this.#access
           holding.unlist = this.#tallies?.jobs.add(begin.name, group, () => stateOf(holding))
         }
         this.#unreleased.add(holding)
         holder.start()
-      }
+      } else if (kind === 'withLock' || this.#closesByItself) fail(closedError())
       return () => {
         this.#subscribed.delete(holding)
         this.#stop(holding)
       }
     })
+  }
+
+  #mayBegin(kind: Kind): boolean {
+    if (kind === 'singleton') return this.#phase === 'open'
+    return this.#phase !== 'released' && (kind !== 'withLock' || this.#phase !== 'jobs-ended')
   }
 
   /** Counts a loss, and returns the error for the subscriber. */
@@ -320,24 +409,9 @@ export class Holdings {
 
   #stop(holding: Holding): void {
     holding.work.unsubscribe()
-    if (this.#running.has(holding)) return
+    if (holding.isRunning) return
     holding.unlist?.()
     holding.holder.release()
-  }
-
-  /** Waits for a job, and reports an error that comes too late for its subscriber. */
-  #await(job: Promise<unknown>, name: string, signal: AbortSignal): Promise<unknown> {
-    return job.catch((error: unknown) => {
-      if (!signal.aborted || (error as Error | undefined)?.name === 'AbortError') return
-      const what = `the job ${JSON.stringify(name)} failed after it was aborted`
-      this.#access.warn(`${what}: ${messageOf(error)}`)
-    })
-  }
-
-  #onSettled(holding: Holding): void {
-    this.#running.delete(holding)
-    if (holding.work.closed) this.#stop(holding)
-    this.#progress.next()
   }
 
   #onReleased(holding: Holding, error: unknown): void {
@@ -348,6 +422,13 @@ export class Holdings {
     this.#unreleased.delete(holding)
     this.#progress.next()
   }
+}
+
+function doing(work: () => void): Observable<never> {
+  return defer(() => {
+    work()
+    return EMPTY
+  })
 }
 
 function stateOf({ hasLease, hasLock, work }: Holding): JobState {

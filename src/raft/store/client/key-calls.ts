@@ -106,6 +106,8 @@ export interface KeySetup extends ClientSetup, WriteSetup {
   /** The prefixes of the views whose schema has caused a warning of `update`. */
   readonly lossyViews: Map<string, true>
   readonly guard: LateGuard
+  /** The guard of a public write, which a close waits for. */
+  readonly writeGuard: LateGuard
   readonly meterOf: MeterOf
   /** Counts a stored value that does not match the schema. */
   readonly onInvalid: () => void
@@ -164,17 +166,21 @@ export class KeyCalls implements StoreView {
         const { revision, deleted = 0 } = (result as TransactResult | null) ?? unsupported()
         return { revision, deleted }
       }),
-      this.#setup.guard,
+      this.#setup.writeGuard,
       (source) => mapInSubscriberContext(source, identity, this.#setup.meterOf('deletePrefix')),
       (source) => marked('store.deletePrefix', source),
     )
   }
 
   #deleteInParts(fullName: string): ReturnType<StoreView['deletePrefix']> {
-    const { access, guard, prefix } = this.#setup
+    const { access, guard, writeGuard, prefix } = this.#setup
     const remove = (keys: readonly string[]): Observable<Written> =>
-      this.#write('transact', { then: keys.map((key) => ({ delete: key.slice(prefix.length) })) })
-    return inSubscriberContext(guard(deleteInParts(access, fullName, remove)))
+      this.#write(
+        'transact',
+        { then: keys.map((key) => ({ delete: key.slice(prefix.length) })) },
+        guard,
+      )
+    return inSubscriberContext(writeGuard(deleteInParts(access, fullName, remove)))
   }
 
   /** A JavaScript caller's `lease` or `ttlMs` is honoured in either object. */
@@ -213,7 +219,11 @@ export class KeyCalls implements StoreView {
       const then = [
         { put: key, value, ...(lease === undefined ? { ttlMs } : { lease: { lease } }) },
       ]
-      const result = this.#write('update', { if: [{ key, ifRevision: revision }], then })
+      const result = this.#write(
+        'update',
+        { if: [{ key, ifRevision: revision }], then },
+        this.#setup.guard,
+      )
       return (written = result.pipe(map((outcome) => ({ ...outcome, value }))))
     }
     const attempt = inSubscriberContext(
@@ -240,7 +250,10 @@ export class KeyCalls implements StoreView {
       take(1),
       map(({ value, revision }) => ({ value, revision })),
     )
-    return awaitable('store.update', this.#setup.guard(inSubscriberContext(turns.take(full, loop))))
+    return awaitable(
+      'store.update',
+      this.#setup.writeGuard(inSubscriberContext(turns.take(full, loop))),
+    )
   }
 
   /** @returns warns if the new value of an `update` lacks what the schema has taken from the old one */
@@ -373,8 +386,12 @@ export class KeyCalls implements StoreView {
     }).pipe(retryAfter('REVISION_COMPACTED'), this.#setup.guard)
   }
 
-  #write(call: string, transaction: Transaction): Observable<TransactionResult> {
-    const { access, guard, maxPending } = this.#setup
+  #write(
+    call: string,
+    transaction: Transaction,
+    guard: LateGuard = this.#setup.writeGuard,
+  ): Observable<TransactionResult> {
+    const { access, maxPending } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
     const written =
       command.then.some(expires) || command.else.some(expires)

@@ -3,6 +3,7 @@ import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { isUsable } from '../../../common/model/peer.ts'
+import { hasFailed } from '../../replication/members/out-of-contact.ts'
 
 /** A member that has failed is no alternative to a stale one for this long. */
 const SUSPECT_MS = 3_000
@@ -61,6 +62,19 @@ export class MemberList {
   /** Returns whether a connected voter has not failed lately. */
   hasAlternative(nowMs: number): boolean {
     return this.#voters.some((pid) => this.isUp(pid) && this.#failedMs(pid) < nowMs - SUSPECT_MS)
+  }
+
+  /**
+   * Returns false if the links to half of the voters have failed, or if every member is out of
+   * reach or has failed to serve this client since that time.
+   */
+  mayHaveMajority(sinceMs: number): boolean {
+    const { links, peers } = this.#mailbox
+    const isDown = (pid: Pid): boolean => hasFailed(links.value.get(pid))
+    const down = this.#voters.filter(isDown).length
+    const mayServe = (pid: Pid): boolean =>
+      peers.value.has(pid) && !isDown(pid) && this.#failedMs(pid) < sinceMs
+    return (down === 0 || 2 * down < this.#voters.length) && this.all.some(mayServe)
   }
 
   /** Says for each member why it does not serve this client. */

@@ -52,6 +52,7 @@ export class RemoteAccess implements StoreAccess {
   readonly ended: Observable<never>
   readonly group: string
   readonly repaired: Observable<unknown>
+  readonly outOfContact: Observable<unknown>
   hasContact = false
   readonly #scheduler: SchedulerLike
   readonly #requests: GroupRequests
@@ -76,6 +77,7 @@ export class RemoteAccess implements StoreAccess {
         this.#requests.ask({ type: 'propose', ...proposal }, 'leader').pipe(map(outcomeOf)),
     })
     this.group = options.group
+    this.outOfContact = this.#requests.outOfContact
     this.repaired = this.#requests.repaired
     this.warn = this.#requests.warn
     this.ended = this.#requests.ended
@@ -138,6 +140,14 @@ export class RemoteAccess implements StoreAccess {
         next: (parts.at(-1) as ChangeBatch).next,
       })),
     )
+  }
+
+  untilAnswered(): Observable<never> {
+    return this.#proposer.untilAnswered()
+  }
+
+  stopJobs(): Observable<never> {
+    return EMPTY
   }
 
   handOver(): Observable<never> {

@@ -32,6 +32,8 @@ export interface StoreAccess {
   readonly version: number
   /** False while no command can have reached the group. */
   readonly hasContact: boolean
+  /** Emits when no majority of the group is known to be within reach, or at once if that is so. */
+  readonly outOfContact: Observable<unknown>
   /** Errors with the reason when the access has ended. */
   readonly ended: Observable<never>
   /** Emits when a replica that was read is being repaired: what was read before may be wrong. */
@@ -49,6 +51,10 @@ export interface StoreAccess {
    * @param wait whether to wait for a change if there is none yet
    */
   changes(prefixes: readonly string[], first: Revision, wait: boolean): Observable<ChangeBatch>
+  /** Completes once the writes that have been proposed so far have ended. */
+  untilAnswered(): Observable<never>
+  /** Stops the jobs of `whileLeader` on the store's replica, and completes when they have ended. */
+  stopJobs(): Observable<never>
   /** Completes once the group can carry on without this node. */
   handOver(): Observable<unknown>
   /** Closes at subscription, and completes when that is done. */

@@ -14,8 +14,6 @@ import {
   Subscription,
   concat,
   defer,
-  takeUntil,
-  timer,
 } from 'rxjs'
 import type { HeldLock, JobLock, Lease, Store, StoreView } from './store.ts'
 import { KeyCalls, type KeySetup } from './key-calls.ts'
@@ -24,7 +22,6 @@ import { fullKey, fullPrefix, warnOncePerOption } from './write-command.ts'
 import type { AnySchema } from '../../../common/ports/schema.ts'
 import { ChangeFeed } from './change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
-import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
 import { Holdings } from './holdings.ts'
 import { KeyTurns } from './key-turns.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
@@ -38,6 +35,9 @@ import { servicesOf } from '../../../common/ports/node-services.ts'
 import { inSubscriberContext } from '../../../common/runtime/subscriber-context.ts'
 import { marked, markedProperty } from '../../../common/runtime/awaited-calls.ts'
 import { ExpiringWrites } from './expiring-writes.ts'
+import { pendingWrites } from './pending-writes.ts'
+import { workWithin } from '../../../common/handlers/run-job.ts'
+import type { RunningWork } from '../../../common/ports/running-work.ts'
 
 const JOB_TTL_MS = 5_000
 const TTL_OPTIONS = { ttlMs: numberFrom({ min: 1 }) }
@@ -53,12 +53,9 @@ export class StoreClient extends KeyCalls implements Store {
   readonly #setup: KeySetup
   readonly #holdings: Holdings
   readonly #holdingGuard: LateGuard
-  readonly #pid: Mailbox['pid'] | undefined
-  readonly #closeTimeoutMs: number
-  readonly #closing = new AsyncSubject<void>()
+  readonly #work: RunningWork
   /** What ties the handle to its node. */
   readonly #subscriptions = new Subscription()
-  #released: AsyncSubject<unknown> | undefined
   #closed: Promise<void> | undefined
 
   constructor(
@@ -68,8 +65,11 @@ export class StoreClient extends KeyCalls implements Store {
   ) {
     const shared = { feed: new ChangeFeed(access), gate: new WriteGate(), turns: new KeyTurns() }
     const services = servicesOf(mailbox)
+    const guard = lateGuard(services?.late, () => this.#subscriptions.closed)
+    const writes = pendingWrites(access, guard)
     const setup = {
-      guard: lateGuard(services?.late, () => this.#subscriptions.closed),
+      guard,
+      writeGuard: writes.guard,
       ...options,
       ...shared,
       expiring: new ExpiringWrites(access, shared.gate, options.scheduler),
@@ -81,20 +81,20 @@ export class StoreClient extends KeyCalls implements Store {
       onIgnored: warnOncePerOption(access.warn),
     }
     super(setup)
-    this.#holdingGuard = lateGuard(services?.late, () => this.#released !== undefined)
+    const work = (this.#work = workWithin(mailbox, options.scheduler))
+    this.#holdingGuard = lateGuard(services?.late, () => this.#holdings.isClosing)
     this.#setup = setup
-    this.#pid = mailbox.pid
-    this.#holdings = new Holdings(access, setup.gate, setup.scheduler, mailbox)
-    this.#closeTimeoutMs = (services?.limits ?? DEFAULT_LIMITS).closeTimeoutMs
-    this.closing = markedProperty(
-      'store.closing',
-      this.#holdingGuard(inSubscriberContext(this.#closing)),
-    )
+    // Its subscribers leave before a job is aborted, and so before any error.
+    const closing = new AsyncSubject<void>()
+    work.stopping.subscribe(closing)
+    this.closing = markedProperty('store.closing', this.#holdingGuard(inSubscriberContext(closing)))
+    this.#holdings = new Holdings({ access, gate: setup.gate, mailbox, work })
     this.#subscriptions.add(
       access.ended.subscribe({ error: (error) => this.#holdings.fail(error) }),
     )
-    this.#subscriptions.add(services?.holdClose(defer(() => this.#release())))
-    this.#subscriptions.add(mailbox.closed.subscribe(() => this.#announceClosing()))
+    this.#subscriptions.add(work.add({ stage: 'jobs', finish: defer(() => access.stopJobs()) }))
+    this.#subscriptions.add(work.add(writes.work))
+    this.#subscriptions.add(mailbox.closed.subscribe(() => work.stop()))
     this.#subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#end().subscribe()))
   }
 
@@ -146,14 +146,13 @@ export class StoreClient extends KeyCalls implements Store {
   }
 
   close(): Promise<void> {
-    this.#announceClosing()
-    this.#holdings.fail(closedError())
-    return (this.#closed ??= promiseOf(
-      concat(
-        this.#release(),
-        defer(() => this.#end()),
-      ),
-    ))
+    this.#work.stop()
+    this.#holdings.closeByItself()
+    const closed = concat(
+      this.#work.close(),
+      defer(() => this.#end()),
+    )
+    return (this.#closed ??= promiseOf(closed))
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -166,21 +165,6 @@ export class StoreClient extends KeyCalls implements Store {
     checkOptions(call, options, { optional: { ...TTL_OPTIONS, ...(!isSingleton && WAIT_OPTIONS) } })
     const { ttlMs = JOB_TTL_MS, waitMs } = options
     return this.#holdingGuard(this.#holdings.job(name, ttlMs, job, isSingleton, waitMs))
-  }
-
-  #announceClosing(): void {
-    this.#closing.next()
-    this.#closing.complete()
-  }
-
-  /** Starts the release once, for both the store's `close` and the node's. */
-  #release(): Observable<unknown> {
-    if (this.#released !== undefined) return this.#released
-    this.#released = new AsyncSubject()
-    this.#announceClosing()
-    const deadline = timer(this.#closeTimeoutMs, this.#setup.scheduler)
-    this.#holdings.release(this.#pid).pipe(takeUntil(deadline)).subscribe(this.#released)
-    return this.#released
   }
 
   #end(): Observable<unknown> {

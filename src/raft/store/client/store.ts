@@ -294,8 +294,9 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
 export interface Store<Value = unknown, Input = Value>
   extends StoreCalls<Value, Input>, StoreView<Value, Input>, AsyncDisposable {
   /**
-   * Aborts jobs, releases leases and locks, and ends every subscription with `CLOSED`. It waits for
-   * async jobs for up to the node's `closeTimeoutMs`. The node stays open.
+   * Aborts jobs, waits for them and for the writes that have begun, releases leases and locks, and
+   * ends every subscription with `CLOSED`. It waits for up to the node's `closeTimeoutMs`. The node
+   * stays open.
    */
   close(): Promise<void>
   /**
@@ -330,7 +331,8 @@ export interface Store<Value = unknown, Input = Value>
    * await store.withLock('migrate', async ({ token, signal }) => migrate(token, signal))
    * ```
    *
-   * It errors with the job's error, `LOCK_LOST` or `CLOSED`. Locks are not reentrant.
+   * It errors with the job's error or `LOCK_LOST`. If a close has aborted its signal, it errors with
+   * `CLOSED` once the job has settled. Locks are not reentrant.
    *
    * @param options.ttlMs how long the lock outlives a dead process. Default: 5,000
    * @param options.waitMs how long to wait for the lock before erroring with `LOCK_BUSY`; 0 only

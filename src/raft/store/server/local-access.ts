@@ -55,6 +55,7 @@ export class LocalAccess implements StoreAccess {
   readonly warn: Warn
   readonly ended: Observable<never>
   readonly repaired: Observable<unknown>
+  readonly outOfContact: Observable<unknown>
   readonly #replica: StoreReplica
   readonly #source: ChangeSource
   readonly #scheduler: SchedulerLike
@@ -68,6 +69,7 @@ export class LocalAccess implements StoreAccess {
     this.#source = source
     this.#scheduler = scheduler
     this.ended = concat(replica.status.pipe(ignoreElements()), throwError(closedError))
+    this.outOfContact = replica.outOfContact
     this.repaired = replica.repairs.pipe(skip(1))
     const removed = replica.standing.pipe(
       filter((standing) => standing === 'removed'),
@@ -117,6 +119,14 @@ export class LocalAccess implements StoreAccess {
       take(1),
       map(() => this.#source.read(prefixes, first, () => true)),
     )
+  }
+
+  untilAnswered(): Observable<never> {
+    return this.#replica.untilAnswered()
+  }
+
+  stopJobs(): Observable<never> {
+    return this.#replica.jobs.close()
   }
 
   handOver(): Observable<unknown> {

@@ -23,7 +23,7 @@ import { StoreServer } from './store-server.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { serveStore } from './serve-store.ts'
-import { servicesOf } from '../../../common/ports/node-services.ts'
+import { mailboxOfGroup, servicesOf } from '../../../common/ports/node-services.ts'
 import { storeUpkeep } from './store-upkeep.ts'
 import { warnerOf } from '../client/store-access.ts'
 import { NEARLY_FULL } from '../../replication/admin/report.ts'
@@ -64,6 +64,7 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
 /** Opens a store, with or without a schema. */
 export function openStore(mailbox: GroupMailbox, options: StoreOptions): ReplicatedStore {
   checkArgument('openStore', 'mailbox', mailbox, A_MAILBOX)
+  mailbox = mailboxOfGroup(mailbox)
   checkArgument('openStore', 'options', options, AN_OBJECT)
   const { maxValueBytes, schema, maxStoreBytes, maxLeaseMs, ...replicaOptions } = options
   const own = { maxValueBytes, schema, maxStoreBytes, maxLeaseMs }

@@ -1,18 +1,15 @@
 /** The creation function `onOneNode`. */
 import {
   BehaviorSubject,
-  Observable,
+  type Observable,
   type ObservableInput,
   type Subscriber,
   Subscription,
   concat,
   defer,
-  from,
-  isObservable,
   repeat,
   timer,
 } from 'rxjs'
-import { messageOf } from '../../../common/base/thrown-text.ts'
 import { A_FUNCTION, checkArgument } from '../../../common/model/check-arguments.ts'
 import { A_TEXT } from '../../../common/handlers/service-rules.ts'
 import type { JobState } from '../../../common/ports/job-subscribers.ts'
@@ -23,7 +20,7 @@ import { type Flow, flowOf } from '../flow.ts'
 import { type PresenceUpdate, presence, track } from '../track.ts'
 import { JobQueue, PLACES, type Place } from './job-queue.ts'
 import { marked } from '../../../common/runtime/awaited-calls.ts'
-import { checkJobResult } from '../../../common/handlers/failure-reports.ts'
+import { STOP_ADVICE, runJob } from '../../../common/handlers/run-job.ts'
 
 /** On NATS nothing confirms a presence entry, so a node waits for those that are on their way. */
 const BUS_SETTLE_MS = 1_000
@@ -76,6 +73,7 @@ type Job<T> = Parameters<typeof onOneNode<T>>[2]
 /** One subscription: takes a place in the queue, and runs the job while it is its turn. */
 class Candidate<T> {
   readonly #node: Mailbox<unknown, never>
+  readonly #services: NodeServices
   readonly #flow: Flow
   readonly #name: string
   readonly #job: Job<T>
@@ -100,6 +98,7 @@ class Candidate<T> {
     subscriber: Subscriber<T>,
   ) {
     this.#node = node
+    this.#services = servicesOf(node) as NodeServices
     this.#flow = flow
     this.#name = name
     this.#job = job
@@ -108,14 +107,10 @@ class Candidate<T> {
 
   start(): void {
     const subscriber = this.#subscriber
-    const jobs = servicesOf(this.#node)?.tallies?.jobs
+    const jobs = this.#services.tallies?.jobs
     this.#entry.add(jobs?.add(this.#name, '', () => this.#state()))
     subscriber.add(() => this.#leave())
-    const closing = new Observable<never>((hold) => {
-      this.#leave()
-      hold.complete()
-    })
-    subscriber.add((servicesOf(this.#node) as NodeServices).holdClose(closing))
+    subscriber.add(this.#services.work.stopping.subscribe(() => this.#leave()))
     subscriber.add(
       presence(this.#node, PLACES, { key: this.#name }).subscribe({
         next: (update) => this.#onUpdate(update),
@@ -169,55 +164,29 @@ class Candidate<T> {
   }
 
   #runJob(place: BehaviorSubject<Place>): void {
-    const subscriber = this.#subscriber
-    const controller = new AbortController()
-    const { signal } = controller
-    const run = (this.#run = new Subscription(() => controller.abort()))
-    const release = this.#flow.jobs.add(this.#name)
-    const countEnd = servicesOf(this.#node)?.tallies?.startJob(this.#name)
-    const onEnded = (): void => {
-      countEnd?.(isReported)
-      this.#run = undefined
-      if (this.#isLeaving) this.#entry.unsubscribe()
-      else place.next({ ...place.value, isRunning: false, ranMs: {} })
-      release()
-    }
-    this.#startedMs = this.#flow.mesh.environment.monotonicMs()
+    const { environment } = this.#flow.mesh
+    const { tallies, work } = this.#services
+    const name = this.#name
+    const run = (this.#run = new Subscription())
+    const countEnd = tallies?.startJob(name)
+    this.#startedMs = environment.monotonicMs()
     place.next({ ...place.value, isRunning: true })
-    let promise: Promise<T> | undefined
-    let isReported = false
-    const values = defer(() => {
-      const result = this.#job({ signal })
-      const isAsync = !isObservable(result) && typeof Object(result).then === 'function'
-      if (isAsync) promise = Promise.resolve(result as PromiseLike<T>)
-      return from(promise ?? result)
-    })
-    run.add(
-      values.subscribe({
-        next: (value) => {
-          if (promise) checkJobResult(this.#node, `the job ${JSON.stringify(this.#name)}`, value)
-          if (!signal.aborted) subscriber.next(value)
-        },
-        error: (error: unknown) => {
-          isReported = !signal.aborted
-          if (isReported) subscriber.error(error)
-        },
-        complete: () => signal.aborted || subscriber.complete(),
-      }),
-    )
-    run.add(() => {
-      if (promise === undefined) return onEnded()
-      void promise.then(onEnded, (error: unknown) => {
-        if (!isReported) this.#warnOfLateError(error)
-        onEnded()
-      })
-    })
-  }
-
-  #warnOfLateError(error: unknown): void {
-    if ((error as Error | undefined)?.name === 'AbortError') return
-    const what = `the job ${JSON.stringify(this.#name)} failed after it was aborted`
-    this.#flow.mesh.environment.warn?.(`${what}: ${messageOf(error)}`)
+    const job = {
+      mailbox: this.#node,
+      work,
+      key: `onOneNode ${name}`,
+      what: `the job ${JSON.stringify(name)}`,
+      ifAbandoned: `and another node may now start it: ${STOP_ADVICE}`,
+      warn: environment.warn,
+      start: (signal: AbortSignal) => this.#job({ signal }),
+      onEnded: (hasFailed: boolean) => {
+        countEnd?.(hasFailed)
+        this.#run = undefined
+        if (this.#isLeaving) this.#entry.unsubscribe()
+        else place.next({ ...place.value, isRunning: false, ranMs: {} })
+      },
+    }
+    runJob(job, run, this.#subscriber)
   }
 
   #leave(): void {

@@ -97,10 +97,23 @@ export class Providers implements Feature {
 
   /** Whether `close` would wait for a handler. */
   get hasCallsToDrain(): boolean {
-    if (this.#draining.size > 0) return true
-    return [...this.#all].some(
-      ({ service, streams }) => service.id.kind === 'request' && streams.size > 0,
-    )
+    return this.#drained().length > 0
+  }
+
+  /** The number of calls for each service that `close` waits for. */
+  get undrained(): string[] {
+    const textOf = ({ service }: Provider): string =>
+      `${service.slots.running} for ${quoteService(service.id)}`
+    return this.#drained().map(textOf)
+  }
+
+  /** The `CallContext.order` of the oldest call that `close` waits for, or Infinity. */
+  get oldestToDrain(): number {
+    const contexts = this.#drained().flatMap((provider) => [
+      ...[...provider.streams].map(({ context }) => context),
+      ...(this.#draining.has(provider) ? (provider.service.slots.ofInbox?.values() ?? []) : []),
+    ])
+    return contexts.reduce((oldest, { order }) => Math.min(oldest, order), Infinity)
   }
 
   /** Returns whether a request is handled on a channel, or with '' on the node itself. */
@@ -180,14 +193,9 @@ export class Providers implements Feature {
 
   /** Names the handlers that `close` has waited for in vain. */
   warnOfUndrained(): void {
-    const isLeft = (one: Provider): boolean =>
-      this.#draining.has(one) || [...one.streams].some((stream) => this.#awaited.has(stream))
-    const left = [...this.#all].filter(isLeft)
-    if (left.length === 0) return
+    const calls = this.undrained.join(', ')
+    if (calls === '') return
     const { pid, environment } = this.#mesh
-    const calls = left
-      .map(({ service }) => `${service.slots.running} for ${quoteService(service.id)}`)
-      .join(', ')
     const advice = 'raise closeTimeoutMs, or end the calls when the node starts closing'
     environment.warn?.(`node ${pid} closed while calls were still running (${calls}): ${advice}`)
   }
@@ -267,10 +275,10 @@ export class Providers implements Feature {
       yield [`services called by ${pid}`, counts.size]
     }
     for (const { service, streams } of this.#all) {
-      const { running, ofInbox = 0, abandoned = 0, line } = service.slots
+      const { running, ofInbox, abandoned = 0, line } = service.slots
       yield [`turns of ${service.id.wire}`, line?.unaccounted ?? 0]
       if (streams.size > 0) continue
-      yield [`slots of ${service.id.wire}`, running - ofInbox]
+      yield [`slots of ${service.id.wire}`, running - (ofInbox?.size ?? 0)]
       yield [`abandoned calls of ${service.id.wire}`, abandoned]
     }
   }
@@ -279,6 +287,12 @@ export class Providers implements Feature {
   *violations(): Iterable<string> {
     yield* this.#starts.violations()
     for (const { limited } of this.#all) yield* limited?.starts.violations() ?? []
+  }
+
+  #drained(): Provider[] {
+    const hasRequests = ({ service, streams }: Provider): boolean =>
+      service.id.kind === 'request' && streams.size > 0
+    return [...this.#all].filter((one) => this.#draining.has(one) || hasRequests(one))
   }
 
   #refuses(name: string): boolean {

@@ -15,8 +15,8 @@ export interface CallSlots {
   abandoned?: number
   /** How long such a call keeps its slot. Undefined: until it settles, with a warning. */
   readonly abandonAfterMs?: number | undefined
-  /** How many are requests of the inbox, and how many of those go on after a reply. */
-  readonly ofInbox?: number
+  /** The requests of the inbox, and how many of those go on after a reply. */
+  readonly ofInbox?: ReadonlyMap<unknown, { readonly order: number }>
   replied?: number
   readonly onRefused?: () => void
   /** Both are set while a provider serves with these slots. */

@@ -207,3 +207,27 @@ describe.each([1, 5])('waitMs at node %i', (pid) => {
     }),
   )
 })
+
+it.each([2, 5])('a lock is free for every node once the withLock of node %i has ended', (pid) =>
+  withGroup({}, (group) => {
+    group.world.inject('delay 1..20ms')
+    const trier = group.leader
+    for (let round = 0; round < 20; round++) {
+      const held = group.record(pid, (store) => store.withLock('l', () => of(round)))
+      while (!held.hasEnded) group.world.run(1)
+      const tried = group.record(trier, (store) => store.withLock('l', () => of(1), { waitMs: 0 }))
+      group.until('the try', () => tried.hasEnded)
+      expect(tried.error).toBeUndefined()
+    }
+  }),
+)
+
+it('a withLock waits no longer than a round trip for a group that does not confirm its release', () =>
+  withGroup({}, (group) => {
+    group.call(5, (store) => store.put('a', 1))
+    const held = group.record(5, (store) => store.withLock('l', () => concat(of(1), timer(100))))
+    group.first(held)
+    group.world.partition([5], [1, 2, 3])
+    group.world.run(110)
+    expect([held.hasEnded, held.error]).toEqual([true, undefined])
+  }))

@@ -1,0 +1,167 @@
+/** Runs the jobs of `onOneNode`, `singleton`, `withLock` and `whileLeader`. */
+import {
+  Observable,
+  type ObservableInput,
+  type Observer,
+  Subscription,
+  defer,
+  forkJoin,
+  isObservable,
+  race,
+  takeUntil,
+  tap,
+  timer,
+} from 'rxjs'
+import { isPromiseLike } from '../base/fields.ts'
+import { messageOf, textProperty } from '../base/thrown-text.ts'
+import { isClusterError } from '../model/cluster-error.ts'
+import { DEFAULT_LIMITS } from '../model/limits.ts'
+import { servicesBehind } from '../ports/node-services.ts'
+import { RunningWork } from '../ports/running-work.ts'
+import { inSubscriberContext } from '../runtime/subscriber-context.ts'
+import { defaultScheduler } from '../runtime/system.ts'
+import { checkJobResult } from './failure-reports.ts'
+
+export const STOP_ADVICE = 'make the job stop when its signal is aborted'
+
+/** The runs that were aborted and have not settled, by their node's list and their key. */
+const STOPPING = new WeakMap<RunningWork, Map<string, Set<Subscription>>>()
+
+/** One run of a job. */
+export interface Job<T> {
+  readonly mailbox: object
+  readonly work: RunningWork
+  /** Runs with equal keys succeed each other. */
+  readonly key: string
+  /** Names it in a sentence, such as `the job "mail"`. */
+  readonly what: string
+  /** Whether it has begun during the close. */
+  readonly isLate?: boolean
+  /** Whether its promise may resolve with anything, because that is a result for the caller. */
+  readonly hasResult?: boolean
+  /** What follows if a close gives up on it, and what to do, as the rest of a sentence. */
+  readonly ifAbandoned: string
+  readonly warn: ((message: string) => void) | undefined
+  start(signal: AbortSignal): ObservableInput<T>
+  /** Called once, when it has been stopped and its promise has settled. */
+  onEnded(hasFailed: boolean): void
+  onAbandoned?(): void
+}
+
+/** Returns a list for a store or a replica, within that of its node if it has one. */
+export function workWithin(mailbox: object, scheduler = defaultScheduler): RunningWork {
+  const parent = servicesBehind(mailbox)?.work
+  const timeoutMs = parent?.limit.timeoutMs ?? DEFAULT_LIMITS.closeTimeoutMs
+  return new RunningWork({ scheduler, timeoutMs }, parent)
+}
+
+/**
+ * Runs a job until `run` is unsubscribed, which aborts its signal. The observer hears nothing after
+ * that. The job starts once its predecessors on this node have settled, and a close waits for it.
+ */
+export function runJob<T>(job: Job<T>, run: Subscription, observer: Observer<T>): void {
+  const { mailbox, work, what, warn } = job
+  const controller = new AbortController()
+  const listed = work.add({
+    stage: job.isLate === true ? 'late-jobs' : 'jobs',
+    awaited: () => [`${what} to end`],
+    onTimeout: () => {
+      warn?.(`${what} was still running when close() timed out, ${job.ifAbandoned}`)
+      job.onAbandoned?.()
+    },
+  })
+  let hasFailed = false
+  // The job may unsubscribe, or close its node, before it returns its promise.
+  let isPending = false
+  const ended = new Subscription(() => job.onEnded(hasFailed))
+  ended.add(listed)
+  const settle = (): void => {
+    isPending = false
+    if (run.closed) ended.unsubscribe()
+  }
+  const fromPromise = (promise: Promise<T>): Observable<T> =>
+    new Observable((subscriber) => {
+      const onValue = (value: T): void => {
+        if (job.hasResult !== true && !run.closed) checkJobResult(mailbox, what, value)
+        settle()
+        subscriber.next(value)
+        subscriber.complete()
+      }
+      const onError = (error: unknown): void => {
+        if (run.closed && !isAbort(error))
+          warn?.(`${what} failed after it was aborted: ${messageOf(error)}`)
+        settle()
+        subscriber.error(error)
+      }
+      promise.then(onValue, onError)
+    })
+  const values = defer(() => {
+    let promise: Promise<T> | undefined
+    isPending = true
+    try {
+      const result = job.start(controller.signal)
+      if (isObservable(result) || !isPromiseLike(result)) return result
+      return fromPromise((promise = Promise.resolve(result)))
+    } finally {
+      if (promise === undefined) settle()
+    }
+  })
+  run.add(() => {
+    if (isPending) listAsStopping(job, ended)
+    controller.abort()
+  })
+  const start = (): void =>
+    void values.pipe(takeUntil(untilClosed(run))).subscribe({
+      next: (value) => observer.next(value),
+      error: (error: unknown) => {
+        const expected = servicesBehind(mailbox)?.tallies?.expected
+        hasFailed = expected?.has(textProperty(error, 'code') ?? 'HANDLER_FAILED') !== true
+        if (!run.closed) observer.error(error)
+      },
+      complete: () => run.closed || observer.complete(),
+    })
+  const predecessors = untilPredecessorsEnd(job)
+  if (predecessors !== undefined) run.add(predecessors.subscribe(start))
+  else if (!run.closed) start()
+  run.add(() => isPending || ended.unsubscribe())
+}
+
+/** Such an error only passes the abort on, as that of a nested `withLock` does. */
+function isAbort(error: unknown): boolean {
+  const cause = isClusterError(error, 'CLOSED') ? error.cause : error
+  return textProperty(cause, 'name') === 'AbortError'
+}
+
+function untilClosed(subscription: Subscription): Observable<void> {
+  return new Observable((subscriber) =>
+    subscription.add(() => {
+      subscriber.next()
+      subscriber.complete()
+    }),
+  )
+}
+
+function listAsStopping({ work, key }: Job<unknown>, ended: Subscription): void {
+  const node = work.parent ?? work
+  const byKey = STOPPING.get(node) ?? new Map<string, Set<Subscription>>()
+  const runs = byKey.get(key) ?? new Set()
+  STOPPING.set(node, byKey.set(key, runs.add(ended)))
+  ended.add(() => runs.delete(ended) && runs.size === 0 && byKey.delete(key))
+}
+
+/** Returns undefined if there are none. A run that ignores its signal is waited for only once. */
+function untilPredecessorsEnd(job: Job<unknown>): Observable<unknown> | undefined {
+  const { work, key, what, warn } = job
+  const runs = STOPPING.get(work.parent ?? work)?.get(key)
+  if (runs === undefined || runs.size === 0) return undefined
+  const { timeoutMs, scheduler } = work.limit
+  const giveUp = (): void => {
+    runs.clear()
+    warn?.(
+      `${what} starts again, although its last run has not ended within ${timeoutMs} ms ` +
+        `(closeTimeoutMs): ${STOP_ADVICE}`,
+    )
+  }
+  const limit = timer(timeoutMs, scheduler).pipe(tap(giveUp))
+  return inSubscriberContext(race(forkJoin([...runs].map(untilClosed)), limit))
+}

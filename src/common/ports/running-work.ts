@@ -1,0 +1,148 @@
+/**
+ * The work that `close` waits for, and the one order in which it ends:
+ *
+ *     stopping ─► handlers ─► jobs ─► late jobs ─► writes ─► releases ─► links
+ *
+ * A stage begins when all earlier ones are empty, so each piece of work can still use whatever
+ * ends after it. Late jobs are those that handlers and jobs have begun during the close. A store
+ * or a replica has a list within its node's, so that it can also close by itself.
+ */
+import { AsyncSubject, type Observable, type SchedulerLike, Subscription, finalize } from 'rxjs'
+
+const STAGES = ['handlers', 'jobs', 'late-jobs', 'writes', 'releases'] as const
+
+/** Something that a close waits for. */
+export interface Work {
+  readonly stage: (typeof STAGES)[number]
+  /** Returns what is running at present, each as the rest of "close waits for …". */
+  readonly awaited?: () => readonly string[]
+  /**
+   * Subscribed to when the stage begins, or at the timeout, and the work ends with it. Without it,
+   * the work ends when its entry is unsubscribed.
+   */
+  readonly finish?: Observable<unknown>
+  readonly onTimeout?: () => void
+}
+
+/** How long a close may take. */
+export interface CloseLimit {
+  readonly scheduler: SchedulerLike
+  readonly timeoutMs: number
+}
+
+interface Entry {
+  readonly work: Work
+  readonly subscription: Subscription
+  hasBegun: boolean
+}
+
+/** The running work of a node, a store handle or a replica. */
+export class RunningWork {
+  /** Emits when this list or its parent begins to close. Jobs abort then. */
+  readonly stopping = new AsyncSubject<void>()
+  readonly limit: CloseLimit
+  readonly parent: RunningWork | undefined
+  readonly #entries = STAGES.map(() => new Set<Entry>())
+  readonly #link: Subscription | undefined
+  /** The index of the latest stage that has begun. */
+  #stage = -1
+  #onIdle: (() => void) | undefined
+  #closed: AsyncSubject<never> | undefined
+
+  constructor(limit: CloseLimit, parent?: RunningWork) {
+    this.limit = limit
+    this.parent = parent
+    this.#link = parent?.stopping.subscribe(this.stopping)
+  }
+
+  /** What is running at present. */
+  get awaited(): string[] {
+    const all = this.#entries.flatMap((entries) => [...entries])
+    return [...new Set(all.flatMap(({ work }) => work.awaited?.() ?? []))]
+  }
+
+  /** Whether the last stage has begun, so that no handler, job or write is waited for. */
+  get isReleasing(): boolean {
+    return this.#stage === STAGES.length - 1
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.every(({ size }) => size === 0)
+  }
+
+  /** @returns removes the work */
+  add(work: Work): Subscription {
+    const stage = STAGES.indexOf(work.stage)
+    const lists = this.parent === undefined ? [this] : [this, this.parent]
+    const entry: Entry = { work, subscription: new Subscription(), hasBegun: false }
+    for (const list of lists) list.#entries[stage]?.add(entry)
+    if (lists.some((list) => list.#stage >= stage)) begin(entry)
+    entry.subscription.add(() => {
+      for (const list of lists) list.#entries[stage]?.delete(entry)
+      for (const list of lists) list.#advance()
+    })
+    return entry.subscription
+  }
+
+  /** Tells the jobs to stop. */
+  stop(): void {
+    this.#link?.unsubscribe()
+    this.stopping.next()
+    this.stopping.complete()
+  }
+
+  /** Goes through the stages, and then calls `onIdle` whenever the list has become empty. */
+  finish(onIdle: () => void): void {
+    this.#onIdle = onIdle
+    this.#begin(0)
+  }
+
+  /** Gives up on all work: the time is over. */
+  abandon(): void {
+    this.#onIdle = undefined
+    this.#stage = STAGES.length - 1
+    const all = this.#entries.flatMap((entries) => [...entries])
+    // First, because the end of one piece of work may end another.
+    for (const { work } of all) work.onTimeout?.()
+    for (const entry of all) {
+      begin(entry)
+      entry.subscription.unsubscribe()
+    }
+  }
+
+  /** Stops and finishes within the limit. Every call returns the same Observable. */
+  close(): Observable<never> {
+    if (this.#closed !== undefined) return this.#closed
+    const closed = (this.#closed = new AsyncSubject<never>())
+    const timer = this.limit.scheduler.schedule(() => {
+      this.abandon()
+      closed.complete()
+    }, this.limit.timeoutMs)
+    this.stop()
+    this.finish(() => {
+      timer.unsubscribe()
+      closed.complete()
+    })
+    return closed
+  }
+
+  #begin(stage: number): void {
+    this.#stage = stage
+    for (const entry of [...(this.#entries[stage] ?? [])]) begin(entry)
+    if (this.#stage === stage) this.#advance()
+  }
+
+  #advance(): void {
+    if (this.#onIdle === undefined) return
+    if (this.#entries.some(({ size }, stage) => size > 0 && stage <= this.#stage)) return
+    if (this.isReleasing) this.#onIdle()
+    else this.#begin(this.#stage + 1)
+  }
+}
+
+function begin(entry: Entry): void {
+  const { work, subscription, hasBegun } = entry
+  entry.hasBegun = true
+  if (hasBegun || subscription.closed) return
+  subscription.add(work.finish?.pipe(finalize(() => subscription.unsubscribe())).subscribe())
+}

@@ -1,0 +1,34 @@
+/** Tells when a close need not wait for a group, because no majority of it can answer. */
+import { type Observable, catchError, combineLatest, filter, of } from 'rxjs'
+import type { Link, Links } from '../../../common/model/peer.ts'
+import type { ReplicaStatus } from '../../consensus/raft/status.ts'
+import type { Standing } from '../health/standing.ts'
+
+const IN_CONTACT = new Set<Standing>(['current', 'behind', 'starting'])
+
+/** Returns whether a link has failed. One that is still connecting for the first time has not. */
+export function hasFailed(link: Link | undefined): boolean {
+  return link?.state === 'down' || link?.state === 'unresponsive'
+}
+
+/** Emits whenever a replica is known to be out of contact, and at once if it is so now. */
+export function outOfContact(
+  replica: {
+    readonly pid: number
+    readonly status: Observable<ReplicaStatus>
+    readonly standing: Observable<Standing>
+  },
+  links: Observable<Links>,
+): Observable<unknown> {
+  return combineLatest([replica.status, replica.standing, links]).pipe(
+    filter(([{ voters, awaited }, standing, all]) => {
+      const absent = voters.filter(
+        (pid) => pid !== replica.pid && (!all.has(pid) || hasFailed(all.get(pid))),
+      )
+      const lacksMajority = absent.length > 0 && 2 * absent.length >= voters.length
+      return lacksMajority || awaited.length > 0 || !IN_CONTACT.has(standing)
+    }),
+    // A replica that has failed ends its commands by itself.
+    catchError(() => of(undefined)),
+  )
+}

@@ -1,0 +1,53 @@
+/** Lets a close finish the writes of a store handle that were subscribed to before. */
+import {
+  EMPTY,
+  Observable,
+  Subject,
+  type Subscriber,
+  catchError,
+  concat,
+  defer,
+  startWith,
+  takeUntil,
+  takeWhile,
+} from 'rxjs'
+import type { Work } from '../../../common/ports/running-work.ts'
+import type { LateGuard } from '../../../common/runtime/late-subscriptions.ts'
+import type { StoreAccess } from './store-access.ts'
+
+/** Returns the guard of all public writes, and the work that finishes them. */
+export function pendingWrites(
+  access: StoreAccess,
+  lateGuard: LateGuard,
+): { readonly guard: LateGuard; readonly work: Work } {
+  const progress = new Subject<void>()
+  let count = 0
+  let isClosing = false
+  const onEnded = (): void => {
+    if (--count === 0) progress.next()
+  }
+  const subscribe = <T>(write: Observable<T>, subscriber: Subscriber<T>): void => {
+    // A later write is not sent, so that it fails with `CLOSED`, and leaves no doubt.
+    if (isClosing) {
+      const ended = access.ended.pipe(catchError(() => EMPTY))
+      return lateGuard.subscribe(concat(ended, write), subscriber)
+    }
+    count++
+    subscriber.add(onEnded)
+    lateGuard.subscribe(write, subscriber)
+  }
+  const guard = <T>(write: Observable<T>): Observable<T> =>
+    new Observable((subscriber) => subscribe(write, subscriber))
+  const finish = defer(() => {
+    isClosing = true
+    const subscribed = progress.pipe(
+      startWith(undefined),
+      takeWhile(() => count > 0),
+    )
+    // A write whose subscriber has left may still wait for its turn.
+    return concat(subscribed, access.untilAnswered()).pipe(takeUntil(access.outOfContact))
+  })
+  const awaited = (): string[] =>
+    count === 0 ? [] : [`the store "${access.group}" to answer its writes (${count})`]
+  return { guard: Object.assign(guard, { subscribe }), work: { stage: 'writes', finish, awaited } }
+}

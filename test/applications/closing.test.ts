@@ -1,0 +1,278 @@
+/** The order in which a node closes: handlers, jobs, writes, and then its links. */
+import { once } from 'node:events'
+import { NEVER, type Observable, firstValueFrom as first, interval, takeUntil } from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+import * as rx from '../../src/index.ts'
+import * as raft from '../../src/raft.ts'
+import { simulateAsync } from '../../src/testing.ts'
+import { COUNTER, collectWarnings } from '../habits/kit.ts'
+
+const Ask = rx.defineRequest({ name: 'ask', request: z.any(), reply: z.any() })
+const members = [1, 2, 3]
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
+const untilAborted = (signal: AbortSignal) => signal.aborted || once(signal, 'abort')
+const codeOf = (error: rx.ClusterError) => error.code
+const outcomeOf = (call: PromiseLike<unknown>) => Promise.resolve(call).catch(codeOf)
+
+type World = Parameters<Parameters<typeof simulateAsync>[1]>[0]
+type Job = (context: { signal: AbortSignal }) => Promise<unknown>
+
+/** Nodes 1 to 3 are the members of a store, and node 4 is a client. */
+async function setUp(world: World) {
+  const open = (node: rx.ClusterNode) =>
+    node.pid === 4
+      ? raft.connectStore(node, { group: 's', members })
+      : raft.openStore(node, { group: 's', members, storage: raft.fileStorage('s') })
+  const stores = [1, 2, 3, 4].map((pid) => world.as(pid, open)) as raft.ReplicatedStore[]
+  const as = <T>(pid: number, work: (node: rx.ClusterNode, store: raft.ReplicatedStore) => T) =>
+    world.as(pid, (node) => work(node, stores[pid - 1]!))
+  await as(4, (_, store) => first(store.put('ready', true)))
+  /** Resolves with the time that the close has taken. */
+  const close = (pid: number, part: 'node' | 'store' = 'node') =>
+    as(pid, async (node, store) => {
+      const startMs = world.nowMs
+      await { node, store }[part].close()
+      return world.nowMs - startMs
+    })
+  const keys = async (pid = 1) =>
+    (await as(pid, (_, store) => first(store.list('')))).map(({ key }) => key)
+  return { world, as, close, keys, leader: stores[0]!.replica.status.value.leader! }
+}
+
+/** Resolves with the warnings that real nodes would print. */
+async function run(body: (parts: Awaited<ReturnType<typeof setUp>>) => Promise<void>) {
+  const warnings = collectWarnings()
+  await simulateAsync({ peers: 4, connected: true }, async (world) => body(await setUp(world)))
+  return warnings.join('\n')
+}
+
+describe('a draining handler', () => {
+  it('keeps its nested locks and its lease, takes further ones, and gives its result', async () => {
+    const warnings = await run(async ({ world, as, close }) => {
+      as(4, (node, store) => {
+        const work = async ({ signal }: raft.JobLock) => {
+          const lease = await new Promise<raft.Lease>((next) => {
+            store.lease(5_000).pipe(takeUntil(node.closed)).subscribe(next)
+          })
+          await sleep(300)
+          await first(store.put('leased', 1, { lease }))
+          return store.withLock('later', async () => signal.aborted)
+        }
+        const handler = async () => store.withLock('a', async () => store.withLock('b', work))
+        rx.handle(node, Ask, handler, { offer: true }).subscribe()
+      })
+      const reply = as(1, (node) => first(rx.request(node, rx.oneOf(), Ask, 0)))
+      await world.sleep(100)
+      expect(await close(4)).toBeLessThan(400)
+      expect((await reply).msg).toBe(false)
+    })
+    expect(warnings).toBe('')
+  })
+
+  it.each([rx.oneOf(), 4])('gets its withLock aborted at half time, and no other job', (target) =>
+    run(async ({ world, as, close }) => {
+      const abortedMs: Record<string, number> = {}
+      const job =
+        (name: string) =>
+        async ({ signal }: { signal: AbortSignal }) => {
+          await untilAborted(signal)
+          abortedMs[name] = world.nowMs
+        }
+      const earlier = as(4, (node, store) => {
+        const handler = () => outcomeOf(store.withLock('inner', job('inner')))
+        rx.handle(node, Ask, handler, { offer: true, until: node.closing }).subscribe()
+        return outcomeOf(store.withLock('earlier', job('earlier')))
+      })
+      const reply = as(1, (node) => first(rx.request(node, target, Ask, 0)))
+      await world.sleep(100)
+      as(4, (node, store) => {
+        store.singleton('singleton', job('singleton')).pipe(takeUntil(node.closed)).subscribe()
+        rx.onOneNode(node, 'one', job('one')).subscribe()
+      })
+      await world.sleep(100)
+      const at = world.nowMs
+      await close(4)
+      expect(abortedMs).toEqual({ earlier: at, singleton: at, one: at, inner: at + 2_500 })
+      expect([await earlier, (await reply).msg]).toEqual(['CLOSED', 'CLOSED'])
+    }),
+  )
+})
+
+const RUNNERS: Record<
+  string,
+  (node: rx.ClusterNode, store: raft.ReplicatedStore, job: Job) => Observable<unknown>
+> = {
+  onOneNode: (node, _, job) => rx.onOneNode(node, 'job', job),
+  singleton: (_, store, job) => store.singleton('job', job),
+  withLock: (_, store, job) => store.withLock('job', job),
+  whileLeader: (_, store, job) => raft.whileLeader(store.replica, job),
+}
+
+describe.each(Object.entries(RUNNERS))('a job of %s', (name, runner) => {
+  const parts = name === 'onOneNode' ? (['node'] as const) : (['node', 'store'] as const)
+
+  it.each(parts)(
+    'can send, lock and write while its %s closes, and has its error reported',
+    async (part) => {
+      const warnings = await run(async ({ world, as, close, keys, leader }) => {
+        as(4, (node) => rx.handle(node, Ask, () => 'sent', { offer: true }).subscribe())
+        as(leader, (node, store) => {
+          const job: Job = async ({ signal }) => {
+            await untilAborted(signal)
+            await sleep(100)
+            const { msg } = await first(rx.request(node, rx.oneOf(), Ask, 0))
+            await store.withLock('clean-up', () => store.put(msg, 1))
+            throw new Error('the offsets are lost')
+          }
+          runner(node, store, job).subscribe({ error: () => {} })
+        })
+        await world.sleep(500)
+        expect(await close(leader, part)).toBeLessThan(1_000)
+        expect(await keys(4)).toContain('sent')
+      })
+      expect(warnings).toMatch(/^[^\n]*failed after it was aborted: the offsets are lost$/)
+    },
+  )
+
+  it('is named by a slow close, which gives up on it after closeTimeoutMs', async () => {
+    const warnings = await run(async ({ world, as, close, leader }) => {
+      as(leader, (node, store) =>
+        runner(node, store, () => sleep(60_000)).subscribe({ error: () => {} }),
+      )
+      await world.sleep(500)
+      expect(await close(leader)).toSatisfy((ms: number) => ms >= 5_000 && ms < 5_300)
+    })
+    expect(warnings).toMatch(/will wait up to 5 s .* the job .* to end/)
+    expect(warnings).toMatch(/the job .* was still running when close\(\) timed out/)
+  })
+
+  it('does not overlap its successor on one node', async () => {
+    await run(async ({ world, as, leader }) => {
+      const events: string[] = []
+      const job: Job = async ({ signal }) => {
+        events.push('start')
+        await untilAborted(signal)
+        await sleep(1_000)
+        events.push('end')
+      }
+      const start = () => as(leader, (node, store) => runner(node, store, job).subscribe())
+      const earlier = start()
+      await world.sleep(500)
+      as(leader, () => earlier.unsubscribe())
+      start()
+      await world.sleep(2_000)
+      expect(events).toEqual(['start', 'end', 'start'])
+    })
+  })
+})
+
+it('the successor of a job of whileLeader that ignores its signal starts after closeTimeoutMs', async () => {
+  const warnings = await run(async ({ world, as, leader }) => {
+    const startsMs: number[] = []
+    const job = () => (startsMs.push(world.nowMs), sleep(60_000))
+    for (const waitMs of [1_000, 7_000]) {
+      const running = as(leader, (_, store) => raft.whileLeader(store.replica, job).subscribe())
+      await world.sleep(waitMs)
+      as(leader, () => running.unsubscribe())
+    }
+    expect(Math.round((startsMs[1]! - startsMs[0]!) / 100)).toBe(60)
+  })
+  expect(warnings).toMatch(/whileLeader in "s" starts again, although its last run has not ended/)
+})
+
+describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
+  it('keeps nested locks until their work has settled, and then fails them', async () => {
+    const warnings = await run(async ({ world, as, close }) => {
+      const startMs = world.nowMs
+      const outer = as(4, (_, store) =>
+        outcomeOf(store.withLock('a', async () => store.withLock('b', () => sleep(500)))),
+      )
+      await world.sleep(100)
+      const next = ['a', 'b'].map((name) =>
+        as(1, async (_, store) => store.withLock(name, async () => world.nowMs - startMs)),
+      )
+      expect(await close(4, part)).toBeLessThan(500)
+      expect(await outer).toBe('CLOSED')
+      for (const ms of await Promise.all(next)) expect(ms >= 500 && ms < 600).toBe(true)
+    })
+    expect(warnings).toBe('')
+  })
+
+  it.each([2, 4])('finishes the earlier writes of node %i, and sends no later one', (pid) =>
+    run(async ({ world, as, close, keys }) => {
+      const outcomes: Promise<unknown>[] = []
+      const put = (store: raft.Store, key: string) =>
+        outcomes.push(outcomeOf(first(store.put(key, 0)).then(() => key)))
+      as(pid, (_, store) => {
+        put(store, 'plain')
+        store.put('expiring', 1, { ttlMs: 9_000 }).subscribe()
+        store.update('updated', async () => sleep(50).then(() => 1)).subscribe()
+        interval(1)
+          .pipe(takeUntil(interval(20)))
+          .subscribe(() => put(store, 'later'))
+      })
+      await world.sleep(0)
+      expect(await close(pid, part)).toBeLessThan(700)
+      expect(new Set(await Promise.all(outcomes))).toEqual(new Set(['plain', 'CLOSED']))
+      expect(await keys()).toEqual(['expiring', 'plain', 'ready', 'updated'])
+    }),
+  )
+
+  it('sends a write that waits for its key, although its subscriber has left', () =>
+    run(async ({ world, as, close }) => {
+      for (const value of [1, 2]) {
+        as(4, (_, store) => store.put('key', value).pipe(takeUntil(store.closing)).subscribe())
+        await world.sleep(0.1)
+      }
+      await close(4, part)
+      expect((await as(1, (_, store) => first(store.get('key'))))?.value).toBe(2)
+    }))
+
+  it.each(['member', 'client'])('does not wait for the writes of a cut-off %s', (role) =>
+    run(async ({ world, as, close, leader }) => {
+      const follower = (leader % 3) + 1
+      const pid = role === 'client' ? 4 : follower
+      for (const lost of members) if (lost !== follower) world.crash(lost)
+      const write = as(pid, (_, store) => outcomeOf(first(store.put('key', 1))))
+      await world.sleep(100)
+      expect(await close(pid, part)).toBeLessThan(300)
+      expect(await write).toMatch(/PROPOSAL_UNKNOWN|CLOSED/)
+    }),
+  )
+})
+
+it('a slow close names the writes that it waits for', async () => {
+  const warnings = await run(async ({ as, close }) => {
+    as(4, (_, store) => store.update('key', () => sleep(1_500).then(() => 1)).subscribe())
+    await close(4)
+  })
+  expect(warnings).toContain('for the store "s" to answer its writes (1)')
+})
+
+it("the close of a node finishes its replica's commands", () =>
+  run(async ({ world, as, close }) => {
+    const options = () => ({
+      group: 'g',
+      members,
+      machine: COUNTER,
+      storage: raft.fileStorage('g'),
+    })
+    const [replica] = members.map((pid) => as(pid, (node) => raft.openReplica(node, options())))
+    await world.sleep(2_000)
+    const applied = as(1, () => first(replica!.propose(5)))
+    await close(1)
+    expect((await applied).result).toBe(5)
+  }))
+
+it('a stream with takeUntil(node.closing) completes before its withLock could fail', () =>
+  run(async ({ world, as, close }) => {
+    const ended = as(4, (node, store) =>
+      first(store.withLock('a', () => NEVER).pipe(takeUntil(node.closing)), {
+        defaultValue: 'done',
+      }),
+    )
+    await world.sleep(100)
+    await close(4)
+    expect(await ended).toBe('done')
+  }))

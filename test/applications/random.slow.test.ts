@@ -1,0 +1,21 @@
+/** More random applications, and a planted fault for each of their checks. */
+import { expect, it } from 'vitest'
+import { CHECKS } from '../scenarios/applications/judges.js'
+import { drawPlan } from '../scenarios/applications/plan.js'
+import { EVERYTHING, PLANTED } from '../scenarios/applications/planted.js'
+import { runPlan } from '../scenarios/applications/run-plan.js'
+
+const SEEDS = Array.from({ length: 40 }, (_, index) => 21 + index)
+
+it.each(SEEDS)('the application of seed %i breaks no promise', async (seed) => {
+  expect([...(await runPlan(drawPlan(seed))).symptoms.keys()]).toEqual([])
+})
+
+it('the plan for the planted faults passes without one', async () => {
+  expect([...(await runPlan(EVERYTHING)).symptoms.keys()]).toEqual([])
+})
+
+it.each(Object.keys(CHECKS))('the check %s finds its planted fault', async (check) => {
+  const { symptoms } = await runPlan(EVERYTHING, PLANTED[check as keyof typeof PLANTED])
+  expect([...symptoms.keys()]).toContainEqual(expect.stringMatching(`^${check}: `))
+})

@@ -1,0 +1,10 @@
+/** A few random applications; `npm run applications` searches thousands. */
+import { expect, it } from 'vitest'
+import { drawPlan } from '../scenarios/applications/plan.js'
+import { runPlan } from '../scenarios/applications/run-plan.js'
+
+it.each([2, 11, 16])('the application of seed %i breaks no promise', async (seed) => {
+  const { history, symptoms } = await runPlan(drawPlan(seed))
+  expect([...symptoms.keys()]).toEqual([])
+  expect(history.calls.length).toBeGreaterThan(10)
+})

@@ -1,0 +1,77 @@
+/** The operator, who causes the events of a plan, lets the cluster rest, and at last closes it. */
+import { isCalm } from './judges.js'
+import { PIDS } from './plan.js'
+
+export async function operate(plan, history) {
+  const { world, processes, troubles } = history
+  const current = (pid) => processes.findLast((self) => self.pid === pid)
+  async function waitFor(what, holds) {
+    for (const endMs = world.nowMs + 60_000; !holds(); await world.sleep(20))
+      if (world.nowMs > endMs) throw new Error(`waited a minute for ${what}`)
+  }
+  async function close(pid, isStoreFirst) {
+    const self = current(pid)
+    if (isStoreFirst) {
+      self.storeClosingMs = world.nowMs
+      world.as(pid, () => void self.store.close().then(() => (self.storeClosedMs = world.nowMs)))
+      await waitFor('store.close()', () => self.storeClosedMs !== undefined)
+    }
+    self.closingMs = world.nowMs
+    world.as(pid, (node) => void node.close().then(() => (self.closedMs = world.nowMs)))
+    await waitFor('close()', () => self.closedMs !== undefined)
+  }
+  function crash(pid, downMs) {
+    troubles.push({ kind: 'crash', pid, startMs: world.nowMs, endMs: world.nowMs + downMs })
+    const self = current(pid)
+    self.crashedMs = world.nowMs
+    world.crash(pid)
+    for (const scope of history.scopes) if (scope.self === self) scope.endMs ??= world.nowMs
+  }
+  async function restart(pid, { kind, ms, isStoreFirst }) {
+    const former = current(pid)
+    if (kind === 'crash') crash(pid, ms)
+    else await close(pid, isStoreFirst)
+    await world.sleep(ms)
+    world.restart(pid)
+    await waitFor('a restart', () => current(pid) !== former && current(pid).isReady)
+  }
+  async function disturb({ kind, pid, ms }) {
+    troubles.push({ kind, pid, startMs: world.nowMs, endMs: world.nowMs + ms })
+    if (kind === 'pause') world.pause(pid)
+    else
+      world.partition(
+        [pid],
+        PIDS.filter((other) => other !== pid),
+      )
+    await world.sleep(ms)
+    if (kind === 'pause') world.resume(pid)
+    else world.heal()
+  }
+
+  await waitFor('the start', () => PIDS.every((pid) => current(pid)?.isReady))
+  for (const event of plan.events) {
+    await world.sleep(event.afterMs)
+    if (event.kind === 'restart' || event.kind === 'crash') await restart(event.pid, event)
+    else if (event.kind === 'rolling') for (const pid of PIDS) await restart(pid, event)
+    else await disturb(event)
+  }
+  await world.sleep(1_000)
+  history.isQuiet = true
+  await waitFor('calm', () => isCalm(history, world.nowMs + 5_000))
+  await world.sleep(8_000)
+  history.restMs = world.nowMs
+  history.maps = PIDS.map((pid) => JSON.stringify([...current(pid).map.values].sort()))
+  history.watches = PIDS.map(current).map(({ changes, watched }) => ({
+    changes: changes?.slice(),
+    watched,
+  }))
+  world.as(1, () =>
+    current(1)
+      .store.list('')
+      .subscribe((entries) => (history.entries = entries)),
+  )
+  await waitFor('a listing', () => history.entries)
+  troubles.push({ kind: 'shutdown', startMs: world.nowMs, endMs: Infinity })
+  await Promise.all(PIDS.map((pid) => close(pid)))
+  await world.sleep(1_000)
+}

@@ -1,0 +1,100 @@
+/** Draws the plan of an application and of what happens to it. A plan is plain data. */
+import { seededRandom } from '../../../dist/base/seeded-random.js'
+
+export const PIDS = [1, 2, 3]
+export const WRITES = ['put', 'delete', 'update']
+export const SENDS = ['request', 'observe', 'deliver', 'publish']
+
+export function drawPlan(seed) {
+  const random = seededRandom(seed)
+  const between = (least, most) => least + Math.floor(random() * (most - least + 1))
+  const pick = (...choices) => choices[between(0, choices.length - 1)]
+  const maybe = (value, chance = 0.4) => (random() < chance ? value : undefined)
+  const some = (least, most, draw) =>
+    Array.from({ length: between(least, most) }, (_, index) => draw(index))
+
+  // Each seed leaves out about half of the calls, so that the others meet more often.
+  const kinds = [...SENDS, ...WRITES, 'request', 'put', 'get', 'withLock', 'lease', 'save'].filter(
+    () => random() < 0.55,
+  )
+  const handlerCount = between(1, 3)
+
+  // A body calls only handlers of a higher rank, and its locks are named by rank and depth. So nothing can deadlock.
+  function drawStep(rank, depth) {
+    const kind = pick('sleep', ...kinds)
+    const isCall = kind === 'request' || kind === 'observe'
+    const isNested = kind === 'withLock' || kind === 'lease'
+    if (kind === 'sleep' || (isCall && rank === handlerCount) || (isNested && depth === 2))
+      return { kind: 'sleep', ms: pick(1, 20, 100) }
+    const step = { kind, isUnawaited: maybe(true, 0.25), cancelMs: maybe(pick(1, 5, 50), 0.1) }
+    if (isCall)
+      Object.assign(step, {
+        rank: between(rank + 1, handlerCount),
+        to: pick('any', 'any', 'key', pick(...PIDS)),
+      })
+    if (isCall) Object.assign(step, { isIdempotent: maybe(true, 0.2), hasSignal: maybe(true) })
+    if (isNested) step.body = drawBody(rank, depth + 1)
+    if (kind === 'request') step.retry = maybe(3)
+    if (kind === 'deliver') step.offset = pick(1, 2)
+    if (kind === 'put') step.ttlMs = maybe(pick(1_000, 5_000))
+    if (kind === 'withLock')
+      Object.assign(step, { name: `lock-${rank}-${depth}`, waitMs: maybe(pick(0, 200, 2_000)) })
+    return step
+  }
+  const drawBody = (rank, depth = 0) => some(1, 3 - Math.min(depth, 1), () => drawStep(rank, depth))
+
+  function drawHandler(index) {
+    const rank = index + 1
+    return {
+      rank,
+      hasUntil: maybe(true),
+      concurrency: maybe(pick(1, 4), 0.2),
+      body: drawBody(rank),
+    }
+  }
+  function drawJob(index) {
+    const kind = pick('onOneNode', 'singleton', 'whileLeader')
+    return { kind, name: `job-${index}`, body: drawBody(0), cleanUp: drawBody(0) }
+  }
+  function drawEvent() {
+    const kind = pick('restart', 'restart', 'rolling', 'pause', 'partition', 'crash')
+    const ms = between(
+      ...({ pause: [1_000, 20_000], partition: [500, 8_000] }[kind] ?? [50, 3_000]),
+    )
+    return {
+      kind,
+      afterMs: between(0, 2_000),
+      pid: pick(...PIDS),
+      ms,
+      isStoreFirst: maybe(true, 0.25),
+    }
+  }
+  return {
+    seed,
+    delayMs: pick(1, 5, 20),
+    handlers: Array.from({ length: handlerCount }, (_, index) => drawHandler(index)),
+    jobs: some(0, 2, drawJob),
+    clients: some(1, 3, () => ({
+      pid: pick(...PIDS),
+      restMs: pick(100, 300, 1_000),
+      body: drawBody(0),
+    })),
+    events: some(1, 3, drawEvent),
+    hasClientHandles: maybe(true),
+    isJoined: maybe(true, 0.25),
+    hasWatches: maybe(true),
+  }
+}
+
+/** Yields each copy of a value that lacks one item of an array, or one optional field. */
+export function* smallerThan(value) {
+  const OPTIONAL = /^(is|has)[A-Z]|^(cancelMs|retry|ttlMs|waitMs|concurrency|delayMs)$/
+  if (typeof value !== 'object') return
+  const isList = Array.isArray(value)
+  for (const [key, part] of Object.entries(value).filter(([, part]) => part !== undefined)) {
+    if (isList) yield value.toSpliced(Number(key), 1)
+    else if (OPTIONAL.test(key)) yield { ...value, [key]: undefined }
+    for (const less of smallerThan(part))
+      yield isList ? value.with(Number(key), less) : { ...value, [key]: less }
+  }
+}

@@ -1,0 +1,144 @@
+/** A faulty library for each check, to show that the check can fail. Each changes one process. */
+import { NEVER, concatMap, defer, filter, merge, of, skip, tap, throwError, timer } from 'rxjs'
+
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
+const failure = (code) => throwError(() => Object.assign(new Error(code), { code }))
+
+/** Replaces a method by `change(original)`, bound to its object. */
+function replace(object, name, change) {
+  object[name] = change(object[name].bind(object))
+}
+
+/** Makes a call fail while its node closes. */
+const failingAtClose = (part, name, code) => (self) =>
+  replace(
+    self[part],
+    name,
+    (call) =>
+      (...args) =>
+        self.node.isClosing ? failure(code) : call(...args),
+  )
+
+export const PLANTED = {
+  settles: ({ store }) => replace(store, 'delete', () => () => NEVER),
+  drains: failingAtClose('store', 'get', 'CLOSED'),
+  'job-writes': failingAtClose('store', 'put', 'CLOSED'),
+  'job-sends': failingAtClose('node', 'deliver', 'NOT_DELIVERED'),
+  'no-doubt': failingAtClose('store', 'put', 'PROPOSAL_UNKNOWN'),
+  exclusive: ({ store, pid }) =>
+    replace(store, 'singleton', (singleton) => (name, job) => singleton(`${name} ${pid}`, job)),
+  'job-moves': ({ store }) =>
+    replace(
+      store,
+      'singleton',
+      (singleton) => (name, job) => singleton(name, (lock) => sleep(1_500).then(() => job(lock))),
+    ),
+  'all-ended': ({ store }) =>
+    replace(
+      store,
+      'singleton',
+      (singleton) => (name, job) => singleton(name, (lock) => defer(() => job(lock))),
+    ),
+  'quick-close': ({ node }) =>
+    replace(node, 'close', (close) => () => close().then(() => sleep(4_500))),
+  'no-failure': ({ store }) => replace(store, 'delete', () => () => failure('OVERLOADED')),
+  'no-late-start': ({ rx }) =>
+    replace(rx, 'request', (request) => (node, target, definition, { id }) => {
+      const late = () => request(node, target, definition, { id }).subscribe({ error: () => {} })
+      setTimeout(late, 6_000)
+      return failure('REQUEST_TIMEOUT')
+    }),
+  'no-warning': ({ rx }) =>
+    replace(rx, 'handle', (handle) => (node, definition, ...rest) => {
+      handle(node, definition, () => NEVER).subscribe()
+      return handle(node, definition, ...rest)
+    }),
+  'same-value': ({ rx }) =>
+    replace(
+      rx,
+      'request',
+      (request) =>
+        (...args) =>
+          timer(1).pipe(concatMap(() => request(...args))),
+    ),
+  'runs-once': ({ rx }) =>
+    replace(
+      rx,
+      'request',
+      (request) =>
+        (...args) =>
+          merge(request(...args), request(...args)),
+    ),
+  'in-order': ({ rx }) =>
+    replace(
+      rx,
+      'observe',
+      (observe) =>
+        (...args) =>
+          observe(...args).pipe(skip(1)),
+    ),
+  'write-order': ({ store }) =>
+    replace(
+      store,
+      'put',
+      (put) =>
+        (...args) =>
+          timer(50).pipe(concatMap(() => put(...args))),
+    ),
+  'store-state': ({ store }) =>
+    replace(
+      store,
+      'update',
+      (update) => (key, change) => update(key, (count) => change(change(count))),
+    ),
+  watches: ({ store }) =>
+    replace(
+      store,
+      'watch',
+      (watch) =>
+        (...args) =>
+          watch(...args).pipe(filter(({ revision }) => revision % 5 > 0)),
+    ),
+  'maps-agree': (self) => {
+    if (self.pid === 2)
+      self.map = Object.assign(of(), { values: new Map(), whenComplete: () => of(1) })
+  },
+  durable: (self) => (self.state = { save: (id) => of(id) }),
+  simulator: ({ store }) =>
+    replace(
+      store,
+      'get',
+      (get) => (key) => get(key).pipe(tap(() => Promise.reject(new Error('lost')))),
+    ),
+}
+
+const call = (kind, more) => ({ kind, ...more })
+const TO_ANY = { rank: 1, to: 'any' }
+
+/** A short plan with every kind of call, in which a node closes during a handler and a job. */
+export const EVERYTHING = {
+  seed: 1,
+  hasWatches: true,
+  handlers: [{ rank: 1, hasUntil: true, body: [call('sleep', { ms: 100 }), call('get')] }],
+  jobs: [
+    {
+      kind: 'singleton',
+      name: 'job',
+      body: [call('save')],
+      cleanUp: [call('sleep', { ms: 100 }), call('put'), call('deliver', { offset: 1 })],
+    },
+  ],
+  clients: [
+    {
+      pid: 1,
+      restMs: 300,
+      body: [call('put', { isUnawaited: true }), call('delete'), call('update'), call('publish')],
+    },
+    ...[2, 3].map((pid) => ({
+      pid,
+      restMs: 1,
+      body: [call('request', TO_ANY), call('observe', TO_ANY)],
+    })),
+  ],
+  events: [{ kind: 'rolling', afterMs: 2_000, ms: 100 }],
+}

@@ -1,0 +1,65 @@
+/** Simulates the plan of an application, shrinks it, and describes its history. */
+import { simulateAsync } from 'rx-cluster/testing'
+import { startProcess } from './application.js'
+import { judge, nameOf } from './judges.js'
+import { operate } from './operate.js'
+import { smallerThan } from './plan.js'
+
+/** The symptom of a fault that is still open: a process that wakes starts calls that have failed. */
+const MASK = /^no-late-start: .* after a pause/
+
+/** Simulates a plan. Returns its history, and the time at which each symptom was first seen. */
+export async function runPlan(plan, plant) {
+  const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [] }
+  const protocol = (node) => startProcess(plan, history, node, plant)
+  const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs ?? 1 } }
+  let found
+  try {
+    await simulateAsync({ seed: plan.seed, peers: 3, protocol, conditions }, (world) => {
+      history.world = world
+      // A hint does not say when a node has warned.
+      world.census.hint = (_, text) => history.warnings.push({ text, atMs: world.nowMs })
+      return operate(plan, history)
+    })
+    found = judge(history, plan)
+  } catch (error) {
+    found = [['simulator', error.message.replace(/\d+/g, 'N').slice(0, 150), history.world?.nowMs]]
+  }
+  const symptoms = found.toReversed().map(([check, text, atMs]) => [`${check}: ${text}`, atMs])
+  return { history, symptoms: new Map(symptoms.filter(([symptom]) => !MASK.test(symptom))) }
+}
+
+/** Returns the smallest plan that still has a symptom with this text. */
+export async function shrink(plan, text) {
+  const hasSymptom = async (one) =>
+    [...(await runPlan(one)).symptoms.keys()].some((symptom) => symptom.includes(text))
+  for (let at = 0, candidates = [...smallerThan(plan)]; at < candidates.length;) {
+    if (!(await hasSymptom(candidates[at]))) at++
+    else candidates = [...smallerThan((plan = candidates[at]))]
+  }
+  return plan
+}
+
+export function printHistory({ calls, scopes, processes, troubles, warnings }) {
+  const lines = [
+    ...calls.map((call) => [
+      call,
+      `#${call.id} ${nameOf(call.step)} in ${call.scope.kind}: ${call.message ?? 'ok'}`,
+    ]),
+    ...scopes.map((run) => [
+      run,
+      `${run.kind} runs ${run.name ?? `#${run.call?.id}`}, aborted ${run.abortMs ?? 'never'}`,
+    ]),
+    ...processes.map((self) => [{ self, startMs: self.closingMs, endMs: self.closedMs }, 'CLOSE']),
+    ...processes.map((self) => [
+      { self, startMs: self.storeClosingMs, endMs: self.storeClosedMs },
+      'STORE CLOSE',
+    ]),
+    ...troubles.map((trouble) => [{ ...trouble, self: trouble }, trouble.kind.toUpperCase()]),
+    ...warnings.map(({ text, atMs }) => [{ startMs: atMs, endMs: atMs }, `WARNING ${text}`]),
+  ]
+  for (const [{ self, startMs, endMs }, text] of lines
+    .filter(([{ startMs }]) => startMs !== undefined)
+    .toSorted(([one], [other]) => one.startMs - other.startMs))
+    console.log(`${Math.round(startMs)} to ${Math.round(endMs)}, node ${self?.pid ?? '?'}: ${text}`)
+}

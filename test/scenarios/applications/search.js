@@ -1,0 +1,59 @@
+/** `npm run applications`: searches random applications for a broken promise. */
+import { readFileSync } from 'node:fs'
+import { readOptions } from '../../../harness/options.js'
+import { CHECKS } from './judges.js'
+import { drawPlan } from './plan.js'
+import { printHistory, runPlan, shrink } from './run-plan.js'
+
+const USAGE = `Usage: npm run -s applications -- [options]
+
+Each seed draws a small, correct application for three nodes with a store, and a few restarts,
+crashes, pauses and partitions. The run is simulated, and its history is checked for this:
+
+${Object.entries(CHECKS)
+  .map(([name, rule]) => `  ${name.padEnd(15)}${rule}`)
+  .join('\n')}
+
+Lists each symptom once, with its first seeds. Exit code 1 if there is any.`
+
+const { from, seeds, minutes, ...asked } = readOptions(USAGE, {
+  from: { default: 1, about: 'the first seed' },
+  seeds: { default: 2_000, about: 'how many seeds to run' },
+  minutes: { fraction: true, min: 0, about: 'stop after this time' },
+  show: { value: 'seed or file', about: 'run one seed or saved plan, and print its history' },
+  shrink: { value: 'text', about: 'print the smallest plan of the first seed with such a symptom' },
+}).values
+
+async function search() {
+  const seedsOf = new Map()
+  let count = 0
+  for (; count < seeds && process.uptime() < 60 * (minutes ?? Infinity); count++) {
+    const seed = from + count
+    for (const symptom of (await runPlan(drawPlan(seed))).symptoms.keys()) {
+      if (!seedsOf.has(symptom)) console.error(`seed ${seed}: ${symptom}`)
+      seedsOf.set(symptom, [...(seedsOf.get(symptom) ?? []), seed])
+    }
+  }
+  for (const [symptom, all] of seedsOf)
+    console.log(`${symptom} (${all.length} seeds: ${all.slice(0, 4).join(', ')})`)
+  console.log(`${seedsOf.size} symptoms in ${count} seeds`)
+  if (asked.json)
+    console.log(JSON.stringify({ seeds: count, symptoms: Object.fromEntries(seedsOf) }))
+  return seedsOf.size
+}
+
+async function show(given) {
+  const plan = /^\d+$/.test(given)
+    ? drawPlan(Number(given))
+    : JSON.parse(readFileSync(given, 'utf8'))
+  const { history, symptoms } = await runPlan(plan)
+  printHistory(history)
+  console.log(JSON.stringify(plan))
+  for (const [symptom, atMs] of symptoms) console.log(`at ${Math.round(atMs)} ms, ${symptom}`)
+  return symptoms.size
+}
+
+if (asked.shrink === undefined) {
+  const symptoms = await (asked.show === undefined ? search() : show(asked.show))
+  process.exitCode = symptoms === 0 ? 0 : 1
+} else console.log(JSON.stringify(await shrink(drawPlan(from), asked.shrink)))
