@@ -44,6 +44,12 @@ export const systemEnvironment: Environment = {
   timerSlackMs: 100,
   microtask: (work) => runtime.queueMicrotask(work),
   task: (work) => void runtime.setImmediate(work),
-  idleTimer: (work, delayMs) => void runtime.setTimeout(work, delayMs).unref(),
+  idleTimer: (work, delayMs) => void idleTimeout(work, delayMs),
   warn: (message) => process.emitWarning(message, 'ClusterWarning'),
+}
+
+/** Runs `work` after a real delay, unless the process ends first. @returns cancels it */
+export function idleTimeout(work: () => void, delayMs: number): () => void {
+  const timer = runtime.setTimeout(work, delayMs).unref()
+  return () => runtime.clearTimeout(timer)
 }

@@ -1,7 +1,6 @@
 /** Warns of the calls and operators that were awaited, and that nobody has used since. */
 import { simulation } from '../ports/stand-ins.ts'
-import { runtime } from './runtime.ts'
-import { systemEnvironment } from './system.ts'
+import { idleTimeout, systemEnvironment } from './system.ts'
 
 const PAGE = 'docs/how-to/async-code.md'
 /** Longer than the awaits between a middleware or a factory and its subscriber usually take. */
@@ -27,7 +26,7 @@ interface Suspect {
   readonly name: string
   readonly site: Site
   /** Undefined in a simulation, which refuses real timers. */
-  readonly timer: NodeJS.Timeout | undefined
+  readonly cancelTimer: (() => void) | undefined
   readonly crowdedPlace: string | undefined
 }
 
@@ -52,18 +51,18 @@ export function suspectCall(call: object, name: string, given?: Site): void {
     if (warnedCalls.has(crowdedPlace) || crowdedPlaces.has(crowdedPlace)) return
     crowdedPlaces.add(crowdedPlace)
   }
-  const timer =
+  const cancelTimer =
     simulation.standIns === undefined
-      ? runtime.setTimeout(() => judge(call, systemEnvironment.warn), GRACE_MS).unref()
+      ? idleTimeout(() => judge(call, systemEnvironment.warn), GRACE_MS)
       : undefined
   if (suspects.size === 0) process.on('exit', warnAtExit)
-  suspects.set(call, { name, site, timer, crowdedPlace })
+  suspects.set(call, { name, site, cancelTimer, crowdedPlace })
 }
 
 export function excuseCall(call: object): void {
   const suspect = suspects.size > 0 ? suspects.get(call) : undefined
   if (suspect === undefined) return
-  runtime.clearTimeout(suspect.timer)
+  suspect.cancelTimer?.()
   crowdedPlaces.delete(suspect.crowdedPlace)
   suspects.delete(call)
   if (suspects.size === 0) process.off('exit', warnAtExit)
@@ -71,7 +70,8 @@ export function excuseCall(call: object): void {
 
 /** Warns of the suspects of a simulation that has ended, or of all. */
 export function warnOfAwaitedCalls(warn = systemEnvironment.warn, isOfAll = false): void {
-  for (const [call, { timer }] of suspects) if (isOfAll || timer === undefined) judge(call, warn)
+  for (const [call, { cancelTimer }] of suspects)
+    if (isOfAll || cancelTimer === undefined) judge(call, warn)
 }
 
 /** `emitWarning` needs another tick, which `process.exit` does not allow. */

@@ -48,7 +48,7 @@ export const STORE_BUGS: PlantedBugs = {
   'a condition judged before the write is in the log': [
     [
       'raft/store/server/local-access',
-      'return this.#replica.submit(command)',
+      'return this.#replica.submit(command, keysOf(command))',
       "return command.type !== 'transact' || command.if.length === 0" +
         ' ? this.#replica.propose(command) : this.#replica.read((state) => command.if.every((one) =>' +
         ' (state.find(one.key)[0]?.revision ?? 0) === one.revision)).pipe(' +

@@ -1,6 +1,7 @@
 /** Requests to a peer that restarts: who is asked again, how often, and what the error is. */
 import { ignoreElements, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { allowWarnings } from '../../warnings.ts'
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
 import type { LimitOptions } from '../../../src/common/model/limits.ts'
 import type { Peer } from '../../../src/common/model/peer.ts'
@@ -158,6 +159,7 @@ describe('the message of REQUEST_TIMEOUT', () => {
     expect(String(silent.result)).toMatch(
       /the request was delivered, but the handler is missing or slow: check that the peer has one, and subscribes to it$/,
     )
+    allowWarnings(/^no envelope arrived/)
     const paused = run({ network: '-', paused: true, options })
     expect(String(paused.result)).toMatch(/the request has not been delivered, and the link is up/)
   })

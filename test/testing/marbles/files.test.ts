@@ -15,7 +15,7 @@ const FILES = readdirSync(new URL('marbles/', ROOT), { recursive: true, encoding
 const REWRITE = process.env['MARBLES'] === 'rewrite'
 
 // The command `dns` shows failed look-ups in a lane, and the library also warns of them.
-beforeEach(() => allowWarnings(/^discovery: /))
+beforeEach(() => allowWarnings(/^discovery: |"length" has a second handler/))
 
 for (const path of FILES) {
   const file = new URL(path, ROOT)

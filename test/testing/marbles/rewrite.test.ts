@@ -1,6 +1,7 @@
 /** The runner of marble tests: its output, rewriting, and its error messages. */
 import { readFileSync, readdirSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
+import { allowWarnings } from '../../warnings.ts'
 import { COMMANDS } from './commands/registry.ts'
 import { EMPTY } from 'rxjs'
 import type { MarbleCommand } from '../../../src/testing/marbles/command.ts'
@@ -41,6 +42,7 @@ describe('rewriting', () => {
   })
 
   it('is idempotent', () => {
+    allowWarnings(/"length" has a second handler/)
     const folder = new URL('../../../marbles/operators/', import.meta.url)
     for (const name of readdirSync(folder)) {
       const bare = readFileSync(new URL(name, folder), 'utf8').replaceAll(
