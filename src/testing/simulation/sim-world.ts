@@ -385,8 +385,9 @@ export class SimWorld implements World {
   }
 
   expectOutput(pid: Pid): Expectation {
+    const expectation = this.#lanes.expectOutput(pid)
     if (this.#options.protocol === undefined) this.hints.lacksProtocol()
-    return this.#lanes.expectOutput(pid)
+    return expectation
   }
 
   expectLinks(pid: Pid): Expectation {
