@@ -46,13 +46,11 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
   /** The generation of the dead letter being emitted: 0 if no other dead letter has caused it. */
   #generation: number | undefined
   #chained = 0
-  readonly #warned = new Set<DeadReason>()
-  #warnedOfLoop = false
 
   /**
    * @param node stands in the messages of `rx-cluster:dead-letter`
-   * @param warn called once per reason: for a loss that nothing receives, and for a mistake
-   * @param onLoop called for the first one that is only counted, to end a loop
+   * @param warn called for each loss that nothing receives, and for each mistake
+   * @param onLoop called for each one that is only counted, to end a loop
    */
   constructor(
     node: object,
@@ -81,10 +79,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     const isReceived =
       this.#parent?.all.observed === true || this.observed || CHANNELS.deadLetter.hasSubscribers
     const isNews = MISTAKEN_REASONS.has(reason) || !(isReceived || EXPECTED_REASONS.has(reason))
-    if (isNews && !isKnown && !this.#warned.has(reason)) {
-      this.#warned.add(reason)
-      this.#warn(fate)
-    }
+    if (isNews && !isKnown) this.#warn(fate)
     return isReceived
   }
 
@@ -101,8 +96,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     if (generation <= FREE_GENERATIONS || FREE_GENERATIONS + ++this.#chained <= CHAINED_MAX) {
       return this.#queue.run([deadLetter, generation])
     }
-    if (!this.#warnedOfLoop) this.#onLoop()
-    this.#warnedOfLoop = true
+    this.#onLoop()
   }
 
   #emit(deadLetter: DeadLetter, generation: number): void {

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { NEVER, VirtualTimeScheduler, filter, firstValueFrom } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { Deadlines } from '../../src/services/flow/streams/deadlines.ts'
+import { Deadlines } from '../../src/common/runtime/deadlines.ts'
 import { type RequestOptions, createNode, handle, oneOf, providers, request } from '../../src/index.ts'
 import { runtime } from '../../src/common/runtime/runtime.ts'
 import { defaultScheduler } from '../../src/common/runtime/system.ts'

@@ -21,6 +21,7 @@ import type { GateFactory } from '../../common/ports/loopback.ts'
 import type { Probe } from '../../common/ports/probe.ts'
 import { type Receiver, createReceiver } from '../protocol/receiver/receiver-state.ts'
 import { NodeCounters } from '../counters.ts'
+import { ErrorReports } from '../../common/ports/error-reports.ts'
 import { DeadLetters } from '../dead-letters.ts'
 import { LinkStates } from '../link-states.ts'
 import type { LinkPool } from '../links/link-pool.ts'
@@ -94,13 +95,14 @@ export class Pipeline {
       probe: name === undefined ? shared.probe : shared.probe && probeOf(name, shared.probe),
     }
     this.linkStates = new LinkStates(environment, [], shared.lazy && 'idle')
+    const reports = new ErrorReports(environment)
     this.deadLetters = new DeadLetters(
       node,
       ({ reason, detail }) => {
         if (environment.expectsDeadLetter?.(reason) === true) return
-        environment.warn?.(deadLetterWarning(config.pid, reason, detail))
+        reports.warnOnce(reason, deadLetterWarning(config.pid, reason, detail))
       },
-      () => environment.warn?.(deadLetterLoop(config.pid)),
+      () => reports.warnOnce('loop', deadLetterLoop(config.pid)),
       channel && { channel: channel.name, all: channel.main.deadLetters },
     )
     this.dispatcher = new Dispatcher({

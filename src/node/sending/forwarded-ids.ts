@@ -2,6 +2,7 @@
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Environment } from '../../common/ports/environment.ts'
+import { ErrorReports } from '../../common/ports/error-reports.ts'
 
 /** @returns a function to call with the first sender of each forwarded envelope */
 export function watchForwardedIds(
@@ -9,11 +10,11 @@ export function watchForwardedIds(
   environment: Environment,
 ): (origin: Incarnation) => void {
   let first: Incarnation | undefined
-  let hasWarned = false
+  const reports = new ErrorReports(environment)
   return (origin) => {
-    if (hasWarned || origin === (first ??= origin)) return
-    hasWarned = true
-    environment.warn?.(
+    if (origin === (first ??= origin)) return
+    reports.warnOnce(
+      'two senders',
       `node ${pid} has forwarded envelopes of two senders, or of one that has restarted, ` +
         'with their msgIds, which may be equal, so dedupe may drop distinct messages and replies ' +
         'may be mixed up: forward { pid, msg: envelope.msg } instead of { ...envelope, pid }',

@@ -8,6 +8,7 @@ import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
 import type { Sink } from '../../common/handlers/sink.ts'
 import type { Bus } from '../../common/ports/bus.ts'
 import { runTask } from '../../common/ports/environment.ts'
+import { ErrorReports } from '../../common/ports/error-reports.ts'
 import type { Channel } from '../../common/ports/mailbox.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import type { RunningWork } from '../../common/ports/running-work.ts'
@@ -56,11 +57,12 @@ export class Flow {
   readonly #counters = new FlowCounters()
   /** The subscribers to complete at close. Not a Subject, whose removals take linear time. */
   readonly #subscribers = new Set<Subscriber<never>>()
-  readonly #warned = new Set<string>()
+  readonly #reports: ErrorReports
   #isEnded = false
 
   constructor(parts: FlowParts) {
     const counters = this.#counters
+    this.#reports = new ErrorReports(parts.environment)
     this.meters = new CallMeters(() => parts.environment.monotonicMs())
     const mesh = (this.mesh = new Mesh(parts, parts.bus !== undefined))
     const fabric = parts.bus ? busFabric(mesh, parts.bus, counters) : allToAll(mesh, counters)
@@ -118,7 +120,7 @@ export class Flow {
     return ({ envelope, issues }) => {
       const what = `${kind} "${name}"`
       const problem = `a value from node ${envelope.pid} does not match the schema of ${what}`
-      this.#warnOnce(
+      this.#reports.warnOnce(
         what,
         `${problem} (${issues[0]}): pass a \`rejected\` sink to handle such values`,
       )
@@ -132,7 +134,10 @@ export class Flow {
     const problem = `${call} ignores the channel ${JSON.stringify(name)}`
     const reason =
       'streams, topics, presence and requests to oneOf all share one connection per peer'
-    this.#warnOnce(`channel ${name}`, `${problem}, because ${reason}: pass the node instead`)
+    this.#reports.warnOnce(
+      `channel ${name}`,
+      `${problem}, because ${reason}: pass the node instead`,
+    )
   }
 
   /**
@@ -171,12 +176,6 @@ export class Flow {
       awaited: () => providers.undrained.map((calls) => `its calls to end (${calls})`),
       onTimeout: () => providers.warnOfUndrained(),
     })
-  }
-
-  #warnOnce(about: string, message: string): void {
-    if (this.#warned.has(about)) return
-    this.#warned.add(about)
-    this.mesh.environment.warn?.(message)
   }
 
   #end(): void {

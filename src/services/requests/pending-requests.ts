@@ -6,7 +6,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import { runtimeScheduler } from '../../common/runtime/runtime.ts'
 import { hasRealTimers } from '../../common/runtime/system.ts'
-import { Deadlines } from '../flow/streams/deadlines.ts'
+import { Deadlines } from '../../common/runtime/deadlines.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
 
 /** The observer of one request. */

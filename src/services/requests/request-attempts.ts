@@ -13,7 +13,7 @@ import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests, type RequestHandle, type Requester } from './pending-requests.ts'
 import { remoteError } from '../flow/streams/handler-error.ts'
 import { serviceId } from '../flow/streams/service-id.ts'
-import type { Deadlines } from '../flow/streams/deadlines.ts'
+import type { Deadlines } from '../../common/runtime/deadlines.ts'
 import { unmarked } from '../../common/runtime/awaited-calls.ts'
 
 /** The part of a mailbox that requests use. */

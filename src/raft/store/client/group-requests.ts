@@ -1,5 +1,5 @@
 /** Sends requests to the members of a group until one of them answers, and learns from replies. */
-import { Deadlines } from '../../../services/flow/streams/deadlines.ts'
+import { Deadlines } from '../../../common/runtime/deadlines.ts'
 import { STALE_READS } from '../../replication/state/stale-state.ts'
 import {
   ANSWER_MS,

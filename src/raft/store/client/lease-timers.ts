@@ -7,7 +7,7 @@
  * them is due, so no renewal waits for its batch, whatever its `ttlMs`.
  */
 import type { SchedulerLike, Unsubscribable } from 'rxjs'
-import { Deadlines } from '../../../services/flow/streams/deadlines.ts'
+import { Deadlines } from '../../../common/runtime/deadlines.ts'
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
 
 /** How early a renewal may be: 1% of a job's `ttlMs`, for at most 20 requests per second. */

@@ -1,5 +1,5 @@
 /** Answers the requests of nodes that have no replica of a store. */
-import { Deadlines } from '../../../services/flow/streams/deadlines.ts'
+import { Deadlines } from '../../../common/runtime/deadlines.ts'
 import { isCount } from '../../../common/base/fields.ts'
 import {
   ANSWER_MS,

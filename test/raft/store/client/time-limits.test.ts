@@ -185,6 +185,9 @@ describe.each([1, 5])('waitMs at node %i', (pid) => {
       )
       group.until('the jobs', () => jobs.hasEnded)
       expect([jobs.values, jobs.error]).toEqual([[1, 2, 3], undefined])
+      // This release can be proposed only once its grant has been answered.
+      group.record(pid, (store) => store.withLock('l', () => NEVER)).stop()
+      expect(group.call(pid, (store) => store.withLock('l', () => of(4), { waitMs: 0 }))).toBe(4)
     }))
 
   it.each([

@@ -1,81 +1,15 @@
 /** The writes of one handle take effect in the order of their subscriptions. */
-import {
-  EMPTY,
-  type Observable,
-  catchError,
-  interval,
-  map,
-  merge,
-  mergeMap,
-  range,
-  take,
-} from 'rxjs'
+import { type Observable, interval, merge, mergeMap, range } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { Store } from '../../../../src/raft.ts'
 import { allowWarnings } from '../../../warnings.ts'
-import { type SimulatedGroup, withGroup } from '../simulated-group.ts'
+import { withGroup } from '../simulated-group.ts'
+import { WRITERS, expectRising } from './rising-number.ts'
 
-const WRITERS = {
-  client: () => 5,
-  leader: (group: SimulatedGroup) => group.leader,
-  follower: (group: SimulatedGroup) => (group.leader % 3) + 1,
-}
-
-const FAULTS: Record<string, (group: SimulatedGroup, leader: number, writer: number) => void> = {
-  'a stall of the leader': ({ world }, leader) => {
-    world.pause(leader)
-    world.run(9_000)
-    world.resume(leader)
-  },
-  'a partition': ({ world }, _, writer) => {
-    world.partition(
-      [writer],
-      [1, 2, 3, 4, 5, 6].filter((pid) => pid !== writer),
-    )
-    world.run(4_000)
-    world.heal()
-  },
-  'a change of leader': (group, leader) => {
-    group.record(leader, (store) => store.replica.transfer())
-  },
-}
-
-/** Every third write expires, and the subscriber of every fifth leaves at once. */
-function write(store: Store, number: number): Observable<unknown> {
-  const put = store.put('key', number, { ttlMs: number % 3 === 0 ? 500 : undefined })
-  if (number % 5 !== 0) return put
-  const subscription = put.subscribe({ error: () => {} })
-  return interval(1).pipe(
-    take(1),
-    map(() => subscription.unsubscribe()),
-  )
-}
+it("a client's writes to one key keep their order through a stall", () =>
+  expectRising('client', 'a stall of the leader'))
 
 describe.each(Object.entries(WRITERS))('the writes of a %s', (_, writerOf) => {
-  it.each(Object.entries(FAULTS))('to one key keep their order through %s', (_, fault) =>
-    withGroup({}, (group) => {
-      allowWarnings(/store "s"/)
-      const [leader, writer] = [group.leader, writerOf(group)]
-      const changes = group.record(6, (store) => store.watch('key', { from: 1 }))
-      const codes = new Set<string>()
-      const noted = catchError((error) => (codes.add(error.code), EMPTY))
-      const writes = group.record(writer, (store) =>
-        interval(50).pipe(
-          take(240),
-          mergeMap((number) => write(store, number).pipe(noted)),
-        ),
-      )
-      group.world.run(507)
-      fault(group, leader, writer)
-      group.until('the writes', () => writes.hasEnded)
-      group.world.run(3_000)
-      const numbers = changes.values.flatMap((one) => (one.type === 'put' ? Number(one.value) : []))
-      expect(numbers).toEqual(numbers.toSorted((a, b) => a - b))
-      expect([numbers.length > 200, numbers.at(-1)]).toEqual([true, 239])
-      expect(['LEASE_LOST']).toEqual(expect.arrayContaining([...codes]))
-    }),
-  )
-
   it('keep their order across keys, behind a write that waits for its key', () =>
     withGroup({}, (group) => {
       const writer = writerOf(group)

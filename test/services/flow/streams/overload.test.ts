@@ -155,7 +155,7 @@ it('a stream with shed: false is never shed', () =>
 
 describe.each([1.2, 10])('at %d times the capacity', (load) => {
   const Page = rx.defineRequest({ name: 'page', request: Work.request, reply: Work.reply })
-  it.each(['an RxJS timeout', 'a gateway', 'a gateway with signal'])('callers behind %s get 80%% of it', (kind) =>
+  it.each(['an RxJS timeout', 'a gateway', 'a gateway with signal'])('callers behind %s get four fifths of it', (kind) =>
     cluster((on, world) => {
       pool(on, [3], 2)
       const inner = (node: rx.ClusterNode, signal?: AbortSignal) => rx.request(node, rx.oneOf(), Work, 100, { signal }).pipe(map(() => 1))

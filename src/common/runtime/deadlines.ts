@@ -1,8 +1,8 @@
 /** Equal timeouts share a timer, which costs more than a small call. */
 import { type SchedulerLike, type Unsubscribable, asyncScheduler } from 'rxjs'
-import { scheduleAfter } from '../../../common/ports/long-timer.ts'
-import { runtime, runtimeScheduler } from '../../../common/runtime/runtime.ts'
-import { defaultScheduler, hasRealTimers } from '../../../common/runtime/system.ts'
+import { scheduleAfter } from '../ports/long-timer.ts'
+import { runtime, runtimeScheduler } from './runtime.ts'
+import { defaultScheduler, hasRealTimers } from './system.ts'
 
 /** A timer keeps the deadlines of the calls that have ended, so their number is bounded. */
 const DEADLINES_MAX = 256
