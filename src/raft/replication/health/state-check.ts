@@ -84,6 +84,8 @@ export class StateCheck {
     if (this.#rounds.size > ROUNDS_MAX) this.#rounds.delete(oldest)
     if (note.type === 'digest') {
       this.#heard.add(from)
+      // That replica has got a `hash`, so no later comparison could end the difference.
+      if (this.#handler.isImplicit && id < WITHOUT_HASH) this.#differing.delete(from)
       round.digests.set(from, note.digest)
       return this.#compare(round)
     }
@@ -106,6 +108,8 @@ export class StateCheck {
       const startMs = scheduler.now()
       const digest = this.#handler.digest()
       this.#dueMs = Math.max(this.#dueMs, startMs + (scheduler.now() - startMs) / TIME_SHARE)
+      // A state that has outgrown its limit is not known to differ any more.
+      if (digest === undefined && this.#handler.isImplicit) this.#differing.clear()
       if (digest === undefined) continue
       digests.set(raft.pid, digest)
       for (const pid of replicasOf(raft.log.membership)) {
