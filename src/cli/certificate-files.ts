@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { X509Certificate, createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { isDeepStrictEqual, promisify } from 'node:util'
@@ -11,9 +11,11 @@ import { timeProblem } from '../common/keys/chain-problems.ts'
 import { readCertificates } from '../common/keys/read-credentials.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { TLS_FILES, TlsConfig } from '../common/model/tls.ts'
-import { CommandError } from './errors.ts'
-import { writeSecret } from './key-files.ts'
+import { CommandError, replaceFile } from './errors.ts'
+import { ignoreSecrets, writeSecret } from './key-files.ts'
 
+/** Lists pids, one per line. A renewal removes `node-*`, which must not match it. */
+const ISSUED_FILE = 'issued-pids'
 const CA_DAYS = 3_650
 /** How long the certificate of a node is valid. */
 const NODE_DAYS = 365
@@ -106,6 +108,16 @@ export function certificateDirectory(tls: TlsConfig | undefined): string | undef
   return isDeepStrictEqual(tls, certificateFilesIn(directory)) ? directory : undefined
 }
 
+/** Adds pids, and those of the directory's files, to its list of issued pids. Returns the list. */
+export async function recordPids(directory: string, pids: Iterable<Pid> = []): Promise<Pid[]> {
+  const file = join(directory, ISSUED_FILE)
+  const listed = existsSync(file) ? ((await readFile(file, 'utf8')).match(/\d+/g) ?? []) : []
+  const found = (await readdir(directory)).flatMap((name) => /^node-(\d+)\./.exec(name)?.[1] ?? [])
+  const all = [...new Set([...listed, ...found, ...pids].map(Number))].sort((a, b) => a - b)
+  await replaceFile(file, `${all.join('\n')}\n`)
+  return all
+}
+
 /**
  * Writes a certificate and a key per pid, signed by the directory's CA, which is created if there
  * is none. Then calls `use`. Overwrites nothing, and leaves no file behind if anything fails.
@@ -145,6 +157,8 @@ export async function createCertificates(
     for (const path of paths) await rm(path, { force: true })
     throw error
   }
+  await ignoreSecrets(directory)
+  await recordPids(directory)
 }
 
 /** Writes a new P-256 key and its certificate. */

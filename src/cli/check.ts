@@ -6,12 +6,13 @@ import { EXIT, EXIT_HELP } from './exit-codes.ts'
 import { type KeysOf, memberKeys } from './check/member-keys.ts'
 import { LIMIT_KEYS, describeConfig } from './check/describe-config.ts'
 import { exitCodeOf } from './errors.ts'
-import { exposedNodes, namedNodes } from './check/named-nodes.ts'
+import { endpointWarnings, exposedNodes, namedNodes } from './check/named-nodes.ts'
 import { fingerprint } from '../common/keys/key-text.ts'
 import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { readConfig } from '../node/config/read-config.ts'
 import { readSecrets } from '../common/keys/read-secrets.ts'
+import { ignoredVariables, needsVariable } from '../node/key-variables.ts'
 import { escapeLines, jsonLine } from '../common/base/escape-text.ts'
 import { natsLines, natsServers } from './check/nats-servers.ts'
 import { certificateLines, memberCertificates } from './check/member-certificates.ts'
@@ -22,8 +23,8 @@ Example:
 
 With --json, stdout is one JSON object with the fields config, cluster, nodes (pid, endpoint, bind,
 fingerprints), exposed (the pids that other machines can reach without keys), insecure, hardened (if
-set), certificates (with TLS), nats (with NATS) and limits. If the config is invalid, the fields are
-config and error (code, message, issues).
+set), certificates (with TLS), nats (with NATS), limits and warnings. If the config is invalid, the
+fields are config and error (code, message, issues).
 ${EXIT_HELP}`
 
 interface CheckOptions {
@@ -60,16 +61,28 @@ export function checkCommand(): Command {
 
 async function check(path: string, { key, secret, json }: CheckOptions): Promise<void> {
   const config = await readConfig(path)
-  const secrets = await readSecrets({ secretKeyFile: key, clusterSecretFile: secret }, process.env)
+  const nodes = namedNodes(config)
+  const unneeded = nodes.filter(({ pid }) => !needsVariable(config, pid === 'any' ? 0 : pid, {}))
+  const sources = { secretKeyFile: key, clusterSecretFile: secret }
+  const takesText = (key ?? secret) === undefined && unneeded.length < nodes.length
+  const secrets = await readSecrets(sources, process.env, takesText)
   const keys = memberKeys(config, secrets)
-  const certificates = await memberCertificates(config)
+  const warnings = nodes.flatMap(endpointWarnings)
+  // Where only some nodes need the variable, the others run without keys.
+  const [plain] = keys === undefined || takesText ? unneeded : []
+  const ignored = plain && ignoredVariables(plain.pid, plain.bind)
+  if (ignored) warnings.push(ignored)
+  const hasSecret = secrets.clusterSecret !== undefined
+  const certificates = await memberCertificates(config, hasSecret, (one) => warnings.push(one))
   const nats = natsServers(config)
   const lines = [
     ...describeConfig(path, config, keys),
-    ...(certificates ? certificateLines(certificates) : []),
+    ...(certificates ? certificateLines(config, certificates) : []),
     ...(nats ? natsLines(nats) : []),
+    ...warnings.flatMap((warning) => ['', `Warning: ${warning}.`]),
   ]
-  if (json === true) console.log(jsonLine({ ...resultOf(path, config, keys), certificates, nats }))
+  if (json === true)
+    console.log(jsonLine({ ...resultOf(path, config, keys), certificates, nats, warnings }))
   else console.log(paintLines(lines.map(escapeLines).join('\n')))
   const isExposed = keys === undefined && exposedNodes(config).length > 0
   if (isExposed && !config.insecure) process.exitCode = EXIT.address

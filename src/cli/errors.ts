@@ -3,7 +3,7 @@ import { isError } from '../common/base/built-ins.ts'
 import { ClusterError, type ErrorCode } from '../common/model/cluster-error.ts'
 import { dirname } from 'node:path'
 import { EXIT } from './exit-codes.ts'
-import { rename, writeFile } from 'node:fs/promises'
+import { chmod, chown, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 
 const EXIT_CODES: Partial<Record<ErrorCode, number>> = {
   CONFIG_UNREADABLE: EXIT.config,
@@ -73,11 +73,26 @@ export async function writeOutput(path: string, text: string): Promise<void> {
   }
 }
 
-/** Writes a file beside the former one first, so that no other process reads half of it. */
+/**
+ * Writes a file beside the former one first, so that no other process reads half of it. Follows a
+ * symbolic link, and keeps the mode and the owner.
+ */
 export async function replaceFile(path: string, text: string): Promise<void> {
-  const next = `${path}.${process.pid}.new`
-  await writeOutput(next, text)
-  await rename(next, path)
+  const target = await realpath(path).catch(() => path)
+  const former = await stat(target).catch(() => undefined)
+  const next = `${target}.${process.pid}.new`
+  try {
+    await writeOutput(next, text)
+    if (former !== undefined) {
+      await chmod(next, former.mode)
+      await chown(next, former.uid, former.gid).catch(() =>
+        console.error(`Warning: ${path} now belongs to you: check that the nodes can read it`),
+      )
+    }
+    await rename(next, target)
+  } finally {
+    await rm(next, { force: true }).catch(() => undefined)
+  }
 }
 
 function writeProblem(path: string, error: unknown): string {

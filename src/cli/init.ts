@@ -1,7 +1,7 @@
 /** `rx-cluster init`: writes the config of a new cluster, and says how to start its nodes. */
 import { Command } from 'commander'
 import { CommandError, replaceFile } from './errors.ts'
-import { createKeyFiles, keyFileOf, writeSecret } from './key-files.ts'
+import { createKeyFiles, ignoreSecrets, keyFileOf, writeSecret } from './key-files.ts'
 import { integerParser } from './numbers.ts'
 import { isIP, isIPv6 } from 'node:net'
 import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../common/model/endpoint.ts'
@@ -9,7 +9,8 @@ import { programName, quoted } from './invocation.ts'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { ConfigInput, ListConfig, MemberConfig } from '../node/config/config-input.ts'
 import type { Pid } from '../common/model/pid.ts'
-import { access, mkdir, rm } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
+import { mkdir, rm } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative } from 'node:path'
 import { decodeConfig } from '../node/config/decode-config.ts'
 import { readConfig, readConfigJson } from '../node/config/read-config.ts'
@@ -18,7 +19,9 @@ import {
   certificateDirectory,
   certificateFilesIn,
   createCertificates,
+  recordPids,
 } from './certificate-files.ts'
+import { exposedNodes } from './check/named-nodes.ts'
 import { withPid } from '../common/keys/certificate-names.ts'
 import { generateClusterSecret } from '../common/keys/cluster-secret.ts'
 import { resolvePaths } from '../node/config/resolve-paths.ts'
@@ -58,7 +61,8 @@ A new config also has two occasional clients on the first host, pids 1000 and 10
 "store status" join the cluster as one of them.
 
 With --add, the hosts are added to an existing config. They get the next pids, and keys if the other
-nodes have keys. Nodes that run with --watch connect to them immediately.
+nodes have keys. A pid that has had a certificate from the CA is never given again. Nodes that run
+with --watch connect to them immediately.
 
 With --json, stdout is one JSON object with the fields config, cluster, nodes and next. The field
 next lists the commands that start the nodes.
@@ -126,6 +130,12 @@ export function initCommand(): Command {
       if (options.shared === true && options.keys === true) {
         command.error('error: --shared cannot be used with --keys: choose one kind of key')
       }
+      for (const host of options.hosts ?? []) {
+        if (host.includes('@')) command.error(`error: --hosts takes no user name, but got ${host}`)
+        if (/\.json$/i.test(host)) {
+          command.error(`error: ${host} is not a host: put the config's path before --hosts`)
+        }
+      }
       const isBesideConfig =
         options.tls === true &&
         options.shared !== true &&
@@ -161,7 +171,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
   }
   const isTls = options.tls === true || transportOf(former.peers[0]?.endpoint ?? '') === 'tls'
   const scheme = isTls ? 'tls' : 'tcp'
-  const peers = peersOn(scheme, hosts, port, former.peers)
+  const peers = peersOn(scheme, hosts, port, former.peers, options.add ? await usedPids(path) : [])
   const hasClients = options.clients && options.add !== true
   const joining = [
     ...peers,
@@ -176,17 +186,21 @@ async function init(path: string, options: InitOptions): Promise<void> {
   // Undefined with TLS where another CA issues the certificates.
   const certificates = certificateDirectory(resolvePaths(decoded, path).tls)
   const tlsDir = certificates && (relative('', certificates) || '.')
-  if (tlsDir !== undefined && options.add === true && !(await exists(join(tlsDir, 'ca.crt')))) {
+  if (tlsDir !== undefined && options.add === true && !existsSync(join(tlsDir, 'ca.crt'))) {
     throw new CommandError(
       `the directory "${tlsDir}" has no ca.crt: run this command on the machine that has the CA`,
     )
   }
-  const secretFile = await secretFileOf(path, former, options)
+  const secretFile = secretFileOf(path, former, options)
   const isLocal = peers.every(({ endpoint }) => isLoopback(endpoint))
   const hasKeys =
     former.peers.length > 0
       ? former.peers.some(({ publicKey }) => publicKey !== undefined)
       : !isTls && secretFile === undefined && (options.keys === true || !isLocal)
+  if (options.keys === true && !hasKeys) {
+    const advice = `leave out --keys, or first run keygen --cluster ${path} --write`
+    throw new CommandError(`${path} lists no public keys, so new nodes cannot have any: ${advice}`)
+  }
   const write = (publicKeys?: ReadonlyMap<Pid, string>): Promise<void> => {
     const added = joining.map((peer) => ({ ...peer, publicKey: publicKeys?.get(peer.pid) }))
     const config = { ...former, cluster, peers: [...former.peers, ...added] }
@@ -210,9 +224,14 @@ async function init(path: string, options: InitOptions): Promise<void> {
         : remote(path, node),
   )
   const next = [...copies(path, former.peers, hosts), ...start]
-  if (json) console.log(jsonLine({ config: path, cluster, nodes, next }))
-  else for (const line of summary(path, nodes, next, isLocal)) console.log(escapeText(line))
   const isPlain = !hasKeys && !isTls && secretFile === undefined
+  if (json) console.log(jsonLine({ config: path, cluster, nodes, next }))
+  else
+    for (const line of summary(path, nodes, next, isLocal, isPlain)) console.log(escapeText(line))
+  if (isPlain && !decoded.insecure && exposedNodes(decoded).length > 0) {
+    const advice = `give them all a cluster secret, or run keygen --cluster ${path} --write`
+    console.error(escapeText(`Warning: the nodes cannot start without keys: ${advice}`))
+  }
   if (!json && isPlain && options.hosts !== undefined && options.add !== true) {
     console.log('\nAll hosts are local, so the nodes have no keys. For keys, add --keys --force.')
   }
@@ -242,7 +261,7 @@ async function formerConfig(
       `--add is not needed: ${path} has no peer list, so just start the new node`,
     )
   }
-  if (!force && (await exists(path))) {
+  if (!force && existsSync(path)) {
     const advice = 'pass --add with --hosts to extend it, --force to replace it, or a new path'
     throw new CommandError(`${path} exists: ${advice}`)
   }
@@ -256,16 +275,23 @@ async function formerConfig(
   }
 }
 
+/** Returns the pids that have had a certificate: a stolen one would be valid for the new node. */
+async function usedPids(path: string): Promise<readonly Pid[]> {
+  const { tls, members } = await readConfig(path)
+  const directory = certificateDirectory(tls)
+  return directory && existsSync(directory) ? recordPids(directory, members.keys()) : []
+}
+
 /** Returns the file of the cluster secret, if the new nodes use one. */
-async function secretFileOf(
+function secretFileOf(
   path: string,
   { tls, peers }: ListConfig,
   { shared = false, add = false, dir }: InitOptions,
-): Promise<string | undefined> {
+): string | undefined {
   const file = join(dir, SECRET_FILE)
   if (!add) return shared ? file : undefined
   const hasOwnKeys = tls !== undefined || peers.some(({ publicKey }) => publicKey !== undefined)
-  if (!hasOwnKeys && (await exists(file))) return file
+  if (!hasOwnKeys && existsSync(file)) return file
   if (!shared) return undefined
   throw new CommandError(
     hasOwnKeys
@@ -284,6 +310,7 @@ async function createSecret(file: string, use: () => Promise<void>): Promise<voi
     await rm(file, { force: true })
     throw error
   }
+  await ignoreSecrets(dirname(file))
 }
 
 function certificateOf(directory: string, pid: Pid): Pick<NewNode, 'certFile' | 'keyFile'> {
@@ -302,9 +329,10 @@ function peersOn(
   hosts: readonly string[],
   port: number | undefined,
   former: readonly MemberConfig[],
+  used: readonly Pid[] = [],
 ): readonly MemberConfig[] {
   const taken = new Set(former.map(({ endpoint }) => endpoint))
-  const pids = new Set(former.map((peer) => peer.pid))
+  const pids = new Set([...former.map((peer) => peer.pid), ...used])
   const nodes = former.filter(({ occasional }) => !occasional)
   let pid = Math.max(0, ...nodes.map((node) => node.pid))
   return hosts.map((host) => {
@@ -342,13 +370,6 @@ function firstPort(host: string, former: readonly MemberConfig[]): number {
   const here = all.filter((one) => one.host === host || one.host === `[${host}]`)
   const ports = (here.length > 0 ? here : all).map(({ port }) => Number(port))
   return ports.length > 0 ? Math.min(...ports) : PORT_DEFAULT
-}
-
-async function exists(path: string): Promise<boolean> {
-  return access(path).then(
-    () => true,
-    () => false,
-  )
 }
 
 /** The command that starts a node in the current directory. */
@@ -411,9 +432,11 @@ function summary(
   nodes: readonly NewNode[],
   next: readonly string[],
   isLocal: boolean,
+  isPlain: boolean,
 ): readonly string[] {
   const { keyFile, certFile, secretFile } = nodes[0] ?? {}
   const secrets = certFile === undefined ? 'secret keys' : 'certificates and keys'
+  const give = `give each new node ${secretFile === undefined ? 'its key' : 'the secret'}, `
   const count = `${nodes.length} new ${nodes.length === 1 ? 'node' : 'nodes'}`
   return [
     `${path} has ${count}.`,
@@ -424,7 +447,7 @@ function summary(
     '',
     isLocal
       ? 'Start each node in its own terminal, and type a line into one of them:'
-      : `Copy the config to every machine, give each new node ${secretFile === undefined ? 'its key' : 'the secret'}, and start the new nodes:`,
+      : `Copy the config to every machine, ${isPlain ? '' : give}and start the new nodes:`,
     '',
     ...next.map((command) => `  ${command}`),
   ]

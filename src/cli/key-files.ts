@@ -8,6 +8,8 @@ import { join } from 'node:path'
 
 const SECRET_MODE = 0o600
 const DIRECTORY_MODE = 0o700
+/** Not `*`: the directory may have other files, and certificates are public. */
+const GITIGNORE = '/node-*.key\n/ca.key\n/ca.old.key\n/cluster.secret\n'
 
 /** Returns the path of the secret key of a node in a directory. */
 export function keyFileOf(directory: string, pid: Pid): string {
@@ -28,6 +30,14 @@ export async function writeSecret(path: string, secret: string): Promise<void> {
     const message = `${path} already exists as ${kind} and will not be overwritten: ${advice}`
     throw new CommandError(message, { cause: error })
   }
+}
+
+/** Keeps the secrets in a directory out of Git, unless it has a `.gitignore` already. */
+export async function ignoreSecrets(directory: string): Promise<void> {
+  const path = join(directory, '.gitignore')
+  await writeFile(path, GITIGNORE, { flag: 'wx' }).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EEXIST') console.error(`Warning: cannot write ${path}: ${error.message}`)
+  })
 }
 
 /**
@@ -55,4 +65,5 @@ export async function createKeyFiles(
     for (const path of written) await rm(path, { force: true })
     throw error
   }
+  await ignoreSecrets(directory)
 }

@@ -181,13 +181,17 @@ async function updateCertificates(
     )
   }
   const pids = nodes.map(({ pid }) => pid)
+  const isNewCa = !existsSync(caFile)
   await createCertificates(config.cluster, pids, directory)
   return {
     result: { nodes },
     text: '',
     note:
       `created ${pids.length === 1 ? 'a certificate for node' : 'certificates for nodes'} ` +
-      `${pids.join(', ')} in the directory "${directory}", signed by the CA ${await signerName()}`,
+      `${pids.join(', ')} in the directory "${directory}", signed by the CA ${await signerName()}` +
+      (isNewCa
+        ? `. This CA is new, because ${caFile} was missing: no running node trusts it yet`
+        : ''),
   }
 }
 

@@ -6,9 +6,11 @@ import { hideSecrets } from '../common/base/secret-text.ts'
 import { paintLines } from './colors.ts'
 import { runProgram } from './program.ts'
 
-// In `rx-cluster … | head`, the reader closes the pipe early: that is not a failure.
+// In `rx-cluster … | head`, the reader closes the pipe early. The command goes on to its own exit
+// code; one that would never end listens for this error too.
+process.stderr.on('error', () => undefined)
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code === 'EPIPE') process.exit(EXIT.ok)
+  if (error.code === 'EPIPE') return
   console.error(`cannot write the output: ${error.message}`)
   process.exit(EXIT.failed)
 })

@@ -1,4 +1,4 @@
-/** Joins a cluster and serves its page until a signal arrives. */
+/** Joins a cluster and serves its page until a signal arrives, or the output is closed. */
 import {
   type Observable,
   distinctUntilKeyChanged,
@@ -38,7 +38,9 @@ export async function runDashboard(
       )
     server = await listen(options.port, dashboardRoutes(client, watch))
     const signals = merge(fromEvent(process, 'SIGINT'), fromEvent(process, 'SIGTERM'))
-    const running = work(server.url, watch.run()).pipe(takeUntil(signals))
+    const running = work(server.url, watch.run()).pipe(
+      takeUntil(merge(signals, fromEvent(process.stdout, 'error'))),
+    )
     await lastValueFrom(running, { defaultValue: undefined })
   } finally {
     server?.close()

@@ -185,12 +185,12 @@ function watch(config: string, prefix: string | undefined, options: StoreOptions
     }
     return new Promise((resolve, reject) => {
       const watching = store.watch(prefix ?? '').subscribe({ next: print, error: reject })
-      for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-        process.once(signal, () => {
-          watching.unsubscribe()
-          resolve()
-        })
+      const stop = (): void => {
+        watching.unsubscribe()
+        resolve()
       }
+      for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, stop)
+      process.stdout.once('error', stop)
     })
   })
 }

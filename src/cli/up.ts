@@ -55,7 +55,8 @@ It prints what it is waiting for, and a further ^C exits immediately. With --sta
 running after the input ends. Use --stay with systemd, nohup, or a container without a terminal.
 
 At the end of the input, the exit code is 1 if any line was refused or became a dead letter. After a
-signal, it is 1 only if queued messages could not be delivered.
+signal, it is 1 only if queued messages could not be delivered. If the output is closed, the
+node drains and exits with 1.
 ${EXIT_HELP}`
 
 interface UpOptions extends DiscoveryOptions {
@@ -182,19 +183,27 @@ function printWaiting(node: ClusterNode, format: LineFormat): void {
   if (waiting.length > 0) console.log(format.closing(waiting))
 }
 
-/** Sends the lines of stdin until a signal arrives, or it ends and `stay` is not set. */
+/** Sends the lines of stdin until a signal or a closed output, or its end if `stay` is not set. */
 async function sendLines(
   node: ClusterNode,
   format: LineFormat,
   stay: boolean,
 ): Promise<{ readonly isSignalled: boolean; readonly refused: number }> {
   const stopRequest = new AbortController()
+  const stop = (): void => {
+    stopRequest.abort()
+    process.stdin.destroy()
+  }
+  process.stdout.once('error', () => {
+    process.exitCode = EXIT.failed
+    console.error('the output was closed, so the node closes')
+    stop()
+  })
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
       // A signal while the node closes does not wait until the queues are empty.
       if (stopRequest.signal.aborted) process.exit(signal === 'SIGINT' ? 130 : 143)
-      stopRequest.abort()
-      process.stdin.destroy()
+      stop()
     })
   }
   let refused = 0

@@ -17,6 +17,7 @@ import { standInFor } from '../common/ports/stand-ins.ts'
 import { systemEnvironment } from '../common/runtime/system.ts'
 import { readConfig } from './config/read-config.ts'
 import { readSecrets } from '../common/keys/read-secrets.ts'
+import { ignoredVariables, needsVariable } from './key-variables.ts'
 import { type FormerOptions, currentNodeOptions } from '../common/compat/node.ts'
 import { checkTransport } from './check-transport.ts'
 import { credentialSourceOf, refuseCertificates } from './config/tls-settings.ts'
@@ -96,7 +97,11 @@ export async function createNode(
   const clusterConfig: Config =
     typeof config === 'string' || isUrl(config) ? await readConfig(config) : decodeConfig(config)
   // Check first: a wrong config is reported even where ZeroMQ cannot be loaded.
-  const secrets = await readSecrets(sources, process.env)
+  const secrets = await readSecrets(
+    sources,
+    process.env,
+    needsVariable(clusterConfig, pid, options),
+  )
   const ownConfig = nodeConfig(clusterConfig, pid, { ...settings, ...secrets })
   checkAdmit(ownConfig, admit)
   if (tls !== undefined && (transport !== undefined || transportOf(ownConfig.bind) !== 'tls')) {
@@ -116,6 +121,8 @@ export async function createNode(
     release?.()
     throw error
   }
+  const warning = ownConfig.keys === undefined && ignoredVariables(pid, ownConfig.bind)
+  if (warning) environment.warn?.(warning)
   if (release !== undefined) node.closed.subscribe(release)
   return node
 }

@@ -30,6 +30,7 @@ export interface NodeOptions extends LimitOptions, FormerLimits {
    * The secret that all nodes share, as written by `rx-cluster keygen --shared`. It works with
    * ZeroMQ and with TLS. Anyone who has it can act as any node. To rotate it, pass two secrets,
    * separated by a comma or white space: the node uses the first, and also accepts the second.
+   * Default: `$RX_CLUSTER_SECRET`, if the node cannot start without a secret.
    */
   readonly clusterSecret?: string | undefined
   /**

@@ -1,4 +1,5 @@
 /** The status of a node. It travels to dashboards, so later releases may only add optional fields. */
+import type { CertificateStats } from '../common/model/stats.ts'
 import type { DeadReason, Outcome } from '../common/model/dead-letter.ts'
 import type { LinkState, Peer } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -139,10 +140,5 @@ export interface NodeStatus {
   /** The pids that a second process has claimed since the previous status, and where if known. */
   readonly claims?: readonly (readonly [pid: Pid, endpoints: readonly string[]])[]
   readonly certificate?:
-    | {
-        readonly expiresAtMs: number
-        readonly caExpiresAtMs: number
-        readonly hasReloadFailed: boolean
-      }
-    | undefined
+    (Omit<CertificateStats, 'reloadError'> & { readonly hasReloadFailed: boolean }) | undefined
 }

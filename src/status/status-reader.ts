@@ -89,6 +89,8 @@ export class StatusReader {
       certificate: certificate && {
         expiresAtMs: certificate.expiresAtMs,
         caExpiresAtMs: certificate.caExpiresAtMs,
+        warnsAtMs: certificate.warnsAtMs,
+        caWarnsAtMs: certificate.caWarnsAtMs,
         hasReloadFailed: certificate.reloadError !== undefined,
       },
     }

@@ -3,6 +3,7 @@ import { type BroadcastResult, DemoRun, type RestartResult, victimOf } from './r
 import { EXIT, EXIT_HELP } from '../exit-codes.ts'
 import { formatInteger, integerParser } from '../numbers.ts'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { KEY_VARIABLES } from '../../node/key-variables.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { Command, Option } from 'commander'
 import { join } from 'node:path'
@@ -67,6 +68,8 @@ export function demoCommand(): Command {
 
 async function demo(options: DemoOptions): Promise<void> {
   const { peers, messages, json = false } = options
+  // The keys of another cluster are none of the demo.
+  for (const name of KEY_VARIABLES) delete process.env[name]
   if (options.dashboard === true) {
     return (await import('./dashboard-demo.ts')).dashboardDemo(peers, options.kill)
   }

@@ -183,8 +183,6 @@ export class DemoRun {
     const program = fileURLToPath(new URL('./worker.js', import.meta.url))
     const child = fork(program, [this.#config, String(pid)], {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-      // The keys of another cluster are none of the demo.
-      env: { ...process.env, RX_CLUSTER_KEY_FILE: '', RX_CLUSTER_SECRET_FILE: '' },
     })
     const envelopes = { sent: 0, delivered: 0, inFlight: 0, unknown: 0, notDelivered: 0 }
     const worker: Worker = { child, state: 'starting', envelopes, stderr: '' }

@@ -57,10 +57,7 @@ export function restore(
 
 /** Returns the function that prints a command's report, which must stay out of the backup. */
 export function printerBeside(backup: string): (text: string) => void {
-  if (!isStandardOutput(backup)) return console.log
-  // Elsewhere a reader that leaves early ends the program with success. Here it loses the backup.
-  process.stdout.removeAllListeners('error')
-  return console.error
+  return isStandardOutput(backup) ? console.error : console.log
 }
 
 /** Shows progress, and lets the work clean up after ^C; returns undefined then. */

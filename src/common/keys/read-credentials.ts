@@ -1,7 +1,9 @@
 /** Reads the certificate files of a node, and finds the mistakes for which peers would refuse it. */
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
+import { warningTimeOf } from '../model/certificate-expiry.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
+import type { CertificateStats } from '../model/stats.ts'
 import { type Identify, describeNames, namesOf } from './certificate-names.ts'
 import { type Chain, bestChain, caExpiryOf, caProblem, isRoot } from './chain-problems.ts'
 import { quoteName, timeProblem, topOf, usageProblem } from './chain-problems.ts'
@@ -22,12 +24,8 @@ export interface CredentialSource {
   readonly expectedName?: string | undefined
 }
 
-/** Checked PEM texts. Times are in milliseconds since 1970. */
-export interface Credentials extends Pems {
-  readonly expiresAtMs: number
-  /** The earliest expiry of the CAs above the certificate. */
-  readonly caExpiresAtMs: number
-}
+/** Checked PEM texts, and when they expire. */
+export type Credentials = Pems & Omit<CertificateStats, 'reloadError'>
 
 /**
  * Reads the files. OpenSSL decides about the chain, and the checks here only explain a refusal.
@@ -64,7 +62,12 @@ export async function readCredentials(
   if (refusal !== undefined) throw invalid(explain(refusal, chain, trusted, source, nowMs), refusal)
   const problem = nameProblem(leaf, source)
   if (problem !== undefined) throw invalid(`the certificate in ${certFile} ${problem}`)
-  return { ca, cert, key, expiresAtMs: Date.parse(leaf.validTo), caExpiresAtMs: caExpiryOf(chain) }
+  const ends = { expiresAtMs: Date.parse(leaf.validTo), caExpiresAtMs: caExpiryOf(chain) }
+  const [warnsAtMs = 0, ...ofCas] = chain.map(({ validFrom, validTo }) =>
+    warningTimeOf(Date.parse(validFrom), Date.parse(validTo)),
+  )
+  const caWarnsAtMs = ofCas.length > 0 ? Math.min(...ofCas) : warnsAtMs
+  return { ca, cert, key, ...ends, warnsAtMs, caWarnsAtMs }
 }
 
 function explain(
@@ -152,6 +155,9 @@ function nameProblem(
   if (typeof pids === 'string') return `is for ${describeNames(names)}, ${pids}`
   if (pids.includes(pid)) return undefined
   if (pids.length > 0) return `is the certificate of node ${pids.join(', ')}, not of node ${pid}`
+  if (names.length === 0 && subjectAltName?.includes('IP Address:')) {
+    return 'has only IP addresses, which are not read: issue one with a URI or DNS name for its pid'
+  }
   const issue = expectedName === undefined ? '' : `issue one for ${expectedName}, or `
   const advice = `${issue}map the certificate's name to this pid with tls.identity`
   return `is for ${describeNames(names)}, not for node ${pid}: ${advice}`

@@ -24,8 +24,9 @@ export interface Secrets {
   readonly clusterSecret?: string | undefined
 }
 
-/** The variables of the environment that name the files of a node which is given no secret. */
+/** The variables of the environment for a node which is given no secret. */
 export const SECRET_VARIABLES = {
+  clusterSecret: 'RX_CLUSTER_SECRET',
   secretKeyFile: 'RX_CLUSTER_KEY_FILE',
   clusterSecretFile: 'RX_CLUSTER_SECRET_FILE',
 } as const
@@ -36,10 +37,10 @@ const FILE_BYTES_MAX = 1_024
 const EXPOSED_MODE = 0o026
 
 /**
- * Returns the secrets that options name, and reads their files. Without options the environment
- * names the file, in RX_CLUSTER_KEY_FILE or RX_CLUSTER_SECRET_FILE.
+ * Returns the secrets that options name, and reads their files. Without options, a variable counts.
  *
  * @param variables the environment of the process
+ * @param takesText whether RX_CLUSTER_SECRET counts, in the place of RX_CLUSTER_KEY_FILE
  * @returns rejects with a ClusterError: `KEYS_CONFLICT` for more than one source,
  *   `KEY_FILE_UNREADABLE`, `KEY_FILE_EXPOSED` where others may read or write the file or the group
  *   may write it, `KEY_INVALID`, `CLUSTER_SECRET_INVALID`
@@ -47,6 +48,7 @@ const EXPOSED_MODE = 0o026
 export async function readSecrets(
   sources: SecretSources,
   variables: Readonly<Record<string, string | undefined>>,
+  takesText = false,
 ): Promise<Secrets> {
   const given = givenSources(sources)
   if (given.length > 0) {
@@ -56,11 +58,17 @@ export async function readSecrets(
     if (clusterSecretFile !== undefined) return readClusterSecret(clusterSecretFile)
     return { secretKey: secretKey?.trim(), clusterSecret: clusterSecret?.trim() }
   }
-  const keyFile = variables[SECRET_VARIABLES.secretKeyFile] ?? ''
+  const other = SECRET_VARIABLES[takesText ? 'clusterSecret' : 'secretKeyFile']
+  const value = variables[other] ?? ''
   const secretFile = variables[SECRET_VARIABLES.clusterSecretFile] ?? ''
-  if (keyFile !== '' && secretFile !== '') requireOne(Object.values(SECRET_VARIABLES))
-  if (keyFile !== '') return readSecretKey(keyFile)
-  return secretFile === '' ? {} : readClusterSecret(secretFile)
+  if (value === '') return secretFile === '' ? {} : readClusterSecret(secretFile)
+  if (secretFile !== '') requireOne([other, SECRET_VARIABLES.clusterSecretFile])
+  if (!takesText) return readSecretKey(value)
+  const clusterSecret = value.trim()
+  if (parseClusterSecrets(clusterSecret) !== undefined) return { clusterSecret }
+  const causes = 'The usual causes are quotes from a .env file, and base64 encoding'
+  const problem = clusterSecretProblem(other, clusterSecret)
+  throw new ClusterError('CLUSTER_SECRET_INVALID', `${problem}. ${causes}`)
 }
 
 /** Returns the names of the sources that are given. */

@@ -119,6 +119,10 @@ export interface CertificateStats {
   readonly expiresAtMs: number
   /** The earliest expiry time of the CAs in the certificate's chain. */
   readonly caExpiresAtMs: number
+  /** When warnings begin: 14 days or a fifth of its life before the expiry, whichever is shorter. */
+  readonly warnsAtMs?: number | undefined
+  /** The earliest such time of the CAs. */
+  readonly caWarnsAtMs?: number | undefined
   /**
    * The reason why the current TLS files cannot be used. The node keeps using the files it loaded
    * earlier.

@@ -1,15 +1,11 @@
 /** The creation function `joinCluster`. */
 import { hostname } from 'node:os'
 import { catchError, firstValueFrom, of } from 'rxjs'
-import {
-  SECRET_VARIABLES,
-  givenSources,
-  readSecrets,
-  requireOne,
-} from '../../common/keys/read-secrets.ts'
+import { SECRET_VARIABLES, readSecrets } from '../../common/keys/read-secrets.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { formatEndpoint, isLoopback } from '../../common/model/endpoint.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
+import { ignoredVariables } from '../../node/key-variables.ts'
 import { loadTransport } from '../../node/create-node.ts'
 import type { SimulatedHost } from '../../node/simulated-host.ts'
 import { standInFor } from '../../common/ports/stand-ins.ts'
@@ -20,8 +16,6 @@ import { hostOf, lookUp } from './look-up.ts'
 import { type MemberPlan, memberConfig, openMember } from './open-member.ts'
 import { externalAddresses, locator, ownAddress } from './own-address.ts'
 import { LOOPBACK } from './pids.ts'
-
-const SECRET_VARIABLE = 'RX_CLUSTER_SECRET'
 
 /**
  * Opens a node that chooses its own port and pid, and joins the other processes of a cluster.
@@ -63,7 +57,7 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   if (simulated !== undefined)
     return firstValueFrom(joinSimulated(settings, await simulated(options)))
   const { shared, dns, seeds, host, endpoint } = settings
-  const clusterSecret = await secretOf(settings, process.env)
+  const { clusterSecret } = await readSecrets(settings.secrets, process.env, true)
   if (clusterSecret === undefined) allowNoSecret(settings)
   const hasNoSource = dns === undefined && seeds.length === 0
   const startMs = (shared.environment ?? systemEnvironment).monotonicMs()
@@ -75,8 +69,10 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   const config = memberConfig(plan)
   const { transport = (await loadTransport(config, shared)).transport } = shared
   const node = await firstValueFrom(openMember({ ...plan, hostName: hostname() }, transport))
+  const { environment = systemEnvironment } = shared
+  const warning = clusterSecret === undefined && ignoredVariables(node.pid, config.bind)
+  if (warning) environment.warn?.(warning)
   if (hasNoSource && host === undefined && endpoint === undefined && !isClient) {
-    const { environment = systemEnvironment } = shared
     const joined = `node ${node.pid} joined "${node.cluster}" on this host only`
     const advice =
       'pass dns or seeds to reach other machines, ' +
@@ -86,19 +82,6 @@ async function join(options: JoinOptions, isClient: boolean): Promise<ClusterNod
   return node
 }
 
-async function secretOf(
-  { secrets }: JoinSettings,
-  variables: NodeJS.ProcessEnv,
-): Promise<string | undefined> {
-  if (givenSources(secrets).length > 0) return (await readSecrets(secrets, {})).clusterSecret
-  const clusterSecret = variables[SECRET_VARIABLE] || undefined
-  const clusterSecretFile = variables[SECRET_VARIABLES.clusterSecretFile] || undefined
-  if (clusterSecret !== undefined && clusterSecretFile !== undefined) {
-    requireOne([SECRET_VARIABLE, SECRET_VARIABLES.clusterSecretFile])
-  }
-  return (await readSecrets({ clusterSecret, clusterSecretFile }, {})).clusterSecret
-}
-
 /** @throws ClusterError `KEYS_MISSING` over TLS, and if the cluster may reach beyond this machine */
 function allowNoSecret(settings: JoinSettings): void {
   const { cluster, scheme, dns, seeds, host = LOOPBACK, endpoint, shared } = settings
@@ -106,7 +89,7 @@ function allowNoSecret(settings: JoinSettings): void {
   const isLocal = dns === undefined && endpoint === undefined && isOnLoopback
   if (scheme === 'tcp' && (isLocal || shared.insecure === true)) return
   const variables =
-    `${SECRET_VARIABLE} to the secret, or ` +
+    `${SECRET_VARIABLES.clusterSecret} to the secret, or ` +
     `${SECRET_VARIABLES.clusterSecretFile} to the path of its file`
   const advice = `create one with "rx-cluster keygen --shared", and set ${variables}`
   const how = scheme === 'tls' ? 'over TLS' : 'between machines'

@@ -13,7 +13,8 @@ import type { TLS_FILES, TlsOptions } from '../../common/model/tls.ts'
 import type { NodeConfig } from './config.ts'
 import { TLS_FIELDS } from './config-codecs.ts'
 
-const VARIABLES = {
+/** The variables that override the setting `tls`. */
+export const TLS_VARIABLES = {
   caFile: 'RX_CLUSTER_TLS_CA_FILE',
   certFile: 'RX_CLUSTER_TLS_CERT_FILE',
   keyFile: 'RX_CLUSTER_TLS_KEY_FILE',
@@ -35,7 +36,7 @@ export function credentialSourceOf(
     const path = settings[field]
     if (path !== undefined) return resolve(withPid(path, pid))
     const secret = 'pass the cluster secret (clusterSecretFile, --secret or RX_CLUSTER_SECRET_FILE)'
-    const files = `set tls.${field} in the config or the options, or set ${VARIABLES[field]}`
+    const files = `set tls.${field} in the config or the options, or set ${TLS_VARIABLES[field]}`
     const message =
       Object.keys(settings).length === 0
         ? `node ${pid} has a tls:// endpoint, but no secret or certificate: ${secret}, or set tls.certFile, tls.keyFile and tls.caFile`
@@ -63,7 +64,7 @@ export function refuseCertificates(
   const [source] = [
     ...(Object.keys(defined(tls ?? {})).length > 0 ? ['"tls" from the config'] : []),
     ...(Object.keys(defined(options ?? {})).length > 0 ? ['the tls option'] : []),
-    ...Object.values(VARIABLES).filter((name) => variables[name]),
+    ...Object.values(TLS_VARIABLES).filter((name) => variables[name]),
   ]
   if (source === undefined) return
   const advice = `remove ${source}, or stop passing the secret and unset RX_CLUSTER_SECRET_FILE`
@@ -73,7 +74,7 @@ export function refuseCertificates(
 
 function fromVariables(variables: Readonly<Record<string, string | undefined>>): TlsOptions {
   const settings: Record<string, string> = {}
-  for (const [field, name] of Object.entries(VARIABLES)) {
+  for (const [field, name] of Object.entries(TLS_VARIABLES)) {
     const value = variables[name] ?? ''
     if (value === '') continue
     const isIdentity = field === 'identity'

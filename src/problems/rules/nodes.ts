@@ -1,4 +1,5 @@
 /** Finds what is wrong with single nodes and their links. */
+import { nearExpiry } from '../../common/model/certificate-expiry.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { isSuperseded } from '../../common/model/superseded.ts'
 import type { NodeStatus } from '../../status/node-status.ts'
@@ -9,7 +10,6 @@ import type { Diagnosis } from '../problem.ts'
 const BLOCKED_MS = 500
 /** A few heartbeats expire while a peer is away. More expired envelopes are a loss. */
 const EXPIRED_MIN = 50
-const CERTIFICATE_MS = 14 * 86_400_000
 
 type Rise = 'blocked' | 'slow-consumer' | 'dead-letters' | 'envelopes-expire'
 
@@ -118,13 +118,13 @@ function rises(pid: Pid, statuses: readonly NodeStatus[]): Found[] {
 
 function certificates(pid: Pid, { certificate }: NodeStatus, nowMs: number): Found[] {
   if (certificate === undefined) return []
-  const { expiresAtMs, caExpiresAtMs, hasReloadFailed } = certificate
-  const leftMs = Math.min(expiresAtMs, caExpiresAtMs) - nowMs
+  const near = nearExpiry(certificate, nowMs)
+  const leftMs = (near?.atMs ?? Infinity) - nowMs
   const found = (holds: boolean, tone: Found['tone'], detail: NodeDetail): Found[] =>
     holds ? [{ type: 'certificate', cause: detail.cause, tone, pids: [pid], detail }] : []
-  const expiry = { cause: 'expiry', isOfCa: caExpiresAtMs < expiresAtMs, leftMs } as const
+  const expiry = { cause: 'expiry', isOfCa: near?.isOfCa === true, leftMs } as const
   return [
-    ...found(leftMs < CERTIFICATE_MS, leftMs > 0 ? 'warn' : 'bad', expiry),
-    ...found(hasReloadFailed, 'warn', { cause: 'reload-failed' }),
+    ...found(near !== undefined, leftMs > 0 ? 'warn' : 'bad', expiry),
+    ...found(certificate.hasReloadFailed, 'warn', { cause: 'reload-failed' }),
   ]
 }

@@ -4,7 +4,9 @@ import { Observable, Subject, share } from 'rxjs'
 import { type CredentialSource, type Credentials } from '../../../common/keys/read-credentials.ts'
 import { readCredentials } from '../../../common/keys/read-credentials.ts'
 import { contextOptionsOf } from '../../../common/keys/trial-handshake.ts'
+import { expiryWarning } from '../../../common/model/certificate-expiry.ts'
 import type { CertificateStats } from '../../../common/model/stats.ts'
+import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { toSystemError } from '../net/system-error.ts'
 import { wallMs } from './handshake.ts'
@@ -19,6 +21,7 @@ export class LiveCredentials {
   context: SecureContext
   readonly #source: CredentialSource
   readonly #warn: (message: string) => void
+  readonly #reports: ErrorReports
   #lastProblem: string | undefined
   #reloadError: string | undefined
 
@@ -30,7 +33,9 @@ export class LiveCredentials {
   ) {
     this.#source = source
     this.#warn = warn
+    this.#reports = new ErrorReports({ warn })
     this.current = initial
+    this.#warnOfExpiry()
     this.context = createSecureContext(contextOptionsOf(initial))
     this.reloads = new Observable<Credentials>((subscriber) => {
       const poll = async (): Promise<void> => {
@@ -43,8 +48,8 @@ export class LiveCredentials {
   }
 
   stats(): CertificateStats {
-    const { expiresAtMs, caExpiresAtMs } = this.current
-    return { expiresAtMs, caExpiresAtMs, reloadError: this.#reloadError }
+    const { expiresAtMs, caExpiresAtMs, warnsAtMs, caWarnsAtMs } = this.current
+    return { expiresAtMs, caExpiresAtMs, warnsAtMs, caWarnsAtMs, reloadError: this.#reloadError }
   }
 
   async #reload(onChange: (credentials: Credentials) => void): Promise<void> {
@@ -57,9 +62,15 @@ export class LiveCredentials {
     } catch (error) {
       this.#report(toSystemError(error).message)
     }
+    this.#warnOfExpiry()
     if (this.current === former) return
     onChange(this.current)
     if (former.ca.some((ca) => !this.current.ca.includes(ca))) this.distrusted.next()
+  }
+
+  #warnOfExpiry(): void {
+    const warning = expiryWarning(this.current, wallMs())
+    if (warning) this.#reports.warnOnce(warning, `node ${this.#source.pid}: ${warning}`)
   }
 
   /** Only the second time in a row: a certificate and its key are replaced one after the other. */
