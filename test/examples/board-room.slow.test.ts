@@ -10,7 +10,7 @@ const squeezed = (texts: string[]) => texts.join('\n').replaceAll(/\n+/g, '\n').
 
 it.each([
   ['tutorial/first-service', ['board/room', 'board/server', 'board/room.test']],
-  ['how-to/browsers', ['browsers/lines', 'browsers/sse', 'browsers/page', 'browsers/map', 'browsers/map-page']],
+  ['how-to/browsers', ['browsers/lines']],
 ])('docs/%s.md shows the files that are tested', (page, files) => {
   const blocks = fencesOf(read(`docs/${page}.md`)).filter(({ info }) => info === 'typescript')
   expect(squeezed(blocks.map(({ body }) => body))).toBe(squeezed(files.map((file) => read(`examples/${file}.ts`))))

@@ -13,7 +13,8 @@ const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
   Record<string, string>
 >
 const NOTES = filesBelow('src', 'README.md')
-const DOCUMENTS = [...documents(), ...NOTES]
+const TOOLS = ['bench/README.md', 'faults/README.md'].map((path) => ({ path, text: read(path) }))
+const DOCUMENTS = [...documents(), ...NOTES, ...TOOLS]
 const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/explanation\/decisions\/\d/.test(path))
 
 describe('docs/README.md', () => {
@@ -131,12 +132,12 @@ describe('docs/reference/events.md', () => {
   })
 })
 
-describe('docs/reference/reliability.md', () => {
+describe('faults/README.md', () => {
   it('lists every scenario', () => {
     const [, names = ''] = /const NAMES = \[([\s\S]*?)\n\]/.exec(read('faults/run.js')) ?? []
     const scenarios = [...names.matchAll(/'([a-z-]+)'/g)].map(([, name]) => name)
     const table = [
-      ...sectionOf('docs/reference/reliability.md', 'Scenarios').matchAll(/^\| `([a-z-]+)/gm),
+      ...sectionOf('faults/README.md', 'Scenarios').matchAll(/^\| `([a-z-]+)/gm),
     ]
     expect(table.map(([, name]) => name).toSorted()).toEqual(scenarios.toSorted())
   })
