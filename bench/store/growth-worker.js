@@ -121,9 +121,15 @@ const KINDS = {
     )
     await measure('idle second, per group', 5, 1, () => sleep(1_000), 5 * count)
   },
+  async writes() {
+    await first(store.get('other')) // waits for the election
+    await repeat(count - 2_000, 10, put)
+    await measure('put, the last 2,000', 2_000, 10, put)
+  },
 }
 
-await repeat(5_000, 10, put)
+// `writes` measures the warm-up itself.
+if (kind !== 'writes') await repeat(5_000, 10, put)
 await KINDS[kind]()
 figures['dead letters'] = nodes.reduce((sum, node) => sum + node.stats().dead, 0)
 console.log(JSON.stringify(figures))

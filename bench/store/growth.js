@@ -3,17 +3,18 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 
-export const about = 'CPU time of a store against its keys, leases, watchers, waiters and groups'
+export const about =
+  'CPU time of a store against its keys, leases, watchers, waiters, groups and writes'
 export const onlyByName = true
 export const options = {
-  kind: { default: '', about: 'keys, leases, watchers, waiters or groups (default all)' },
+  kind: { default: '', about: 'keys, leases, watchers, waiters, groups or writes (default all)' },
   factor: { default: 100, about: 'how many times larger the large size is' },
   local: { default: false, about: 'call the replica instead of a client' },
   build: { default: '', about: 'measure the build of another tree' },
 }
 
 /** @type {Record<string, number>} */
-const SMALL = { keys: 10_000, leases: 100, watchers: 100, waiters: 100, groups: 1 }
+const SMALL = { keys: 10_000, leases: 100, watchers: 100, waiters: 100, groups: 1, writes: 2_000 }
 const WORKER = fileURLToPath(new URL('growth-worker.js', import.meta.url))
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 
