@@ -2,12 +2,14 @@
 import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
+import { concatMap, interval } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { freePort } from '../../harness/ports.js'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
 import { systemEnvironment } from '../../src/common/runtime/system.ts'
 import { createNode, health, joinCluster } from '../../src/index.ts'
+import { fileStorage, openStore } from '../../src/raft.ts'
 import { testAuthority } from '../node/transports/certificates.ts'
 import { RunningCommand, commandHere as run, ipcConfig } from './command.ts'
 
@@ -187,6 +189,20 @@ describe('a node', () => {
 })
 
 describe('with a closed pipe', () => {
+  it('store watch ends with 0', async () => {
+    const [member, client] = [1, 2].map((pid) => ({ pid, endpoint: `ipc://${folder}/${pid}` }))
+    write({ peers: [member, { ...client, occasional: true }] })
+    await using node = await createNode(config, 1)
+    const storage = fileStorage(join(folder, 'data'))
+    const store = openStore(node, { group: 'store', members: [1], storage })
+    const puts = interval(50).pipe(concatMap((n) => store.put('n', n)))
+    const writing = puts.subscribe()
+    const { child, ended } = new RunningCommand('store', 'watch', config)
+    onTestFinished(() => void child.kill('SIGKILL'))
+    child.stdout.destroy()
+    expect((await ended.finally(() => writing.unsubscribe())).code).toBe(0)
+  })
+
   it.each([
     [1, 'store status CONFIG --as 2 --timeout 200'],
     [1, 'up CONFIG 1 --stay'],
