@@ -3,10 +3,10 @@
  * flight, disconnects, and completes the streams.
  */
 import { closePromise } from '../common/base/promise-of.ts'
-import { AsyncSubject, type Observable } from 'rxjs'
+import { AsyncSubject, Observable } from 'rxjs'
 import type { Channels } from './channels/channels.ts'
 import { warnOfSlowClose } from './sending/slow-close.ts'
-import type { Environment } from '../common/ports/environment.ts'
+import { type Environment, runTask } from '../common/ports/environment.ts'
 import { RunningWork } from '../common/ports/running-work.ts'
 
 /** How long `close` waits for the folders of replicas, in case a disk has stalled. */
@@ -60,6 +60,7 @@ export class Shutdown {
     work.stop()
     // Whatever `close` waits for can still send.
     if (work.awaited.length === 0) this.#channels.stop()
+    else work.add({ stage: 'releases', finish: this.#stopSoon() })
     // A durable change may begin while the envelopes drain.
     work.finish(() => this.#channels.drain(() => work.isEmpty && this.#tearDown()))
     return this.#promise
@@ -74,6 +75,16 @@ export class Shutdown {
       this.#resolve()
     }
     released.subscribe({ complete })
+  }
+
+  /** Refuses envelopes after this task, in which the code behind the last `await` still runs. */
+  #stopSoon(): Observable<never> {
+    return new Observable((subscriber) =>
+      runTask(this.#environment, () => {
+        if (!subscriber.closed) this.#channels.stop()
+        subscriber.complete()
+      }),
+    )
   }
 
   #tearDown(): void {

@@ -1,6 +1,6 @@
 /** The order in which a node closes: handlers, jobs, writes, and then its links. */
 import { once } from 'node:events'
-import { NEVER, type Observable, firstValueFrom as first, interval, takeUntil } from 'rxjs'
+import { NEVER, type Observable, firstValueFrom as first, interval, take, takeUntil } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import * as rx from '../../src/index.ts'
@@ -275,4 +275,29 @@ it('a stream with takeUntil(node.closing) completes before its withLock could fa
     await world.sleep(100)
     await close(4)
     expect(await ended).toBe('done')
+  }))
+
+it('a durable change can still be answered, and a steady writer does not delay the close', () =>
+  run(async ({ world, as, close }) => {
+    const answers: unknown[] = []
+    as(1, (node) => {
+      node.deadLetters.subscribe()
+      node.inbox.subscribe(({ msg }) => answers.push(msg))
+      node.inbox.subscribe(({ msg }) => node.outbox.next({ pid: 4, msg }))
+    })
+    as(4, (node) => {
+      node.deadLetters.subscribe()
+      rx.durableLog(node, 'log').subscribe((log) => {
+        const saveAndSend = async (msg: unknown) => {
+          await log.append([msg])
+          node.outbox.next({ pid: 1, msg })
+        }
+        node.inbox.subscribe(({ msg }) => void saveAndSend(msg).catch(codeOf))
+        interval(0.1).pipe(take(100)).subscribe(saveAndSend)
+        node.closing.subscribe(() => saveAndSend('last'))
+      })
+    })
+    await world.sleep(100)
+    expect(await close(4)).toBeLessThan(100)
+    expect(answers).toContain('last')
   }))

@@ -72,7 +72,9 @@ export class RunningWork {
 
   /** @returns removes the work */
   add(work: Work): Subscription {
-    const stage = STAGES.indexOf(work.stage)
+    // A steady writer must not keep the later stages from beginning.
+    const isLateWrite = work.stage === 'writes' && this.#stage >= STAGES.indexOf('writes')
+    const stage = STAGES.indexOf(isLateWrite ? 'releases' : work.stage)
     const lists = this.parent === undefined ? [this] : [this, this.parent]
     const entry: Entry = { work, subscription: new Subscription(), hasBegun: false }
     for (const list of lists) list.#entries[stage]?.add(entry)

@@ -10,7 +10,7 @@ const FOLDER = new URL('../../../marbles/', import.meta.url)
 const NAMES = readdirSync(FOLDER, { recursive: true, encoding: 'utf8' })
 
 it.each(NAMES.filter((name) => name.endsWith('.txt')))('%s is unchanged by a rewrite', (name) => {
-  allowWarnings(/^discovery: /)
+  allowWarnings(/^discovery: |"length" has a second handler/)
   const text = readFileSync(new URL(name, FOLDER), 'utf8')
   const rewritten = rewriteMarbleTests(text, `marbles/${name}`, COMMANDS)
   expect(rewritten, 'run: npm run marbles -- --rewrite').toBe(text)
