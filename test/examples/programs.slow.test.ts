@@ -6,8 +6,8 @@ import { promisify } from 'node:util'
 import { filesBelow } from '../guards/sources.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-/** The board and the recipes for browsers also import zod and web frameworks. */
-const FILES = filesBelow('examples', '.ts').filter(({ path }) => !/^examples\/(board\/(?!main)|browsers\/)/.test(path))
+/** The board and the recipes for browsers and services also import zod and web frameworks. */
+const FILES = filesBelow('examples', '.ts').filter(({ path }) => !/^examples\/(board\/(?!main)|browsers\/|services\/)/.test(path))
 
 const execute = promisify(execFile)
 
