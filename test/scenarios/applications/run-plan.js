@@ -5,9 +5,6 @@ import { judge, nameOf } from './judges.js'
 import { operate } from './operate.js'
 import { smallerThan } from './plan.js'
 
-/** The symptom of a fault that is still open: a process that wakes starts calls that have failed. */
-const MASK = /^no-late-start: .* after a pause/
-
 /** Simulates a plan. Returns its history, and the time at which each symptom was first seen. */
 export async function runPlan(plan, plant) {
   const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [] }
@@ -26,7 +23,7 @@ export async function runPlan(plan, plant) {
     found = [['simulator', error.message.replace(/\d+/g, 'N').slice(0, 150), history.world?.nowMs]]
   }
   const symptoms = found.toReversed().map(([check, text, atMs]) => [`${check}: ${text}`, atMs])
-  return { history, symptoms: new Map(symptoms.filter(([symptom]) => !MASK.test(symptom))) }
+  return { history, symptoms: new Map(symptoms) }
 }
 
 /** Returns the smallest plan that still has a symptom with this text. */

@@ -88,6 +88,12 @@ export interface Feature {
   lost(association: Association, loss: Loss): void
   /** A peer has become reachable, or is no longer. */
   changed?(pid: Pid): void
+  /**
+   * This process has not run for so long that peers may have counted it as away.
+   *
+   * @param isLong whether their grace period may have passed, too
+   */
+  stalled?(isLong: boolean): void
   /** Returns whether it keeps messages for a peer that it cannot queue yet. */
   owes?(pid: Pid): boolean
   /** For tests: returns by name the counters that nothing accounts for, and so must be zero. */

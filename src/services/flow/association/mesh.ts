@@ -8,7 +8,8 @@ import { type Environment, runTask } from '../../../common/ports/environment.ts'
 import type { FlowChannel, FlowHandler } from '../../../common/ports/flow-port.ts'
 import type { LateEnds } from '../../../common/ports/late-ends.ts'
 import { Arrivals } from './arrivals.ts'
-import { Association, type Carrier, type Emitter, type Feature, type Loss } from './association.ts'
+import { Association, type Carrier, type Emitter, type Feature } from './association.ts'
+import { GRACE_MS, type Loss } from './association.ts'
 import { CellCodec } from './cells.ts'
 import { FlowPeer, type PeerHost } from './flow-peer.ts'
 import { FEATURES, MESSAGE, type Message, PacketWriter, readPacket } from './packet.ts'
@@ -16,6 +17,8 @@ import { Pace } from '../pace.ts'
 import { TopicLosses } from '../topics/topic-losses.ts'
 
 const TICK_MS = 1_000
+/** A peer counts this node as away once a PING has had no answer for this long. */
+const STALL_MS = 3_000
 
 /** What a mesh needs of its node. */
 export interface MeshParts {
@@ -50,6 +53,8 @@ export class Mesh implements PeerHost, FlowHandler {
   #self: Association | undefined
   #channel: FlowChannel | undefined
   #timer: Unsubscribable | undefined
+  /** When the process was last known to run. Infinity while no tick is due. */
+  #awakeMs = Infinity
   #lastEpoch = 0
   #isDialling = false
   #isClosed = false
@@ -143,7 +148,16 @@ export class Mesh implements PeerHost, FlowHandler {
     this.#changed.add(pid)
   }
 
+  /** Tells the features of a stall. After one, any timer or socket may be the first to run. */
+  noticeStall(nowMs: number = this.environment.monotonicMs()): void {
+    const stalledMs = nowMs - this.#awakeMs
+    if (stalledMs < STALL_MS || this.#isClosed) return
+    this.#awakeMs = nowMs
+    for (const feature of this.features) feature.stalled?.(stalledMs >= STALL_MS + GRACE_MS)
+  }
+
   received(envelope: Envelope): void {
+    this.noticeStall()
     this.reach(envelope.pid)?.receive(envelope)
   }
 
@@ -246,6 +260,7 @@ export class Mesh implements PeerHost, FlowHandler {
   }
 
   #update(channel: FlowChannel): void {
+    this.noticeStall()
     for (const pid of this.#changed) {
       this.#changed.delete(pid)
       const [peer, link] = [this.peers.get(pid), channel.link(pid)]
@@ -263,6 +278,8 @@ export class Mesh implements PeerHost, FlowHandler {
 
   #tick(channel: FlowChannel): void {
     if (this.#isClosed) return
+    // A bus withdraws the offers of a silent node, even if all its links are idle.
+    if (this.isOnDemand && this.#isDialling) this.#scheduleTick(channel)
     const heard = channel.takeHeard()
     for (const [pid, peer] of this.peers) {
       const link = channel.link(pid)
@@ -274,8 +291,12 @@ export class Mesh implements PeerHost, FlowHandler {
   }
 
   #scheduleTick(channel: FlowChannel): void {
-    this.#timer ??= this.environment.scheduler.schedule(() => {
+    if (this.#timer !== undefined) return
+    this.#awakeMs = this.environment.monotonicMs()
+    this.#timer = this.environment.scheduler.schedule(() => {
+      this.noticeStall()
       this.#timer = undefined
+      this.#awakeMs = Infinity
       this.#tick(channel)
     }, TICK_MS)
   }

@@ -2,7 +2,7 @@
  * The directory: every node's listeners, publishers, offers and presences. Only the owner of a
  * record sends it, so none outlives the association with its owner. A `Lookup` may carry them instead.
  */
-import { Observable } from 'rxjs'
+import { Observable, Subject } from 'rxjs'
 import { isCount } from '../../../common/base/fields.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -56,7 +56,10 @@ export class Directory implements Feature, Emitter, OwnRecords {
   readonly #lookup: Lookup
   readonly #lookupOnly = new Map<number, DirectoryRecord>()
   readonly indexes: Partial<Record<Kind, RecordIndex>> = {}
+  /** Emits when a peer has confirmed a version, or has sent all its records. */
+  readonly answers = new Subject<void>()
   version = 0
+  wokenVersion = 0
   readonly #mesh: Mesh
   readonly #views = new Map<Association | undefined, View>()
   readonly #counts: Record<Kind, number> = { listener: 0, publisher: 0, offer: 0, presence: 0 }
@@ -133,6 +136,27 @@ export class Directory implements Feature, Emitter, OwnRecords {
     return this.#wait(this.#confirmWaiters, this.version)
   }
 
+  /** Returns whether a peer has yet to confirm that an association has outlasted a stall. */
+  isInDoubt(association: Association): boolean {
+    const view = this.wokenVersion === 0 ? undefined : this.#views.get(association)
+    return view !== undefined && view.confirmed < view.sender.required
+  }
+
+  /** Returns whether a peer's records are in, and its association is not in doubt. */
+  isCurrent(association: Association): boolean {
+    return this.#views.get(association)?.state === 'shown' && !this.isInDoubt(association)
+  }
+
+  /** A peer answers a `mark` only if it still has the association, and behind its cancellations. */
+  stalled(isLong: boolean): void {
+    this.wokenVersion = ++this.version
+    for (const { sender, confirmed } of this.#views.values()) {
+      // With a new question after every short stall, no answer might ever count.
+      if (isLong || confirmed >= sender.required) sender.required = this.version
+      sender.mark()
+    }
+  }
+
   opened(association: Association): void {
     if (association.pid === this.#mesh.pid) return
     const sender = new RecordSender(association, this)
@@ -153,6 +177,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
         for (const index of Object.values(this.indexes)) index.loaded?.(association)
       }
     } else return false
+    if (this.wokenVersion > 0) this.answers.next()
     this.#scheduleCheck()
     return true
   }

@@ -10,11 +10,15 @@ export interface OwnRecords {
   /** Counts the changes. */
   readonly version: number
   readonly awaitsConfirmation: boolean
+  /** The first version after the node's last stall, or 0. */
+  readonly wokenVersion: number
 }
 
 /** Remembers only which records are unsent, so that waiting changes coalesce. */
 export class RecordSender implements OrderedWriter {
   isQueued = false
+  /** The version that the peer must confirm before its calls start. */
+  required: number
   readonly #association: Association
   readonly #records: OwnRecords
   /** The version of the first unsent change of each ref, ascending; 0 within the snapshot. */
@@ -27,6 +31,7 @@ export class RecordSender implements OrderedWriter {
   constructor(association: Association, records: OwnRecords) {
     this.#association = association
     this.#records = records
+    this.required = records.wokenVersion
     for (const [ref, { kind }] of records.own) this.#add(ref, kind, 0)
     association.feed(this)
   }
@@ -68,8 +73,9 @@ export class RecordSender implements OrderedWriter {
     const { version, awaitsConfirmation } = this.#records
     const [firstUnsent = version + 1] = this.#unsent.values()
     if (firstUnsent - 1 > this.#markedVersion) {
+      const mustConfirm = awaitsConfirmation || Math.max(0, this.#markedVersion) < this.required
       this.#markedVersion = firstUnsent - 1
-      packet.message([MESSAGE.mark, this.#markedVersion, awaitsConfirmation, FEATURES])
+      packet.message([MESSAGE.mark, this.#markedVersion, mustConfirm, FEATURES])
     }
     return isDone
   }

@@ -1,5 +1,5 @@
 /** One retained topic on one node: its history, and a feed for each pattern that the node follows. */
-import { type Observable, Subscription, noop, switchMap } from 'rxjs'
+import { Observable, Subject, Subscription, noop, switchMap } from 'rxjs'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
@@ -61,6 +61,7 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
   readonly #published = new Map<string, () => void>()
   /** By subject, the stamp of this node's last entry. */
   readonly #ownStamps = new Map<string, number>()
+  readonly #finished = new Subject<void>()
 
   /** @throws ClusterError `OVERLOADED` */
   constructor(shared: Shared, definition: TopicDefinition, retention: Retention) {
@@ -132,7 +133,30 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
   waitingFor(pattern: string): Pid[] | undefined {
     const feed = this.#followed.get(pattern)?.feed
     if (feed === undefined || feed.state === 'loading') return undefined
-    return [...feed.unanswered, ...this.#keepers.unknown].sort((one, other) => one - other)
+    const pids = [...this.shared.wakeUp.awaited, ...feed.unanswered, ...this.#keepers.unknown]
+    return [...new Set(pids)].sort((one, other) => one - other)
+  }
+
+  /** Fetches from all keepers. Completes once those that `isAwaited` names have answered. */
+  fetchAll(isAwaited: (pid: Pid) => boolean): Observable<never> {
+    return new Observable((subscriber) => {
+      const feeds = (): Feed[] => [...this.#followed.values()].map(({ feed }) => feed)
+      // On a bus, a keeper's entry does not depend on its association.
+      const { isOnDemand } = this.shared.flow.mesh
+      const check = (): void => {
+        const unknown = isOnDemand ? [] : this.#keepers.unknown
+        const pids = feeds().flatMap(({ unanswered }) => [...unanswered, ...unknown])
+        if (!pids.some(isAwaited)) subscriber.complete()
+      }
+      for (const feed of feeds()) for (const pid of this.keepers.keys()) feed.want(pid)
+      subscriber.add(this.#finished.subscribe(check))
+      if (!isOnDemand) subscriber.add(this.#keepers.survey(check))
+      check()
+    })
+  }
+
+  refreshAll(): void {
+    for (const { feed } of this.#followed.values()) this.#refresh(feed)
   }
 
   /** @param content undefined clears the subject */
@@ -190,6 +214,7 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     if (hasNews) this.#keepers.announce()
     this.#upkeep.afterWrite()
     this.#refresh(feed)
+    this.#finished.next()
   }
 
   emit(listeners: readonly Listener[], entry: Entry, replayed: boolean): void {

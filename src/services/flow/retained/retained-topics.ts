@@ -20,6 +20,7 @@ import { Handover } from './handover.ts'
 import type { Retention } from './history.ts'
 import { RetainedTopic } from './retained-topic.ts'
 import type { Shared } from './shared.ts'
+import { WakeUp } from './wake-up.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20
 const RETAIN_MS = 24 * 3_600_000
@@ -30,6 +31,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly flow: Flow
   readonly backlog: Backlog
   readonly handover: Handover
+  readonly wakeUp: WakeUp
   readonly life = new Subscription()
   readonly unreached: BehaviorSubject<readonly string[]>
   clock = 0
@@ -50,10 +52,13 @@ class RetainedTopics implements Shared, Emitter, Feature {
     served.subscribe({ error: (error: unknown) => failures.push(error) })
     if (failures.length > 0) throw failures[0]
     flow.handover = this.handover = new Handover(flow, this.#topics)
+    this.wakeUp = new WakeUp(flow, this.#topics, this.life)
     flow.whileOpen(() => this.life).subscribe()
     flow.mesh.emitters.push(this)
     // First, so that the handover can count the queue of a lost peer before that is emptied.
     flow.mesh.features.unshift(this)
+    // Last, so that the directory has heard of each change.
+    flow.mesh.features.push(this.wakeUp)
   }
 
   topicOf(call: string, definition: TopicDefinition): RetainedTopic {

@@ -4,6 +4,7 @@ import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import type { Flow } from '../flow.ts'
 import type { Backlog } from '../topics/backlog.ts'
 import type { Handover } from './handover.ts'
+import type { WakeUp } from './wake-up.ts'
 
 /** The node, its clocks, and the queue of what waits for subscribers. */
 export interface Shared {
@@ -11,6 +12,7 @@ export interface Shared {
   readonly flow: Flow
   readonly backlog: Backlog
   readonly handover: Handover
+  readonly wakeUp: WakeUp
   /** Ends when the node closes. */
   readonly life: Subscription
   /** See `InstanceView.unreached`. It stays empty without `joinCluster`. */

@@ -80,6 +80,9 @@ export class Providers implements Feature {
   /** The requests that were running when the node began to close. */
   readonly #awaited = new Set<ServedStream>()
   readonly #unaccepted: ServedStream[] = []
+  /** The providers whose offers are withdrawn until the node has caught up. */
+  readonly #withheld = new Set<Provider>()
+  #isBehind = false
   #isClosing = false
   #onDrained: (() => void) | undefined
 
@@ -88,6 +91,7 @@ export class Providers implements Feature {
     this.#directory = directory
     this.#counters = counters
     this.#starts = new Starts(mesh.environment, mesh.pace)
+    directory.answers.subscribe(() => this.#release())
   }
 
   /** The services that take new calls. */
@@ -160,10 +164,7 @@ export class Providers implements Feature {
       subscriber.add(() => this.#stop(provider))
       if (service.isUnlisted === true) this.#mesh.listen()
       else if (offer) {
-        const record = { kind: 'offer', name, key: `${slots.concurrency}` } as const
-        provider.ref = this.#directory.add(
-          service.shed === false ? { ...record, headers: NEVER_SHED } : record,
-        )
+        this.#offer(provider)
         if (slots.concurrency < Infinity) slots.line = new Line(name, slots, environment.scheduler)
       }
       return until.pipe(take(1)).subscribe({
@@ -171,6 +172,30 @@ export class Providers implements Feature {
         error: (error: unknown) => subscriber.error(error),
       })
     })
+  }
+
+  /** While a node is behind, no call of an offered service starts, unless that is `lasting`. */
+  setBehind(isBehind: boolean): void {
+    this.#isBehind = isBehind
+    if (!isBehind) this.#release()
+  }
+
+  /** Withdraws the offers until `offerAgain`. Open calls go on. */
+  withholdOffers(): void {
+    for (const provider of this.#all) {
+      if (provider.ref === 0 || this.lasting.has(provider.service.id.wire)) continue
+      this.#directory.remove(provider.ref)
+      provider.ref = 0
+      this.#withheld.add(provider)
+    }
+  }
+
+  /** @returns whether an offer was withheld */
+  offerAgain(): boolean {
+    const withheld = [...this.#withheld]
+    this.#withheld.clear()
+    for (const one of withheld) emitOrFail(one.subscriber, () => this.#offer(one), undefined)
+    return withheld.length > 0
   }
 
   /** Refuses new calls, and calls back once requests and draining services have finished. */
@@ -266,6 +291,7 @@ export class Providers implements Feature {
     this.#callers.delete(association)
     for (const { service } of this.#all) service.slots.line?.dismiss(association)
     for (const stream of caller?.streams.values() ?? []) stream.release()
+    this.#release()
   }
 
   *idleCounters(): Iterable<readonly [string, number]> {
@@ -287,6 +313,17 @@ export class Providers implements Feature {
   *violations(): Iterable<string> {
     yield* this.#starts.violations()
     for (const { limited } of this.#all) yield* limited?.starts.violations() ?? []
+  }
+
+  #offer(provider: Provider): void {
+    const { id, slots, shed } = provider.service
+    const record = { kind: 'offer', name: id.wire, key: `${slots.concurrency}` } as const
+    provider.ref = this.#directory.add(shed === false ? { ...record, headers: NEVER_SHED } : record)
+  }
+
+  #release(): void {
+    this.#starts.release()
+    for (const { limited } of this.#all) limited?.starts.release()
   }
 
   #drained(): Provider[] {
@@ -361,6 +398,13 @@ export class Providers implements Feature {
       budget,
       startMs: undefined,
       unreadMs: 0,
+      isHeld: (nowMs) => {
+        this.#mesh.noticeStall(nowMs)
+        if (this.#directory.isInDoubt(association)) return true
+        // A request to the own pid names its channel.
+        const isToPid = typeof extra === 'string' && service.id.kind === 'request'
+        return this.#isBehind && service.offer && !isToPid && !this.lasting.has(name)
+      },
       run: () => {
         // Until then, the caller's timeout limits the wait.
         if (limited) this.#deferAccept(stream)
@@ -490,8 +534,11 @@ export class Providers implements Feature {
     return stream
   }
 
-  #stopOffering({ service: { slots }, ref }: Provider): void {
-    this.#directory.remove(ref)
+  #stopOffering(provider: Provider): void {
+    const { slots } = provider.service
+    this.#directory.remove(provider.ref)
+    provider.ref = 0
+    this.#withheld.delete(provider)
     slots.line?.close()
     slots.line = undefined
   }

@@ -9,7 +9,8 @@
  * sockets must be read first.
  *
  *     push ──► a lane, or the retries ──► its turn ──┬──► start ──► ended
- *                                                    └──► shed
+ *                                                    ├──► shed
+ *                                                    └──► held, until `release` queues it again
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
@@ -52,6 +53,8 @@ export interface Start {
   startMs: number | undefined
   /** The call's estimated wait in its socket. It counts only if the call runs out of time. */
   unreadMs: number
+  /** Returns whether the call must not start yet, because the node has stalled. */
+  isHeld?(nowMs: number): boolean
   run(): void
   shed(waitedMs: number): void
 }
@@ -92,6 +95,8 @@ export class Starts {
   readonly #queues = new RingQueue<Queue>()
   /** The retries of all callers. They go last, or they would keep an overload alive. */
   readonly #retries: Queue = new RingQueue()
+  /** The calls that have left their queues because of `isHeld`, in their order. */
+  readonly #held: Start[] = []
   /** The starts since a retry last had its turn. Invariant: at most `OVERTAKES_MAX`. */
   #overtakes = 0
   /** How many stale calls may still be shed in favour of newer calls. Invariant: 0 unless busy. */
@@ -113,10 +118,8 @@ export class Starts {
   }
 
   push(start: Start): void {
-    const { budget, lane, arrivedMs } = start
-    const queue = budget?.isRetry === true ? this.#retries : lane.waiting
-    if (queue.length === 0 && queue !== this.#retries) this.#queues.push(queue)
-    queue.push(start)
+    const { arrivedMs } = start
+    const queue = this.#enqueue(start)
     start.unreadMs = this.#intake.arrived(arrivedMs)
     if (!this.#isBusy) this.#run(start)
     else if (isOfOverloaded(start, arrivedMs)) {
@@ -134,6 +137,16 @@ export class Starts {
     if (!this.#isFull) return
     this.#isFull = false
     this.#environment.microtask(() => this.#run(undefined))
+  }
+
+  /** Gives the held calls another turn, in front of those that have come since. */
+  release(): void {
+    if (this.#held.length === 0) return
+    const later = [...this.#queues.drain(), this.#retries].flatMap((queue) => queue.drain())
+    for (const start of [...this.#held.splice(0), ...later]) this.#enqueue(start)
+    if (this.#isBusy) return this.wake()
+    this.#isBusy = true
+    this.#pace.defer(() => this.#run(undefined))
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
@@ -195,7 +208,9 @@ export class Starts {
         const nowMs = start !== arrived ? this.#environment.monotonicMs() : start.arrivedMs
         if (hasExpired(start, nowMs) || this.#givesWay(queue, nowMs))
           start.shed(nowMs - start.arrivedMs)
-        if (!start.stream.isRunning) {
+        const isHeld = start.stream.isRunning && start.isHeld?.(nowMs) === true
+        if (isHeld) this.#held.push(start)
+        if (isHeld || !start.stream.isRunning) {
           queue.shift()
           if (queue.length === 0 && queue !== this.#retries) this.#queues.shift()
           continue
@@ -223,6 +238,13 @@ export class Starts {
       if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy && !this.#isFull) this.#pace.defer(this.#resume)
     }
+  }
+
+  #enqueue(start: Start): Queue {
+    const queue = start.budget?.isRetry === true ? this.#retries : start.lane.waiting
+    if (queue.length === 0 && queue !== this.#retries) this.#queues.push(queue)
+    queue.push(start)
+    return queue
   }
 
   #nextQueue(): Queue | undefined {

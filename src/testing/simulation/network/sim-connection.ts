@@ -159,14 +159,14 @@ export class SimConnection implements Connection {
     this.#sendToDialer(this.#onClosed, reason)
   }
 
-  /** Breaks it at both ends at once. */
+  /** Breaks it at both ends at once. A paused process first reads what has arrived. */
   sever(reason: string): void {
     this.#phase = 'closed'
     this.#toListener.discard()
     this.#toDialer.discard()
-    const listener = this.#listener
-    listener?.process.run(() => this.#onDisconnected())
-    this.#process.run(() => this.#onClosed(reason))
+    const error = Object.assign(new Error(reason), { code: 'ECONNRESET' })
+    this.#listener?.process.receive(() => this.#onDisconnected())
+    this.#process.receive(() => this.#onClosed(reason, error))
   }
 
   /** Ends it because a process died: the other end still receives what was sent before. */
@@ -244,7 +244,7 @@ export class SimConnection implements Connection {
       this.#toListener.send(new ControlPacket(process, this, this.#onDisconnected, undefined))
   }
 
-  #onClosed(reason: string, error?: KeyRefusal): void {
+  #onClosed(reason: string, error?: Error & { readonly code: string }): void {
     if (this.#dialerClosed) return
     this.#dialerClosed = true
     this.#releaseIfClosed()

@@ -1,0 +1,113 @@
+/**
+ * After a long stall, the keys of a node may have had other owners. A handler that read its maps
+ * now would overwrite what those have written. So the node starts no call until these steps are done:
+ *
+ * 1. Each peer has confirmed its association, or has begun a new one. If a peer has given the node
+ *    up, the node withholds its offers, so that its keys stay where they are.
+ * 2. Each topic has fetched from those peers.
+ * 3. The peers know the offers again, and so have stopped writing the node's keys themselves.
+ */
+import { EMPTY, type Observable, Subject, type Subscription, concat, defer, from } from 'rxjs'
+import { endWith, ignoreElements, merge, mergeMap, startWith, switchMap } from 'rxjs'
+import { takeUntil, takeWhile, tap, timer } from 'rxjs'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Association, Feature, Loss } from '../association/association.ts'
+import type { Flow } from '../flow.ts'
+
+/** As long as a peer may be away. One that has died during the stall never answers. */
+const CATCH_UP_MS_MAX = 5_000
+
+/** See `RetainedTopic`. */
+interface Topic {
+  fetchAll(isAwaited: (pid: Pid) => boolean): Observable<never>
+  refreshAll(): void
+}
+
+/** Lets a woken node catch up on its retained topics before it serves. */
+export class WakeUp implements Feature {
+  readonly #flow: Flow
+  readonly #topics: ReadonlyMap<string, Topic>
+  readonly #stalls = new Subject<void>()
+  readonly #changes = new Subject<void>()
+  /** The peers that had an association at the stall. Undefined unless the node is catching up. */
+  #known: Set<Pid> | undefined
+  #awaited: readonly Pid[] = []
+
+  constructor(flow: Flow, topics: ReadonlyMap<string, Topic>, life: Subscription) {
+    this.#flow = flow
+    this.#topics = topics
+    life.add(this.#stalls.pipe(switchMap(() => this.#catchUp())).subscribe(() => this.#end()))
+  }
+
+  /** The peers that step 1 waits for. */
+  get awaited(): readonly Pid[] {
+    this.#flow.mesh.noticeStall()
+    return this.#awaited
+  }
+
+  stalled(isLong: boolean): void {
+    if (!isLong || this.#topics.size === 0) return
+    const { mesh, providers } = this.#flow
+    this.#known ??= new Set()
+    for (const { pid } of mesh.associations) this.#known.add(pid)
+    providers.setBehind(true)
+    this.#stalls.next()
+  }
+
+  opened(): void {}
+
+  received(): boolean {
+    return false
+  }
+
+  lost({ pid }: Association, { reason }: Loss): void {
+    if (this.#known?.has(pid) === true && reason !== 'closed') this.#flow.providers.withholdOffers()
+  }
+
+  changed(): void {
+    this.#changes.next()
+  }
+
+  /** Emits when the steps are done, or their time is over. */
+  #catchUp(): Observable<unknown> {
+    const { mesh, directory, providers } = this.#flow
+    const reunion = merge(this.#changes, directory.answers).pipe(
+      startWith(undefined),
+      tap(() => this.#await([...mesh.peers.keys()].filter((pid) => this.#owesAnswer(pid)))),
+      takeWhile(() => this.#awaited.length > 0),
+    )
+    const fetches = defer(() => from([...this.#topics.values()])).pipe(
+      mergeMap((topic) => topic.fetchAll((pid) => mesh.isOnDemand || this.#counts(pid))),
+    )
+    const offers = defer(() => (providers.offerAgain() ? directory.confirmed() : EMPTY))
+    // A further stall makes the timer fire first, and starts the steps again.
+    const limit = timer(CATCH_UP_MS_MAX, mesh.environment.scheduler).pipe(
+      tap(() => mesh.noticeStall()),
+    )
+    return concat(reunion, fetches, offers).pipe(ignoreElements(), takeUntil(limit), endWith(true))
+  }
+
+  /** The links of a woken node are down at first, so a known peer counts although it is away. */
+  #counts(pid: Pid): boolean {
+    const peer = this.#flow.mesh.peers.get(pid)
+    if (peer === undefined) return false
+    return peer.isReachable || (peer.state === 'away' && this.#known?.has(pid) === true)
+  }
+
+  #owesAnswer(pid: Pid): boolean {
+    const association = this.#flow.mesh.peers.get(pid)?.association
+    return this.#counts(pid) && !(association && this.#flow.directory.isCurrent(association))
+  }
+
+  #await(pids: readonly Pid[]): void {
+    this.#awaited = pids
+    for (const topic of this.#topics.values()) topic.refreshAll()
+  }
+
+  #end(): void {
+    this.#known = undefined
+    this.#await([])
+    this.#flow.providers.offerAgain()
+    this.#flow.providers.setBehind(false)
+  }
+}
