@@ -56,6 +56,25 @@ it.each(['0 6 * * *', '0 6 1 * *'].flatMap((schedule) => ['fails', 'hangs', 'suc
   },
 )
 
+it('the job goes on after a clock that was a day ahead, and warns of it', async () => {
+  const warned = vi.spyOn(console, 'warn').mockImplementation(() => {})
+  onTestFinished(() => warned.mockRestore())
+  const owners: number[] = []
+  const protocol = async (node: ClusterNode) =>
+    onSchedule(node, 'report', new Cron('* * * * *'), async () => void owners.push(node.pid))
+  await simulateAsync({ peers: 2, connected: true, protocol }, async (world) => {
+    await world.sleep(70_000)
+    for (const sign of '+-') {
+      world.inject(`skew ${owners[0]} x1 ${sign}86400000ms`)
+      await world.sleep(120_000)
+    }
+    owners.length = 0
+    await world.sleep(300_000)
+  })
+  expect(owners).toHaveLength(5)
+  expect(warned.mock.calls).toEqual([[expect.stringContaining('lies in the future')]])
+})
+
 const readingsAt = (node: ClusterNode, name: string) =>
   firstValueFrom(retainedMap(node, Devices)).then(({ values }) => [...(values.values() as Iterable<{ name: string; readings: object }>)].find((one) => one.name === name)?.readings)
 
@@ -76,7 +95,7 @@ it('the owner of a device keeps all its readings, also through each step of a de
     for (const name of names) expect(Object.keys((await world.as(2, (node) => readingsAt(node, name))) ?? {})).toHaveLength(14)
   }))
 
-it('an owner that was frozen can overwrite a confirmed report, as the manual warns', () =>
+it('an owner that was frozen overwrites no confirmed report', () =>
   cluster((on, world) => {
     for (const pid of world.pids) on(pid, deviceStates, 500)
     const send = (pid: number, readings: object) => on(pid, (node): Observable<{ pid: number; msg: boolean }> => report(node, 'pump', readings), 500).values[0]
@@ -88,7 +107,7 @@ it('an owner that was frozen can overwrite a confirmed report, as the manual war
     expect(send(other, { c: 3 })?.msg).toBe(true)
     world.resume(owner)
     world.run(10_000)
-    expect(on(other, (node) => retainedMap(node, Devices)).values[0]?.values.get('pump')).toEqual({ name: 'pump', readings: { a: 1, b: 2 } })
+    expect(on(other, (node) => retainedMap(node, Devices)).values[0]?.values.get('pump')).toEqual({ name: 'pump', readings: { a: 1, c: 3 } })
   }))
 
 const anyValueOf = (name: string) => defineTopic({ name, value: z.unknown(), retain: 1, retainMs: Infinity })

@@ -95,6 +95,9 @@ export interface ConnectionHandler {
    * Called exactly once, when the connection is refused, lost or closed. This is the last callback.
    * `error.code` is:
    *
+   * - `ECONNREFUSED` if nothing listens there, which is also assumed for a connection that closes
+   *   without an error before it has opened,
+   * - `ETIMEDOUT`, or another code of the system, if the host could not be reached,
    * - `EMFILE` if this process could not open a socket,
    * - `EACCES` if the listener refused this connection's public key,
    * - `EPROTO` if only one end has keys,

@@ -29,8 +29,8 @@ import type { Roster } from './roster.ts'
 /** A process that stops, or is overloaded, ends a handshake as one with another secret does. */
 const REFUSAL_RETRIES = 3
 const REFUSAL_RETRY_MS = 300
-/** An attempt that fails sooner has met a closed port, and not a silent host. */
-const CLOSED_PORT_MS = 1_000
+/** No member runs there: the port is closed, the name does not exist, or another program answers. */
+const CLOSED_CODES = ['ECONNREFUSED', 'ENOTFOUND', 'EBADMSG']
 
 /** The result of asking one endpoint. */
 export type Outcome = { readonly endpoint: string } & (
@@ -198,8 +198,7 @@ export class Introductions implements Greeter {
   }
 
   #askNow(endpoint: string, lead: Lead | undefined, peer?: Pid): Observable<Outcome> {
-    const { monotonicMs, scheduler } = this.#environment
-    const startMs = monotonicMs()
+    const { scheduler } = this.#environment
     const ownQuestions = this.#ownQuestions
     const delay = (error: ClusterError): Observable<unknown> =>
       isRefusal(error) ? timer(REFUSAL_RETRY_MS, scheduler) : throwError(() => error)
@@ -211,9 +210,7 @@ export class Introductions implements Greeter {
         retry({ count: REFUSAL_RETRIES, delay }),
         map((answer) => this.#onAnswer(endpoint, lead, answer, this.#ownQuestions > ownQuestions)),
         catchError((error: ClusterError) => {
-          // EAI_AGAIN: the name of a seed has got no answer.
-          const isPrompt = monotonicMs() - startMs < CLOSED_PORT_MS
-          const unreached = isPrompt && causeCodeOf(error) !== 'EAI_AGAIN' ? 'closed' : 'silent'
+          const unreached = CLOSED_CODES.includes(causeCodeOf(error)) ? 'closed' : 'silent'
           const type = isRefusal(error) ? 'refused' : unreached
           return of<Outcome>({ type, endpoint, reason: reasonOf(error, endpoint) })
         }),

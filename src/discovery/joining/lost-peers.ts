@@ -1,5 +1,5 @@
 /** Keeps asking the endpoints of lost peers, so that a partition heals. */
-import { EMPTY, type Observable, Subject, from, mergeMap, tap } from 'rxjs'
+import { EMPTY, type Observable, Subject, from, merge, mergeMap, tap } from 'rxjs'
 import { remember } from '../../common/base/remember.ts'
 import type { Peer } from '../../common/model/peer.ts'
 import { internalsOf } from '../../node/node-internals.ts'
@@ -7,6 +7,9 @@ import { AskQueue } from './ask-queue.ts'
 import type { Failure, Outcome, SearchParts } from './introductions.ts'
 import type { Listing } from './listing.ts'
 import type { Lead } from './profile.ts'
+
+export const PORTS_AT_ONCE = 16
+export const SCANNED: Lead = { lead: 'scanned' }
 
 /** One answer names all members of the other side, so a few endpoints are enough. */
 const LOST_MAX = 32
@@ -17,6 +20,8 @@ const LOST_MS = 24 * 60 * 60 * 1_000
 export class LostPeers {
   /** Emits an address that has passed to a process of another cluster. */
   readonly apart: Subject<Failure> = new Subject()
+  /** The ports of this host that were silent in its scan, until they answer or close. */
+  readonly neighbours = new Set<string>()
   readonly #parts: SearchParts
   readonly #listing: Listing
   /** The endpoints of lost peers, each with the time of the loss. */
@@ -34,7 +39,7 @@ export class LostPeers {
     )
   }
 
-  /** Asks the next few lost endpoints. */
+  /** Asks the next few lost endpoints, and all silent neighbours. */
   askSome(): Observable<Outcome> {
     const { environment, introductions } = this.#parts
     const nowMs = environment.monotonicMs()
@@ -43,17 +48,20 @@ export class LostPeers {
     }
     const lost = [...this.#lost].slice(0, LOST_PER_ROUND)
     for (const [endpoint, { lead }] of lost) this.keepAsking(endpoint, lead)
-    return from(lost).pipe(
+    const ofLost = from(lost).pipe(
       mergeMap(([endpoint, { lead }]) => this.#askAgain(endpoint, lead)),
       tap(({ type, endpoint }) => {
         if (['answered', 'refused', 'apart'].includes(type)) this.#lost.delete(endpoint)
       }),
     )
-  }
-
-  /** Returns whether an endpoint is a port of this host that is still being asked after its scan. */
-  isNeighbour(endpoint: string): boolean {
-    return this.#lost.get(endpoint)?.lead?.lead === 'scanned'
+    for (const one of this.neighbours) if (introductions.isKnown(one)) this.neighbours.delete(one)
+    const ofNeighbours = from([...this.neighbours]).pipe(
+      mergeMap((endpoint) => this.#askAgain(endpoint, SCANNED), PORTS_AT_ONCE),
+      tap(({ type, endpoint }) => {
+        if (type !== 'silent' && type !== 'contested') this.neighbours.delete(endpoint)
+      }),
+    )
+    return merge(ofLost, ofNeighbours)
   }
 
   /** Keeps asking an endpoint now and then, until something answers there. */

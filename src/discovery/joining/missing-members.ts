@@ -90,6 +90,11 @@ export class MissingMembers {
     return this.#absences.has(endpoint)
   }
 
+  /** Returns whether the last question to an endpoint has found its port closed. */
+  isClosed(endpoint: string): boolean {
+    return this.#absences.get(endpoint)?.failure?.type === 'closed'
+  }
+
   /** Forgets the addresses that nobody lists any more, because they may be given out again. */
   prune(): void {
     const { endpoints, isDnsUnanswered } = this.#listing

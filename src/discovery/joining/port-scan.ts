@@ -2,7 +2,7 @@
 import { type Observable, from, mergeMap, of, tap } from 'rxjs'
 import { PORT_MAX, formatEndpoint, parseHostEndpoint } from '../../common/model/endpoint.ts'
 import { type Failure, type SearchParts, failures } from './introductions.ts'
-import type { LostPeers } from './lost-peers.ts'
+import { type LostPeers, PORTS_AT_ONCE, SCANNED } from './lost-peers.ts'
 import type { Lead } from './profile.ts'
 
 /** One round scans the ports of this many other hosts. */
@@ -11,8 +11,6 @@ const SCANNED_HOSTS_MAX = 3
 const SCAN_DELAY_MS = 15_000
 /** With fewer members than this, all may be new and know no others, so scans start at once. */
 const FEW_MEMBERS = 4
-const PORTS_AT_ONCE = 16
-const SCANNED: Lead = { lead: 'scanned' }
 
 export class PortScan {
   readonly #parts: SearchParts
@@ -44,7 +42,7 @@ export class PortScan {
       tap((failed) => {
         // A neighbour may be too busy to answer.
         const alive = failed.filter(({ type }) => type === 'silent' || type === 'contested')
-        for (const { endpoint } of alive) this.#lost.keepAsking(endpoint, SCANNED)
+        for (const { endpoint } of alive) this.#lost.neighbours.add(endpoint)
       }),
     )
   }

@@ -47,7 +47,8 @@ export class Unreached {
     for (const one of doubted) if (this.#parts.introductions.isKnown(one)) doubted.delete(one)
     const early = [...doubted, ...silent.map(({ endpoint }) => endpoint)]
     const all = [
-      ...lasting.map(({ endpoint }) => endpoint),
+      // No process holds values behind a closed port, although `health` misses it.
+      ...lasting.map(({ endpoint }) => endpoint).filter((one) => !this.#missing.isClosed(one)),
       ...early.filter((one) => !this.#seeds.has(one)),
     ]
     const addresses = [...new Set(all)].sort()
@@ -61,7 +62,7 @@ export class Unreached {
     const named = this.#missing.named.map(({ endpoint }) => endpoint)
     const expected = new Set([...listing.wanted.map(formatEndpoint), ...named])
     for (const one of this.#doubted)
-      if (!expected.has(one) && !lost.isNeighbour(one)) this.#doubted.delete(one)
+      if (!expected.has(one) && !lost.neighbours.has(one)) this.#doubted.delete(one)
   }
 
   #isNew(endpoint: string): boolean {

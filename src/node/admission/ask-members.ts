@@ -1,6 +1,6 @@
 /** Asks a listener for the members of the cluster. */
 import { Observable, catchError, concatMap, defer, map, of, reduce, scheduled } from 'rxjs'
-import { throwError, timer } from 'rxjs'
+import { interval, skip, throwError } from 'rxjs'
 import type { ConnectionSecurity, KeyRefusal } from '../../common/ports/connection-security.ts'
 import type { Environment } from '../../common/ports/environment.ts'
 import type { Connection, Frame, Transport } from '../../common/ports/transport.ts'
@@ -25,10 +25,11 @@ import type { SpareConnection } from '../links/borrowed-connection.ts'
 import { LinkConnection } from '../links/link-connection.ts'
 import type { LinkDriver } from '../links/link-driver.ts'
 import { LinkPool } from '../links/link-pool.ts'
+import { systemError } from '../transports/net/system-error.ts'
 import { provesPids } from '../../common/model/endpoint.ts'
 
-/** A question that is not answered fails after this. */
-const TIMEOUT_MS = 5_000
+/** A question that is not answered fails after this. Counted, so that a local stall is no silence. */
+const TIMEOUT_SECONDS = 5
 
 /** Members that are checked at once: thousands, with several keys each, take half a second. */
 const SLICE = 128
@@ -191,14 +192,20 @@ function askOnce(
         step({ type: 'frame', frame: decodeFrame(frame, 'listener') })
       } catch (error) {
         if (!(error instanceof MalformedFrame)) throw error
-        fail('NO_ANSWER', `it sent an invalid frame: ${error.message}`)
+        const reason = `it sent an invalid frame: ${error.message}`
+        fail('NO_ANSWER', reason, systemError('EBADMSG', reason))
       }
     }
     const dial = (): Connection => {
+      let wasAccepted = false
       const dialled = new LinkConnection({
-        opened: () => step({ type: 'opened' }),
+        progressed: () => (wasAccepted = true),
+        opened: () => {
+          wasAccepted = true
+          step({ type: 'opened' })
+        },
         frame: onFrame,
-        closed: (reason, error) =>
+        closed: (reason, error = wasAccepted ? undefined : systemError('ECONNREFUSED', reason)) =>
           fail(error?.code === 'EACCES' ? 'NOT_ADMITTED' : 'NO_ANSWER', reason, error),
       })
       spare = { endpoint, connection: dialled, serverKey: security?.serverKey, isTaken: false }
@@ -216,9 +223,9 @@ function askOnce(
     if (link !== undefined) step({ type: 'opened' })
     subscriber.add(() => connection.close(0))
     subscriber.add(
-      timer(TIMEOUT_MS, environment.scheduler).subscribe(() =>
-        fail('NO_ANSWER', `no answer within ${TIMEOUT_MS / 1_000} s`),
-      ),
+      interval(1_000, environment.scheduler)
+        .pipe(skip(TIMEOUT_SECONDS - 1))
+        .subscribe(() => fail('NO_ANSWER', `no answer within ${TIMEOUT_SECONDS} s`)),
     )
   })
 }

@@ -51,7 +51,7 @@ class Fleet {
     else if (one === undefined || one.process.paused) return
     else if (name === 'pause') {
       one.process.pause()
-      this.#world.at(Math.min(HEALED_MS, this.#world.nowMs + (dice % 30_000)), () => one.process.resume())
+      this.#world.at(Math.min(HEALED_MS, this.#world.nowMs + (dice % 60_000)), () => one.process.resume())
     } else if (joined.some((other) => other !== one && this.flags.get(other)?.values.get('flag') === 'off')) {
       deployment.replicas.delete(one)
       memberOf(one.node, () => {}).state.isStopped = true

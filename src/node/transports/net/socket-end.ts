@@ -1,9 +1,19 @@
 /** How the sockets of `node:net` end. */
 import type { Socket } from 'node:net'
+import { type SystemError, systemError } from './system-error.ts'
 
 /** Resolves when a socket closes, with or without an error. */
 export function closeOf(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once('close', () => resolve()))
+}
+
+/** Resolves to why a socket could not connect, or to undefined once it has. */
+export function failureOf(socket: Socket): Promise<SystemError | undefined> {
+  return new Promise((resolve) => {
+    socket.once('connect', () => resolve(undefined))
+    socket.on('error', resolve)
+    socket.once('close', () => resolve(systemError('ETIMEDOUT', 'the host did not answer')))
+  })
 }
 
 /**

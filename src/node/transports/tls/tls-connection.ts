@@ -158,7 +158,8 @@ export class TlsConnection implements Connection {
       const causes =
         'either it is shutting down, it has too many connections, or it is a ZeroMQ node (tcp://)'
       this.#fail('EPIPE', `ended the TLS handshake: ${causes}`)
-    } else if (error.code === 'ECONNREFUSED') this.#closeWith(`no answer from ${this.#endpoint}`)
+    } else if (error.code === 'ECONNREFUSED')
+      this.#closeWith(`no answer from ${this.#endpoint}`, error)
     else this.#closeWith(`cannot connect to ${this.#endpoint}: ${error.message}`, error)
   }
 

@@ -1,4 +1,5 @@
 /** A connection over ZeroMQ: one DEALER, which connects once and never reconnects. */
+import { type Socket, connect } from 'node:net'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import type {
   ConnectOptions,
@@ -15,7 +16,9 @@ import { DialTurn } from '../net/dial-turn.ts'
 import type { Sockets } from './sockets.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { type KeyKind, endedHandshake, handshakeFailure } from './handshake-failure.ts'
-import { type SystemError, toSystemError } from '../net/system-error.ts'
+import { netAddressOf } from '../net/net-address.ts'
+import { failureOf } from '../net/socket-end.ts'
+import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'
 import { readFrames } from './read-frames.ts'
 import { monitorEvents } from './monitor-events.ts'
 
@@ -38,6 +41,9 @@ export class ZmqConnection implements Connection {
   #closeError: SystemError | undefined
   readonly #keys: KeyKind
   #tcpConnected = false
+  /** Whether the attempt to connect has failed, for a reason that libzmq does not tell. */
+  #wasUnanswered = false
+  #probe: Socket | undefined
   readonly #turn: DialTurn
   #handshakeTimer: NodeJS.Timeout | undefined
 
@@ -74,7 +80,9 @@ export class ZmqConnection implements Connection {
   }
 
   close(lingerMs: number): void {
+    this.#probe?.destroy()
     this.#closeWith('closed', lingerMs)
+    this.#wasUnanswered = false
   }
 
   /** Calls `closed` when the socket is released. */
@@ -105,18 +113,23 @@ export class ZmqConnection implements Connection {
   async #dial(address: Endpoint, options: ConnectOptions): Promise<void> {
     if (options.hardening === undefined) {
       const dealer = this.#sockets.createDealer(options, isIpv6(address))
-      return this.#runDealer(dealer, formatAddress(address))
+      await this.#runDealer(dealer, formatAddress(address))
+      // A link only tries again, but the search for members must tell a closed port from silence.
+      if (this.#wasUnanswered && options.to === undefined) await this.#findCause(address)
+      return
     }
-    const { relay, connected } = dialRelay(address, options, this.#sockets.tuning, {
+    const { relay, failure } = dialRelay(address, options, this.#sockets.tuning, {
       progressed: () => this.#extendHandshake(),
       drained: () => {
         if (this.#closeReason === undefined) callHandler(() => this.#handler.progressed?.())
       },
-      failed: (failure) => this.#closeWith(`${this.#endpoint} ${failure}`, 0),
+      failed: (problem) => this.#closeWith(`${this.#endpoint} ${problem}`, 0),
     })
     this.#relay = relay
     try {
-      const inner = (await connected) ? await relay.listen() : undefined
+      const error = await failure
+      if (this.#closeReason === undefined) this.#closeError = error
+      const inner = error === undefined ? await relay.listen() : undefined
       if (inner === undefined || this.#closeReason !== undefined) this.#onEndedHandshake()
       else await this.#runDealer(this.#sockets.createDealer(options, false), inner)
     } finally {
@@ -124,6 +137,16 @@ export class ZmqConnection implements Connection {
       relay.close(0)
       await relay.closed
     }
+  }
+
+  /** libzmq reports a refused connection, an unreachable host and a timeout alike. */
+  async #findCause(address: Endpoint): Promise<void> {
+    if (!('host' in address)) return
+    const probe = (this.#probe = connect(netAddressOf(address)))
+    probe.setTimeout(this.#sockets.tuning.connectMs, () => probe.destroy())
+    const failure = await failureOf(probe)
+    probe.destroy()
+    this.#closeError = failure ?? systemError('EAGAIN', `${this.#endpoint} has begun to listen`)
   }
 
   async #runDealer(dealer: Dealer, address: string): Promise<void> {
@@ -214,6 +237,7 @@ export class ZmqConnection implements Connection {
   }
 
   #onEndedHandshake(): void {
+    this.#wasUnanswered = !this.#tcpConnected
     if (this.#tcpConnected) this.#failWith(endedHandshake(this.#endpoint, this.#keys))
     else this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }

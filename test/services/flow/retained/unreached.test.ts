@@ -87,3 +87,42 @@ it('a silent seed, a closed port and an instance that has left do not count', ()
     world.run(60_000)
     expect([states.filter((state) => /\d/.test(state)), waits]).toEqual([[], [true]])
   }))
+
+it('a crashed instance that is still listed is missing in health(), but not unreached', () =>
+  deploy((deployment, world) => {
+    const [survivor, crashed] = deployment.joinAll([1, 2])
+    const { live } = follow(survivor)
+    world.run(1_000)
+    deployment.kill(crashed)
+    world.run(40_000)
+    const { problems } = rx.health(survivor.node, { min: 0 })
+    expect(problems).toMatchObject([{ type: 'members-missing' }])
+    expect([live.complete, live.unreached]).toEqual([true, []])
+  }))
+
+it('a process that stalls during its scan takes no closed port for a silent one', () =>
+  deploy((deployment, world) => {
+    const slow = deployment.start(1, { portCount: 64 })
+    world.runUntil(() => slow.dials.length > 1, 1_000)
+    slow.process.pause()
+    world.run(5_500)
+    slow.process.resume()
+    world.runUntil(() => slow.node !== undefined, 1_000)
+    expect(follow(slow).live.unreached).toEqual([])
+  }))
+
+it('a silent neighbour is asked among any number of others, until it answers or closes', () =>
+  deploy((deployment, world) => {
+    const [frozen] = deployment.joinAll([1], { portCount: 1 })
+    frozen.process.pause()
+    for (let port = 7202; port < 7264; port++) deployment.unresolved.set(at(1, port), 'ETIMEDOUT')
+    const { live } = follow(deployment.join(1, { portCount: 64 }))
+    world.run(10_000)
+    expect(live.unreached).toHaveLength(63)
+    deployment.unresolved.clear()
+    world.run(15_000)
+    expect(live.unreached).toEqual([at(1)])
+    frozen.process.resume()
+    world.run(15_000)
+    expect([live.unreached, deployment.areOneCluster()]).toEqual([[], true])
+  }))

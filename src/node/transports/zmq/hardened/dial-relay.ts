@@ -6,13 +6,15 @@ import { RELAYED_SOCKET, Relay, type RelayHandler } from './relay.ts'
 import { RESERVED_DESCRIPTORS } from '../../net/descriptors.ts'
 import { type ZmqTuning, partOverheadBytes } from '../sockets.ts'
 import { netAddressOf } from '../../net/net-address.ts'
+import { failureOf } from '../../net/socket-end.ts'
+import type { SystemError } from '../../net/system-error.ts'
 import { requireDescriptors } from '../../../../common/runtime/free-descriptors.ts'
 import { runtime } from '../../../../common/runtime/runtime.ts'
 
 /**
  * Begins to connect.
  *
- * @returns the relay, and whether the listener has answered before the relay closed
+ * @returns the relay, and why the listener has not accepted the connection; undefined if it has
  * @throws Error with the code `EMFILE`, or those of `netAddressOf`
  */
 export function dialRelay(
@@ -20,15 +22,11 @@ export function dialRelay(
   options: ConnectOptions,
   tuning: ZmqTuning,
   handler: RelayHandler,
-): { readonly relay: Relay; readonly connected: Promise<boolean> } {
+): { readonly relay: Relay; readonly failure: Promise<SystemError | undefined> } {
   requireDescriptors(RESERVED_DESCRIPTORS)
   const socket = connect({ ...netAddressOf(address), ...RELAYED_SOCKET })
   const limits = { maxPartBytes: options.maxPartBytes, overheadBytes: partOverheadBytes(options) }
   const relay = new Relay(socket, limits, tuning, handler)
   const timer = runtime.setTimeout(() => relay.close(0), tuning.connectMs)
-  const connected = new Promise<boolean>((resolve) => {
-    socket.once('connect', () => resolve(true))
-    socket.once('close', () => resolve(false))
-  })
-  return { relay, connected: connected.finally(() => runtime.clearTimeout(timer)) }
+  return { relay, failure: failureOf(socket).finally(() => runtime.clearTimeout(timer)) }
 }

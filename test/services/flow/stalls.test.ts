@@ -1,0 +1,133 @@
+/** What a node does when it wakes from a stall. */
+import * as t from 'io-ts'
+import { NEVER, Subject, of } from 'rxjs'
+import { expect, it } from 'vitest'
+import * as rx from '../../../src/index.ts'
+import type { World } from '../../../src/testing.ts'
+import { Numbers, type On, Work, cluster } from './cluster.ts'
+
+const Counts = rx.defineTopic({ name: 'counts', value: t.number, retain: 1 })
+
+function worker(on: On, pid: number): number[] {
+  const started: number[] = []
+  const work = ({ msg }: { msg: number }) => of(started.push(msg))
+  on(pid, (node) => rx.handle(node, Work, work, { offer: true }), 500)
+  return started
+}
+
+const call = (on: On, pid: number, value: number, timeoutMs = 5_000) =>
+  on(pid, (node) => rx.request(node, rx.oneOf(), Work, value, { timeoutMs }))
+
+function follow(on: On, world: World, pid: number) {
+  const map = world.as(pid, (node) => rx.retainedMap(node, Counts))
+  on(pid, () => map, 500)
+  return map
+}
+
+it.each([3_500, 9_000, 20_000, 60_000])('a call that failed in a pause of %i ms never starts', (ms) =>
+  cluster((on, world) => {
+    const started = worker(on, 2)
+    call(on, 1, 1)
+    world.pause(2)
+    const failed = call(on, 1, 2, 2_000)
+    world.run(ms)
+    world.resume(2)
+    world.run(3_000)
+    call(on, 1, 3)
+    expect([failed.error !== undefined, started]).toEqual([true, [1, 3]])
+  }),
+)
+
+it('a paused process reads what arrived before its connection broke', () =>
+  cluster((on, world) => {
+    const { values } = on(2, (node) => node.inbox)
+    world.pause(2)
+    world.as(1, (node) => node.outbox.next({ pid: 2, msg: 'early' }))
+    world.run(100)
+    world.partition([1], [2])
+    world.run(60_000)
+    world.resume(2)
+    world.run(100)
+    expect(values).toMatchObject([{ msg: 'early' }])
+  }))
+
+it('calls whose caller still waits start in their order', () =>
+  cluster((on, world) => {
+    const started = worker(on, 2)
+    call(on, 1, 0)
+    world.pause(2)
+    for (const value of [1, 2, 3]) call(on, 1, value, value === 2 ? 100 : 30_000)
+    world.run(4_000)
+    world.resume(2)
+    call(on, 1, 4)
+    world.run(500)
+    expect(started).toEqual([0, 1, 3, 4])
+  }))
+
+it('calls, streams and offers survive when all nodes are suspended together', () =>
+  cluster((on, world) => {
+    const [started, ticks] = [worker(on, 2), new Subject<number>()]
+    for (const pid of world.pids) follow(on, world, pid)
+    on(2, (node) => rx.serve(node, Numbers, () => ticks))
+    const options = { followKey: true }
+    const stream = on(1, (node) => rx.observe(node, rx.oneOf({ key: 'a' }), Numbers, 0, options))
+    const offers = on(1, (node) => rx.providers(node, Work))
+    world.pause(2)
+    const waiting = call(on, 1, 1, 120_000)
+    for (const pid of [1, 3]) world.pause(pid)
+    world.run(60_000)
+    for (const pid of world.pids) world.resume(pid)
+    world.run(1_000)
+    world.as(2, () => ticks.next(7))
+    world.run(100)
+    expect([started, waiting.end]).toEqual([[1], 'complete'])
+    expect([stream.values, stream.end, offers.values]).toEqual([[7], 'open', [[2]]])
+  }))
+
+it('a woken node offers its services only with what it has missed', () =>
+  cluster((on, world) => {
+    worker(on, 2)
+    const [, map] = world.pids.map((pid) => follow(on, world, pid))
+    world.pause(2)
+    world.run(20_000)
+    world.as(3, (node) => rx.publishOne(node, Counts, 'a', 7))
+    const known: unknown[] = []
+    on(1, (node) => {
+      rx.providers(node, Work).subscribe((pids) => pids.length && known.push(map!.values.get('a')))
+      return NEVER
+    })
+    world.resume(2)
+    expect(world.as(2, () => map!.complete)).toBe(false)
+    world.run(3_000)
+    expect([known, map!.complete]).toEqual([[7], true])
+  }))
+
+it('it waits 5 s for a peer that has died meanwhile', () =>
+  cluster((on, world) => {
+    worker(on, 2)
+    for (const pid of world.pids) follow(on, world, pid)
+    world.pause(2)
+    world.crash(3)
+    world.run(20_000)
+    const offers = on(1, (node) => rx.providers(node, Work))
+    world.resume(2)
+    world.run(4_900)
+    expect(offers.values).toEqual([[]])
+    world.run(200)
+    expect([offers.values, call(on, 1, 1).end]).toEqual([[[], [2]], 'complete'])
+  }))
+
+it('a service that ends while the node catches up is not offered again', () =>
+  cluster((on, world) => {
+    const service = on(2, (node) => rx.handle(node, Work, () => of(1), { offer: true }))
+    for (const pid of world.pids) follow(on, world, pid)
+    world.pause(2)
+    world.crash(3)
+    world.run(20_000)
+    const offers = on(1, (node) => rx.providers(node, Work))
+    world.resume(2)
+    world.run(3_000)
+    world.as(2, () => service.subscription!.unsubscribe())
+    world.run(5_000)
+    expect(offers.values).toEqual([[]])
+  }))
