@@ -60,6 +60,18 @@ it.each([
   expect(warnings).toEqual([expect.stringMatching(reason)])
 })
 
+it.each([
+  ['ZeroMQ', {}],
+  ['hardened ZeroMQ', { clusterSecret, hardened: true }],
+  ['TLS', { clusterSecret, scheme: 'tls' }],
+] as const)('learns from the system that a port is closed, on %s', async (_, options) => {
+  const node = await join({ host: '127.0.0.1', portCount: 1, ...options })
+  const endpoint = `${'scheme' in options ? 'tls' : 'tcp'}://127.0.0.1:${port + 1}`
+  const failure = firstValueFrom(internalsOf(node).ask(endpoint, { endpoint, profile: '{}' }))
+  const cause = { code: 'ECONNREFUSED', syscall: 'connect' }
+  await expect(failure).rejects.toMatchObject({ cause })
+})
+
 it('takes the secret from either variable, and needs one between machines', async () => {
   const resolver = { srv: () => of([]), addresses: () => of(['127.0.0.1']) }
   const remote = { dns: 'chat.test', resolver }

@@ -1,6 +1,6 @@
 /** What a node does when it wakes from a stall. */
 import * as t from 'io-ts'
-import { NEVER, Subject, of } from 'rxjs'
+import { Subject, of, tap } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import type { World } from '../../../src/testing.ts'
@@ -24,7 +24,7 @@ function follow(on: On, world: World, pid: number) {
   return map
 }
 
-it.each([3_500, 9_000, 20_000, 60_000])('a call that failed in a pause of %i ms never starts', (ms) =>
+it.each([3_500, 9_000, 20_000, 60_000])('a call that fails in a pause of %i never starts', (ms) =>
   cluster((on, world) => {
     const started = worker(on, 2)
     call(on, 1, 1)
@@ -84,23 +84,28 @@ it('calls, streams and offers survive when all nodes are suspended together', ()
     expect([stream.values, stream.end, offers.values]).toEqual([[7], 'open', [[2]]])
   }))
 
-it('a woken node offers its services only with what it has missed', () =>
+it.each([
+  ['a long pause', 0, 20_000],
+  ['a short pause that follows a partition', 5_500, 7_000],
+])('after %s, a node offers its services only with what it has missed', (_, cutMs, pauseMs) =>
   cluster((on, world) => {
     worker(on, 2)
     const [, map] = world.pids.map((pid) => follow(on, world, pid))
+    if (cutMs > 0) world.partition([1, 3], [2])
+    world.run(cutMs)
     world.pause(2)
-    world.run(20_000)
+    world.run(pauseMs)
+    world.heal()
     world.as(3, (node) => rx.publishOne(node, Counts, 'a', 7))
     const known: unknown[] = []
-    on(1, (node) => {
-      rx.providers(node, Work).subscribe((pids) => pids.length && known.push(map!.values.get('a')))
-      return NEVER
-    })
+    const offers = (node: rx.ClusterNode) => rx.providers(node, Work)
+    on(1, (node) => offers(node).pipe(tap(() => known.push(map!.values.get('a')))))
     world.resume(2)
-    expect(world.as(2, () => map!.complete)).toBe(false)
-    world.run(3_000)
-    expect([known, map!.complete]).toEqual([[7], true])
-  }))
+    if (cutMs === 0) expect(world.as(2, () => map!.complete)).toBe(false)
+    world.run(4_000)
+    expect([known, map!.complete]).toEqual([[undefined, 7], true])
+  }),
+)
 
 it('it waits 5 s for a peer that has died meanwhile', () =>
   cluster((on, world) => {

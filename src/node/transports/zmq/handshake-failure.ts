@@ -46,7 +46,9 @@ export function handshakeFailure(
     return keys !== 'none' ? hasNoKeys(endpoint) : requiresKeys(endpoint)
   if (event.type === 'handshake:error:other' && code === 'EPIPE')
     return endedHandshake(endpoint, keys)
-  return systemError(code || 'EPROTO', `${endpoint} failed the handshake: ${error.message}`)
+  // A timeout carries the errno of any socket. This port has accepted the connection.
+  const known = code === 'ECONNREFUSED' ? 'ETIMEDOUT' : code
+  return systemError(known || 'EPROTO', `${endpoint} failed the handshake: ${error.message}`)
 }
 
 /** Returns the reason where the listener disconnected during the handshake. */

@@ -177,7 +177,7 @@ export class Sockets {
    */
   createDealer(options: ConnectOptions, ipv6: boolean): Dealer {
     requireDescriptors(RESERVED_DESCRIPTORS)
-    const { connectMs, handshakeMs, heartbeatMs, heartbeatTimeoutMs } = this.tuning
+    const { connectMs, heartbeatMs, heartbeatTimeoutMs } = this.tuning
     const dealer = new Dealer({
       context: this.#context(options.security !== undefined),
       ipv6,
@@ -188,7 +188,8 @@ export class Sockets {
       receiveHighWaterMark: NO_HWM,
       reconnectInterval: RECONNECT_DISABLED_MS,
       connectTimeout: connectMs,
-      handshakeInterval: handshakeMs,
+      // The connection has its own timer: libzmq reports this timeout with the errno of any socket.
+      handshakeInterval: 0,
       heartbeatInterval: Math.ceil(heartbeatMs / CALLER_PINGS),
       heartbeatTimeout: heartbeatMs + heartbeatTimeoutMs,
       heartbeatTimeToLive: 2 * heartbeatMs + heartbeatTimeoutMs,

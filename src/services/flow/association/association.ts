@@ -70,6 +70,8 @@ interface Control {
 export interface Loss {
   readonly reason: DeadReason
   readonly message: string
+  /** Whether the peer has given this node up. */
+  readonly isByPeer?: true
   /** After an orderly close: the last stream that the peer has seen. */
   readonly lastOpened?: number
 }

@@ -222,7 +222,7 @@ export class FlowPeer implements Carrier {
   #adopt(incarnation: Incarnation, epoch: number): void {
     const message = `peer ${this.pid} lost contact with this node`
     const isSame = this.association?.incarnation === incarnation
-    this.#end(isSame ? { reason: 'peer-timeout', message } : restartOf(this.pid))
+    this.#end(isSame ? { reason: 'peer-timeout', message, isByPeer: true } : restartOf(this.pid))
     this.#toEpoch = epoch
     this.#idle = undefined
     if (this.state !== 'up' || incarnation !== this.#incarnation) this.state = 'connecting'

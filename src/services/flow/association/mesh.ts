@@ -153,7 +153,9 @@ export class Mesh implements PeerHost, FlowHandler {
     const stalledMs = nowMs - this.#awakeMs
     if (stalledMs < STALL_MS || this.#isClosed) return
     this.#awakeMs = nowMs
-    for (const feature of this.features) feature.stalled?.(stalledMs >= STALL_MS + GRACE_MS)
+    const isLong = stalledMs >= STALL_MS + GRACE_MS
+    // The features in front of the directory rely on its doubts.
+    for (const feature of this.features.toReversed()) feature.stalled?.(isLong)
   }
 
   received(envelope: Envelope): void {

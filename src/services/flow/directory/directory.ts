@@ -56,7 +56,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
   readonly #lookup: Lookup
   readonly #lookupOnly = new Map<number, DirectoryRecord>()
   readonly indexes: Partial<Record<Kind, RecordIndex>> = {}
-  /** Emits when a peer has confirmed a version, or has sent all its records. */
+  /** Emits when a peer has confirmed a version, or its records are shown. */
   readonly answers = new Subject<void>()
   version = 0
   wokenVersion = 0
@@ -177,7 +177,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
         for (const index of Object.values(this.indexes)) index.loaded?.(association)
       }
     } else return false
-    if (this.wokenVersion > 0) this.answers.next()
+    if (type === MESSAGE.confirm) this.answers.next()
     this.#scheduleCheck()
     return true
   }
@@ -248,6 +248,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
       before?.removed(record)
       after?.added(record)
     }
+    if (state === 'shown') this.answers.next()
   }
 
   /** Topics keep queuing for a hidden peer, which would not learn what it has missed. */

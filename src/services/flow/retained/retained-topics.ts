@@ -57,8 +57,6 @@ class RetainedTopics implements Shared, Emitter, Feature {
     flow.mesh.emitters.push(this)
     // First, so that the handover can count the queue of a lost peer before that is emptied.
     flow.mesh.features.unshift(this)
-    // Last, so that the directory has heard of each change.
-    flow.mesh.features.push(this.wakeUp)
   }
 
   topicOf(call: string, definition: TopicDefinition): RetainedTopic {
@@ -108,10 +106,16 @@ class RetainedTopics implements Shared, Emitter, Feature {
 
   lost(association: Association, loss: Loss): void {
     this.handover.lost(association, loss)
+    this.wakeUp.lost(association, loss)
+  }
+
+  stalled(isLong: boolean): void {
+    if (isLong) this.wakeUp.begin()
   }
 
   changed(pid: Pid): void {
     for (const topic of this.#topics.values()) topic.onPeerChanged(pid)
+    this.wakeUp.changes.next()
   }
 
   *violations(): Iterable<string> {

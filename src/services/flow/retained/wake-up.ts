@@ -11,7 +11,7 @@ import { EMPTY, type Observable, Subject, type Subscription, concat, defer, from
 import { endWith, ignoreElements, merge, mergeMap, startWith, switchMap } from 'rxjs'
 import { takeUntil, takeWhile, tap, timer } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Association, Feature, Loss } from '../association/association.ts'
+import type { Association, Loss } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
 
 /** As long as a peer may be away. One that has died during the stall never answers. */
@@ -24,11 +24,12 @@ interface Topic {
 }
 
 /** Lets a woken node catch up on its retained topics before it serves. */
-export class WakeUp implements Feature {
+export class WakeUp {
+  /** Emits when the state of a peer has changed. */
+  readonly changes = new Subject<void>()
   readonly #flow: Flow
   readonly #topics: ReadonlyMap<string, Topic>
   readonly #stalls = new Subject<void>()
-  readonly #changes = new Subject<void>()
   /** The peers that had an association at the stall. Undefined unless the node is catching up. */
   #known: Set<Pid> | undefined
   #awaited: readonly Pid[] = []
@@ -45,33 +46,26 @@ export class WakeUp implements Feature {
     return this.#awaited
   }
 
-  stalled(isLong: boolean): void {
-    if (!isLong || this.#topics.size === 0) return
+  begin(lost: readonly Association[] = []): void {
+    if (this.#topics.size === 0) return
     const { mesh, providers } = this.#flow
     this.#known ??= new Set()
-    for (const { pid } of mesh.associations) this.#known.add(pid)
+    for (const { pid } of [...mesh.associations, ...lost]) this.#known.add(pid)
     providers.setBehind(true)
     this.#stalls.next()
   }
 
-  opened(): void {}
-
-  received(): boolean {
-    return false
-  }
-
-  lost({ pid }: Association, { reason }: Loss): void {
-    if (this.#known?.has(pid) === true && reason !== 'closed') this.#flow.providers.withholdOffers()
-  }
-
-  changed(): void {
-    this.#changes.next()
+  lost(association: Association, { reason, isByPeer }: Loss): void {
+    const { directory, providers } = this.#flow
+    // A short stall is enough if the links take long to return.
+    if (!this.#known && isByPeer && directory.isInDoubt(association)) this.begin([association])
+    if (this.#known?.has(association.pid) && reason !== 'closed') providers.withholdOffers()
   }
 
   /** Emits when the steps are done, or their time is over. */
   #catchUp(): Observable<unknown> {
     const { mesh, directory, providers } = this.#flow
-    const reunion = merge(this.#changes, directory.answers).pipe(
+    const reunion = merge(this.changes, directory.answers).pipe(
       startWith(undefined),
       tap(() => this.#await([...mesh.peers.keys()].filter((pid) => this.#owesAnswer(pid)))),
       takeWhile(() => this.#awaited.length > 0),
@@ -105,9 +99,11 @@ export class WakeUp implements Feature {
   }
 
   #end(): void {
+    const { mesh, providers } = this.#flow
     this.#known = undefined
     this.#await([])
-    this.#flow.providers.offerAgain()
-    this.#flow.providers.setBehind(false)
+    providers.offerAgain()
+    // Later, because the stall may have been noticed while a call was about to start.
+    mesh.environment.microtask(() => providers.setBehind(this.#known !== undefined))
   }
 }
