@@ -11,7 +11,7 @@ import { withBus } from './simulated-bus.ts'
 const Counts = rx.defineTopic({ name: 'counts', value: t.number, retain: 1 })
 const Add = rx.defineRequest({ name: 'add', request: t.string, reply: t.number })
 const PAUSES_MS = [60_000, 14_000, 9_000, 25_000, 12_000]
-const SEEDS = Number(process.env['SEEDS'] ?? 2)
+const SEEDS = Number(process.env['SEEDS'] ?? 3)
 
 /** Each node counts up four keys of its own. Returns the counts that were confirmed twice or lost. */
 async function undoneIn(kind: string, seed: number): Promise<string[]> {
