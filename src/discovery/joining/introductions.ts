@@ -30,7 +30,7 @@ import type { Roster } from './roster.ts'
 const REFUSAL_RETRIES = 3
 const REFUSAL_RETRY_MS = 300
 /** No member runs there: the port is closed, the name does not exist, or another program answers. */
-const CLOSED_CODES = ['ECONNREFUSED', 'ENOTFOUND', 'EBADMSG']
+const CLOSED_CODES = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EBADMSG'])
 
 /** The result of asking one endpoint. */
 export type Outcome = { readonly endpoint: string } & (
@@ -210,7 +210,7 @@ export class Introductions implements Greeter {
         retry({ count: REFUSAL_RETRIES, delay }),
         map((answer) => this.#onAnswer(endpoint, lead, answer, this.#ownQuestions > ownQuestions)),
         catchError((error: ClusterError) => {
-          const unreached = CLOSED_CODES.includes(causeCodeOf(error)) ? 'closed' : 'silent'
+          const unreached = CLOSED_CODES.has(causeCodeOf(error)) ? 'closed' : 'silent'
           const type = isRefusal(error) ? 'refused' : unreached
           return of<Outcome>({ type, endpoint, reason: reasonOf(error, endpoint) })
         }),
