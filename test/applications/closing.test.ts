@@ -41,15 +41,18 @@ async function setUp(world: World) {
 }
 
 /** Resolves with the warnings that real nodes would print. */
-async function run(body: (parts: Awaited<ReturnType<typeof setUp>>) => Promise<void>) {
+async function warningsOf(body: (parts: Awaited<ReturnType<typeof setUp>>) => Promise<void>) {
   const warnings = collectWarnings()
   await simulateAsync({ peers: 4, connected: true }, async (world) => body(await setUp(world)))
   return warnings.join('\n')
 }
 
+const run: (...args: Parameters<typeof warningsOf>) => Promise<void> = async (body) =>
+  void (await warningsOf(body))
+
 describe('a draining handler', () => {
   it('keeps its nested locks and its lease, takes further ones, and gives its result', async () => {
-    const warnings = await run(async ({ world, as, close }) => {
+    const warnings = await warningsOf(async ({ world, as, close }) => {
       as(4, (node, store) => {
         const work = async ({ signal }: raft.JobLock) => {
           const lease = await new Promise<raft.Lease>((next) => {
@@ -115,7 +118,7 @@ describe.each(Object.entries(RUNNERS))('a job of %s', (name, runner) => {
   it.each(parts)(
     'can send, lock and write while its %s closes, and has its error reported',
     async (part) => {
-      const warnings = await run(async ({ world, as, close, keys, leader }) => {
+      const warnings = await warningsOf(async ({ world, as, close, keys, leader }) => {
         as(4, (node) => rx.handle(node, Ask, () => 'sent', { offer: true }).subscribe())
         as(leader, (node, store) => {
           const job: Job = async ({ signal }) => {
@@ -136,7 +139,7 @@ describe.each(Object.entries(RUNNERS))('a job of %s', (name, runner) => {
   )
 
   it('is named by a slow close, which gives up on it after closeTimeoutMs', async () => {
-    const warnings = await run(async ({ world, as, close, leader }) => {
+    const warnings = await warningsOf(async ({ world, as, close, leader }) => {
       as(leader, (node, store) =>
         runner(node, store, () => sleep(60_000)).subscribe({ error: () => {} }),
       )
@@ -168,7 +171,7 @@ describe.each(Object.entries(RUNNERS))('a job of %s', (name, runner) => {
 })
 
 it('the successor of a job of whileLeader that ignores its signal starts after closeTimeoutMs', async () => {
-  const warnings = await run(async ({ world, as, leader }) => {
+  const warnings = await warningsOf(async ({ world, as, leader }) => {
     const startsMs: number[] = []
     const job = () => (startsMs.push(world.nowMs), sleep(60_000))
     for (const waitMs of [1_000, 7_000]) {
@@ -183,7 +186,7 @@ it('the successor of a job of whileLeader that ignores its signal starts after c
 
 describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
   it('keeps nested locks until their work has settled, and then fails them', async () => {
-    const warnings = await run(async ({ world, as, close }) => {
+    const warnings = await warningsOf(async ({ world, as, close }) => {
       const startMs = world.nowMs
       const outer = as(4, (_, store) =>
         outcomeOf(store.withLock('a', async () => store.withLock('b', () => sleep(500)))),
@@ -243,7 +246,7 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
 })
 
 it('a slow close names the writes that it waits for', async () => {
-  const warnings = await run(async ({ as, close }) => {
+  const warnings = await warningsOf(async ({ as, close }) => {
     as(4, (_, store) => store.update('key', () => sleep(1_500).then(() => 1)).subscribe())
     await close(4)
   })

@@ -5,7 +5,7 @@ import { drawPlan } from '../scenarios/applications/plan.js'
 import { EVERYTHING, PLANTED } from '../scenarios/applications/planted.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
-const SEEDS = Array.from({ length: 40 }, (_, index) => 21 + index)
+const SEEDS = [2, ...Array.from({ length: 40 }, (_, index) => 21 + index)]
 
 it.each(SEEDS)('the application of seed %i breaks no promise', async (seed) => {
   expect([...(await runPlan(drawPlan(seed))).symptoms.keys()]).toEqual([])

@@ -1,54 +1,8 @@
 /** The connection for topics and services fails, while the main link stays up. */
 import { expect, it } from 'vitest'
-import { serveDashboard } from '../../src/dashboard.ts'
-import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
-import { matrixOf } from '../../src/dashboard/server/matrix.ts'
 import { PathWatch } from '../../src/services/flow/association/path-watch.ts'
-import { type ClusterNode, defineTopic, health, listen, metricsText, publishOne } from '../../src/index.ts'
 import { type Deployment, type Replica, at, deploy } from '../discovery/joining/deployment.ts'
-
-const Events = defineTopic({ name: 'events', value: (value: unknown): value is string => typeof value === 'string' })
-const problemsOf = ({ process, node }: Replica) => process.runAs(() => health(node, { min: 0 }).problems ?? [])
-const pathsOf = (replica: Replica) => problemsOf(replica).filter(({ type }) => type === 'path-down')
-const gaugeOf = ({ node }: Replica) => Number(/^rx_cluster_paths_down\S+ (\d+)$/m.exec(metricsText(node))?.[1] ?? 0)
-
-function main(node: ClusterNode): void {
-  serveDashboard(node).subscribe()
-  listen(node, Events, 'posted').subscribe()
-  node.deadLetters.subscribe()
-}
-
-/** Runs for a second, in which each of these publishes a large message. */
-function publishLarge({ world }: Deployment, ...replicas: Replica[]): void {
-  for (const { process, node } of replicas) process.runAs(() => publishOne(node, Events, 'posted', 'x'.repeat(3_000)))
-  world.run(1_000)
-}
-
-it('shows a path that drops large packets without a gap, and not as a slow consumer', () => {
-  deploy((deployment, world) => {
-    const [one, two, three] = deployment.joinAll([1, 2, 3], { main })
-    const { process, node } = deployment.join(9, { isClient: true })
-    const watch = new ClusterWatch(node)
-    process.runAs(() => watch.run().subscribe())
-    world.run(3_000)
-    deployment.narrow.add(at(3))
-    for (let second = 1; second <= 140; second++) {
-      publishLarge(deployment, one, two)
-      const types = problemsOf(one).map(({ type }) => type)
-      if (second <= 10) expect(types).not.toContain('path-down')
-      if (second >= 17) expect([gaugeOf(one), types.includes('path-down'), types.includes('backlog')], `${second}`).toEqual([1, true, false])
-      if (second !== 30) continue
-      const view = watch.view(0)
-      const fields = { type: 'path-down', cause: 'stalled', about: `${three.node.pid}`, next: expect.stringContaining('MTU') }
-      expect(view.problems).toMatchObject([fields])
-      expect(matrixOf(view).flat().filter(({ isCut }) => isCut)).toHaveLength(4)
-      expect([gaugeOf(three), one.node.links.value.get(three.node.pid)?.state]).toEqual([2, 'up'])
-    }
-    deployment.narrow.clear()
-    world.run(80_000)
-    expect([one, two, three].flatMap(pathsOf)).toEqual([])
-  })
-})
+import { gaugeOf, main, pathsOf, publishLarge } from './large-messages.ts'
 
 it('does not mention the MTU if the connection cannot be opened', () => {
   deploy((deployment, world) => {

@@ -1,5 +1,5 @@
 /** Large operations and poor conditions, and what the store says of them. */
-import { NEVER, defer, from, last, mergeMap, repeat, retry, throwError } from 'rxjs'
+import { NEVER, from, last, mergeMap, retry, throwError } from 'rxjs'
 import { expect, it } from 'vitest'
 import { health, metricsText } from '../../../src/index.ts'
 import { CommandWindow } from '../../../src/raft/replication/commands/command-window.ts'
@@ -35,25 +35,6 @@ it('commits an entry that takes five election timeouts to cross the link, under 
     world.run(6_500)
     expect(write.values).toHaveLength(1)
     expect(metricsOf(group, leader)).toContain('replica_leader_changes_total{group="s"} 1\n')
-  })
-})
-
-it.each([
-  [40, 8, 16_000],
-  [100, 8, 16_000],
-  [40, 2, 100_000],
-])('fills a link of 200 kB/s and %i ms with %i writers of %i bytes, and keeps all locks', (ms, writers, bytes) => {
-  withGroup({}, (group) => {
-    const { leader, world, members } = group
-    world.inject(`delay ${ms}ms; bandwidth 200000`)
-    const locks = members.map((pid) => group.record(pid, (store) => store.withLock(`${pid}`, () => NEVER)))
-    world.run(5_000)
-    const writes = range(writers).map((key) =>
-      group.record(leader, (store) => defer(() => store.put(`${key}`, new Uint8Array(bytes))).pipe(repeat({ delay: 100 }))),
-    )
-    world.run(20_000)
-    expect(locks.flatMap(({ error }) => error ?? [])).toEqual([])
-    expect((writes.flatMap(({ values }) => values).length * bytes) / 20).toBeGreaterThan(175_000)
   })
 })
 

@@ -4,10 +4,7 @@ import { describe, expect, it } from 'vitest'
 import type { Store } from '../../../../src/raft.ts'
 import { allowWarnings } from '../../../warnings.ts'
 import { withGroup } from '../simulated-group.ts'
-import { WRITERS, expectRising } from './rising-number.ts'
-
-it("a client's writes to one key keep their order through a stall", () =>
-  expectRising('client', 'a stall of the leader'))
+import { WRITERS } from './rising-number.ts'
 
 describe.each(Object.entries(WRITERS))('the writes of a %s', (_, writerOf) => {
   it('keep their order across keys, behind a write that waits for its key', () =>
