@@ -210,7 +210,7 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
       as(pid, (_, store) => {
         put(store, 'plain')
         store.put('expiring', 1, { ttlMs: 9_000 }).subscribe()
-        store.update('updated', async () => sleep(50).then(() => 1)).subscribe()
+        store.update('updated', () => 1).subscribe()
         interval(1)
           .pipe(takeUntil(interval(20)))
           .subscribe(() => put(store, 'later'))
@@ -303,4 +303,67 @@ it('a durable change can still be answered, and a steady writer does not delay t
     await world.sleep(100)
     expect(await close(4)).toBeLessThan(100)
     expect(answers).toContain('last')
+  }))
+
+describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
+  const holdPresence = (store: raft.Store) =>
+    store.lease(60_000).subscribe({
+      next: (lease) => store.put('presence', 1, { lease }).subscribe(),
+      error: () => undefined,
+    })
+
+  it.each([2, 4])('releases the other leases and locks of node %i beside a stuck job', (pid) =>
+    run(async ({ world, as, close, keys }) => {
+      as(pid, (_, store) => {
+        holdPresence(store)
+        store.lock('plain', { ttlMs: 60_000 }).subscribe({ error: () => undefined })
+        store.singleton('stuck', () => sleep(100_000)).subscribe({ error: () => undefined })
+      })
+      await world.sleep(500)
+      expect(await close(pid, part)).toBeLessThan(5_100)
+      await world.sleep(3_000)
+      expect(await keys()).toEqual(['ready'])
+      await as(1, (_, store) => store.withLock('plain', async () => 0, { waitMs: 0 }))
+    }))
+
+  it('finishes an update whose function writes', () =>
+    run(async ({ world, as, close, keys }) => {
+      const withNextId = (store: raft.Store) => async () => {
+        await sleep(100)
+        return (await store.update('next-id', () => 1)).value
+      }
+      const updated = as(4, (_, store) => outcomeOf(store.update('k', withNextId(store))))
+      await world.sleep(50)
+      expect(await close(4, part)).toBeLessThan(200)
+      expect([await updated, await keys()]).toMatchObject([{ value: 1 }, ['k', 'next-id', 'ready']])
+    }))
+})
+
+it('a second close of a store leaves the clean-up of its job alone', () =>
+  run(async ({ world, as, close }) => {
+    let flushed: unknown
+    as(4, (_, store) => {
+      const job: Job = async ({ signal }) => {
+        await untilAborted(signal)
+        flushed = await outcomeOf(store.withLock('flush', () => sleep(300).then(() => 'done')))
+      }
+      store.singleton('job', job).subscribe({ error: () => undefined })
+    })
+    await world.sleep(300)
+    const closed = close(4, 'store')
+    await world.sleep(100)
+    await Promise.all([closed, close(4, 'store')])
+    expect(flushed).toBe('done')
+  }))
+
+it('a job of whileLeader does not wait for an unrelated one', () =>
+  run(async ({ world, as, leader }) => {
+    const start = (job: Job) => as(leader, (_, { replica }) => raft.whileLeader(replica, job).subscribe())
+    const slow = start(() => sleep(3_000))
+    await world.sleep(500)
+    as(leader, () => slow.unsubscribe())
+    let hasStarted = false
+    start(async () => void (hasStarted = true))
+    await world.sleep(100)
+    expect(hasStarted).toBe(true)
   }))

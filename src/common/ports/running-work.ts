@@ -103,23 +103,18 @@ export class RunningWork {
   abandon(): void {
     this.#onIdle = undefined
     this.#stage = STAGES.length - 1
-    const all = this.#entries.flatMap((entries) => [...entries])
-    // First, because the end of one piece of work may end another.
-    for (const { work } of all) work.onTimeout?.()
-    for (const entry of all) {
-      begin(entry)
-      entry.subscription.unsubscribe()
-    }
+    giveUp(this.#entries)
   }
 
-  /** Stops and finishes within the limit. Every call returns the same Observable. */
+  /**
+   * Stops and finishes within the limit, apart from releases, which have a limit of their own.
+   * Every call returns the same Observable.
+   */
   close(): Observable<never> {
     if (this.#closed !== undefined) return this.#closed
     const closed = (this.#closed = new AsyncSubject<never>())
-    const timer = this.limit.scheduler.schedule(() => {
-      this.abandon()
-      closed.complete()
-    }, this.limit.timeoutMs)
+    const { scheduler, timeoutMs } = this.limit
+    const timer = scheduler.schedule(() => giveUp(this.#entries.slice(0, -1)), timeoutMs)
     this.stop()
     this.finish(() => {
       timer.unsubscribe()
@@ -139,6 +134,16 @@ export class RunningWork {
     if (this.#entries.some(({ size }, stage) => size > 0 && stage <= this.#stage)) return
     if (this.isReleasing) this.#onIdle()
     else this.#begin(this.#stage + 1)
+  }
+}
+
+function giveUp(stages: readonly ReadonlySet<Entry>[]): void {
+  const all = stages.flatMap((entries) => [...entries])
+  // First, because the end of one piece of work may end another.
+  for (const { work } of all) work.onTimeout?.()
+  for (const entry of all) {
+    begin(entry)
+    entry.subscription.unsubscribe()
   }
 }
 

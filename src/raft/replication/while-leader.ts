@@ -21,6 +21,10 @@ import { systemEnvironment } from '../../common/runtime/system.ts'
 
 const A_REPLICA = withMethods('a replica returned by openReplica', 'read')
 
+/** A job has no name, so its function identifies it. */
+const JOB_NUMBERS = new WeakMap<object, number>()
+let jobCount = 0
+
 /** A period during which a replica is the leader. */
 export interface LeadershipTerm {
   readonly term: Term
@@ -60,8 +64,8 @@ export interface LeadershipTerm {
  * @param replica the result of `openReplica`, or `store.replica`
  * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed,
  *   so its `signal` is aborted instead when the leadership, the subscription or the job ends, or the
- *   replica or its node begins to close. The close and the next run on this node wait for the
- *   promise, for up to `closeTimeoutMs`
+ *   replica or its node begins to close. The close, and the next run of the same function on this
+ *   node, wait for the promise for up to `closeTimeoutMs`, so a job must not await the close
  * @returns an Observable of the values from each term's job, in order
  */
 export function whileLeader<T>(
@@ -85,7 +89,7 @@ export function whileLeader<T>(
       const job = {
         mailbox,
         work,
-        key: `whileLeader ${group}`,
+        key: `whileLeader ${group} ${numberOf(project)}`,
         what: `the job of whileLeader in "${group}"`,
         ifAbandoned: `and the next leader may now start it: ${STOP_ADVICE}`,
         warn: (services ?? systemEnvironment).warn,
@@ -113,4 +117,10 @@ export function whileLeader<T>(
     }),
   )
   return marked('whileLeader', values)
+}
+
+function numberOf(project: object): number {
+  const number = JOB_NUMBERS.get(project) ?? ++jobCount
+  JOB_NUMBERS.set(project, number)
+  return number
 }

@@ -40,6 +40,8 @@ import { lockLimit } from './lock-limit.ts'
 
 /** How long closing waits for the group to confirm releases: enough for one election. */
 const RELEASE_MS = 2_500
+/** The share of `closeTimeoutMs` that is kept for releases: 500 ms by default, several round trips. */
+const RELEASE_SHARE = 0.1
 const IF_ABANDONED =
   `so its lock is left to expire: ${STOP_ADVICE}, even while its calls wait for a group ` +
   'without a leader'
@@ -95,10 +97,12 @@ export class Holdings {
   readonly #unreleased = new Set<Holding>()
   /** Emits when `#unreleased` shrinks. */
   readonly #progress = new Subject<void>()
+  /** The timers of a close. */
+  readonly #deadlines = new Subscription()
   #phase: 'open' | 'stopping' | 'jobs-ended' | 'released' = 'open'
   /** Whether the store closes while its node stays open. Subscribers are then told early. */
   #closesByItself = false
-  /** Whether it held anything when the close began. */
+  /** Whether it has held anything during the close. */
   #hadLeases = false
   #error: unknown
 
@@ -181,11 +185,13 @@ export class Holdings {
   /** Ends all present and future subscriptions with an error. */
   fail(error: unknown): void {
     this.#error ??= error
+    this.#deadlines.unsubscribe()
     for (const holding of [...this.#subscribed]) holding.fail(error)
   }
 
   /** The store closes, and not its node: no job is spared for a handler. */
   closeByItself(): void {
+    if (this.#closesByItself) return
     this.#closesByItself = true
     this.#interruptJobs(() => true)
     if (this.#phase === 'released') this.fail(closedError())
@@ -207,9 +213,13 @@ export class Holdings {
       if (this.#phase === 'stopping') this.#phase = 'jobs-ended'
       this.#interruptJobs(() => true)
     }
-    const halfTime = timer(work.limit.timeoutMs / 2, this.#scheduler).subscribe(endJobs)
+    const after = (share: number): Observable<unknown> =>
+      timer(Math.floor(work.limit.timeoutMs * share), this.#scheduler)
+    this.#deadlines.add(after(0.5).subscribe(endJobs))
+    // Work that outlasts the close must not strand the leases of others.
+    this.#deadlines.add(after(1 - RELEASE_SHARE).subscribe(() => this.#beginReleases()))
     work.add({ stage: 'jobs', finish: doing(() => this.#interruptJobs((one) => earlier.has(one))) })
-    work.add({ stage: 'late-jobs', finish: doing(endJobs) }).add(halfTime)
+    work.add({ stage: 'late-jobs', finish: doing(endJobs) })
     const releases = `the store "${this.#access.group}" to confirm the release of its leases`
     work.add({
       stage: 'releases',
@@ -244,17 +254,23 @@ export class Holdings {
    * Releases what is left. While the node closes, subscribers are not told yet, so the members
    * release a plain lock after the node has closed.
    */
-  #release(): Observable<unknown> {
+  #beginReleases(): void {
+    if (this.#phase === 'released') return
     this.#phase = 'released'
-    const { hasContact, warn } = this.#access
-    const hasLeases = this.#hadLeases || this.#unreleased.size > 0
+    this.#deadlines.unsubscribe()
+    this.#hadLeases ||= this.#unreleased.size > 0
     if (this.#closesByItself) this.fail(closedError())
     for (const holding of [...this.#unreleased]) {
       if (holding.kind === 'lock' && holding.hasLock)
         holding.holder.releaseWithNode(this.#mailbox.pid)
       else this.#stop(holding)
     }
-    if (!hasLeases || !hasContact) return EMPTY
+  }
+
+  #release(): Observable<unknown> {
+    const { hasContact, warn } = this.#access
+    this.#beginReleases()
+    if (!this.#hadLeases || !hasContact) return EMPTY
     const released = this.#until(() => this.#unreleased.size === 0)
     return concat(released, this.#access.handOver()).pipe(
       takeUntil(merge(timer(RELEASE_MS, this.#scheduler), this.#access.outOfContact)),

@@ -88,6 +88,7 @@ import {
 import { marked } from '../../../common/runtime/awaited-calls.ts'
 import { describeLoss, differencesOf } from './schema-losses.ts'
 import { remember } from '../../../common/base/remember.ts'
+import type { WriteGuards } from './pending-writes.ts'
 import type { ExpiringWrites } from './expiring-writes.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
@@ -97,7 +98,7 @@ const LOSSY_VIEWS_MAX = 256
 const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
 
 /** What a store shares with its views, and what is a view's own. */
-export interface KeySetup extends ClientSetup, WriteSetup {
+export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
   readonly access: StoreAccess
   readonly feed: ChangeFeed
   readonly gate: WriteGate
@@ -106,8 +107,6 @@ export interface KeySetup extends ClientSetup, WriteSetup {
   /** The prefixes of the views whose schema has caused a warning of `update`. */
   readonly lossyViews: Map<string, true>
   readonly guard: LateGuard
-  /** The guard of a public write, which a close waits for. */
-  readonly writeGuard: LateGuard
   readonly meterOf: MeterOf
   /** Counts a stored value that does not match the schema. */
   readonly onInvalid: () => void
@@ -233,9 +232,12 @@ export class KeyCalls implements StoreView {
         // Without the sink: an invalid value must not be overwritten as if it were absent.
         const present = this.#entry(record, undefined)?.value
         const checkLoss = this.#watchSchema(record, present)
-        const changed = change(present)
-        const value = isPromiseLike(changed) ? defer(() => changed) : of(changed)
+        const value = defer(() => {
+          const changed = change(present)
+          return isPromiseLike(changed) ? changed : of(changed)
+        })
         return value.pipe(
+          this.#setup.changeGuard,
           tap(checkLoss),
           switchMap((next) => write(record ?? {}, next)),
         )
@@ -252,7 +254,7 @@ export class KeyCalls implements StoreView {
     )
     return awaitable(
       'store.update',
-      this.#setup.writeGuard(inSubscriberContext(turns.take(full, loop))),
+      this.#setup.updateGuard(inSubscriberContext(turns.take(full, loop))),
     )
   }
 

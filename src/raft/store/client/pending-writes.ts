@@ -15,20 +15,30 @@ import type { Work } from '../../../common/ports/running-work.ts'
 import type { LateGuard } from '../../../common/runtime/late-subscriptions.ts'
 import type { StoreAccess } from './store-access.ts'
 
-/** Returns the guard of all public writes, and the work that finishes them. */
+/** What the public writes of a handle pass through, so that a close waits for them. */
+export interface WriteGuards {
+  readonly writeGuard: LateGuard
+  readonly updateGuard: LateGuard
+  /** For the run of an `update`'s function, which may wait for a write of its own. */
+  readonly changeGuard: LateGuard
+}
+
+/** Returns the guards of all public writes, and the work that finishes them. */
 export function pendingWrites(
   access: StoreAccess,
   lateGuard: LateGuard,
-): { readonly guard: LateGuard; readonly work: Work } {
+): { readonly guards: WriteGuards; readonly work: Work } {
   const progress = new Subject<void>()
   let count = 0
+  let earlierUpdates = 0
+  let runningChanges = 0
   let isClosing = false
   const onEnded = (): void => {
     if (--count === 0) progress.next()
   }
   const subscribe = <T>(write: Observable<T>, subscriber: Subscriber<T>): void => {
     // A later write is not sent, so that it fails with `CLOSED`, and leaves no doubt.
-    if (isClosing) {
+    if (isClosing && (earlierUpdates === 0 || runningChanges === 0)) {
       const ended = access.ended.pipe(catchError(() => EMPTY))
       return lateGuard.subscribe(concat(ended, write), subscriber)
     }
@@ -36,8 +46,18 @@ export function pendingWrites(
     subscriber.add(onEnded)
     lateGuard.subscribe(write, subscriber)
   }
-  const guard = <T>(write: Observable<T>): Observable<T> =>
-    new Observable((subscriber) => subscribe(write, subscriber))
+  const subscribeUpdate = <T>(update: Observable<T>, subscriber: Subscriber<T>): void => {
+    if (!isClosing) {
+      earlierUpdates++
+      subscriber.add(() => earlierUpdates--)
+    }
+    subscribe(update, subscriber)
+  }
+  const subscribeChange = <T>(change: Observable<T>, subscriber: Subscriber<T>): void => {
+    runningChanges++
+    subscriber.add(() => runningChanges--)
+    change.subscribe(subscriber)
+  }
   const finish = defer(() => {
     isClosing = true
     const subscribed = progress.pipe(
@@ -49,5 +69,18 @@ export function pendingWrites(
   })
   const awaited = (): string[] =>
     count === 0 ? [] : [`the store "${access.group}" to answer its writes (${count})`]
-  return { guard: Object.assign(guard, { subscribe }), work: { stage: 'writes', finish, awaited } }
+  return {
+    guards: {
+      writeGuard: guardOf(subscribe),
+      updateGuard: guardOf(subscribeUpdate),
+      changeGuard: guardOf(subscribeChange),
+    },
+    work: { stage: 'writes', finish, awaited },
+  }
+}
+
+function guardOf(subscribe: LateGuard['subscribe']): LateGuard {
+  const guard = <T>(write: Observable<T>): Observable<T> =>
+    new Observable((subscriber) => subscribe(write, subscriber))
+  return Object.assign(guard, { subscribe })
 }

@@ -69,7 +69,7 @@ export class StoreClient extends KeyCalls implements Store {
     const writes = pendingWrites(access, guard)
     const setup = {
       guard,
-      writeGuard: writes.guard,
+      ...writes.guards,
       ...options,
       ...shared,
       expiring: new ExpiringWrites(access, shared.gate, options.scheduler),
