@@ -28,6 +28,9 @@ export const CHECKS = {
 /** How long a cluster may take to recover from a fault: a lost peer, an election and a lease. */
 const RECOVERY_MS = 15_000
 const HALF_CLOSE_MS = 2_500
+/** A release and a hand-over on the slowest links of a plan. */
+const RELEASE_MS = 250
+const JOBS = ['onOneNode', 'singleton', 'whileLeader']
 
 /** Whether nothing was paused, crashed or cut off in this span, or shortly before it. */
 export function isCalm({ troubles }, fromMs, toMs = fromMs) {
@@ -194,7 +197,19 @@ function* judgeCloses(history) {
     ))
       yield ['all-ended', `${run.kind} outlives close()`, closedMs]
   }
-  for (const { text, atMs } of history.warnings.filter(({ atMs }) => isCalm(history, atMs)))
+  // A clean-up of many round trips takes a second, and the notice of a slow close is then true.
+  const isTrueNotice = ({ text, atMs }) =>
+    scopes.some(
+      ({ self, kind, startMs, endMs }) =>
+        JOBS.includes(kind) &&
+        text.startsWith(`node ${self.pid} is closing`) &&
+        startMs < atMs &&
+        endMs > atMs - RELEASE_MS,
+    )
+  const unexpected = history.warnings.filter(
+    (one) => isCalm(history, one.atMs) && !isTrueNotice(one),
+  )
+  for (const { text, atMs } of unexpected)
     yield ['no-warning', text.replace(/\d+/g, 'N').slice(0, 90), atMs]
 }
 
