@@ -111,7 +111,9 @@ export function certificateDirectory(tls: TlsConfig | undefined): string | undef
 /** Adds pids, and those of the directory's files, to its list of issued pids. Returns the list. */
 export async function recordPids(directory: string, pids: Iterable<Pid> = []): Promise<Pid[]> {
   const file = join(directory, ISSUED_FILE)
-  const listed = existsSync(file) ? ((await readFile(file, 'utf8')).match(/\d+/g) ?? []) : []
+  const text = existsSync(file) ? await readFile(file, 'utf8') : ''
+  // Windows PowerShell appends UTF-16, which has a zero byte between two digits.
+  const listed = text.replaceAll('\0', '').match(/\d+/g) ?? []
   const found = (await readdir(directory)).flatMap((name) => /^node-(\d+)\./.exec(name)?.[1] ?? [])
   const all = [...new Set([...listed, ...found, ...pids].map(Number))].sort((a, b) => a - b)
   await replaceFile(file, `${all.join('\n')}\n`)
