@@ -30,7 +30,7 @@ const RECOVERY_MS = 15_000
 const HALF_CLOSE_MS = 2_500
 /** A release and a hand-over on the slowest links of a plan. */
 const RELEASE_MS = 250
-const JOBS = ['onOneNode', 'singleton', 'whileLeader']
+const JOBS = new Set(['onOneNode', 'singleton', 'whileLeader'])
 
 /** Whether nothing was paused, crashed or cut off in this span, or shortly before it. */
 export function isCalm({ troubles }, fromMs, toMs = fromMs) {
@@ -201,7 +201,7 @@ function* judgeCloses(history) {
   const isTrueNotice = ({ text, atMs }) =>
     scopes.some(
       ({ self, kind, startMs, endMs }) =>
-        JOBS.includes(kind) &&
+        JOBS.has(kind) &&
         text.startsWith(`node ${self.pid} is closing`) &&
         startMs < atMs &&
         endMs > atMs - RELEASE_MS,
