@@ -227,8 +227,10 @@ export class Starts {
         this.#takeTurn(queue)
         this.#start(start, nowMs)
         hasStarted = true
-        // Async handlers that start together would queue in microtasks, where none can be shed.
-        if (this.#intake.isBlocking && isOfOverloaded(start, nowMs)) break
+        // Async handlers that start together would queue in microtasks, where none can be shed,
+        // and their replies would leave only after the last of them.
+        const isUrgent = isOfOverloaded(start, nowMs) || hasWaitedLong(start, nowMs)
+        if (this.#intake.isBlocking && isUrgent) break
       }
     } finally {
       this.#isBusy = this.#nextQueue() !== undefined
