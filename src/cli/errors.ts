@@ -65,9 +65,9 @@ function lacksDescriptors(error: unknown): error is Error {
 }
 
 /** Writes a file that the command line names. @throws CommandError that says what to do */
-export async function writeOutput(path: string, text: string): Promise<void> {
+export async function writeOutput(path: string, text: string, mode?: number): Promise<void> {
   try {
-    await writeFile(path, text)
+    await writeFile(path, text, { mode })
   } catch (error) {
     throw new CommandError(`cannot write ${path}: ${writeProblem(path, error)}`, { cause: error })
   }
@@ -82,7 +82,7 @@ export async function replaceFile(path: string, text: string): Promise<void> {
   const former = await stat(target).catch(() => undefined)
   const next = `${target}.${process.pid}.new`
   try {
-    await writeOutput(next, text)
+    await writeOutput(next, text, former?.mode)
     if (former !== undefined) {
       await chmod(next, former.mode)
       await chown(next, former.uid, former.gid).catch(() =>

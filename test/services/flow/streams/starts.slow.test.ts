@@ -220,3 +220,13 @@ it('the calls that still wait when an overload ends are not started in vain', ()
   const last = order.filter((index) => index >= 1_200).length
   expect(last - count('answered', ({ atMs }) => atMs >= 3_000)).toBeLessThan(5)
 })
+
+it('starts blocking async handlers one at a time after a long wait, before any call has missed', () => {
+  const together: number[] = []
+  const handler: Handler = (loop, done) => {
+    HANDLERS['in a microtask']!(20)(loop, done)
+    if (loop.nowMs > 1_500) together.push(loop.microtasks.length)
+  }
+  const { count } = serve(handler, evenly(200, 0, 1_000, { timeoutMs: 6_000 }))
+  expect([count('answered'), Math.max(...together)]).toEqual([200, 1])
+})
