@@ -7,10 +7,10 @@ import { checkPrograms } from './upgrade/programs.js'
 import {
   FLOW_RELEASE,
   JOIN_RELEASE,
-  LATEST_RELEASE,
   MAP_RELEASE,
   RELEASES,
   RETAIN_RELEASE,
+  SINCE_MAPS,
   STORE_RELEASE,
   THIS_BUILD,
   buildRelease,
@@ -67,7 +67,7 @@ const SCENARIOS = {
 
 /** @param {StoreCluster} cluster @param {string} release @param {string} transport */
 async function upgradeUnderTraffic(cluster, release, transport) {
-  const hasMaps = release.endsWith(MAP_RELEASE) || release.endsWith(LATEST_RELEASE)
+  const hasMaps = SINCE_MAPS.some((commit) => release.endsWith(commit))
   const retains = hasMaps || release.endsWith(RETAIN_RELEASE)
   await cluster.open(release, { transport, hasTraffic: true, retains, hasMaps })
   await cluster.exchange()
@@ -124,8 +124,7 @@ const SINCE_JOINING = {
 
 /** @type {Record<string, Record<string, Upgrade>>} By release and name; the longest come first. */
 const UPGRADES = {
-  [LATEST_RELEASE]: SINCE_JOINING,
-  [MAP_RELEASE]: SINCE_JOINING,
+  ...Object.fromEntries(SINCE_MAPS.toReversed().map((release) => [release, SINCE_JOINING])),
   [RETAIN_RELEASE]: SINCE_JOINING,
   [JOIN_RELEASE]: SINCE_JOINING,
   [FLOW_RELEASE]: { ...UNDER_TRAFFIC, rollback: scenario('rollback', true) },

@@ -60,6 +60,7 @@ const { 'readme-2.test': __, ...sinceJoining } = EXAMPLES.b3f46108
 EXAMPLES.cf52dfcf = { ...sinceJoining, 'raft-processes 600': /applied the same 600 entries/ }
 EXAMPLES['3d6b6cf2'] = EXAMPLES.cf52dfcf
 EXAMPLES.b2c1d4b9 = EXAMPLES.cf52dfcf
+EXAMPLES.d9588a5a = EXAMPLES.cf52dfcf
 
 /**
  * @param {import('../steps.js').Check} check

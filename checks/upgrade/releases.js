@@ -14,15 +14,15 @@ export const JOIN_RELEASE = 'b3f46108'
 export const RETAIN_RELEASE = 'cf52dfcf'
 /** The first release with `retainedMap`. */
 export const MAP_RELEASE = '3d6b6cf2'
-export const LATEST_RELEASE = 'b2c1d4b9'
+/** The releases from that one on, the oldest first. */
+export const SINCE_MAPS = [MAP_RELEASE, 'b2c1d4b9', 'd9588a5a']
 export const RELEASES = [
   'e7af05f',
   STORE_RELEASE,
   FLOW_RELEASE,
   JOIN_RELEASE,
   RETAIN_RELEASE,
-  MAP_RELEASE,
-  LATEST_RELEASE,
+  ...SINCE_MAPS,
 ]
 
 /** A build is named by the folder that holds its `dist`. */

@@ -26,7 +26,7 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9']
+const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a']
 const LIST = {
   initial: () => ({ items: [] as unknown[] }),
   apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
@@ -90,9 +90,14 @@ it.each(RELEASES)(
   },
 )
 
-it.each(['closed', 'crashed'])('lets the keys in a %s folder of b2c1d4b9 expire', async (name) => {
-  const { open, path } = await unpack('b2c1d4b9')
-  execFileSync('tar', ['-xzf', fixture('b2c1d4b9/expiring.tar.gz'), '-C', path])
+it.each([
+  ['closed', 'b2c1d4b9'],
+  ['crashed', 'b2c1d4b9'],
+  ['closed', 'd9588a5a'],
+  ['crashed', 'd9588a5a'],
+])('lets the keys in a %s folder of %s expire', async (name, release) => {
+  const { open, path } = await unpack(release)
+  execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
   const [node, options] = await open('store', 1, [1])
   const store = openStore(node, { ...options, storage: fileStorage(join(path, name)) })
   const keys = async () => (await first(store.list(''))).map(({ key }) => key)
@@ -127,6 +132,7 @@ it.each([
   ['cf52dfcf', 2],
   ['3d6b6cf2', 2],
   ['b2c1d4b9', 2],
+  ['d9588a5a', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {
