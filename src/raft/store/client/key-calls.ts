@@ -56,7 +56,7 @@ import type {
 } from '../state/store-command.ts'
 import { type Sink, emitTo } from '../../../common/handlers/sink.ts'
 import { type StoreRecord, entryOf } from '../state/store-record.ts'
-import { awaitable } from './awaitable.ts'
+import { awaitable } from '../../../common/runtime/awaitable.ts'
 import {
   type TimedWrite,
   type WriteSetup,

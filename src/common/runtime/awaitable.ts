@@ -1,6 +1,6 @@
 /** Lets async code await an Observable. */
 import { type Observable, lastValueFrom } from 'rxjs'
-import { marked } from '../../../common/runtime/awaited-calls.ts'
+import { marked } from './awaited-calls.ts'
 
 /**
  * Adds the methods of a promise: the first `await` subscribes, and each gets the last value. The
