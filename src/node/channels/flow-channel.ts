@@ -1,5 +1,6 @@
 /** The channel `rx/flow`, as streams, topics and presence use it. */
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import { MISTAKEN_REASONS } from '../../common/model/dead-letter.ts'
 import type { FlowChannel, FlowHandler, FlowLink } from '../../common/ports/flow-port.ts'
 import type { NodeEvents } from '../node-events.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
@@ -57,7 +58,8 @@ export function openFlowChannel(
     takeHeard: () => receiver.takeHeard(),
     deadLetter: (fate, envelope, to) => {
       if (to !== undefined && outboxes.get(to)?.peer.occasional) return
-      if (deadLetters.count(fate, false) && envelope)
+      // The topic has warned of a mistake itself, with its name.
+      if (deadLetters.count(fate, MISTAKEN_REASONS.has(fate.reason)) && envelope)
         deadLetters.next({ ...fate, envelope: envelope() })
     },
     badMessage: (pid, detail) =>

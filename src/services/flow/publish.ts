@@ -51,9 +51,9 @@ const SUBJECTS = anyOf(A_SUBJECT, A_FUNCTION)
  *     orders.pipe(publish(node, Orders, (order) => `eu.${order.state}`)).subscribe()
  *
  * Delivery is at most once and in the publisher's order. A slow listener never slows a publisher: a
- * message that does not fit in the listener's queue, or cannot be encoded, becomes a dead letter. A
- * node that has just started reaches only the peers that it is already connected to; see
- * `node.ready()`.
+ * message that does not fit in the listener's queue, or cannot be encoded, becomes a dead letter. The
+ * first value of a topic that cannot be sent also causes a warning. A node that has just started
+ * reaches only the peers that it is already connected to; see `node.ready()`.
  *
  * Values are not checked against the schema here: each listener rejects those that do not match.
  * Nothing is sent until the result is subscribed to; `publishOne` sends one message at once.

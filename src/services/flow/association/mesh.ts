@@ -66,7 +66,7 @@ export class Mesh implements PeerHost, FlowHandler {
     this.incarnation = parts.incarnation
     this.isOnDemand = isOnDemand
     this.pace = new Pace(parts.environment)
-    this.losses = new TopicLosses(parts.environment, () => this.connect())
+    this.losses = new TopicLosses(parts.pid, parts.environment, () => this.connect())
     this.environment = parts.environment
     this.limits = parts.limits
     this.late = parts.late

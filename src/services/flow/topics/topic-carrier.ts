@@ -64,8 +64,9 @@ export interface TopicCarrier {
 export function reportUnsent(
   mesh: Mesh,
   { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,
-  msg: object,
+  msg: { readonly topic: string; readonly subject: string; readonly value: unknown },
 ): void {
   const fate = { reason, detail: detail?.replace('msg[2]', 'msg.value') }
+  mesh.losses.warnIfRefused(msg.topic, fate)
   mesh.losses.report({ outcome: 'not-delivered', ...fate }, () => ({ pid: BROADCAST, msg }))
 }

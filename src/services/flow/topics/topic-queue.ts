@@ -94,6 +94,7 @@ export class TopicQueue implements OrderedWriter {
     const problem = this.#shortageOf(topic) ?? excessOf(cell, this.#association.carrier.limits)
     if (problem !== undefined) {
       this.drop(topic, 1)
+      this.#mesh.losses.warnIfRefused(topic, problem)
       this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
       return problem.reason !== 'queue-full'
     }
