@@ -139,7 +139,7 @@ class OpenNode implements ClusterNode {
     const shortage = pool.descriptorShortage(endpointsOf(config.peers), config)
     // Check first: if the constructor throws, the caller has no node to close.
     if (shortage !== undefined) throw shortage
-    const codec = messagePack(config)
+    const codec = messagePack({ maxMessageValues: config.maxMessageValues, converts: true })
     const incarnation = randomIncarnation(environment)
     const recorder = createRecorder(environment, config, incarnation, codec, userProbe)
     const probe = recorder ?? userProbe

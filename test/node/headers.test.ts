@@ -95,7 +95,6 @@ describe('headers', () => {
     ['a text', 'x', 'headers: expected an object with string values'],
     ['a number', { a: 'x', hops: 3 }, 'headers.hops: expected a string, got number'],
     ['__proto__', JSON.parse('{"__proto__":"x"}'), 'headers.__proto__: this key is not allowed'],
-    ['half a pair as a value', { a: '\ud800' }, 'headers.a: contains a lone surrogate'],
     ['half a pair as a key', { '\udc00': 'a' }, 'headers.\udc00: contains a lone surrogate'],
     ['8 KiB and a byte', { a: 'x'.repeat(8_188) }, 'headers: expected at most 8192 bytes in total, got 8193'],
     [
@@ -261,14 +260,14 @@ describe('an error reply', () => {
     world.end()
   })
 
-  it('with half a surrogate pair is not encodable, with its path', () => {
+  it('with a Map as its data is not encodable, with its path', () => {
     const world = new World()
     const [one] = world.cluster(2) as [ClusterNode]
     const dead = collect(one.deadLetters)
-    const half = { code: '\ud800', message: '' }
-    one.outbox.next({ pid: 2, msg: undefined, re: 7, error: half })
+    const withMap = { code: 'FULL', message: '', data: new Map() }
+    one.outbox.next({ pid: 2, msg: undefined, re: 7, error: withMap })
     expect(dead).toMatchObject([
-      { reason: 'not-encodable', detail: expect.stringMatching(/^error\.code: /) as unknown },
+      { reason: 'not-encodable', detail: expect.stringMatching(/^error\.data: /) as unknown },
     ])
     world.end()
   })

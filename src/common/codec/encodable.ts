@@ -4,9 +4,8 @@ import { isDetached } from '../base/is-detached.ts'
 import { describeValue, formatPath } from '../base/describe-value.ts'
 import { toText } from '../base/thrown-text.ts'
 import { NotEncodableError } from '../ports/codec.ts'
-import { foreignKind, intrinsicLength } from './object-kind.ts'
-
-const TOO_DEEP = Symbol('too deep')
+import { intrinsicLength, kindIn } from './object-kind.ts'
+import { Refusal, standIn } from './stand-in.ts'
 
 const INT64_MIN = -(2n ** 63n)
 const UINT64_MAX = 2n ** 64n - 1n
@@ -22,9 +21,12 @@ const INSTEAD: Readonly<Record<string, string>> = {
 
 /** The keys to the value being checked, from the outside in. Only the first `depth` count. */
 const path: (string | number)[] = []
+/** The objects that contain the value being checked, and the instances that those stand in for. */
+const holders = new Set<object>()
 let depth = 0
 let values = 0
 let maxValues = 0
+let converts = false
 
 /** Returns whether an int64 or a uint64 holds the value. */
 export function isEncodableBigint(value: bigint): boolean {
@@ -35,10 +37,12 @@ export function isEncodableBigint(value: bigint): boolean {
  * Checks every value of a message.
  *
  * @param max the largest number of keys and values
+ * @param isConverting see `MessagePackOptions.converts`
  * @throws NotEncodableError with the path of the first value that cannot be encoded, or of the
  *   array or object whose keys and values are too many
  */
-export function assertEncodable(msg: unknown, max: number): void {
+export function assertEncodable(msg: unknown, max: number, isConverting: boolean): void {
+  converts = isConverting
   depth = 0
   values = 1
   maxValues = max
@@ -46,23 +50,28 @@ export function assertEncodable(msg: unknown, max: number): void {
     check(msg)
   } catch (error) {
     if (error instanceof NotEncodableError) throw error
-    if (error === TOO_DEEP) throw tooDeep(msg)
-    // The error of a getter or a proxy.
+    // The error of a getter, a proxy or `toJSON`.
     throw notEncodable(`a value that cannot be read (${toText(error)})`)
+  } finally {
+    holders.clear()
   }
 }
 
 function check(value: unknown): void {
   switch (typeof value) {
     case 'string':
-      checkText(value)
+      if (!converts) checkText(value)
       return
     case 'number':
     case 'boolean':
     case 'undefined':
       return
     case 'object':
-      if (value !== null) checkObject(value)
+      if (value === null) return
+      if (holders.has(value)) throw notEncodable('a cycle')
+      holders.add(value)
+      checkObject(value)
+      holders.delete(value)
       return
     case 'bigint':
       if (!isEncodableBigint(value)) throw notEncodable('a bigint larger than 64 bits')
@@ -85,7 +94,7 @@ function checkObject(value: object): void {
 }
 
 function checkForeign(value: object): void {
-  switch (foreignKind(value)) {
+  switch (kindIn(value, converts)) {
     case 'map':
       return checkRecord(value)
     case 'array':
@@ -94,8 +103,11 @@ function checkForeign(value: object): void {
       return checkBytes(value as Uint8Array)
     case 'date':
       return
-    default:
-      throw notEncodable(describeObject(value))
+    default: {
+      const plain = converts ? standIn(value) : new Refusal(value, '')
+      if (plain instanceof Refusal) throw notEncodable(describeRefusal(plain))
+      return check(plain)
+    }
   }
 }
 
@@ -134,7 +146,8 @@ function checkArray(array: readonly unknown[]): void {
 
 /** Enters an array or an object. @returns the index of its keys in `path` */
 function enter(keysAndValues: number): number {
-  if (depth >= DEPTH_MAX) throw TOO_DEEP
+  if (depth >= DEPTH_MAX)
+    throw new NotEncodableError('msg', `more than ${DEPTH_MAX} levels of arrays and objects`)
   values += keysAndValues
   if (values > maxValues) {
     const found = `more than ${maxValues} keys and values in total (maxMessageValues)`
@@ -151,22 +164,10 @@ function notEncodable(found: string): NotEncodableError {
   return new NotEncodableError(formatPath('msg', path.slice(0, depth)), found)
 }
 
-/** Distinguishes a cycle from a deep message by the objects along the path. */
-function tooDeep(msg: unknown): NotEncodableError {
-  const visited = new Set<unknown>()
-  let value = msg
-  for (const [level, key] of path.slice(0, depth).entries()) {
-    visited.add(value)
-    value = (value as Readonly<Record<string | number, unknown>>)[key]
-    if (visited.has(value))
-      return new NotEncodableError(formatPath('msg', path.slice(0, level + 1)), 'a cycle')
-  }
-  return new NotEncodableError('msg', `more than ${DEPTH_MAX} levels of arrays and objects`)
-}
-
-function describeObject(value: object): string {
+function describeRefusal({ value, why }: Refusal): string {
   const name: unknown = value.constructor?.name
   if (typeof name !== 'string' || name === '')
-    return 'an object with an unusual prototype: send a plain object'
-  return `an instance of ${name}: send ${INSTEAD[name] ?? 'a plain object'}`
+    return `an object with an unusual prototype${why}: send a plain object`
+  const plain = converts ? 'a plain object, or let toJSON() return its data' : 'a plain object'
+  return `an instance of ${name}${why}: send ${INSTEAD[name] ?? plain}`
 }

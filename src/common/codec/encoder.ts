@@ -6,7 +6,8 @@ import { MessageWriter } from './message-writer.ts'
 import { encodeDate } from './timestamp.ts'
 import { isDetached } from '../base/is-detached.ts'
 import { isEncodableBigint } from './encodable.ts'
-import { foreignKind, intrinsicLength } from './object-kind.ts'
+import { intrinsicLength, kindIn } from './object-kind.ts'
+import { Refusal, standIn } from './stand-in.ts'
 
 /** Thrown for a value that cannot be encoded. The caller finds its path with a second walk. */
 export const NOT_ENCODABLE = Symbol('not encodable')
@@ -15,13 +16,16 @@ const EMPTY_OBJECT = {}
 
 /** Encodes one message at a time. */
 export class MessageEncoder {
+  /** See `MessagePackOptions.converts`. */
+  readonly converts: boolean
   readonly #writer = new MessageWriter()
   readonly #maxValues: number
   #values = 0
   #binaries: BinaryTaker | undefined
 
   /** @param maxValues the largest number of keys and values of a message */
-  constructor(maxValues: number) {
+  constructor(maxValues: number, converts: boolean) {
+    this.converts = converts
     this.#maxValues = maxValues
   }
 
@@ -60,7 +64,7 @@ export class MessageEncoder {
   #value(value: unknown, depth: number): void {
     switch (typeof value) {
       case 'string':
-        this.#text(value)
+        if (!this.#writer.text(value)) this.#text(this.converts ? value.toWellFormed() : value)
         return
       case 'number':
         this.#writer.number(value)
@@ -105,7 +109,7 @@ export class MessageEncoder {
   }
 
   #foreign(value: object, depth: number): void {
-    switch (foreignKind(value)) {
+    switch (kindIn(value, this.converts)) {
       case 'map':
         if (Object.getOwnPropertySymbols(value).length > 0) throw NOT_ENCODABLE
         return this.#ownKeys(value as Readonly<Record<string, unknown>>, depth)
@@ -117,8 +121,12 @@ export class MessageEncoder {
         const bytes = encodeDate(Date.prototype.getTime.call(value))
         return this.#writer.bytes(bytes, bytes.length)
       }
-      default:
-        throw NOT_ENCODABLE
+      default: {
+        if (!this.converts) throw NOT_ENCODABLE
+        const plain = standIn(value)
+        if (plain instanceof Refusal) throw NOT_ENCODABLE
+        return this.#value(plain, depth)
+      }
     }
   }
 

@@ -12,11 +12,17 @@ export interface MessagePackOptions {
   readonly maxMessageValues: number
   /** @internal Decoded binaries are views of the input: the caller copies what it keeps. */
   readonly lendsBinaries?: boolean
+  /**
+   * @internal A class instance is encoded as JSON would see it, and a lone surrogate as U+FFFD,
+   * except in a key. Set it for messages, and never for what is stored.
+   */
+  readonly converts?: boolean
 }
 
 /**
  * Creates a codec for null, boolean, number, string, bigint of up to 64 bits, `Uint8Array`, `Date`,
- * `undefined`, arrays and plain objects. Refuses every other value with its path.
+ * `undefined`, arrays and plain objects. Refuses every other value with its path, unless it
+ * `converts` that value.
  *
  * The bytes are plain MessagePack with the extension types of `extensions.ts`.
  *
@@ -25,16 +31,17 @@ export interface MessagePackOptions {
 export function messagePack({
   maxMessageValues: max,
   lendsBinaries,
+  converts = false,
 }: MessagePackOptions = DEFAULT_LIMITS): Codec {
   const decoder = new MessageDecoder(max, lendsBinaries)
-  const encoder = new MessageEncoder(max)
+  const encoder = new MessageEncoder(max, converts)
   let isEncoding = false
   return {
     name: 'messagepack',
     encode: (msg, headroom, binaries, receiver = 0) => {
       // A getter of the message may encode another message.
       if (isEncoding) {
-        return encodeWith(new MessageEncoder(max), max, msg, headroom, binaries, receiver)
+        return encodeWith(new MessageEncoder(max, converts), max, msg, headroom, binaries, receiver)
       }
       isEncoding = true
       try {
@@ -61,7 +68,7 @@ function encodeWith(
     return encoder.encode(msg, headroom, binaries, receiver)
   } catch (error) {
     // A second walk finds the path and the kind of the value.
-    assertEncodable(msg, maxValues)
+    assertEncodable(msg, maxValues, encoder.converts)
     // It found nothing: memory ran out, or a getter returned another value this time.
     throw new NotEncodableError('msg', `a value that cannot be written (${toText(error)})`)
   }

@@ -34,6 +34,19 @@ export function foreignKind(value: object): ObjectKind | undefined {
   }
 }
 
+/** Returns the built-in that an object is or extends; undefined if it is none that messages carry. */
+export function extendedKind(value: object): ObjectKind | undefined {
+  if (Array.isArray(value)) return 'array'
+  if (isBytes(value)) return 'bytes'
+  // `isDate` throws inside for any other object, which is slow.
+  return 'getTime' in value && isDate(value) ? 'date' : undefined
+}
+
+/** Like `foreignKind`. A codec that converts also takes subclasses for what they extend. */
+export function kindIn(value: object, converts: boolean): ObjectKind | undefined {
+  return foreignKind(value) ?? (converts ? extendedKind(value) : undefined)
+}
+
 function isBytes(value: object): boolean {
   return typedArrayName.call(value) === 'Uint8Array'
 }
@@ -57,7 +70,7 @@ function isArrayPrototype(prototype: unknown): boolean {
 }
 
 /** Whether it is an `Object.prototype`: the root of a realm. */
-function isRoot(prototype: unknown): boolean {
+export function isRoot(prototype: unknown): boolean {
   return isObject(prototype) && parentOf(prototype) === null && hasOwn(prototype, 'isPrototypeOf')
 }
 

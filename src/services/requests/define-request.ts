@@ -6,7 +6,9 @@ import type { AnySchema } from '../../common/ports/schema.ts'
 
 const A_NAME = {
   expected: 'a name of at least one character',
-  accepts: (value: unknown) => typeof value === 'string' && value !== '',
+  accepts: (value: unknown) => typeof value === 'string' && value !== '' && value.isWellFormed(),
+  advice: (value: unknown) =>
+    typeof value === 'string' && value !== '' ? ' (it has a lone surrogate)' : '',
 }
 const PARTS = { required: { name: A_NAME, request: A_SCHEMA, reply: A_SCHEMA } }
 

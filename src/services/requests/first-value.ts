@@ -6,7 +6,7 @@ let codec: Codec | undefined
 
 /** Returns a function that gives a copy of the value as it is now. */
 export function keepFirstValue<T>(value: T): () => T {
-  const own = (codec ??= messagePack({ maxMessageValues: Infinity }))
+  const own = (codec ??= messagePack({ maxMessageValues: Infinity, converts: true }))
   try {
     const { memory, start, end } = own.encode(value, 0)
     return () => own.decode(memory, start, end) as T

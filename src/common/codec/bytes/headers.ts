@@ -27,8 +27,9 @@ export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | und
     if (text === undefined) continue
     if (typeof text !== 'string') return `headers.${key}: expected a string, got ${typeof text}`
     if (key === '__proto__') return 'headers.__proto__: this key is not allowed'
+    if (!key.isWellFormed()) return `headers.${key}: contains a lone surrogate`
     for (const one of [key, text]) {
-      if (!one.isWellFormed()) return `headers.${key}: contains a lone surrogate`
+      // This replaces a lone surrogate in the value with U+FFFD.
       const encoded = Buffer.from(one)
       bytes += 2 + encoded.length
       texts.push(encoded)

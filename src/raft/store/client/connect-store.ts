@@ -9,6 +9,7 @@ import {
   checkArgument,
   checkOptions,
   countFrom,
+  invalidArgument,
 } from '../../../common/model/check-arguments.ts'
 import { A_MAILBOX } from '../../../common/handlers/mailbox-rules.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
@@ -86,6 +87,9 @@ export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): St
   checkArgument('connectStore', 'mailbox', mailbox, A_MAILBOX)
   mailbox = mailboxOfGroup(mailbox)
   checkOptions('connectStore', options, OPTIONS)
+  // A message would carry another name.
+  if (!options.group.isWellFormed())
+    throw invalidArgument('connectStore', ['group: expected well-formed Unicode'])
   const { random = systemRandom } = options
   const setup = clientSetupOf('connectStore', options)
   const channel = groupChannel(mailbox, 'store', options.group)

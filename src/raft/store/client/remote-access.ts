@@ -13,6 +13,7 @@ import {
   of,
   repeat,
   switchMap,
+  throwError,
   timer,
   toArray,
 } from 'rxjs'
@@ -33,7 +34,7 @@ import {
 } from '../state/store-command.ts'
 import { recordOf, unpackRecords } from '../state/store-record.ts'
 import type { BlockOutcome } from '../../replication/commands/relayed-commands.ts'
-import type { ClusterError } from '../../../common/model/cluster-error.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { RemoteProposer } from '../../replication/commands/remote-proposer.ts'
 import type { RequestMailbox } from '../../../services/requests/request.ts'
@@ -107,6 +108,9 @@ export class RemoteAccess implements StoreAccess {
   }
 
   read(query: StoreQuery, mode: ReadMode): Observable<Page> {
+    const texts = query.type === 'get' ? [query.key] : [query.prefix, query.first]
+    const cut = texts.find((text) => !text.isWellFormed())
+    if (cut !== undefined) return throwError(() => cutKeyError(cut))
     const target = mode === 'local' || (query.type === 'list' && query.follow) ? 'home' : 'leader'
     if (query.type === 'get') return this.#ask(query, mode, target, pageOfGet)
     const ask = withSmallerPages((one) => this.#list(one, mode, target))
@@ -189,6 +193,14 @@ export class RemoteAccess implements StoreAccess {
     if (batches === undefined) this.#batches.set(target, (batches = {}))
     return (batches[mode] ??= new QueryBatches(this.#requests, mode, target)).ask(query, project)
   }
+}
+
+/** A message would replace the lone surrogate, and so the member would read another key. */
+function cutKeyError(key: string): ClusterError {
+  const detail = `the key or prefix ${JSON.stringify(key)} has a lone surrogate`
+  const cause = { reason: 'not-encodable', outcome: 'not-delivered', detail }
+  const message = `the read was not sent, because ${detail}: cut text between whole characters`
+  return new ClusterError('NOT_DELIVERED', message, { cause })
 }
 
 /** The one value of a `get` is decoded at once, so it needs no copy. */

@@ -39,7 +39,7 @@ export class CellCodec {
   readonly #codec: Codec
 
   constructor({ maxMessageValues }: MessageLimits) {
-    this.#codec = messagePack({ maxMessageValues: maxMessageValues + EXTRA_VALUES })
+    this.#codec = messagePack({ maxMessageValues: maxMessageValues + EXTRA_VALUES, converts: true })
   }
 
   /** The result shares memory with other cells: copy what is kept. @throws NotEncodableError */
