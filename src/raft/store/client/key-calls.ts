@@ -95,6 +95,8 @@ const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
 /** Prefixes may be made from data. */
 const LOSSY_VIEWS_MAX = 256
+/** Far longer than the few rounds that an update loses to writers who take turns. */
+const CONFLICTS_MS = 5_000
 const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
 
 /** What a store shares with its views, and what is a view's own. */
@@ -106,6 +108,8 @@ export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
   readonly expiring: ExpiringWrites
   /** The prefixes of the views whose schema has caused a warning of `update`. */
   readonly lossyViews: Map<string, true>
+  /** Whether an `update` of the handle has warned of its conflicts. */
+  readonly conflicts: { hasWarned: boolean }
   readonly guard: LateGuard
   readonly meterOf: MeterOf
   /** Counts a stored value that does not match the schema. */
@@ -243,10 +247,13 @@ export class KeyCalls implements StoreView {
         )
       }),
     )
+    let firstConflictMs: number | undefined
     const loop = defer(() => written ?? attempt).pipe(
       filter(({ isDone }) => {
-        if (!isDone) written = undefined
-        return isDone
+        if (isDone) return true
+        written = undefined
+        this.#onConflict(full, (firstConflictMs ??= this.#setup.scheduler.now()))
+        return false
       }),
       repeat(),
       take(1),
@@ -255,6 +262,17 @@ export class KeyCalls implements StoreView {
     return awaitable(
       'store.update',
       this.#setup.updateGuard(inSubscriberContext(turns.take(full, loop))),
+    )
+  }
+
+  #onConflict(key: string, firstConflictMs: number): void {
+    const { access, conflicts, scheduler } = this.#setup
+    if (conflicts.hasWarned || scheduler.now() - firstConflictMs < CONFLICTS_MS) return
+    conflicts.hasWarned = true
+    access.warn(
+      `an update of "${key}" has met conflicts for ${CONFLICTS_MS / 1_000} s, because other ` +
+        'writers keep changing that key first: give the key one owner with oneOf({ key }), ' +
+        'or use one key per node',
     )
   }
 

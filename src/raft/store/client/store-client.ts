@@ -74,6 +74,7 @@ export class StoreClient extends KeyCalls implements Store {
       ...shared,
       expiring: new ExpiringWrites(access, shared.gate, options.scheduler),
       lossyViews: new Map<string, true>(),
+      conflicts: { hasWarned: false },
       access,
       prefix: '',
       meterOf: metersFor(mailbox, access.group),

@@ -243,6 +243,9 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
    * `get` and `put`, with whatever `change` throws, or with `INVALID_ARGUMENT` if `change` returns
    * undefined.
    *
+   * It does not suit a key that several nodes change all the time: the node nearest to the leader
+   * wins every conflict, and the others wait.
+   *
    * @param change receives the current value as the schema has decoded it, or undefined if the key
    *   is missing. It returns the value to store, and may run several times
    * @param options `ttlMs` gives an expiry to a key that has no lease, in the same transaction. A
