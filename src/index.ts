@@ -158,6 +158,7 @@ export type { RetainedChange, RetainedUpdate } from './services/flow/retained/ma
 export type { WhenCompleteOptions } from './services/flow/retained/when-complete.ts'
 export * from './services/flow/serve.ts'
 export * from './services/flow/track.ts'
+export * from './services/flow/when-shared.ts'
 export type { PublishOptions } from './services/flow/outgoing-headers.ts'
 export { originalError } from './services/flow/streams/handler-error.ts'
 export { type Valve, createValve } from './services/flow/streams/valve.ts'

@@ -75,6 +75,7 @@ const WARNS: Rows = {
   publish: ({ node }) => of(1).pipe(rx.publish(node, News, 'a'), retry(1)),
   'publish without a source': ({ node }) => rx.publish(node, News, 'a'),
   'retainedMap whenComplete': ({ node }) => rx.retainedMap(node, Kept).whenComplete(),
+  'whenShared after pipe': ({ node }) => rx.whenShared(node, Kept, 'k').pipe(retry(1)),
   quorum: ({ node }) => node.inbox.pipe(rx.quorum(1), rxjs.timeout(100)),
   majority: ({ node }) =>
     node.inbox.pipe(rx.majority(node.peers), rx.retryBackoff({ count: 1, baseMs: 1 })),
@@ -127,6 +128,11 @@ const TAKES_EFFECT: Rows<readonly [call: unknown, hasEffect: () => unknown]> = {
     parts.store.withLock('l', () => parts.store.put('k', 1)),
     () => hasKey(parts),
   ],
+  whenShared: ({ node }) => {
+    rx.publishOne(node, Kept, 'k', 1)
+    const call = rx.whenShared(node, Kept, 'k', { timeoutMs: Infinity })
+    return [call, () => call]
+  },
   'state.save': ({ state, folder }) => [
     state.save(1),
     () => existsSync(`${folder}/protocol.state`),

@@ -15,6 +15,9 @@ export interface Origin {
   readonly incarnation: Incarnation
 }
 
+/** What decides the place of an entry among those of its subject. */
+export type Stamped = Pick<Entry, 'pid' | 'incarnation' | 'stamp'>
+
 /** An entry never changes, so a history and its listeners share it. */
 export interface Entry extends Origin {
   readonly subject: string
@@ -54,7 +57,7 @@ export function entryOf(
 }
 
 /** The order of entries, which is the same on all nodes. */
-export function compareEntries(one: Entry, other: Entry): number {
+export function compareEntries(one: Stamped, other: Stamped): number {
   const difference = one.stamp - other.stamp || one.pid - other.pid
   if (difference !== 0 || one.incarnation === other.incarnation) return difference
   return one.incarnation < other.incarnation ? -1 : 1

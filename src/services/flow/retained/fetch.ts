@@ -3,7 +3,10 @@ import { isBytes } from '../../../common/base/built-ins.ts'
 import { isCount } from '../../../common/base/fields.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import { type Pid, isPid } from '../../../common/model/pid.ts'
+import type { EncodedMessage } from '../../../common/ports/codec.ts'
 import type { TypeGuard } from '../../../common/ports/schema.ts'
+import { type Unsendable, excessOf } from '../association/cells.ts'
+import type { Mesh } from '../association/mesh.ts'
 import type { PresenceDefinition, StreamDefinition } from '../definitions.ts'
 import { fnv1a } from '../streams/key-owner.ts'
 import { A_PATTERN } from '../topics/subjects.ts'
@@ -16,7 +19,7 @@ const BUCKETS_MAX = 64
  */
 const FINE = { entriesMin: 16 * BUCKETS_MAX, entriesPerBucket: 8, bucketsMax: 4_096 }
 /** The bytes that a fetched entry needs in addition to its cell. */
-export const FETCHED_EXTRA_BYTES = 96
+const FETCHED_EXTRA_BYTES = 96
 
 /**
  * `sums` describes what the caller has, so that equal parts are not sent. `more` has further
@@ -74,6 +77,22 @@ export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = 
     (value[3] === undefined || isBytes(value[3])) &&
     (value[4] === undefined || isCount(value[4])) &&
     (value[5] === undefined || isCount(value[5])),
+}
+
+/** Encodes the fields of an entry, within limits that leave room to fetch it. */
+export function retainableCell(
+  { codec, limits }: Mesh,
+  fields: readonly unknown[],
+): EncodedMessage | Unsendable {
+  const cell = codec.tryEncode(fields, limits)
+  if ('reason' in cell) return cell
+  const excess = excessOf(cell, {
+    maxMessageBytes: limits.maxMessageBytes - FETCHED_EXTRA_BYTES,
+    maxMessageValues: limits.maxMessageValues,
+  })
+  if (excess === undefined) return cell
+  const detail = `${excess.detail}, after ${FETCHED_EXTRA_BYTES} bytes for retaining it`
+  return { ...excess, detail }
 }
 
 /** Returns each entry that matches any of the patterns, once. */

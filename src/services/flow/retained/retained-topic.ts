@@ -3,7 +3,7 @@ import { Observable, Subject, Subscription, noop, switchMap } from 'rxjs'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
-import { type Bytes, excessOf } from '../association/cells.ts'
+import type { Bytes } from '../association/cells.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import { observe } from '../observe.ts'
@@ -13,12 +13,13 @@ import { SubjectTrie } from '../topics/subjects.ts'
 import { type Listener, type TopicMessage, reportUnsent } from '../topics/topic-carrier.ts'
 import { type Entry, type Origin, entryOf } from './entry.ts'
 import { Feed } from './feed.ts'
-import { FETCH, FETCHED_EXTRA_BYTES, type Fetched, type Question } from './fetch.ts'
+import { FETCH, type Fetched, type Question, retainableCell } from './fetch.ts'
 import { type Cause, History, type Retention } from './history.ts'
 import { Keepers, type KeepersChange } from './keepers.ts'
 import { Losses } from './losses.ts'
 import { Rounds, type RoundsHost } from './rounds.ts'
 import type { Shared } from './shared.ts'
+import { Sharing, type SharingHost } from './sharing.ts'
 import { Upkeep, type UpkeepHost } from './upkeep.ts'
 
 /** A publisher follows the subjects that it publishes. Beyond this many, it follows all. */
@@ -41,13 +42,14 @@ interface Followed {
 }
 
 /** A retained topic lasts from its first use until the node closes, or `Upkeep` releases it. */
-export class RetainedTopic implements RoundsHost, UpkeepHost {
+export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
   readonly name: string
   readonly self: Origin
   readonly retention: Retention
   readonly history: History
   readonly losses: Losses
   readonly shared: Shared
+  readonly sharing: Sharing
   readonly life = new Subscription()
   users = 0
   readonly #keepers: Keepers
@@ -61,6 +63,8 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
   readonly #published = new Map<string, () => void>()
   /** By subject, the stamp of this node's last entry. */
   readonly #ownStamps = new Map<string, number>()
+  /** The subjects of the history whose latest write on this node was not retained. */
+  readonly #refused = new Set<string>()
   readonly #finished = new Subject<void>()
 
   /** @throws ClusterError `OVERLOADED` */
@@ -78,6 +82,7 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     this.#rounds = new Rounds(this, mesh)
     this.#keepers = new Keepers(shared, this.life, this.name, (change) => this.#onKeepers(change))
     this.#upkeep = new Upkeep(this, this.#keepers)
+    this.sharing = new Sharing(this, this.#keepers)
     listeners.taps.set(this.name, (origin, fields, cell) => this.#onCell(origin, fields, cell))
     publishers.dropTaps.set(this.name, (to, subject) => this.#onDropped(to, subject))
     this.life.add(() => {
@@ -173,26 +178,37 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
       content === undefined
         ? ['', subject, undefined, undefined, ...order, name]
         : [name, subject, content.value, content.headers, ...order]
-    const cell = mesh.codec.tryEncode(fields, mesh.limits)
-    const unsent = { topic: name, subject, value: content?.value }
-    if ('reason' in cell) return reportUnsent(mesh, cell, unsent)
-    const excess = excessOf(cell, {
-      maxMessageBytes: mesh.limits.maxMessageBytes - FETCHED_EXTRA_BYTES,
-      maxMessageValues: mesh.limits.maxMessageValues,
-    })
-    if (excess !== undefined) {
-      const detail = `${excess.detail}, after ${FETCHED_EXTRA_BYTES} bytes for retaining it`
-      return reportUnsent(mesh, { ...excess, detail }, unsent)
+    const cell = retainableCell(mesh, fields)
+    if ('reason' in cell) {
+      this.#refuse(subject)
+      return reportUnsent(mesh, cell, { topic: name, subject, value: content?.value })
     }
     const entry = entryOf(mesh, fields, cell, mesh.pace.nowMs) as Entry
     this.history.add(entry)
     if (this.history.has(subject)) this.#ownStamps.set(subject, entry.stamp)
+    // An entry that alone exceeds `retainBytes` leaves the former one in place.
+    if ((this.history.last(subject)?.stamp ?? 0) < entry.stamp) this.#refuse(subject)
+    else this.#refused.delete(subject)
     const matching = this.#matching.match(subject)
     this.shared.later(() => matching.forEach(({ feed }) => feed.receive(entry)))
     this.#upkeep.afterWrite()
     // On a bus, a topic's first messages can miss a listener without the report of a gap.
     if (mesh.isOnDemand && publishers.rendezvous.isFinding(name)) this.#keepers.announce()
     publishers.publishCell({ topic: name, subject, cell }, content?.value)
+  }
+
+  ownStampOf(subject: string): number | undefined {
+    return this.#refused.has(subject) ? undefined : this.#ownStamps.get(subject)
+  }
+
+  keep(entry: Entry): void {
+    if (!this.history.has(entry.subject)) return
+    this.witness(entry.stamp)
+    this.history.add(entry)
+    this.#upkeep.afterWrite()
+    // Listeners get it in its publisher's order, unless that node has left already.
+    if (this.keepers.has(entry.pid)) return
+    for (const { feed } of this.#matching.match(entry.subject)) feed.want(this.self.pid)
   }
 
   entriesOf(pattern: string): readonly Entry[] {
@@ -319,6 +335,10 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     this.life.add(fetching)
   }
 
+  #refuse(subject: string): void {
+    if (this.history.has(subject)) this.#refused.add(subject)
+  }
+
   #refresh({ pattern }: Feed): void {
     for (const watcher of this.#followed.get(pattern)?.watchers ?? []) watcher.refresh()
   }
@@ -368,6 +388,7 @@ export class RetainedTopic implements RoundsHost, UpkeepHost {
     if (former !== undefined) this.losses.replaced(former, last, cause)
     if (last === undefined) {
       this.#ownStamps.delete(subject)
+      this.#refused.delete(subject)
       this.shared.handover.forget(this.name, subject)
     }
     for (const { feed, watchers } of this.#matching.match(subject)) {

@@ -1,0 +1,141 @@
+/**
+ * Finds out when the followers of a subject have this node's write of it.
+ *
+ * A receipt for the message would not do: a follower may hold it behind a gap, or get it by a fetch
+ * after a drop. So this node fetches the subject from each follower's history, until that has the write
+ * or a later one. This needs nothing new of the follower. All waiting writes share one exchange per
+ * follower at a time, so that they do not use up the streams that rounds need.
+ */
+import { Observable, type Subscriber, onErrorResumeNext } from 'rxjs'
+import type { Pid } from '../../../common/model/pid.ts'
+import { type Entry, type Origin, type Stamped, compareEntries } from './entry.ts'
+import { Exchange, type ExchangeHost } from './exchange.ts'
+import type { Keepers } from './keepers.ts'
+import type { UpkeepHost } from './upkeep.ts'
+
+/** The pause before a follower is asked again doubles up to this, which a person hardly notices. */
+const PAUSE_MS_MAX = 100
+/** Small beside the round trips in which a node learns of its followers. */
+const POLL_MS = 10
+
+/** What the waiting writes need of their topic. */
+export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'life'> {
+  readonly self: Origin
+  hold(end: () => void): () => void
+  /** Returns the stamp of this node's latest write of a subject; undefined if that is not retained. */
+  ownStampOf(subject: string): number | undefined
+  /** Adds an entry that has come outside a round to the history. */
+  keep(entry: Entry): void
+}
+
+/** One subscription of `whenShared`. */
+interface Waiter extends Stamped {
+  readonly subject: string
+  readonly subscriber: Subscriber<boolean>
+  /** The followers that are known to have the write. */
+  readonly confirmed: Set<Pid>
+  /** The pause after the next answer that lacks the write. */
+  pauseMs: number
+}
+
+/** The waiting writes of one topic. */
+export class Sharing {
+  readonly #host: SharingHost
+  readonly #keepers: Keepers
+  readonly #waiters = new Set<Waiter>()
+  /** The followers that are being asked, or that have a pause. */
+  readonly #busy = new Set<Pid>()
+  #isCheckDue = false
+
+  constructor(host: SharingHost, keepers: Keepers) {
+    this.#host = host
+    this.#keepers = keepers
+  }
+
+  /** Emits true once the reachable followers have the latest write, or false if there is none. */
+  wait(subject: string): Observable<boolean> {
+    return new Observable((subscriber) => {
+      const stamp = this.#host.ownStampOf(subject)
+      if (stamp === undefined) return subscriber.next(false)
+      const { pid, incarnation } = this.#host.self
+      const confirmed = new Set<Pid>()
+      const waiter = { pid, incarnation, stamp, subject, subscriber, confirmed, pauseMs: 1 }
+      this.#waiters.add(waiter)
+      this.#checkSoon()
+      return this.#host.hold(() => this.#waiters.delete(waiter))
+    })
+  }
+
+  #checkSoon(delayMs = 0): void {
+    if (this.#isCheckDue || this.#waiters.size === 0) return
+    this.#isCheckDue = true
+    const { shared, life } = this.#host
+    if (delayMs === 0) shared.later(() => this.#check())
+    else shared.after(life, delayMs, () => this.#check())
+  }
+
+  #check(): void {
+    this.#isCheckDue = false
+    if (!this.#knowsFollowers()) return this.#checkSoon(POLL_MS)
+    const questions = new Map<Pid, Waiter[]>()
+    for (const waiter of [...this.#waiters]) {
+      const lacking = this.#followersOf(waiter.subject).filter((pid) => !waiter.confirmed.has(pid))
+      if (lacking.length === 0) waiter.subscriber.next(true)
+      for (const pid of lacking) {
+        if (!questions.has(pid)) questions.set(pid, [])
+        questions.get(pid)?.push(waiter)
+      }
+    }
+    for (const [pid, waiters] of questions) if (!this.#busy.has(pid)) this.#ask(pid, waiters)
+  }
+
+  /** A peer that has just connected, or is back, has yet to tell what it follows. */
+  #knowsFollowers(): boolean {
+    const { mesh, directory, publishers } = this.#host.shared.flow
+    if (!this.#keepers.isListed || publishers.rendezvous.isFinding(this.#host.name)) return false
+    return [...mesh.peers.values()].every(
+      ({ isAway, association }) => isAway || (association && directory.isCurrent(association)),
+    )
+  }
+
+  /** A listener that defines the topic without `retain` is no keeper, and has no history to ask. */
+  #followersOf(subject: string): Pid[] {
+    return this.#host.shared.flow.publishers
+      .listenersOf(this.#host.name, subject)
+      .filter(({ pid, carrier }) => this.#keepers.present.has(pid) && !carrier.isAway)
+      .map(({ pid }) => pid)
+  }
+
+  #ask(pid: Pid, waiters: readonly Waiter[]): void {
+    const host = this.#host
+    const latest = new Map<string, Entry>()
+    const onEntry = (entry: Entry): void => {
+      latest.set(entry.subject, entry)
+      // By its answer, the follower settles what it owes this node, and may then close.
+      if (entry.pid === pid) host.keep(entry)
+    }
+    const onEnded = (): void => {
+      let pauseMs = Infinity
+      for (const waiter of waiters) {
+        const entry = latest.get(waiter.subject)
+        if (entry !== undefined && compareEntries(entry, waiter) >= 0) waiter.confirmed.add(pid)
+        else pauseMs = Math.min(pauseMs, (waiter.pauseMs *= 2), PAUSE_MS_MAX)
+      }
+      if (pauseMs === Infinity) this.#busy.delete(pid)
+      else host.shared.after(host.life, pauseMs, () => this.#resume(pid))
+      this.#checkSoon()
+    }
+    // With checksums, an empty answer could mean that the follower has the same entries, or none.
+    const side = { name: host.name, entriesOf: () => [], fetch: host.fetch.bind(host) }
+    const subjects = [...new Set(waiters.map(({ subject }) => subject))]
+    const answer = new Exchange(side, host.shared.flow.mesh, subjects, onEntry).ask(pid)
+    this.#busy.add(pid)
+    // The answer outlives its waiters, for `keep`. After an error, the follower is asked again.
+    host.life.add(onErrorResumeNext(answer).subscribe({ complete: onEnded }))
+  }
+
+  #resume(pid: Pid): void {
+    this.#busy.delete(pid)
+    this.#checkSoon()
+  }
+}

@@ -1,0 +1,56 @@
+/** The creation function `whenShared`. */
+import { type Observable, defaultIfEmpty, take, takeUntil } from 'rxjs'
+import {
+  checkArgument,
+  checkOptions,
+  invalidArgument,
+  numberFrom,
+} from '../../common/model/check-arguments.ts'
+import { delayOf } from '../../common/ports/long-timer.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { awaitable } from '../../common/runtime/awaitable.ts'
+import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
+import { type TopicDefinition, checkDefinition } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import { retainedTopicOf } from './retained/retained-topics.ts'
+import { A_SUBJECT } from './topics/subjects.ts'
+
+/** As for a request, since the caller is usually about to answer one. */
+const TIMEOUT_MS = 5_000
+const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
+
+/**
+ * Emits true once every reachable node that follows a retained subject has this node's latest write
+ * or clearing of it, or a later one. Subscribe to the result, or await it.
+ *
+ *     publishOne(node, Devices, id, device)
+ *     const isShared = await whenShared(node, Devices, id)
+ *
+ * It emits false at the timeout, or if the node closes. It emits false at once if that write was
+ * refused, or if the node retains no write of its own for the subject.
+ *
+ * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
+ * @throws ClusterError `INVALID_ARGUMENT` for a pattern, or a topic without `retain`
+ */
+export function whenShared(
+  node: Mailbox<unknown, never>,
+  definition: TopicDefinition,
+  subject: string,
+  options: { readonly timeoutMs?: number | undefined } = {},
+): Observable<boolean> & PromiseLike<boolean> {
+  const call = 'whenShared'
+  const flow = flowOf(call, node)
+  checkDefinition(call, definition, 'topic')
+  checkArgument(call, 'subject', subject, A_SUBJECT)
+  checkOptions(call, options, OPTIONS)
+  if (definition.retain === undefined)
+    throw invalidArgument(call, [`definition: topic "${definition.name}" has no retain`])
+  const outcome = flow.whileOpen<boolean>((subscriber) =>
+    retainedTopicOf(call, node, flow, definition).sharing.wait(subject).subscribe(subscriber),
+  )
+  const timeout = delayOf(options.timeoutMs ?? TIMEOUT_MS, flow.mesh.environment.scheduler)
+  return awaitable(
+    call,
+    outcome.pipe(takeUntil(timeout), take(1), defaultIfEmpty(false), inSubscriberContext),
+  )
+}
