@@ -1,0 +1,44 @@
+import { type ThrottlerStorage, ThrottlerStorageService } from '@nestjs/throttler'
+import { type ClusterNode, defineRequest, handle, oneOf, request } from 'rx-cluster'
+import { finalize, firstValueFrom } from 'rxjs'
+import { z } from 'zod'
+
+const Increment = defineRequest({
+  name: 'throttler',
+  // The arguments of `increment`: key, ttl, limit, blockDuration and throttlerName.
+  request: z.tuple([z.string(), z.number(), z.number(), z.number(), z.string()]),
+  reply: z.object({
+    totalHits: z.number(),
+    timeToExpire: z.number(),
+    isBlocked: z.boolean(),
+    timeToBlockExpire: z.number(),
+  }),
+})
+
+/**
+ * Returns a storage for `@nestjs/throttler`. The owner of each key counts with Nest's own storage,
+ * so the limits mean what they do in one process. Call this once per node:
+ *
+ *     ThrottlerModule.forRootAsync({
+ *       inject: [CLUSTER_NODE],
+ *       useFactory: (node: ClusterNode) => ({
+ *         throttlers: [{ ttl: 10_000, limit: 5 }],
+ *         storage: throttlerStorage(node),
+ *       }),
+ *     })
+ */
+export function throttlerStorage(node: ClusterNode): ThrottlerStorage {
+  const own = new ThrottlerStorageService()
+  handle(node, Increment, ({ msg }) => own.increment(...msg), { offer: true })
+    .pipe(finalize(() => own.onApplicationShutdown()))
+    .subscribe()
+  return {
+    async increment(...hit) {
+      const [key] = hit
+      // If the owner is lost, `idempotent` takes the hit to the next one, whose count starts anew.
+      const reply = request(node, oneOf({ key }), Increment, hit, { idempotent: true })
+      const { msg: record } = await firstValueFrom(reply)
+      return record
+    },
+  }
+}
