@@ -5,9 +5,14 @@ import type { HandlerContext } from '../ports/flow-port.ts'
 const contexts = new WeakMap<AbortSignal, CallContext>()
 let lastOrder = 0
 
-/** Returns the `order` of the latest call of a handler. */
+/** Returns the `order` of the latest call of a handler, a job or the function of an `update`. */
 export function latestCallOrder(): number {
   return lastOrder
+}
+
+/** Returns the `order` of a call that begins now. */
+export function nextCallOrder(): number {
+  return ++lastOrder
 }
 
 /** Returns the time that is left to the handler whose signal this is, if it has a deadline. */
@@ -29,7 +34,7 @@ export class CallContext implements HandlerContext {
   #isAborted = false
   #clock: Pick<Environment, 'monotonicMs'> | undefined
   #deadlineMs = 0
-  readonly #order = ++lastOrder
+  readonly #order = nextCallOrder()
 
   /** Grows from call to call, in this process. */
   get order(): number {

@@ -21,6 +21,7 @@ import { RunningWork } from '../ports/running-work.ts'
 import { inSubscriberContext } from '../runtime/subscriber-context.ts'
 import { defaultScheduler } from '../runtime/system.ts'
 import { checkJobResult } from './failure-reports.ts'
+import { nextCallOrder } from './handler-context.ts'
 
 export const STOP_ADVICE = 'make the job stop when its signal is aborted'
 
@@ -62,9 +63,11 @@ export function workWithin(mailbox: object, scheduler = defaultScheduler): Runni
 export function runJob<T>(job: Job<T>, run: Subscription, observer: Observer<T>): void {
   const { mailbox, work, what, warn } = job
   const controller = new AbortController()
+  const order = nextCallOrder()
   const listed = work.add({
     stage: job.isLate === true ? 'late-jobs' : 'jobs',
     awaited: () => [`${what} to end`],
+    oldestCall: () => order,
     onTimeout: () => {
       warn?.(`${what} was still running when close() timed out, ${job.ifAbandoned}`)
       job.onAbandoned?.()

@@ -16,6 +16,8 @@ export interface Work {
   readonly stage: (typeof STAGES)[number]
   /** Returns what is running at present, each as the rest of "close waits for …". */
   readonly awaited?: () => readonly string[]
+  /** Returns the order of its oldest running call of the application's code: see `nextCallOrder`. */
+  readonly oldestCall?: () => number
   /**
    * Subscribed to when the stage begins, or at the timeout, and the work ends with it. Without it,
    * the work ends when its entry is unsubscribed.
@@ -68,6 +70,13 @@ export class RunningWork {
 
   get isEmpty(): boolean {
     return this.#entries.every(({ size }) => size === 0)
+  }
+
+  /** Returns whether the close waits for the application's code in a call of at most this order. */
+  waitsForCallUpTo(order: number): boolean {
+    for (const entries of this.#entries)
+      for (const { work } of entries) if ((work.oldestCall?.() ?? Infinity) <= order) return true
+    return false
   }
 
   /** @returns removes the work */

@@ -174,6 +174,7 @@ export class Flow {
       stage: 'handlers',
       finish: drain,
       awaited: () => providers.undrained.map((calls) => `its calls to end (${calls})`),
+      oldestCall: () => providers.oldestToDrain,
       onTimeout: () => providers.warnOfUndrained(),
     })
   }

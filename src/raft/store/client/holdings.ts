@@ -42,6 +42,8 @@ import { lockLimit } from './lock-limit.ts'
 const RELEASE_MS = 2_500
 /** The share of `closeTimeoutMs` that is kept for releases: 500 ms by default, several round trips. */
 const RELEASE_SHARE = 0.1
+/** The share of it after which work that holds a close up is taken to wait for an aborted `withLock`. */
+const AWAITED_SHARE = 0.1
 const IF_ABANDONED =
   `so its lock is left to expire: ${STOP_ADVICE}, even while its calls wait for a group ` +
   'without a leader'
@@ -56,15 +58,15 @@ interface Holding {
   /** The wait for a lock, and the job. */
   readonly work: Subscription
   readonly fail: (error: unknown) => void
-  /** Only a handler whose `order` is at most this one can have subscribed to it. */
+  /** Only a handler or a job whose `order` is at most this one can have subscribed to it. */
   readonly callOrder: number
   /** For a lock: whether the holding has its place in the queue, and the lock itself. */
   hasLease: boolean
   hasLock: boolean
   /** Whether its job has begun, and has not settled. */
   isRunning: boolean
-  /** Whether the close has aborted its job, or ended its wait. */
-  isInterrupted: boolean
+  /** Set once the close has aborted its job, ended its wait, or refused it. */
+  interruption?: { readonly error: ClusterError; isOverdue: boolean }
   /** Ends the monitoring of a singleton. */
   unlist?: (() => void) | undefined
 }
@@ -169,8 +171,8 @@ export class Holdings {
         onEnded: (hasFailed: boolean) => {
           countEnd?.(hasFailed)
           holding.isRunning = false
-          if (holding.isInterrupted) this.#interrupt(holding)
-          else this.#stop(holding)
+          this.#stop(holding)
+          this.#failIfDue(holding)
         },
         onAbandoned: () => {
           holding.unlist?.()
@@ -213,11 +215,9 @@ export class Holdings {
       if (this.#phase === 'stopping') this.#phase = 'jobs-ended'
       this.#interruptJobs(() => true)
     }
-    const after = (share: number): Observable<unknown> =>
-      timer(Math.floor(work.limit.timeoutMs * share), this.#scheduler)
-    this.#deadlines.add(after(0.5).subscribe(endJobs))
+    this.#after(0.5, endJobs)
     // Work that outlasts the close must not strand the leases of others.
-    this.#deadlines.add(after(1 - RELEASE_SHARE).subscribe(() => this.#beginReleases()))
+    this.#after(1 - RELEASE_SHARE, () => this.#beginReleases())
     work.add({ stage: 'jobs', finish: doing(() => this.#interruptJobs((one) => earlier.has(one))) })
     work.add({ stage: 'late-jobs', finish: doing(endJobs) })
     const releases = `the store "${this.#access.group}" to confirm the release of its leases`
@@ -228,26 +228,47 @@ export class Holdings {
     })
   }
 
+  /** Runs `work` after a share of `closeTimeoutMs`, unless the releases have begun by then. */
+  #after(share: number, work: () => void): void {
+    const ms = Math.floor(this.#work.limit.timeoutMs * share)
+    this.#deadlines.add(timer(ms, this.#scheduler).subscribe(work))
+  }
+
   #interruptJobs(isChosen: (holding: Holding) => boolean): void {
     for (const holding of [...this.#subscribed]) {
       const isJob = holding.kind === 'withLock' || holding.kind === 'singleton'
-      if (isJob && isChosen(holding)) this.#interrupt(holding)
+      if (isJob && isChosen(holding)) this.#interrupt(holding, abortedError)
     }
   }
 
-  /**
-   * Other work may be waiting for a `withLock`, so it fails as soon as its job has settled. A
-   * singleton with `takeUntil(node.closed)` expects no error before that.
-   */
-  #interrupt(holding: Holding): void {
-    holding.isInterrupted = true
+  #interrupt(holding: Holding, errorOf: () => ClusterError): void {
+    if (holding.interruption === undefined) {
+      const interruption = (holding.interruption = {
+        error: errorOf(),
+        isOverdue: false as boolean,
+      })
+      this.#after(AWAITED_SHARE, () => {
+        interruption.isOverdue = true
+        this.#failIfDue(holding)
+      })
+    }
     this.#stop(holding)
-    const isDue = holding.kind === 'withLock' ? !holding.isRunning : this.#closesByItself
-    if (!isDue) return
-    const cause = new DOMException('the job was aborted', 'AbortError')
-    holding.fail(
-      new ClusterError('CLOSED', 'the store is closed, and has aborted the job', { cause }),
-    )
+    this.#failIfDue(holding)
+  }
+
+  /**
+   * A subscriber with `takeUntil(node.closed)` expects no error before its node has closed, and an
+   * unhandled one would end the process in the middle of the close. So a `withLock` fails earlier
+   * only if work that may be waiting for it holds the close up.
+   */
+  #failIfDue(holding: Holding): void {
+    const { kind, interruption, isRunning, callOrder } = holding
+    if (interruption === undefined || (kind === 'withLock' && isRunning)) return
+    const mayBeAwaited =
+      kind === 'withLock' &&
+      interruption.isOverdue &&
+      (this.#work.parent ?? this.#work).waitsForCallUpTo(callOrder)
+    if (mayBeAwaited || this.#closesByItself) holding.fail(interruption.error)
   }
 
   /**
@@ -318,24 +339,29 @@ export class Holdings {
     use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
     const { name } = begin
-    const wait = (queued?: Subject<LeaseId>, acquired?: Subject<void>): Observable<T> =>
-      this.#hold(kind, begin, (lease, holding, observer) => {
-        holding.hasLease = true
-        const next = (token: number): void => {
-          holding.hasLock = true
-          acquired?.next()
-          use({ lease, token }, holding, observer)
-        }
-        const tokens = inSubscriberContext(this.#waiters.tokenOf(name, lease))
-        holding.work.add(tokens.subscribe({ next, error: holding.fail }))
-        queued?.next(lease)
-      })
+    const wait = (queued?: Subject<LeaseId>, waited?: Subject<void>): Observable<T> =>
+      this.#hold(
+        kind,
+        begin,
+        (lease, holding, observer) => {
+          holding.hasLease = true
+          const next = (token: number): void => {
+            holding.hasLock = true
+            waited?.next()
+            use({ lease, token }, holding, observer)
+          }
+          const tokens = inSubscriberContext(this.#waiters.tokenOf(name, lease))
+          holding.work.add(tokens.subscribe({ next, error: holding.fail }))
+          queued?.next(lease)
+        },
+        () => waited?.next(),
+      )
     if (waitMs === Infinity) return wait()
     return defer(() => {
-      const [queued, acquired] = [new ReplaySubject<LeaseId>(1), new ReplaySubject<void>(1)]
+      const [queued, waited] = [new ReplaySubject<LeaseId>(1), new ReplaySubject<void>(1)]
       const released = defer(() => this.#untilReleased())
       const limit = lockLimit({ name, waitMs, queued, released }, this.#access, this.#scheduler)
-      return merge(wait(queued, acquired), inSubscriberContext(limit).pipe(takeUntil(acquired)))
+      return merge(wait(queued, waited), inSubscriberContext(limit).pipe(takeUntil(waited)))
     })
   }
 
@@ -350,6 +376,7 @@ export class Holdings {
     kind: Kind,
     begin: Grant,
     use: (lease: LeaseId, holding: Holding, observer: Observer<T>) => void,
+    onStopped?: () => void,
   ): Observable<T> {
     return new Observable((subscriber) => {
       if (this.#error !== undefined) throw this.#error
@@ -379,12 +406,11 @@ export class Holdings {
         kind,
         holder,
         fail,
-        work: new Subscription(),
+        work: new Subscription(onStopped),
         callOrder: latestCallOrder(),
         hasLease: false,
         hasLock: false,
         isRunning: false,
-        isInterrupted: false,
       }
       this.#subscribed.add(holding)
       if (this.#mayBegin(kind)) {
@@ -394,7 +420,7 @@ export class Holdings {
         }
         this.#unreleased.add(holding)
         holder.start()
-      } else if (kind === 'withLock' || this.#closesByItself) fail(closedError())
+      } else if (kind === 'withLock' || this.#closesByItself) this.#interrupt(holding, closedError)
       return () => {
         this.#subscribed.delete(holding)
         this.#stop(holding)
@@ -438,6 +464,11 @@ export class Holdings {
     this.#unreleased.delete(holding)
     this.#progress.next()
   }
+}
+
+function abortedError(): ClusterError {
+  const cause = new DOMException('the job was aborted', 'AbortError')
+  return new ClusterError('CLOSED', 'the store is closed, and has aborted the job', { cause })
 }
 
 function doing(work: () => void): Observable<never> {

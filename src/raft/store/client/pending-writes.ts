@@ -11,6 +11,7 @@ import {
   takeUntil,
   takeWhile,
 } from 'rxjs'
+import { nextCallOrder } from '../../../common/handlers/handler-context.ts'
 import type { Work } from '../../../common/ports/running-work.ts'
 import type { LateGuard } from '../../../common/runtime/late-subscriptions.ts'
 import type { StoreAccess } from './store-access.ts'
@@ -31,14 +32,15 @@ export function pendingWrites(
   const progress = new Subject<void>()
   let count = 0
   let earlierUpdates = 0
-  let runningChanges = 0
+  /** The orders of the running functions of updates, the oldest first. */
+  const runningChanges = new Set<number>()
   let isClosing = false
   const onEnded = (): void => {
     if (--count === 0) progress.next()
   }
   const subscribe = <T>(write: Observable<T>, subscriber: Subscriber<T>): void => {
     // A later write is not sent, so that it fails with `CLOSED`, and leaves no doubt.
-    if (isClosing && (earlierUpdates === 0 || runningChanges === 0)) {
+    if (isClosing && (earlierUpdates === 0 || runningChanges.size === 0)) {
       const ended = access.ended.pipe(catchError(() => EMPTY))
       return lateGuard.subscribe(concat(ended, write), subscriber)
     }
@@ -54,8 +56,9 @@ export function pendingWrites(
     subscribe(update, subscriber)
   }
   const subscribeChange = <T>(change: Observable<T>, subscriber: Subscriber<T>): void => {
-    runningChanges++
-    subscriber.add(() => runningChanges--)
+    const order = nextCallOrder()
+    runningChanges.add(order)
+    subscriber.add(() => runningChanges.delete(order))
     change.subscribe(subscriber)
   }
   const finish = defer(() => {
@@ -69,13 +72,14 @@ export function pendingWrites(
   })
   const awaited = (): string[] =>
     count === 0 ? [] : [`the store "${access.group}" to answer its writes (${count})`]
+  const oldestCall = (): number => runningChanges.values().next().value ?? Infinity
   return {
     guards: {
       writeGuard: guardOf(subscribe),
       updateGuard: guardOf(subscribeUpdate),
       changeGuard: guardOf(subscribeChange),
     },
-    work: { stage: 'writes', finish, awaited },
+    work: { stage: 'writes', finish, awaited, oldestCall },
   }
 }
 

@@ -335,7 +335,8 @@ export interface Store<Value = unknown, Input = Value>
    * ```
    *
    * It errors with the job's error or `LOCK_LOST`. If a close has aborted its signal, it errors with
-   * `CLOSED` once the job has settled. Locks are not reentrant.
+   * `CLOSED` once the job has settled. At the close of a node, that error comes after `node.closed`,
+   * unless an older handler or job holds the close up. Locks are not reentrant.
    *
    * @param options.ttlMs how long the lock outlives a dead process. Default: 5,000
    * @param options.waitMs how long to wait for the lock before erroring with `LOCK_BUSY`; 0 only
