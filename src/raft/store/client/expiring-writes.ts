@@ -6,8 +6,9 @@
  * busy writer needs four leases a second, and not one per key. A write that took longer renews its
  * lease until it is answered, so that the key's time counts from the write.
  *
- * In a stall, a lease may still end before its write arrives. That write has no effect. It is
- * repeated with a new lease, unless a later write to one of its keys has begun, which it would undo.
+ * A write whose lease has ended in a stall asks for another one before it is sent. A lease may still
+ * end while its write is under way. That write has no effect. It is repeated with a new lease, unless
+ * a later write to one of its keys has begun, which it would undo.
  */
 import {
   AsyncSubject,
@@ -58,6 +59,8 @@ export class ExpiringWrites {
   /** The grants since `#sinceMs`, by their `ttlMs`. Each is proposed once for all its subscribers. */
   readonly #grants = new Map<number, Observable<Answer>>()
   #sinceMs = -Infinity
+  /** Completes when the latest grant has its answer. */
+  #untilGranted: Observable<never> = EMPTY
   /** The keys whose latest write expires and has no answer, with that write. */
   readonly #latest = new Map<string, WriteCommand>()
   /** The renewals of the leases whose writes have no answer. */
@@ -100,7 +103,7 @@ export class ExpiringWrites {
       subscriber.add(() => outcome === undefined && forget())
       let granted: Granted | undefined
       // Later writes wait at the gate, behind this one, until the leases are there.
-      const granting = this.#gate.before(this.#grant(call, command))
+      const granting = this.#gate.before(this.#liveGrant(call, command))
       const error = (thrown: unknown): void => subscriber.error(thrown)
       const next = (leases: Granted): void => {
         granted = leases
@@ -140,6 +143,17 @@ export class ExpiringWrites {
     return renewals
   }
 
+  /** Asks once more if the leases are over by the time that the write has its turn. */
+  #liveGrant(call: string, command: WriteCommand): Observable<Granted> {
+    const isOver = ({ leases, askedMs }: Granted): boolean =>
+      this.#scheduler.now() - askedMs >= Math.max(2 * FRESH_MS, Math.min(...leases.keys()))
+    // An earlier write with another `ttlMs` may hold the gate until its own grant is answered.
+    const earlier = this.#untilGranted.pipe(endWith(undefined))
+    return forkJoin([this.#grant(call, command), earlier]).pipe(
+      switchMap(([first]) => (isOver(first) ? this.#grant(call, command) : of(first))),
+    )
+  }
+
   #grant(call: string, { then, else: otherwise }: WriteCommand): Observable<Granted> {
     if (this.#scheduler.now() - this.#sinceMs >= FRESH_MS) {
       this.#sinceMs = this.#scheduler.now()
@@ -162,12 +176,15 @@ export class ExpiringWrites {
   }
 
   #sharedGrant(ttlMs: number): Observable<Answer> {
-    const grant =
-      this.#grants.get(ttlMs) ??
-      this.#access
-        .upkeep({ type: 'grant', ttlMs })
-        .pipe(tap({ error: () => this.#grants.get(ttlMs) === grant && this.#grants.delete(ttlMs) }))
+    const shared = this.#grants.get(ttlMs)
+    if (shared !== undefined) return shared
+    const answered = new AsyncSubject<never>()
+    const grant: Observable<Answer> = this.#access.upkeep({ type: 'grant', ttlMs }).pipe(
+      tap({ error: () => this.#grants.get(ttlMs) === grant && this.#grants.delete(ttlMs) }),
+      finalize(() => answered.complete()),
+    )
     this.#grants.set(ttlMs, grant)
+    this.#untilGranted = answered
     return grant
   }
 

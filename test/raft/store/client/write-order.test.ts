@@ -68,6 +68,28 @@ it.each([
   }),
 )
 
+it.each([
+  ['one ttlMs', [1_000]],
+  ['a ttlMs whose lease is there already', [1_000, 1_500]],
+])('heartbeats with %s go on after a stall during a grant', (_, times) =>
+  withGroup({}, (group) => {
+    const { world } = group
+    const beat = (store: Store, value: number) =>
+      merge(...times.map((ttlMs) => store.put(`beat ${ttlMs}`, value, { ttlMs })))
+    group.call(5, (store) => store.put('other', 0, { ttlMs: 1_500 }))
+    const beats = [1, 2].map((value) => group.record(5, (store) => beat(store, value)))
+    world.run(0.5)
+    world.pause(5)
+    world.run(5_000)
+    world.resume(5)
+    beats.push(group.record(5, (store) => beat(store, 3)))
+    group.until('the beats', () => beats.every(({ hasEnded }) => hasEnded))
+    expect(beats.map(({ error }) => error)).toEqual([undefined, undefined, undefined])
+    for (const ttlMs of times)
+      expect(group.call(6, (store) => store.get(`beat ${ttlMs}`))?.value).toBe(3)
+  }),
+)
+
 it('writes with a short ttlMs that wait long for their key all succeed', () =>
   withGroup({}, (group) => {
     group.world.inject('delay 40ms')
