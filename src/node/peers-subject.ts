@@ -104,7 +104,8 @@ export class PeersSubject extends LazySubject<Peers> {
       report: (event) => this.#reportDiscovery(event),
       found: (pids) => this.found(pids),
       current: () => this.current,
-      isDropped: (pid) => this.#origins.isDropped(pid),
+      isDropped: (member) => this.#origins.isDropped(member),
+      entered: (pid) => this.#origins.entered(pid),
       usable: (peers) => this.#usable(peers),
       unusable: () => this.#unusable,
     }
@@ -263,13 +264,14 @@ export class PeersSubject extends LazySubject<Peers> {
       index.set(peer)
     } else {
       const { pid } = change
-      if (!index.peers.has(pid)) return
+      const peer = index.peers.get(pid)
+      if (peer === undefined) return
       rules.keys?.removePeer(pid)
       channels.removePeer(pid)
       if (change.type === 'remove') this.#removed.add(pid)
       this.#discovered.delete(pid)
       index.delete(pid)
-      this.#origins.removed(pid, change.type === 'remove')
+      this.#origins.removed(peer, change.type === 'remove')
     }
     this.#changed = true
     if (this.observed) this.#refresh()

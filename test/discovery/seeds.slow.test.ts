@@ -115,6 +115,7 @@ describe('a member that lies', () => {
       cluster: 'test',
       current: () => new Map(),
       isDropped: () => false,
+      entered: () => undefined,
       unusable: () => undefined,
     }
     const node = { askMembers: (one: Seed) => of(toMap(answer(one))), peers: subject, links }

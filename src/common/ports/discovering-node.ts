@@ -1,7 +1,7 @@
 /** The discovering-node port: what a source of peers learns from the node that subscribes to it. */
 import type { Observable } from 'rxjs'
 import type { ClusterError } from '../model/cluster-error.ts'
-import type { Links, Peers } from '../model/peer.ts'
+import type { Links, Peer, Peers } from '../model/peer.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import type { Pid } from '../model/pid.ts'
 
@@ -31,8 +31,10 @@ export interface DiscoveringNode {
   found(pids: Iterable<Pid>): void
   /** Returns the node's present peers. */
   current(): Peers
-  /** Returns whether `removePeer` or a source has removed a pid that nobody has added since. */
-  isDropped(pid: Pid): boolean
+  /** Returns whether a log must not supply this member, because `removePeer` or a source has removed it. */
+  isDropped(member: Peer): boolean
+  /** Notes that a pid has entered the members of a log, which outranks an earlier removal. */
+  entered(pid: Pid): void
   /** Returns those peers that the node can have. */
   usable(peers: Peers): UsablePeers
   /** Returns the result of `usable` that the peers have come from, if it has an error. */

@@ -21,8 +21,12 @@ export interface LoggedMembers {
   readonly members: Peers | undefined
   /** Returns whether the replica is running, and `replica.peers` has a subscriber. */
   isFollowed(): boolean
-  /** Tells the replica that the node has removed one of `members`, and keeps it out. */
-  onWithheld(pid: Pid): void
+  /**
+   * Tells the replica that the node has removed one of `members`, and keeps it out.
+   *
+   * @param hasReturned whether the group has added it again, with the key that was removed
+   */
+  onWithheld(pid: Pid, hasReturned: boolean): void
 }
 
 export const partialAnswers = new WeakMap<Peers, PartialAnswer>()

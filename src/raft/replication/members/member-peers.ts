@@ -33,6 +33,8 @@ export class MemberPeers {
   readonly #farewells = new Map<Pid, Subscription>()
   /** The logged members, and those with a farewell. Undefined until the storage is open. */
   #members: Map<Pid, Peer> | undefined
+  /** The members in the latest entry of the log. Undefined until the storage is open. */
+  #logged: Peers | undefined
   #known: Peers
   #emitted = ''
 
@@ -55,28 +57,34 @@ export class MemberPeers {
     const peers = new Map(known)
     for (const [pid, peer] of members ?? []) {
       const own = known.get(pid)
-      if (own === undefined ? node?.isDropped(pid) : textOf(own) !== this.#supplied.get(pid))
+      if (own === undefined ? node?.isDropped(peer) : textOf(own) !== this.#supplied.get(pid))
         continue
       peers.set(pid, peer)
       this.#supplied.set(pid, textOf(peer))
     }
     // The node has lost a member that the operator has not removed.
     const isLost = hasNodeChanged && peers.size > known.size
-    const text = JSON.stringify([[...peers], members && [...members]])
+    const text = JSON.stringify([
+      [...peers],
+      members && [...members],
+      [...(this.#logged?.keys() ?? [])],
+    ])
     if (!isLost && text === this.#emitted) return
     this.#emitted = text
     loggedMembers.set(peers, {
       group,
       members,
       isFollowed: () => this.merged.observed,
-      onWithheld: (pid) => {
-        if (raft?.log.membership.addresses.has(pid)) this.#parts.warnOnce(stillMember(pid))
+      onWithheld: (pid, hasReturned) => {
+        if (raft?.log.membership.addresses.has(pid) !== true) return
+        this.#parts.warnOnce(hasReturned ? removedKey(pid) : stillMember(pid))
       },
     })
     this.merged.next(peers)
   }
 
   #follow(raft: Raft): void {
+    this.#noteEntries(raft.log.membership.addresses)
     const members = (this.#members ??= new Map())
     // The latest membership counts before it is committed: committing it may need its members.
     // The committed one only keeps members, because a restart replays those that have long left.
@@ -87,6 +95,17 @@ export class MemberPeers {
         this.#farewells.get(pid)?.unsubscribe()
         this.#farewells.delete(pid)
       } else if (!this.#farewells.has(pid)) this.#beginFarewell(pid, raft)
+    }
+  }
+
+  /** A member with another address counts too: a snapshot may bring its removal and its return at once. */
+  #noteEntries(logged: Peers): void {
+    const before = this.#logged ?? logged
+    this.#logged = logged
+    for (const [pid, peer] of logged) {
+      const former = before.get(pid)
+      if (former === undefined || textOf(former) !== textOf(peer))
+        servicesBehind(this.#parts.mailbox)?.peers.discovering.entered(pid)
     }
   }
 
@@ -106,6 +125,11 @@ export class MemberPeers {
 
 function textOf({ pid, endpoint, publicKey }: Peer): string {
   return `${pid} ${endpoint} ${publicKey}`
+}
+
+function removedKey(pid: Pid): string {
+  const advice = 'give it a new key, or accept that key with addPeer or a source of peers'
+  return `has the member ${pid} again, with a key that was removed from the node's peers: ${advice}`
 }
 
 function stillMember(pid: Pid): string {

@@ -174,3 +174,34 @@ it('a closed replica neither removes its members, nor protects them from an answ
     answer(1, listing(2, 3))
     expect(holders()).toEqual([2, 3])
   }))
+
+it.each([
+  ['during its farewell', 0],
+  ['later', 20_000],
+])('a removed peer that the group adds again %s is a peer again', (_, waitMs) =>
+  scene(({ world, groups: [group], nodes, holders, warnings }) => {
+    change(group, { remove: [4] })
+    world.run(200)
+    for (const pid of [1, 2, 3]) world.as(pid, () => nodes.get(pid)!.removePeer(4))
+    world.run(waitMs)
+    expect(holders()).toEqual([])
+    expect(change(group, { add: [peer(4)] })).toEqual({ voters: [1, 2, 3, 4] })
+    world.run(20_000)
+    expect([holders(), warnings.filter((text) => text.includes("node's peers"))]).toEqual([
+      [1, 2, 3],
+      [],
+    ])
+    world.as(1, () => nodes.get(1)!.removePeer(4))
+    world.run(1_000)
+    expect(holders()).toEqual([2, 3])
+  }),
+)
+
+it('a member that a source has removed and listed again is no longer withheld', () =>
+  scene(({ world, groups: [group], answer }) => {
+    change(group, { remove: [4] })
+    world.run(20_000)
+    for (const one of [listing(2, 3, 4), listing(2, 3), listing(2, 3, 4)]) answer(1, one)
+    const { discovering } = servicesOf(world.as(1, (node) => node))!.peers
+    expect(discovering.isDropped(peer(4))).toBe(false)
+  }))

@@ -91,6 +91,7 @@ function observed(context: MarbleContext, source: Observable<Peers>) {
     cluster: 'test',
     current: () => new Map(),
     isDropped: () => false,
+    entered: () => undefined,
     unusable: () => undefined,
   }
   const result = observedBy(source, node).pipe(map((peers) => [...peers.keys()]))
