@@ -1,6 +1,14 @@
 /** The order in which a node closes: handlers, jobs, writes, and then its links. */
 import { once } from 'node:events'
-import { NEVER, type Observable, firstValueFrom as first, interval, take, takeUntil } from 'rxjs'
+import {
+  NEVER,
+  type Observable,
+  firstValueFrom as first,
+  interval,
+  retry,
+  take,
+  takeUntil,
+} from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import * as rx from '../../src/index.ts'
@@ -195,9 +203,11 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
       const next = ['a', 'b'].map((name) =>
         as(1, async (_, store) => store.withLock(name, async () => world.nowMs - startMs)),
       )
-      expect(await close(4, part)).toBeLessThan(500)
+      // At the close of a node, the inner lock fails once the outer job has waited for 500 ms.
+      expect(await close(4, part)).toBeLessThan(part === 'node' ? 600 : 500)
       expect(await outer).toBe('CLOSED')
-      for (const ms of await Promise.all(next)) expect(ms >= 500 && ms < 600).toBe(true)
+      const endsMs = [part === 'node' ? 600 : 500, 500]
+      expect((await Promise.all(next)).map((ms) => ms - (ms % 100))).toEqual(endsMs)
     })
     expect(warnings).toBe('')
   })
@@ -253,20 +263,25 @@ it('a slow close names the writes that it waits for', async () => {
   expect(warnings).toContain('for the store "s" to answer its writes (1)')
 })
 
-it("the close of a node finishes its replica's commands", () =>
-  run(async ({ world, as, close }) => {
-    const options = () => ({
-      group: 'g',
-      members,
-      machine: COUNTER,
-      storage: raft.fileStorage('g'),
-    })
-    const [replica] = members.map((pid) => as(pid, (node) => raft.openReplica(node, options())))
-    await world.sleep(2_000)
-    const applied = as(1, () => first(replica!.propose(5)))
-    await close(1)
-    expect((await applied).result).toBe(5)
-  }))
+it.each([['node'], ['replica'], ['replica', 'node']] as const)(
+  "the close of a %s finishes the replica's commands",
+  (...parts) =>
+    run(async ({ world, as }) => {
+      const options = () => ({
+        group: 'g',
+        members,
+        machine: COUNTER,
+        storage: raft.fileStorage('g'),
+      })
+      const [replica] = members.map((pid) => as(pid, (node) => raft.openReplica(node, options())))
+      await world.sleep(2_000)
+      const applied = as(1, () => first(replica!.propose(5)))
+      await as(1, (node) =>
+        Promise.all(parts.map((part) => ({ node, replica: replica! })[part].close())),
+      )
+      expect((await applied).result).toBe(5)
+    }),
+)
 
 it('a stream with takeUntil(node.closing) completes before its withLock could fail', () =>
   run(async ({ world, as, close }) => {
@@ -324,7 +339,8 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
       await world.sleep(3_000)
       expect(await keys()).toEqual(['ready'])
       await as(1, (_, store) => store.withLock('plain', async () => 0, { waitMs: 0 }))
-    }))
+    }),
+  )
 
   it('finishes an update whose function writes', () =>
     run(async ({ world, as, close, keys }) => {
@@ -358,7 +374,8 @@ it('a second close of a store leaves the clean-up of its job alone', () =>
 
 it('a job of whileLeader does not wait for an unrelated one', () =>
   run(async ({ world, as, leader }) => {
-    const start = (job: Job) => as(leader, (_, { replica }) => raft.whileLeader(replica, job).subscribe())
+    const start = (job: Job) =>
+      as(leader, (_, { replica }) => raft.whileLeader(replica, job).subscribe())
     const slow = start(() => sleep(3_000))
     await world.sleep(500)
     as(leader, () => slow.unsubscribe())
@@ -367,3 +384,140 @@ it('a job of whileLeader does not wait for an unrelated one', () =>
     await world.sleep(100)
     expect(hasStarted).toBe(true)
   }))
+
+describe('a withLock that nothing waits for', () => {
+  /** Keeps the close of a node open for a second, by work that begins now. */
+  const holdUp = (node: rx.ClusterNode) =>
+    rx
+      .onOneNode(node, 'slow', async ({ signal }) => {
+        await untilAborted(signal)
+        await sleep(900)
+      })
+      .subscribe()
+
+  it.each([undefined, 100])('fails after closed, running or waiting (waitMs: %s)', (waitMs) =>
+    run(async ({ world, as, close }) => {
+      const events: string[] = []
+      as(4, (node, store) => {
+        node.closed.subscribe(() => events.push('closed'))
+        const error = ({ code }: rx.ClusterError) => events.push(code)
+        store.withLock('a', () => NEVER).subscribe({ error })
+        store.withLock('a', () => NEVER, { waitMs: waitMs && 300 }).subscribe({ error })
+      })
+      await world.sleep(100)
+      as(4, holdUp)
+      await world.sleep(100)
+      expect(await close(4)).toBeGreaterThanOrEqual(900)
+      await world.sleep(10)
+      expect(events).toEqual(['closed', 'CLOSED', 'CLOSED'])
+    }),
+  )
+
+  it('is retried a few times at most while earlier work holds the close up', async () => {
+    let errors = 0
+    await warningsOf(async ({ world, as, close }) => {
+      as(4, (_, store) => store.singleton('stuck', () => sleep(60_000)).subscribe({ error() {} }))
+      await world.sleep(100)
+      as(4, (node, store) => {
+        const delay = () => (errors++, Promise.resolve())
+        store
+          .withLock('a', () => NEVER)
+          .pipe(retry({ delay }), takeUntil(node.closed))
+          .subscribe()
+      })
+      await world.sleep(100)
+      await close(4)
+    })
+    expect(errors).toSatisfy((count: number) => count > 0 && count < 10)
+  })
+})
+
+it.each<[string, (store: raft.Store, work: () => Promise<unknown>) => PromiseLike<unknown>]>([
+  ['a job', (store, work) => store.withLock('outer', work)],
+  ['an update', (store, work) => store.update('key', work)],
+])('an aborted withLock fails after a tenth of the time if %s waits for it', (_, outer) =>
+  run(async ({ world, as, close }) => {
+    let inner: unknown
+    as(4, (_, store) => {
+      const work = async () => (inner = await outcomeOf(store.withLock('inner', () => NEVER)))
+      void outcomeOf(outer(store, work))
+    })
+    await world.sleep(100)
+    expect(await close(4)).toSatisfy((ms: number) => ms >= 500 && ms < 700)
+    expect(inner).toBe('CLOSED')
+  }),
+)
+
+describe('a closing leader', () => {
+  type Parts = Awaited<ReturnType<typeof setUp>>
+  /** Makes the close of a node wait for a handler, which writes at its end. */
+  function drainFor({ as }: Parts, pid: number, ms: number) {
+    const handler = (store: raft.Store) => async () => {
+      for (let at = 0; at < 10; at++)
+        await first(store.put(`${pid}`, at)).then(() => sleep(ms / 10))
+      return 'written'
+    }
+    as(pid, (node, store) =>
+      rx.handle(node, Ask, handler(store), { until: node.closing }).subscribe(),
+    )
+    return as(4, (node) => first(rx.request(node, pid, Ask, 0)).then(({ msg }) => msg, codeOf))
+  }
+  function leadingJobs({ world, as }: Parts) {
+    const events: { pid: number; type: string; atMs: number }[] = []
+    for (const pid of members) {
+      const job: Job = async ({ signal }) => {
+        events.push({ pid, type: 'start', atMs: world.nowMs })
+        await untilAborted(signal)
+        await sleep(300)
+        events.push({ pid, type: 'end', atMs: world.nowMs })
+      }
+      as(pid, (node, { replica }) =>
+        raft.whileLeader(replica, job).pipe(takeUntil(node.closing)).subscribe(),
+      )
+    }
+    return events
+  }
+  const statusAt = ({ as }: Parts, pid: number) => as(pid, (_, { replica }) => replica.status.value)
+
+  it.each([[0], [0, 1], [0, 2]])(
+    'hands over after its job, past other closing nodes (%#)',
+    (...offsets) =>
+      run(async (parts) => {
+        const { world, close, leader } = parts
+        const events = leadingJobs(parts)
+        const closing = offsets.map((offset) => ((leader + offset - 1) % 3) + 1)
+        const replies = closing.map((pid) => drainFor(parts, pid, 3_000))
+        await world.sleep(100)
+        const closed = Promise.all(closing.map((pid) => close(pid)))
+        await world.sleep(1_000)
+        expect(events.map(({ type }) => type)).toEqual(['start', 'end', 'start'])
+        expect(closing).not.toContain(events[2]!.pid)
+        expect(events[2]!.atMs - events[1]!.atMs).toBeLessThan(200)
+        expect(await Promise.all(replies)).toEqual(closing.map(() => 'written'))
+        await closed
+      }),
+  )
+
+  it('tries each voter once if all close, and their writes succeed', () =>
+    run(async (parts) => {
+      leadingJobs(parts)
+      const replies = members.map((pid) => drainFor(parts, pid, 3_000))
+      await parts.world.sleep(100)
+      const { term } = statusAt(parts, 1)
+      const closed = Promise.all(members.map((pid) => parts.close(pid)))
+      await parts.world.sleep(2_500)
+      expect(statusAt(parts, 1).term - term).toSatisfy((count: number) => count > 0 && count <= 6)
+      expect(await Promise.all(replies)).toEqual(members.map(() => 'written'))
+      await closed
+    }))
+
+  it('keeps the lead while it drains if it has no such job', () =>
+    run(async (parts) => {
+      const reply = drainFor(parts, parts.leader, 2_000)
+      await parts.world.sleep(100)
+      const closed = parts.close(parts.leader)
+      await parts.world.sleep(1_500)
+      expect(statusAt(parts, parts.leader).role).toBe('leader')
+      await Promise.all([reply, closed])
+    }))
+})

@@ -69,8 +69,9 @@ import type { Storage } from '../consensus/log/storage.ts'
 import { closedForOthers } from './closed-for-others.ts'
 import { outOfContact } from './members/out-of-contact.ts'
 import { workWithin } from '../../common/handlers/run-job.ts'
-import type { RunningWork, Work } from '../../common/ports/running-work.ts'
+import { RunningWork, type Work } from '../../common/ports/running-work.ts'
 import { handOver } from './members/hand-over.ts'
+import { passLeadOn } from './members/pass-lead-on.ts'
 import {
   inSubscriberContext,
   mapInSubscriberContext,
@@ -216,6 +217,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     subscriptions.add(() => this.jobs.stop())
     subscriptions.add(servicesOf(mailbox)?.work.add(this.#pendingCommands()))
     REPLICA_OWNERS.set(this.status, { mailbox, group, work: this.jobs })
+    subscriptions.add(this.jobs.parent?.stopping.subscribe(() => this.#onNodeClosing()))
     serveAdmin(mailbox)
     this.#driver.open()
   }
@@ -338,12 +340,19 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return promiseOf(this.closing())
   }
 
-  /** Closes the replica when it is subscribed to, and completes once the storage is closed. */
-  closing(): Observable<void> {
+  /**
+   * Closes the replica when it is subscribed to, and completes once the storage is closed.
+   *
+   * @param finishesCommands false for the close of a store, which has had its time for the writes
+   */
+  closing(finishesCommands = true): Observable<void> {
     return defer(() => {
       this.#unlist()
+      const work = new RunningWork(this.jobs.limit)
       // The jobs stop first, so that the next leader does not run them beside this one.
-      this.jobs.close().subscribe({ complete: () => this.#life.close() })
+      work.add({ stage: 'jobs', finish: this.jobs.close() })
+      if (finishesCommands) work.add(this.#pendingCommands())
+      work.close().subscribe({ complete: () => this.#life.close() })
       return this.#life.closed
     })
   }
@@ -357,7 +366,25 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     return this.#life.end ?? this.#removal
   }
 
-  /** The close of the node finishes the commands that were proposed before. */
+  /** Another node is to run the jobs of `whileLeader` while this one drains. */
+  #onNodeClosing(): void {
+    if (REPLICA_OWNERS.get(this.status)?.hasJobs !== true) return
+    const { subscriptions } = this.#life
+    const complete = (): void => {
+      if (this.#raft === undefined) return
+      const passing = passLeadOn({
+        raft: this.#raft,
+        status: this.#condition.status,
+        scheduler: this.#scheduler,
+        links: () => this.#mailbox.links.value,
+        transfer: (to) => this.#driver.transfer(to),
+      })
+      subscriptions.add(passing)
+    }
+    subscriptions.add(this.jobs.close().subscribe({ complete }))
+  }
+
+  /** A close finishes the commands that were proposed before. */
   #pendingCommands(): Work {
     const { proposals } = this.#commands.proposer
     const what = `the group "${this.group}" to answer its commands`

@@ -150,7 +150,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    * The node's peers, plus the members that were added by `change`.
    * `replica.peers.subscribe(node.peers)` connects to new members, and removes them again after
    * they have left all groups of the node. The config and discovery take precedence over the log:
-   * their address counts, and a member that they or `removePeer` have removed stays out.
+   * their address counts, and a member that they or `removePeer` have removed stays out until the
+   * group adds it anew, with another key if it had one.
    */
   readonly peers: Observable<Peers> & { readonly value: Peers }
   /**
@@ -218,8 +219,9 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    */
   snapshot(): Observable<SnapshotSummary>
   /**
-   * Stops the replica and closes its storage. A leader transfers leadership first. The replica can
-   * be opened again later, and the node stays open.
+   * Stops the replica and closes its storage. It first waits, for up to `closeTimeoutMs`, for the
+   * jobs of `whileLeader` and the commands that have begun, and a leader then hands over. The
+   * replica can be opened again later, and the node stays open.
    */
   close(): Promise<void>
 }

@@ -9,6 +9,7 @@ import {
   map,
   switchMap,
   takeUntil,
+  tap,
 } from 'rxjs'
 import type { Index, Term } from '../consensus/raft/raft-log.ts'
 import type { Replica } from './replica.ts'
@@ -59,7 +60,7 @@ export interface LeadershipTerm {
  *     }).subscribe()
  *
  * A job that fails errors the result. The replica stays the leader, so no node runs the job until you
- * subscribe again.
+ * subscribe again. When the node closes, its replica hands the lead over once the job has settled.
  *
  * @param replica the result of `openReplica`, or `store.replica`
  * @param project returns an Observable, a promise or an iterable. A promise cannot be unsubscribed,
@@ -75,6 +76,17 @@ export function whileLeader<T>(
 ): Observable<T> {
   checkArgument('whileLeader', 'replica', replica, A_REPLICA)
   checkArgument('whileLeader', 'project', project, A_FUNCTION)
+  const subscribe = (): void => {
+    const owner = REPLICA_OWNERS.get(replica.status)
+    if (owner !== undefined) owner.hasJobs = true
+  }
+  return marked('whileLeader', leaderJobs(replica, project).pipe(tap({ subscribe })))
+}
+
+/** @internal `whileLeader` for the library's own work, which is no reason to hand over during a close. */
+export function leaderJobs<T>(
+  ...[replica, project]: Parameters<typeof whileLeader<T>>
+): Observable<T> {
   const { status } = replica
   const { mailbox, group, work } = REPLICA_OWNERS.get(status) ?? {
     mailbox: status,
@@ -102,7 +114,7 @@ export function whileLeader<T>(
       }
       runJob(job, run, subscriber)
     })
-  const values = status.pipe(
+  return status.pipe(
     map(({ role, term }) => (role === 'leader' ? term : undefined)),
     // A closed replica leads no more.
     endWith(undefined),
@@ -116,7 +128,6 @@ export function whileLeader<T>(
       )
     }),
   )
-  return marked('whileLeader', values)
 }
 
 function numberOf(project: object): number {

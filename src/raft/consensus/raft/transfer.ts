@@ -43,10 +43,14 @@ export function startTransfer(
   raft.transfer = { to: target, untilMs, isSent: false }
 }
 
-/** Returns the voter that can lead soonest. */
-function bestFollower({ log, followers, tuning }: Raft, nowMs: number): Pid | undefined {
+/** Returns the voter that can lead soonest, apart from the `excluded` ones. */
+export function bestFollower(
+  { log, followers, tuning }: Raft,
+  nowMs: number,
+  excluded?: ReadonlySet<Pid>,
+): Pid | undefined {
   const able = log.membership.voters.flatMap((pid) => {
-    const progress = followers.get(pid)
+    const progress = excluded?.has(pid) === true ? undefined : followers.get(pid)
     const isPresent = nowMs < (progress?.answeredMs ?? -Infinity) + tuning.electionTimeoutMs
     return progress === undefined || !isPresent ? [] : [{ pid, match: progress.match }]
   })

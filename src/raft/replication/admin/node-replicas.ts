@@ -41,11 +41,17 @@ export const replicasOfNode = nodePart<NodeReplicas>(() => ({
   news: new Subject(),
 }))
 
+/** What `whileLeader` needs of a replica. */
+export interface ReplicaOwner {
+  readonly mailbox: object
+  readonly group: string
+  readonly work: RunningWork
+  /** Whether `whileLeader` has been subscribed to. The replica then hands over when its node closes. */
+  hasJobs?: boolean
+}
+
 /** The node and the group of each replica, by its `status`, which a wrapper passes on too. */
-export const REPLICA_OWNERS = new WeakMap<
-  object,
-  { readonly mailbox: object; readonly group: string; readonly work: RunningWork }
->()
+export const REPLICA_OWNERS = new WeakMap<object, ReplicaOwner>()
 
 /** Returns a report of each replica of a node in this process. */
 export function replicaReports(node: object): ReplicaReport[] {

@@ -143,7 +143,7 @@ export class LocalAccess implements StoreAccess {
   }
 
   close(): Observable<unknown> {
-    return this.#replica.closing()
+    return this.#replica.closing(false)
   }
 
   #page(entries: SortedEntries<StoreRecord>, revision: Revision, query: ListQuery): Page {

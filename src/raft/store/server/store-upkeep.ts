@@ -24,7 +24,7 @@ import type { StoreReplica } from './store-machine.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import type { Warn } from '../client/store-access.ts'
-import { whileLeader } from '../../replication/while-leader.ts'
+import { leaderJobs } from '../../replication/while-leader.ts'
 
 /** How often the leader writes the time while there are leases. */
 const CLOCK_MS = 500
@@ -96,7 +96,7 @@ export function storeUpkeep(
     mergeMap(({ lease, leaving }) => (leaving === undefined ? EMPTY : revokeAfter(leaving, lease))),
   )
   // Its read fails at a leader that is removed, which may be added again later.
-  const leading = whileLeader(replica, lead).pipe(
+  const leading = leaderJobs(replica, lead).pipe(
     retry({ delay: () => timer(CLOCK_MS, scheduler) }),
   )
   return merge(leading, revocations, restoreRefusals(replica, commands).pipe(mergeMap(write)))
