@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { CHECKS } from '../scenarios/applications/judges.js'
 import { drawPlan } from '../scenarios/applications/plan.js'
-import { EVERYTHING, PLANTED } from '../scenarios/applications/planted.js'
+import { EVERYTHING, LASTING, PLANTED } from '../scenarios/applications/planted.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
 const SEEDS = [2, ...Array.from({ length: 40 }, (_, index) => 21 + index)]
@@ -18,4 +18,8 @@ it('the plan for the planted faults passes without one', async () => {
 it.each(Object.keys(CHECKS))('the check %s finds its planted fault', async (check) => {
   const { symptoms } = await runPlan(EVERYTHING, PLANTED[check as keyof typeof PLANTED])
   expect([...symptoms.keys()]).toContainEqual(expect.stringMatching(`^${check}: `))
+})
+
+it.each(LASTING)('the search reports %s', async (symptom, plan, plant) => {
+  expect([...(await runPlan(plan, plant)).symptoms.keys()]).toContain(symptom)
 })

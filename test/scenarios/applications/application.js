@@ -8,7 +8,9 @@ import { connectStore, fileStorage, openStore, whileLeader } from 'rx-cluster/ra
 import {
   concatMap,
   defer,
+  filter,
   firstValueFrom,
+  interval,
   lastValueFrom,
   retry,
   take,
@@ -76,6 +78,24 @@ const CALLS = {
   },
 }
 
+/** Returns whether a scope runs in this process, or for a call that comes from it. */
+function isOnBehalfOf(process, { self, call }) {
+  return self === process || (call !== undefined && isOnBehalfOf(process, call.scope))
+}
+
+/**
+ * Ends a request by pid in the one cycle that the manual names: its target is closing, has no
+ * handler any more, and waits for the call that has led to this one.
+ */
+function untilCycle(call) {
+  const { self, step, scope } = call
+  const { processes, scopes } = self.history
+  const isWaiting = (target) =>
+    target.pid === step.to && target.closingMs !== undefined && isOnBehalfOf(target, scope)
+  const isCycle = () => processes.some(isWaiting) && !scopes.some((run) => run.call === call)
+  return takeUntil(interval(200).pipe(filter(isCycle)))
+}
+
 /** Makes one call, and records its outcome. It reuses its message as soon as the manual allows. */
 async function runCall(scope, step) {
   const { self } = scope
@@ -86,7 +106,11 @@ async function runCall(scope, step) {
   try {
     const results = CALLS[step.kind](call, message)
     const limited = step.cancelMs ? results.pipe(takeUntil(timer(step.cancelMs))) : results
-    const outcome = lastValueFrom(limited, { defaultValue: 'cancelled' })
+    const mayCycle =
+      step.kind === 'request' && typeof step.to === 'number' && scope.call !== undefined
+    const outcome = lastValueFrom(mayCycle ? limited.pipe(untilCycle(call)) : limited, {
+      defaultValue: 'cancelled',
+    })
     message.id = 'reused'
     call.result = await outcome
   } catch (error) {
@@ -180,6 +204,26 @@ async function runClient(self, { restMs, body }) {
     await runBody({ self, kind: 'client' }, body)
     await sleep(restMs)
   }
+}
+
+/** Runs the body of a client once more, after the cluster has recovered. */
+export function runLastRound(self, { body }) {
+  return runBody({ self, kind: 'last round' }, body)
+}
+
+/** Returns what is not as it should be in a process at rest. */
+export async function defectsAtRest(self, plan) {
+  const { node, store, map, history } = self
+  const defects = map.complete ? [] : ['a map is incomplete']
+  for (const definition of plan.handlers.flatMap(({ rank }) => [requestOf(rank), streamOf(rank)])) {
+    const pids = await firstValueFrom(self.rx.providers(node, definition))
+    if (pids.length < PIDS.length) defects.push('an offer is missing')
+  }
+  for (const name of new Set(history.calls.flatMap(({ step }) => step.name ?? []))) {
+    const tried = store.withLock(name, async () => 'free', { waitMs: 0 })
+    await lastValueFrom(tried).catch(({ code }) => defects.push(`a lock fails with ${code}`))
+  }
+  return defects
 }
 
 /** Records each change from the first on, and the latest map. */

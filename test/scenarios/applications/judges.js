@@ -11,6 +11,9 @@ export const CHECKS = {
   'all-ended': 'no job or drained handler outlives close(), or overlaps its successor',
   'quick-close': 'with a healthy majority, close() ends well before closeTimeoutMs',
   'no-failure': 'orderly restarts, one at a time, fail no call that another node could serve',
+  'has-cause': 'CLOSED needs a close, and LOCK_BUSY another holder',
+  recovers:
+    'after the faults, calls succeed, offers are back, maps are complete and locks are free',
   'no-doubt': 'an orderly close leaves no write in doubt',
   'no-late-start': 'a call of a service that failed more than 5 s ago does not start',
   'no-warning': 'a correct program causes no warning while nothing is wrong',
@@ -69,12 +72,35 @@ function isWithinHandler({ kind, call, isAwaitedByClose }) {
   return (kind === 'handler' || kind === 'stream') && isAwaitedByClose
 }
 
+/** Returns whether another call may have held or awaited the lock during this one. */
+function hasRival(call, history) {
+  const { calls, scopes } = history
+  return calls.some((other) => {
+    if (other === call || other.step.name !== call.step.name || other.startMs > call.endMs)
+      return false
+    const run = scopes.find((one) => one.call === other)
+    const endMs = Math.max(other.endMs ?? other.self.crashedMs ?? Infinity, run?.endMs ?? 0)
+    // After a fault, its lease may have been left to expire.
+    const mayLinger = !isCalm(history, other.startMs, endMs) && !isCalm(history, call.startMs)
+    return call.startMs <= endMs + RELEASE_MS || mayLinger
+  })
+}
+
+/** Returns whether what an error names has happened. A fault excuses neither of these two. */
+function hasCause(call, history) {
+  const { self, step, error, endMs } = call
+  if (error === 'CLOSED') return (self.storeClosingMs ?? self.closingMs) <= endMs
+  return error !== 'LOCK_BUSY' || (step.waitMs !== undefined && hasRival(call, history))
+}
+
 /** Returns the check that forbids this error in calm times, if any does. */
 function checkOfError(call, plan, { processes, scopes }) {
   const { self, scope, step, error, startMs, endMs } = call
   const handler = plan.handlers.find(({ rank }) => rank === step.rank)
   const isClosing = endMs >= self.closingMs
   if (error === 'aborted' || error === 'LOCK_BUSY') return undefined
+  if (scope.kind === 'last round' && !(handler?.concurrency && error === 'OVERLOADED'))
+    return step.rank && !handler ? undefined : 'recovers'
   if (error === 'PROPOSAL_UNKNOWN') return 'no-doubt'
   if (error === 'CLOSED' && isEndedByClose(call, scopes)) return undefined
   if (isClosing && !scope.isAwaitedByClose) return undefined
@@ -112,6 +138,7 @@ function* judgeCalls(history, plan) {
     if (isStuck) yield ['settles', `${what} is still open`, startMs]
     const check = error && isCalm(history, startMs, endMs) && checkOfError(call, plan, history)
     if (check) yield [check, `${error} of ${what}`, endMs]
+    if (!hasCause(call, history)) yield ['has-cause', `${error} of ${what}`, endMs]
     if (step.kind === 'observe' && Array.isArray(result) && `${result}` !== '1,2,3')
       yield ['in-order', what, endMs]
 
@@ -128,7 +155,10 @@ function* judgeCalls(history, plan) {
         ({ kind, endMs }) => kind === 'pause' && Math.abs(run.startMs - endMs) < 2_000,
       )
       // A cancellation cannot overtake its call, which a partition has held up.
-      if (error === 'aborted' && !isWoken) continue
+      const wasHeldUp = troubles.some(
+        (one) => one.kind === 'partition' && one.startMs <= run.startMs && startMs <= one.endMs,
+      )
+      if (error === 'aborted' && wasHeldUp && !isWoken) continue
       yield ['no-late-start', `${nameOf(step)} after ${isWoken ? 'a pause' : error}`, run.startMs]
     }
   }
@@ -141,6 +171,17 @@ function* judgeCalls(history, plan) {
       startMs,
     ]
   }
+}
+
+/** Returns the time from which another node can run a job. */
+function movableMs({ kind, self, endMs }, scopes) {
+  if (kind !== 'whileLeader') return endMs
+  // A store that closes by itself hands over at its end, and a node after its last such job.
+  const runs = scopes.filter(
+    (run) => run.self === self && run.kind === kind && run.startMs <= endMs,
+  )
+  const storeMs = self.store === self.member ? (self.storeClosedMs ?? 0) : 0
+  return Math.max(storeMs, ...runs.map((run) => run.endMs))
 }
 
 function* judgeJobs(history, plan) {
@@ -160,7 +201,7 @@ function* judgeJobs(history, plan) {
       yield [kind === 'whileLeader' ? 'all-ended' : 'exclusive', `${kind} overlaps`, startMs]
     if (isLock && !wasPaused && ((isOverlap && !(last.abortMs <= startMs)) || token <= last.token))
       yield ['exclusive', `${kind} has two holders`, startMs]
-    const isLate = kind !== 'withLock' && kind !== 'whileLeader' && startMs > last.endMs + 1_000
+    const isLate = kind !== 'withLock' && startMs > movableMs(last, scopes) + 1_000
     if (isLate && isCalm(history, last.abortMs ?? last.endMs, startMs))
       yield ['job-moves', `${kind} moves late`, startMs]
   }
@@ -213,7 +254,8 @@ function* judgeCloses(history) {
     yield ['no-warning', text.replace(/\d+/g, 'N').slice(0, 90), atMs]
 }
 
-function* judgeData({ calls, entries, maps, restMs }) {
+function* judgeData({ calls, entries, maps, defects, restMs }) {
+  for (const defect of defects) yield ['recovers', `${defect} at rest`, restMs]
   const ofKind = (...kinds) => calls.filter(({ step }) => kinds.includes(step.kind))
   const latest = new Map()
   for (const call of ofKind('put', 'delete').filter(({ result }) => result?.revision)) {

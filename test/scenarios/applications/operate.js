@@ -1,4 +1,5 @@
 /** The operator, who causes the events of a plan, lets the cluster rest, and at last closes it. */
+import { defectsAtRest, runLastRound } from './application.js'
 import { isCalm } from './judges.js'
 import { PIDS } from './plan.js'
 
@@ -8,6 +9,13 @@ export async function operate(plan, history) {
   async function waitFor(what, holds) {
     for (const endMs = world.nowMs + 60_000; !holds(); await world.sleep(20))
       if (world.nowMs > endMs) throw new Error(`waited a minute for ${what}`)
+  }
+  /** Resolves with undefined if the promise takes longer. The judge then names what is open. */
+  async function within(ms, promise) {
+    let outcome
+    void promise.then((value) => (outcome = { value }))
+    for (const endMs = world.nowMs + ms; !outcome && world.nowMs < endMs;) await world.sleep(20)
+    return outcome?.value
   }
   async function close(pid, isStoreFirst) {
     const self = current(pid)
@@ -57,7 +65,13 @@ export async function operate(plan, history) {
   }
   await world.sleep(1_000)
   history.isQuiet = true
-  await waitFor('calm', () => isCalm(history, world.nowMs + 5_000))
+  await world.sleep(4_000)
+  await waitFor('calm', () => isCalm(history, world.nowMs))
+  for (const client of plan.clients)
+    await within(
+      30_000,
+      world.as(client.pid, () => runLastRound(current(client.pid), client)),
+    )
   await world.sleep(8_000)
   history.restMs = world.nowMs
   history.maps = PIDS.map((pid) => JSON.stringify([...current(pid).map.values].sort()))
@@ -71,6 +85,12 @@ export async function operate(plan, history) {
       .subscribe((entries) => (history.entries = entries)),
   )
   await waitFor('a listing', () => history.entries)
+  history.defects = []
+  for (const pid of PIDS) {
+    const defects = world.as(pid, () => defectsAtRest(current(pid), plan))
+    history.defects.push(...((await within(10_000, defects)) ?? ['a lock is not answered']))
+    await world.sleep(250)
+  }
   troubles.push({ kind: 'shutdown', startMs: world.nowMs, endMs: Infinity })
   await Promise.all(PIDS.map((pid) => close(pid)))
   await world.sleep(1_000)

@@ -33,8 +33,6 @@ export function drawPlan(seed) {
         to: pick('any', 'any', 'key', pick(...PIDS)),
       })
     if (isCall) Object.assign(step, { isIdempotent: maybe(true, 0.2), hasSignal: maybe(true) })
-    // That node may be closing, with its handler gone, and waiting for this very handler.
-    if (rank > 0 && typeof step.to === 'number') step.cancelMs ??= 200
     if (isNested) step.body = drawBody(rank, depth + 1)
     if (kind === 'request') step.retry = maybe(3)
     if (kind === 'deliver') step.offset = pick(1, 2)

@@ -1,5 +1,17 @@
 /** A faulty library for each check, to show that the check can fail. Each changes one process. */
-import { NEVER, concatMap, defer, filter, merge, of, skip, tap, throwError, timer } from 'rxjs'
+import {
+  NEVER,
+  concatMap,
+  defer,
+  filter,
+  merge,
+  of,
+  skip,
+  takeUntil,
+  tap,
+  throwError,
+  timer,
+} from 'rxjs'
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 const failure = (code) => throwError(() => Object.assign(new Error(code), { code }))
@@ -42,6 +54,8 @@ export const PLANTED = {
   'quick-close': ({ node }) =>
     replace(node, 'close', (close) => () => close().then(() => sleep(4_500))),
   'no-failure': ({ store }) => replace(store, 'delete', () => () => failure('OVERLOADED')),
+  'has-cause': ({ store }) => replace(store, 'delete', () => () => failure('CLOSED')),
+  recovers: ({ rx }) => replace(rx, 'providers', () => () => of([1, 2])),
   'no-late-start': ({ rx }) =>
     replace(rx, 'request', (request) => (node, target, definition, { id }) => {
       const late = () => request(node, target, definition, { id }).subscribe({ error: () => {} })
@@ -142,3 +156,45 @@ export const EVERYTHING = {
   ],
   events: [{ kind: 'rolling', afterMs: 2_000, ms: 100 }],
 }
+
+const planOf = (step, events = []) => ({
+  seed: 1,
+  handlers: [],
+  jobs: [],
+  clients: [{ pid: 1, restMs: 300, body: [step] }],
+  events,
+})
+const lockingFor = (waitMs) => planOf(call('withLock', { name: 'lock', waitMs, body: [] }))
+const failingLocks =
+  (code) =>
+  ({ store }) =>
+    replace(store, 'withLock', () => () => failure(code))
+
+/** Faults that need a plan of their own, each as `[symptom, plan, plant]`. */
+export const LASTING = [
+  [
+    'recovers: OVERLOADED of put in last round',
+    planOf(call('put'), [{ kind: 'pause', pid: 3, afterMs: 500, ms: 1_000 }]),
+    ({ store, history }) =>
+      replace(
+        store,
+        'put',
+        (put) =>
+          (...args) =>
+            history.troubles.length > 0 ? failure('OVERLOADED') : put(...args),
+      ),
+  ],
+  ['has-cause: CLOSED of withLock in client', lockingFor(), failingLocks('CLOSED')],
+  ['has-cause: LOCK_BUSY of withLock in client', lockingFor(0), failingLocks('LOCK_BUSY')],
+  [
+    'recovers: a lock fails with LOCK_BUSY at rest',
+    lockingFor(0),
+    ({ store, node }) =>
+      store.lock('lock', { ttlMs: 5_000 }).pipe(takeUntil(node.closing)).subscribe(),
+  ],
+  [
+    'recovers: a map is incomplete at rest',
+    planOf(call('publish')),
+    ({ map }) => Object.defineProperty(map, 'complete', { value: false }),
+  ],
+]
