@@ -7,6 +7,7 @@ import { createNode, durableLog, durableState } from '../../../src/index.ts'
 import { type ReplicatedStore, backupStore, inspectReplica } from '../../../src/raft.ts'
 import { recoverReplica } from '../../../src/raft.ts'
 import type { OpenReplica } from '../../../src/raft/replication/live-replica.ts'
+import { readFolder } from '../../../src/raft/storage/read-folder.ts'
 import { failure, localGroup } from '../backup/local-group.ts'
 
 function warnings() {
@@ -55,7 +56,25 @@ it('a folder without its last segment is recovering at every start, as inspect s
   }
 })
 
-it('such a folder is intact again once a leader has sent the rest', async () => {
+it('a folder whose log is older than its identity is in the term of its last commit', async () => {
+  const { store, path } = await localGroup()
+  const writeOnce = async () => {
+    const opened = store('a')
+    await first(opened.put('key', 1))
+    const { term } = opened.replica.status.value
+    await opened.close()
+    return term
+  }
+  const earlier = await writeOnce()
+  cpSync(path('a/1'), path('old'), { recursive: true })
+  const later = await writeOnce()
+  cpSync(path('a/1/identity'), path('old/identity'))
+  expect(later).toBeGreaterThan(earlier)
+  const { recovered } = await readFolder(path('old'))
+  expect(recovered).toMatchObject({ term: later, votedFor: undefined, recovering: { term: later } })
+})
+
+it('a folder without its last segment is intact again once a leader has sent the rest', async () => {
   const { open, problems } = await cutFolder([1, 2, 3])
   const stores = open()
   await reaches(stores[0]!, 'current')
