@@ -1,6 +1,12 @@
 /** The operator `boundedMergeMap`. */
 import { defer, finalize, from, ignoreElements, merge, mergeMap, Subject, tap } from 'rxjs'
-import type { ObservableInput, ObservedValueOf, OperatorFunction, Unsubscribable } from 'rxjs'
+import type {
+  Observable,
+  ObservableInput,
+  ObservedValueOf,
+  OperatorFunction,
+  Unsubscribable,
+} from 'rxjs'
 import { RingQueue } from '../common/base/ring-queue.ts'
 import {
   A_FUNCTION,
@@ -72,8 +78,8 @@ export interface BoundedMergeMapOptions<T> {
  * This is `mergeMap` with limits: up to `concurrency` inner Observables run, and up to `bufSize`
  * values wait. After the source completes, the queued values still run, and then the result
  * completes. An error from the source or an inner Observable passes through immediately and
- * discards the queue. A paused source is resumed when the subscription ends. Each subscription has
- * its own queue.
+ * discards the queue, so catch a job's errors inside `project`. A paused source is resumed when the
+ * subscription ends. Each subscription has its own queue.
  *
  * @param project returns the inner Observable, a promise or an array. Its second argument is a
  *   zero-based index, in the order in which values start
@@ -103,7 +109,7 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         current?.unsubscribe()
       }
       const updatePause = (): void => {
-        if (typeof overflow === 'string' || sourceCompleted) return
+        if (typeof overflow === 'string' || sourceCompleted || !started.observed) return
         if (freeSlots() <= 0) pause ??= overflow.pause.pause()
         else if (freeSlots() >= bufSize / 2) resumeSource()
       }
@@ -136,22 +142,28 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         }
         startQueued()
       }
-      const onInnerComplete = (): void => {
-        active -= 1
-        startQueued()
+      // As in `mergeMap`, the next value starts after the teardown of the one that has completed.
+      const run = (value: T, index: number): Observable<ObservedValueOf<O>> => {
+        let hasCompleted = false
+        return from(project(value, index)).pipe(
+          tap({ complete: () => (hasCompleted = true) }),
+          finalize(() => {
+            if (!hasCompleted) return
+            active -= 1
+            startQueued()
+          }),
+        )
       }
       const onSourceComplete = (): void => {
         sourceCompleted = true
-        resumeSource()
         startQueued()
       }
-      return merge(
-        started.pipe(
-          mergeMap((value, index) =>
-            from(project(value, index)).pipe(tap({ complete: onInnerComplete })),
-          ),
-        ),
-        source.pipe(tap({ next: enqueue, complete: onSourceComplete }), ignoreElements()),
-      ).pipe(finalize(resumeSource))
+      const queueing = source.pipe(
+        tap({ next: enqueue, complete: onSourceComplete }),
+        ignoreElements(),
+        // The source is resumed after the unsubscription, or its backlog would flow to nobody.
+        finalize(resumeSource),
+      )
+      return merge(started.pipe(mergeMap(run)), queueing)
     })
 }

@@ -1,5 +1,5 @@
 /** bounded: what waits, what is dropped, and who is paused. */
-import { EMPTY, Subject, delay, from, of, throwError } from 'rxjs'
+import { EMPTY, Subject, concatMap, defer, delay, finalize, from, of, throwError } from 'rxjs'
 import type { Observable } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { boundedMergeMap } from '../../src/operators/bounded-merge-map.ts'
@@ -201,4 +201,32 @@ describe('boundedMergeMap', () => {
     expect(() => boundedMergeMap(() => EMPTY, { bufSize: Infinity })).toThrow(INVALID)
     expect(() => boundedMergeMap(() => EMPTY, { bufSize: 1, concurrency: 0 })).toThrow(INVALID)
   })
+})
+
+it.each(['at once', 'later'])('a job that completes %s is torn down before the next starts', (when) => {
+  const eventsOf = (operator: typeof concatMap<number, Observable<unknown>>) => {
+    const events: string[] = []
+    const ends = [0, 1, 2].map(() => new Subject<void>())
+    const job = (at: number) =>
+      defer(() => (events.push(`start ${at}`), when === 'later' ? ends[at]! : EMPTY)).pipe(
+        finalize(() => events.push(`end ${at}`)),
+      )
+    of(0, 1, 2).pipe(operator(job)).subscribe()
+    for (const end of ends) end.complete()
+    return events
+  }
+  expect(eventsOf(((job: never) => boundedMergeMap(job, { bufSize: 5 })) as never)).toEqual(eventsOf(concatMap))
+})
+
+it('a project that throws leaves no pause behind', () => {
+  let pauses = 0
+  const pause = () => (pauses++, { unsubscribe: () => pauses-- })
+  const source = new Subject<number>()
+  const fail = (): never => {
+    throw FAILURE
+  }
+  const errors: unknown[] = []
+  source.pipe(boundedMergeMap(fail, { bufSize: 0, overflow: { pause: { pause } } })).subscribe({ error: (error) => errors.push(error) })
+  source.next(1)
+  expect([errors, pauses]).toEqual([[FAILURE], 0])
 })
