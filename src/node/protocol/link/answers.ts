@@ -13,7 +13,7 @@ import type {
 import type { Link, LinkEffect, LinkEvent } from './link-state.ts'
 import type { RefusalReason } from '../../../common/model/node-event.ts'
 import type { StepContext } from '../../../common/model/step.ts'
-import type { OutboundSession } from '../session/outbound-session.ts'
+import { type OutboundSession, noteProgress } from '../session/outbound-session.ts'
 import { disconnect, disconnectUnknown, suspend, suspendAll } from './handshake.ts'
 import { sendHello, sendJoin, sendProofs } from './handshake.ts'
 import { failUnacked, failRejected, requeue, requeueInDoubt } from '../session/settlement.ts'
@@ -169,6 +169,7 @@ function onWelcome(
     }
     if (!sameRecord)
       onReceiverRestarted(session, { incarnation: frame.incarnation, toEpoch }, effects)
+    session.failingSinceMs = session.disconnectedSinceMs
     applySessionReport(session, report, context, effects)
     rewind(session)
     session.status = 'established'
@@ -262,7 +263,7 @@ function onTaken(link: Link, frame: TakenFrame, context: StepContext, effects: L
   if (session === undefined) return
   const settlement = settleTaken(session, frame.ranges)
   if (settlement.delivered === 0) return
-  session.stalledSinceMs = context.nowMs
+  noteProgress(session, context.nowMs)
   effects.push({ type: 'settled', session, settlement })
   markReady(link, session)
 }
@@ -327,7 +328,7 @@ function applySessionReport(
   session.credit = report.credit
   session.replyCredit = report.replyCredit
   session.reportedSincePing = true
-  if (report.credit === 0) session.stalledSinceMs = context.nowMs
+  if (report.credit === 0) noteProgress(session, context.nowMs)
   applyPosition(session, report, context, effects)
 }
 
@@ -343,7 +344,7 @@ function applyPosition(
     session.rttSequence = 0
   }
   if (settlement.delivered === 0 && settlement.dead.length === 0) return
-  session.stalledSinceMs = context.nowMs
+  noteProgress(session, context.nowMs)
   effects.push({ type: 'settled', session, settlement })
 }
 

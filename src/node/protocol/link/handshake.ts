@@ -320,7 +320,7 @@ export function suspendAll(link: Link, nowMs: number): void {
 export function suspend(session: OutboundSession, nowMs: number): void {
   rewind(session)
   session.gapRewinds = 0
-  session.disconnectedSinceMs ??= nowMs
+  session.disconnectedSinceMs ??= session.failingSinceMs ?? nowMs
 }
 
 /** Returns a number that a peer cannot predict, from 1 on. */
@@ -330,7 +330,7 @@ export function randomNonce(context: StepContext): number {
 
 function markRequested(session: OutboundSession, nonce: number, nowMs: number): void {
   session.status = 'requested'
-  session.disconnectedSinceMs ??= nowMs
+  session.disconnectedSinceMs ??= session.failingSinceMs ?? nowMs
   session.nonce = nonce
   // A lost offer is repeated by onPong or on the next connection, not by a timer of the session.
   session.retryAtMs = Infinity

@@ -5,6 +5,7 @@ import {
   type OutboundSession,
   expire,
   nextSequence,
+  noteProgress,
   sendNext,
 } from '../session/outbound-session.ts'
 import { type OutgoingBatch, inlineBytes, encodeDataFrame } from '../wire/data-frame.ts'
@@ -107,7 +108,7 @@ function nextBatch(
   if (dead.length > 0) {
     effects.push({ type: 'settled', session, settlement: { ...NOTHING_DELIVERED, dead } })
   }
-  if (session.buffer.unacked === 0) session.stalledSinceMs = context.nowMs
+  if (session.buffer.unacked === 0) noteProgress(session, context.nowMs)
   const { batchEntriesMax } = link.tuning
   const { epoch, settled, receiver } = session
   const first = nextSequence(session)

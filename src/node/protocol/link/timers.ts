@@ -240,7 +240,10 @@ function extendDeadlines(link: Link, lagMs: number, nowMs: number): void {
   if (link.pingSentMs !== undefined) link.pingSentMs += extensionMs
   else if (!link.isProbeDeferred) link.waitingSinceMs = nowMs
   link.isProbeDeferred = true
-  for (const session of link.sessions.values()) session.stalledSinceMs += lagMs
+  for (const session of link.sessions.values()) {
+    session.stalledSinceMs += lagMs
+    if (session.failingSinceMs !== undefined) session.failingSinceMs += lagMs
+  }
 }
 
 /** Fails queued entries that expired, and unacked entries after `peerTimeoutMs`. */

@@ -144,6 +144,17 @@ export interface OutboundSession {
   stalledSinceMs: number
   /** When the session stopped being established; undefined while it is established. */
   disconnectedSinceMs: number | undefined
+  /**
+   * The last `disconnectedSinceMs`, until the session makes progress. A handshake is no progress: it
+   * succeeds even on a path that breaks at every large frame.
+   */
+  failingSinceMs: number | undefined
+}
+
+/** Starts `peerTimeoutMs` anew: an entry was settled, the receiver pauses, or a wait begins. */
+export function noteProgress(session: OutboundSession, nowMs: number): void {
+  session.stalledSinceMs = nowMs
+  session.failingSinceMs = undefined
 }
 
 /** What a receiver accepts, by its WELCOME. */
@@ -209,6 +220,7 @@ export function createOutboundSession(
     roundTripMs: undefined,
     stalledSinceMs: nowMs,
     disconnectedSinceMs: nowMs,
+    failingSinceMs: undefined,
   }
 }
 
