@@ -1,8 +1,13 @@
 /** createNode over real sockets: its arguments, and what its errors advise. */
 import { writeFile } from 'node:fs/promises'
+import { lookup } from 'node:dns/promises'
+import { hostname } from 'node:os'
 import { pathToFileURL } from 'node:url'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
+import { firstValueFrom } from 'rxjs'
+import { freePorts } from '../../harness/ports.js'
+import { generateClusterSecret } from '../../src/common/keys/cluster-secret.ts'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { ConfigInput } from '../../src/node/config/config-input.ts'
 import { createNode } from '../../src/node/create-node.ts'
@@ -71,15 +76,15 @@ describe('createNode', () => {
 
 describe('an address that cannot be bound', () => {
   it.each([
-    ['tcp://node-1.invalid:6351', 'node-1.invalid'],
+    ['tcp://node-1.invalid:6351', 'node-1.invalid does not resolve to'],
     // TEST-NET-1 of RFC 5737: no machine has it.
-    ['tcp://192.0.2.1:6351', '192.0.2.1'],
+    ['tcp://192.0.2.1:6351', '192.0.2.1 is not'],
   ])(
     'is not an address of this machine: %s, and the error advises bind',
-    async (endpoint, host) => {
+    async (endpoint, problem) => {
       const text = await errorText(configWith(endpoint))
       expect(text).toMatch(/^BIND_FAILED: cannot listen at tcp:/)
-      expect(text).toContain(`${host} is not an address of this machine: set this node's bind address`)
+      expect(text).toContain(`${problem} an address of this machine: set this node's bind address`)
       expect(text).toContain('"tcp://*:6351"')
     },
   )
@@ -108,4 +113,17 @@ it('advises what to do where ZeroMQ cannot be loaded: a bundle, or another platf
   vi.resetModules()
   expect(failed).toMatch(/\[TRANSPORT_UNAVAILABLE\].*is bundled, mark zeromq as external/)
   expect(failed).toMatch(/install zeromq again on this platform/)
+})
+
+it.for([
+  ['tcp', { hardened: false }],
+  ['tcp', { hardened: true }],
+  ['tls', {}],
+] as const)('a node listens at the name of its machine over %s with %o', async ([scheme, options], { skip }) => {
+  const found = await lookup(hostname(), { family: 4 }).catch(() => undefined)
+  if (found === undefined) skip('the name of this machine does not resolve')
+  const [port] = await freePorts(1)
+  const peers = [{ pid: 1, endpoint: `${scheme}://${hostname()}:${port}` }]
+  await using node = await createNode({ peers }, 1, { ...options, clusterSecret: generateClusterSecret() })
+  expect(await firstValueFrom(node.bound())).toBe(`${scheme}://${found?.address}:${port}`)
 })

@@ -8,7 +8,7 @@ import type { BoundSocket, BoundSocketHandler } from './bound-socket.ts'
 import type { BindOptions, ConnectionId, Frame } from '../../../common/ports/transport.ts'
 import { type Endpoint, formatEndpoint } from '../../../common/model/endpoint.ts'
 import type { Hardening } from '../../../common/model/hardening.ts'
-import { netAddressOf } from './net-address.ts'
+import { listenAddressOf } from './net-address.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 
 /** Connections over ipc have no address: they share the limits of one. */
@@ -59,7 +59,7 @@ export class Acceptor<C extends Accepted> implements BoundSocket {
 
   async bind(endpoint: Endpoint): Promise<string> {
     const server = this.#server
-    const address = netAddressOf(endpoint)
+    const address = await listenAddressOf(endpoint)
     // The binding has checked that no process listens there.
     if ('path' in address) await rm(address.path, { force: true })
     server.on('connection', (socket) =>

@@ -1,10 +1,12 @@
 /** Explains why a socket cannot be bound and what to do; libzmq gives only the text of `errno`. */
 import { access } from 'node:fs/promises'
+import { isIP } from 'node:net'
 import { dirname } from 'node:path'
 import { type SystemError, systemError } from './system-error.ts'
+import { withoutBrackets } from './address.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 
-/** libzmq resolves no names to bind, so a name fails as well, even that of this machine. */
+/** A host name that does not resolve, and an address of another machine. */
 const NOT_OF_THIS_MACHINE = new Set(['ENODEV', 'EADDRNOTAVAIL'])
 
 /** Returns the error with a text that says what to do, where the cause is known. */
@@ -21,10 +23,11 @@ export async function explainBindError(
 async function problemOf(code: string, address: Endpoint): Promise<string | undefined> {
   if ('host' in address && NOT_OF_THIS_MACHINE.has(code)) {
     const { scheme, host, port } = address
+    const isName = isIP(withoutBrackets(host)) === 0
     const examples = `"${scheme}://127.0.0.1:${port}" or "${scheme}://*:${port}"`
     return (
-      `${host} is not an address of this machine: set this node's bind address, for example ` +
-      `to ${examples}`
+      `${host} ${isName ? 'does not resolve to' : 'is not'} an address of this machine: ` +
+      `set this node's bind address, for example to ${examples}`
     )
   }
   // `node:net` reports a missing directory as EACCES.

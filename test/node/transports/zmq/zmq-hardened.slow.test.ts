@@ -170,7 +170,7 @@ describe('a hardened binding', () => {
   it.each([
     ['ipc://@abstract', 'needs a file path'],
     ['ipc:///no/such/folder/node', 'does not exist: create it first'],
-    ['tcp://no-such-interface:0', 'is not an address of this machine'],
+    ['tcp://no-such-interface:0', 'does not resolve to an address of this machine'],
   ])('says why it cannot listen at %s', async (endpoint, text) => {
     await expect(bindTo(zmqTransport(), endpoint, { ...LIMITS, hardening })).rejects.toThrow(text)
   })
