@@ -1,9 +1,11 @@
-/** What a node does when it wakes from a stall. */
+/** What a node does when it wakes from a stall, or returns from an outage. */
 import * as t from 'io-ts'
 import { Subject, of, tap } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import type { World } from '../../../src/testing.ts'
+import { collectWarnings } from '../../habits/kit.ts'
+import { onBus } from './bus/on-bus.ts'
 import { Numbers, type On, Work, cluster } from './cluster.ts'
 
 const Counts = rx.defineTopic({ name: 'counts', value: t.number, retain: 1 })
@@ -136,3 +138,119 @@ it('a service that ends while the node catches up is not offered again', () =>
     world.run(5_000)
     expect(offers.values).toEqual([[]])
   }))
+
+it('it warns once if it serves without having caught up', () => {
+  const warnings = collectWarnings()
+  cluster((on, world) => {
+    for (const pid of world.pids) follow(on, world, pid)
+    world.pause(2)
+    world.crash(3)
+    world.run(20_000)
+    world.resume(2)
+    world.run(20_000)
+  })
+  expect(warnings).toEqual([
+    expect.stringMatching(/node 2 .* not caught up .* 5000 ms \(no answer from 3\)/),
+  ])
+})
+
+it.each([1_000, 5_000])(
+  'it does not wait for a peer that has closed %i ms into the stall',
+  (afterMs) =>
+    cluster((on, world) => {
+      worker(on, 2)
+      for (const pid of world.pids) follow(on, world, pid)
+      world.pause(2)
+      world.run(afterMs)
+      world.as(3, (node) => void node.close())
+      world.run(20_000)
+      const offers = on(1, (node) => rx.providers(node, Work))
+      world.resume(2)
+      world.run(2_500)
+      expect(offers.values).toEqual([[], [2]])
+    }),
+)
+
+it.each([
+  ['all peers', 3, []],
+  ['its only peer, which catches up too,', 2, []],
+  ['one of two peers', 3, [3]],
+])('a node that was cut off has what it missed when %s can call it again', (_, peers, crashed) =>
+  cluster(
+    (on, world) => {
+      worker(on, 2)
+      const [, map] = world.pids.map((pid) => follow(on, world, pid))
+      world.partition(
+        world.pids.filter((pid) => pid !== 2),
+        [2],
+      )
+      world.run(15_000)
+      for (const pid of crashed) world.crash(pid)
+      world.as(1, (node) => rx.publishOne(node, Counts, 'a', 7))
+      const [known, offeredMs]: unknown[][] = [[], []]
+      let backMs = 0
+      const note = () => known!.push(map!.values.get('a')) && offeredMs!.push(world.nowMs - backMs)
+      on(1, (node) => rx.providers(node, Work).pipe(tap(note)))
+      on(1, (node) =>
+        node.links.pipe(
+          tap((links) => (backMs ||= links.get(2)?.state === 'up' ? world.nowMs : 0)),
+        ),
+      )
+      world.heal()
+      world.run(15_000)
+      expect(known).toEqual([undefined, 7])
+      expect(offeredMs![1]).toBeLessThan(2_500)
+    },
+    { peers },
+  ),
+)
+
+it('a node that has kept a peer goes on offering when another one is back', () =>
+  cluster((on, world) => {
+    worker(on, 2)
+    for (const pid of world.pids) follow(on, world, pid)
+    const offers = on(1, (node) => rx.providers(node, Work))
+    world.partition([1, 2], [3])
+    world.run(15_000)
+    world.heal()
+    world.run(10_000)
+    expect(offers.values).toEqual([[2]])
+  }))
+
+it('a node without retained topics withdraws nothing after an outage', () =>
+  cluster((on, world) => {
+    worker(on, 2)
+    const offers = on(2, (node) => rx.providers(node, Work))
+    world.partition([1, 3], [2])
+    world.run(15_000)
+    world.heal()
+    world.run(10_000)
+    expect(offers.values).toEqual([[2]])
+  }))
+
+it.each([15_000, 40_000])(
+  'on a bus, a node that was cut off for %i ms serves with what it has missed',
+  (ms) =>
+    onBus((on, world) => {
+      const [, map] = [1, 2, 3].map((pid) => follow(on, world, pid))
+      on(
+        2,
+        (node) =>
+          rx.handle(node, Work, () => of(map!.values.get('many/499') ?? -1), { offer: true }),
+        10_000,
+      )
+      const own = on(2, (node) => rx.providers(node, Work))
+      world.partition([1, 3, 4, 5], [2])
+      world.run(ms)
+      world.as(1, (node) => {
+        for (let at = 0; at < 500; at++) rx.publishOne(node, Counts, `many/${at}`, 7)
+      })
+      world.run(1_000)
+      const answer = call(on, 1, 0, 30_000)
+      world.heal()
+      world.inject('delay 20ms')
+      world.run(20_000)
+      expect(answer.values).toMatchObject([{ msg: 7 }])
+      expect(own.values).toEqual([[2], [], [2]])
+    }),
+)

@@ -98,7 +98,9 @@ class RetainedTopics implements Shared, Emitter, Feature {
     return type === MESSAGE.publish ? Infinity : this.backlog.sinceMs
   }
 
-  opened(): void {}
+  opened(association: Association): void {
+    this.wakeUp.opened(association)
+  }
 
   received(): boolean {
     return false

@@ -1,6 +1,7 @@
 /**
- * After a long stall, the keys of a node may have had other owners. A handler that read its maps
- * now would overwrite what those have written. So the node starts no call until these steps are done:
+ * After a long stall, or an outage in which it had lost every peer, the keys of a node may have had
+ * other owners. A handler that read its maps now would overwrite what those have written. So the node
+ * starts no call until these steps are done:
  *
  * 1. Each peer has confirmed its association, or has begun a new one. If a peer has given the node
  *    up, the node withholds its offers, so that its keys stay where they are.
@@ -9,13 +10,17 @@
  */
 import { EMPTY, type Observable, Subject, type Subscription, concat, defer, from } from 'rxjs'
 import { endWith, ignoreElements, merge, mergeMap, startWith, switchMap } from 'rxjs'
-import { takeUntil, takeWhile, tap, timer } from 'rxjs'
+import { race, takeWhile, tap, timer } from 'rxjs'
+import { remember } from '../../../common/base/remember.ts'
+import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Loss } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
 
 /** As long as a peer may be away. One that has died during the stall never answers. */
 const CATCH_UP_MS_MAX = 5_000
+/** A process that has crashed never returns. This many cover the largest tested cluster. */
+const ABSENT_MAX = 1_024
 
 /** See `RetainedTopic`. */
 interface Topic {
@@ -23,7 +28,7 @@ interface Topic {
   refreshAll(): void
 }
 
-/** Lets a woken node catch up on its retained topics before it serves. */
+/** Lets a node that was frozen or cut off catch up on its retained topics before it serves. */
 export class WakeUp {
   /** Emits when the state of a peer has changed. */
   readonly changes = new Subject<void>()
@@ -33,6 +38,8 @@ export class WakeUp {
   /** The peers that had an association at the stall. Undefined unless the node is catching up. */
   #known: Set<Pid> | undefined
   #awaited: readonly Pid[] = []
+  /** The lost peers that may come back, each with whether this node has been alone since. */
+  readonly #absent = new Map<Incarnation, boolean>()
 
   constructor(flow: Flow, topics: ReadonlyMap<string, Topic>, life: Subscription) {
     this.#flow = flow
@@ -56,10 +63,27 @@ export class WakeUp {
   }
 
   lost(association: Association, { reason, isByPeer }: Loss): void {
-    const { directory, providers } = this.#flow
+    const { mesh, directory, providers } = this.#flow
     // A short stall is enough if the links take long to return.
     if (!this.#known && isByPeer && directory.isInDoubt(association)) this.begin([association])
-    if (this.#known?.has(association.pid) && reason !== 'closed') providers.withholdOffers()
+    if (reason === 'closed') this.#known?.delete(association.pid)
+    else {
+      if (this.#known?.has(association.pid)) providers.withholdOffers()
+      remember(this.#absent, association.incarnation, false, ABSENT_MAX)
+    }
+    if ([...mesh.associations].some(({ pid }) => pid !== mesh.pid)) return
+    for (const incarnation of this.#absent.keys()) this.#absent.set(incarnation, true)
+  }
+
+  /** A node that had lost every peer may be as far behind as one that was frozen. */
+  opened({ incarnation }: Association): void {
+    const wasAlone = this.#absent.get(incarnation) === true
+    this.#absent.delete(incarnation)
+    if (!wasAlone) return
+    this.#absent.clear()
+    if (this.#known !== undefined || this.#topics.size === 0) return
+    this.#flow.providers.withholdOffers()
+    this.begin()
   }
 
   /** Emits when the steps are done, or their time is over. */
@@ -78,7 +102,17 @@ export class WakeUp {
     const limit = timer(CATCH_UP_MS_MAX, mesh.environment.scheduler).pipe(
       tap(() => mesh.noticeStall()),
     )
-    return concat(reunion, fetches, offers).pipe(ignoreElements(), takeUntil(limit), endWith(true))
+    const steps = concat(reunion, fetches, offers).pipe(ignoreElements(), endWith(true))
+    return race(steps, limit.pipe(tap(() => this.#warnOfLimit())))
+  }
+
+  #warnOfLimit(): void {
+    const { pid, environment } = this.#flow.mesh
+    const silent = this.#awaited.length === 0 ? '' : ` (no answer from ${this.#awaited.join(', ')})`
+    environment.warn?.(
+      `node ${pid} was frozen or cut off, and has not caught up on its retained topics within ` +
+        `${CATCH_UP_MS_MAX} ms${silent}: it serves again, and may overwrite newer values`,
+    )
   }
 
   /** The links of a woken node are down at first, so a known peer counts although it is away. */
