@@ -3,9 +3,8 @@
  */
 import { isObject } from './fields.ts'
 import { describeValue, formatPath, truncate } from './describe-value.ts'
+import { decoderIssuesOf, innerCodec, unknownTagOf } from './io-ts-errors.ts'
 
-/** Codecs around another codec that add no key to the path. */
-const WRAPPER_TAGS = new Set(['ExactType', 'ReadonlyType', 'RefinementType', 'RecursiveType'])
 /** Codecs whose members have an index in the context that is not in the value. */
 const CHOICE_TAGS = new Set(['IntersectionType', 'UnionType'])
 
@@ -35,7 +34,9 @@ export interface IssueFormat {
  */
 export function formatIssues(error: unknown, format: IssueFormat): string[] {
   const { root = '', whole = root, max = Infinity } = format
-  const errors: readonly unknown[] = Array.isArray(error) ? error : [error]
+  const errors: readonly unknown[] = Array.isArray(error)
+    ? error
+    : (decoderIssuesOf(error) ?? [error])
   const lines = errors.slice(0, max).map((each) => formatIssue(each, root, whole))
   if (lines.length === 0) return [`${whole}: not accepted`]
   const distinct = [...new Set(lines)]
@@ -51,6 +52,9 @@ function formatIssue(error: unknown, root: string, whole: string): string {
   const context = error['context']
   if (isContext(context)) {
     const last = context.at(-1)
+    const tag = text === undefined ? unknownTagOf(last?.type, last?.actual) : undefined
+    if (tag !== undefined)
+      return formatIssue({ ...tag, path: [...keysOf(context), ...tag.path] }, root, whole)
     const expected = `expected ${codecName(last?.type)}, got ${describeValue(last?.actual)}`
     return `${formatPath(root, keysOf(context)) || whole}: ${text ?? expected}`
   }
@@ -78,9 +82,7 @@ function toKey(key: string): string | number {
 }
 
 function codecTag(codec: unknown): string {
-  let inner = codec
-  while (isObject(inner) && WRAPPER_TAGS.has(String(inner['_tag']))) inner = inner['type']
-  return isObject(inner) ? String(inner['_tag']) : ''
+  return String(innerCodec(codec)['_tag'])
 }
 
 function codecName(codec: unknown): string {

@@ -1,6 +1,7 @@
 /** formatIssues: the errors of decoders as readable lines. */
 import fc from 'fast-check'
 import * as t from 'io-ts'
+import * as D from 'io-ts/lib/Decoder.js'
 import { describe, expect, it } from 'vitest'
 import { formatIssues } from '../../../src/common/base/decode-issues.ts'
 
@@ -20,6 +21,30 @@ describe('formatIssues, for io-ts', () => {
       'msg.log["a b"]: expected Int, got 1.5',
     ])
     expect(issues(t.tuple([t.string]), [7])).toEqual(['msg[0]: expected string, got 7'])
+  })
+
+  it('names the tag of a value that fits no member of a union', () => {
+    const vote = t.intersection([t.type({ type: t.literal('vote') }), t.partial({ term: t.number })])
+    const others = t.union([t.strict({ type: t.literal('ask') }), t.type({ type: t.literal('lead') })])
+    const codec = t.array(t.union([vote, others]))
+    expect(issues(codec, [{ type: 'veto' }, {}, { type: 'vote', term: '' }])).toEqual([
+      'msg[0].type: expected "vote" | "ask" | "lead", got "veto"',
+      'msg[1].type: expected "vote" | "ask" | "lead", got undefined',
+      'msg[2].term: expected number, got ""',
+    ])
+  })
+
+  it('reads the errors of io-ts/Decoder, however many there are', () => {
+    const vote = D.struct({ type: D.literal('vote'), terms: D.array(D.number) })
+    const named = D.withMessage(() => 'no name')(D.string)
+    const decoder = D.struct({ one: D.sum('type')({ vote }), two: vote, name: named })
+    const value = { one: { type: 'veto' }, two: { type: 'vote', terms: [1, 'a'] } }
+    expect(issues(decoder as never, value)).toEqual([
+      'msg.one.type: expected "vote", got "veto"',
+      'msg.two.terms[1]: expected number, got "a"',
+      'msg.name: no name',
+    ])
+    expect(issues(D.array(D.string) as never, Array(20_000).fill(0)).at(-1)).toBe('msg: … and 19980 more')
   })
 
   it('leaves members of unions and intersections out of the path', () => {
