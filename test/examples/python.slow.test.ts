@@ -288,3 +288,15 @@ describe.skipIf(PYTHON === undefined)(`a node in Python${SKIP_NOTE}`, () => {
     expect((await two.ended).err).toBe('')
   })
 })
+
+it.skipIf(PYTHON === undefined)(`a short script delivers what it sends${SKIP_NOTE}`, async () => {
+  const { node, endpoint } = await openNode()
+  node.addPeer({ pid: 2, endpoint: 'tcp://127.0.0.1:2' })
+  const received: unknown[] = []
+  node.inbox.subscribe(({ msg }) => received.push(msg))
+  const script = `from rx_cluster import Node
+with Node(2, 'tcp://127.0.0.1:0', {1: '${endpoint}'}, cluster='${CLUSTER}') as node:
+    for number in range(5): node.send(1, number)`
+  await new PythonNode('-c', script).ended
+  expect(received).toEqual([0, 1, 2, 3, 4])
+})

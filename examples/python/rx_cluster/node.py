@@ -21,7 +21,7 @@ from .inbox import Arrival, Envelope, Inbox
 from .inbound_session import MESSAGE_BYTES_MAX, InboundSession
 from .link import Link
 from .messages import MESSAGE_VALUES_MAX, count_values, encode_message
-from .outbound_session import ESTABLISHED, Delivery
+from .outbound_session import Delivery
 
 if TYPE_CHECKING:
     from .keys import Keys
@@ -193,8 +193,7 @@ class Node:
     def _is_done(self) -> bool:
         if self._close_by is None:
             return False
-        sessions = [link.session for link in self._links.values()]
-        is_busy = any(one.has_unsettled and one.state == ESTABLISHED for one in sessions)
+        is_busy = any(link.session.has_unsettled for link in self._links.values())
         return not (is_busy or self._submitted) or time.monotonic() >= self._close_by
 
     def _shut_down(self) -> None:
