@@ -173,7 +173,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
   close(): Promise<void>
   /**
    * Emits once and completes when `close` is called, before any stream of the node or its stores
-   * ends. A later subscriber is notified immediately.
+   * ends. A later subscriber is notified immediately. Use it to end sources that would go on, such as
+   * timers and watches. The inbox completes by itself, and discards what arrives without a subscriber.
    *
    *     store.watch('jobs/').pipe(takeUntil(node.closing)).subscribe(show)
    */

@@ -434,7 +434,7 @@ function paddedName(cluster: string): string {
 
 /** Returns the warning for a closed node, whose `deadLetters` and `events` have completed. */
 function lateEnvelope(pid: Pid): string {
-  const advice = 'end the streams that feed its outbox, with takeUntil(node.closed)'
+  const advice = 'end the streams that feed its outbox, with takeUntil(node.closing)'
   return `node ${pid} is closed, and can no longer send envelopes: ${advice}`
 }
 

@@ -91,6 +91,9 @@ export class PeersSubject extends LazySubject<Peers> {
     } catch (error) {
       if (!(error instanceof ClusterError)) throw error
       subject.#reject(error)
+    } finally {
+      // A failover must not find the removed peer in `peers`.
+      subject.#parts.channels.reportRemoved()
     }
   }
 

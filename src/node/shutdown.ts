@@ -55,6 +55,7 @@ export class Shutdown {
     const { work } = this
     timer.add(warnOfSlowClose(this.#environment, this.#timeoutMs, this.#channels, work))
     this.#timer = timer
+    this.#channels.beginClose()
     this.started.next()
     this.started.complete()
     work.stop()

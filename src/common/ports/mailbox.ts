@@ -41,7 +41,7 @@ export interface Mailbox<In = unknown, Out = unknown> {
   readonly links: Observable<Links> & { readonly value: Links }
   /**
    * Emits once and completes when the node has closed. A later subscriber is notified immediately.
-   * Use `takeUntil(mailbox.closed)` to end a stream when the node closes.
+   * Use `takeUntil(mailbox.closed)` to end a protocol with timers. The inbox completes by itself.
    */
   readonly closed: Observable<void>
   /**

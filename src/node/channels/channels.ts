@@ -133,6 +133,17 @@ export class Channels {
     for (const channel of this.#open.values()) channel.removePeer(pid)
   }
 
+  /** Reports the envelopes of removed peers. Call it once `peers` no longer lists those. */
+  reportRemoved(): void {
+    for (const { dispatcher } of this.#all()) dispatcher.reportRemoved()
+  }
+
+  /** Tells the application's inboxes that the node has begun to close. */
+  beginClose(): void {
+    this.main.inbox.beginClose()
+    for (const name of this.names) this.get(name).inbox.beginClose()
+  }
+
   /** Refuses the application's envelopes from now on. */
   stop(): void {
     this.#phase = 'stopped'

@@ -112,6 +112,9 @@ export class Inbox implements BatchConsumer {
   #isComplete = false
   #emitScheduled = false
   #pauses = 0
+  /** Set when the last subscriber leaves during a pause: the backlog must not be taken for nobody. */
+  #isHeld = false
+  #isClosing = false
   /** What the receiver was last told. Invariant: it equals `#isPaused()`. */
   #reportedPause = false
   #unobservedReported = false
@@ -246,6 +249,11 @@ export class Inbox implements BatchConsumer {
     }
   }
 
+  /** From now on, a backlog whose last subscriber has left waits for the next incarnation. */
+  beginClose(): void {
+    this.#isClosing = true
+  }
+
   /** Drops the replies to a request from now on, and counts them. */
   ignoreReplies(re: MsgId): void {
     this.#replyConsumers.ended.add(re)
@@ -282,7 +290,24 @@ export class Inbox implements BatchConsumer {
     this.#unobservedReported = false
     const subscription = this.#subject.subscribe(subscriber)
     if (this.#isBuffering) this.#scheduleEmit()
-    return () => subscription.unsubscribe()
+    if (this.#isHeld) this.#scheduleRelease()
+    return () => {
+      subscription.unsubscribe()
+      if (this.#pauses === 0 || this.#subject.observed || this.#isBuffering) return
+      this.#isHeld = true
+      this.#scheduleRelease()
+    }
+  }
+
+  /** Waits for a microtask, by which time `retry` has subscribed again. */
+  #scheduleRelease(): void {
+    this.#environment.microtask(() => {
+      if (!this.#isHeld || this.#isComplete) return
+      if (this.#isClosing && !this.#subject.observed) return
+      this.#isHeld = false
+      this.#receiver.takePending()
+      this.#reportPause()
+    })
   }
 
   #scheduleEmit(): void {
@@ -297,7 +322,7 @@ export class Inbox implements BatchConsumer {
   }
 
   #isPaused(): boolean {
-    return this.#pauses > 0 || (this.#isBuffering && this.#buffered.isFull)
+    return this.#pauses > 0 || this.#isHeld || (this.#isBuffering && this.#buffered.isFull)
   }
 
   #reportPause(): void {

@@ -33,6 +33,7 @@ import { type Peer, type Peers, describeLink } from '../../common/model/peer.ts'
 import { PeerOutbox, type PeerOutboxParts, type SettlementHandler } from './peer-outbox.ts'
 import { BROADCAST, type Pid } from '../../common/model/pid.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
+import { EMPTY_LIST, append } from '../../common/base/list.ts'
 import { CoarseClock } from './coarse-clock.ts'
 import type { Codec } from '../../common/ports/codec.ts'
 import { Delivery, type DeliveryQueue, mergeReceipts } from './delivery.ts'
@@ -117,6 +118,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #clients: OccasionalClients
   readonly #isOfLibrary: boolean
   readonly #onForwarded: (origin: Incarnation) => void
+  /** The entries of removed peers: counted, and not yet reported. Invariant: none outlasts its task. */
+  #removed: (readonly [Pid, readonly DeadEntry[]])[] = EMPTY_LIST
   #stopped = false
   #holdsDials = false
   /** The outboxes that `drain` has not yet seen empty. */
@@ -187,9 +190,18 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     else outbox.update(peer)
   }
 
-  /** Closes the link of a peer. */
+  /** Closes the link of a peer. Its entries wait for `reportRemoved`, as after `reconcile`. */
   removePeer(pid: Pid): void {
     this.#remove(pid, 'peer-removed')
+  }
+
+  /** Reports the entries of the peers that were removed. */
+  reportRemoved(): void {
+    const removed = this.#removed
+    if (removed.length === 0) return
+    this.#removed = EMPTY_LIST
+    for (const [pid, dead] of removed) for (const one of dead) this.#reportDead(pid, one)
+    this.checkDrained()
   }
 
   /** Ends the session with a peer, which must have nothing in flight. */
@@ -437,6 +449,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
       if (sent !== delivered + dead + inFlight) yield `the counts of peer ${pid} do not add up`
       if (!mainPeers.has(pid) || members?.has(pid) === false) yield `${pid} is no peer`
     }
+    if (this.#removed.length > 0) yield 'the entries of a removed peer were not reported'
     if (this.#peers.size < mainPeers.size) yield 'a peer has no outbox'
     for (const pid of this.#idleIncarnations.keys()) {
       if (members?.has(pid) !== true) yield `the idle peer ${pid} is no member`
@@ -607,8 +620,8 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#peers.delete(pid)
     this.#counters.remove(pid)
     if (outbox.peer.occasional) this.#clients.onRemoved(dead)
-    for (const one of dead) this.#reportDead(pid, one)
-    this.checkDrained()
+    this.#removed = append(this.#removed, [pid, dead])
+    if (reason === 'closed') this.reportRemoved()
   }
 }
 

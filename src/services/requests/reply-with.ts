@@ -58,7 +58,7 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  *
  * Envelopes with `re` are replies and are ignored, which keeps two nodes that both use `replyWith`
  * from answering each other forever. If a reply is also a request, use `mergeMap` and `reply`
- * instead.
+ * instead. On a `typed` mailbox of a tagged union, add `as const` to the reply's tag.
  *
  * Replies are only sent while the result is subscribed to. Each subscription sends its own replies,
  * so subscribe only once, or use `share`. Each value from `project` is one reply, so a request can
