@@ -12,10 +12,11 @@ export async function operate(plan, history) {
   }
   /** Resolves with undefined if the promise takes longer. The judge then names what is open. */
   async function within(ms, promise) {
-    let outcome
-    void promise.then((value) => (outcome = { value }))
-    for (const endMs = world.nowMs + ms; !outcome && world.nowMs < endMs;) await world.sleep(20)
-    return outcome?.value
+    const values = []
+    const endMs = world.nowMs + ms
+    void promise.then((value) => values.push(value))
+    while (values.length === 0 && world.nowMs < endMs) await world.sleep(20)
+    return values[0]
   }
   async function close(pid, isStoreFirst) {
     const self = current(pid)
