@@ -234,6 +234,7 @@ class OpenNode implements ClusterNode {
       groupChannel: (traffic, group) => groups.mailbox(traffic, group),
       handMadeGroups: new Set(),
       awaitRelease: (released) => shutdown.awaitRelease(released),
+      afterReleases: (work) => shutdown.afterReleases(work),
       holdLinks: (owner, pids) => channels.lazy?.hold(owner, pids),
       work: shutdown.work,
       oldestCallToDrain: () => this.#flow?.providers.oldestToDrain ?? Infinity,

@@ -24,7 +24,8 @@ export class Shutdown {
   #unreleased = 0
   #phase: 'open' | 'draining' | 'tearing-down' | 'closed' = 'open'
   #promise: Promise<void> | undefined
-  #resolve: () => void = () => undefined
+  /** Completes when the promise of `close` has been resolved. */
+  readonly #resolved = new AsyncSubject<never>()
   #timer: { unsubscribe(): void } | undefined
 
   /** @param complete completes the streams of the node */
@@ -49,7 +50,7 @@ export class Shutdown {
   start(): Promise<void> {
     if (this.#promise !== undefined) return this.#promise
     // Set first: a subscriber of `started` may call `close` again.
-    this.#promise = closePromise((resolve) => (this.#resolve = resolve))
+    this.#promise = closePromise((complete) => void this.#resolved.subscribe({ complete }))
     this.#phase = 'draining'
     const timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
     const { work } = this
@@ -73,9 +74,15 @@ export class Shutdown {
     const complete = (): void => {
       if (--this.#unreleased > 0 || this.#phase !== 'closed') return
       this.#timer?.unsubscribe()
-      this.#resolve()
+      this.#resolved.complete()
     }
     released.subscribe({ complete })
+  }
+
+  /** See `NodeServices.afterReleases`. */
+  afterReleases(work: () => void): void {
+    if (this.#phase === 'closed') this.#resolved.subscribe({ complete: work })
+    else work()
   }
 
   /** Refuses envelopes after this task, in which the code behind the last `await` still runs. */
@@ -100,12 +107,12 @@ export class Shutdown {
     if (this.#phase !== 'tearing-down') return
     this.#phase = 'closed'
     this.#complete()
-    if (this.#unreleased === 0) return this.#resolve()
+    if (this.#unreleased === 0) return this.#resolved.complete()
     this.#timer = this.#environment.scheduler.schedule(() => {
       this.#environment.warn?.(
         `a replica's storage is still open ${RELEASE_MS_MAX} ms after its node closed`,
       )
-      this.#resolve()
+      this.#resolved.complete()
     }, RELEASE_MS_MAX)
   }
 }

@@ -413,6 +413,21 @@ describe('a withLock that nothing waits for', () => {
     }),
   )
 
+  it.each([2, 4])('fails after close() has resolved at node %i', (pid) =>
+    run(async ({ world, as }) => {
+      const events: unknown[] = []
+      as(pid, async (_, store) => events.push(await outcomeOf(store.withLock('a', () => NEVER))))
+      await world.sleep(100)
+      world.inject(`disk ${pid} slow 20ms`)
+      await as(pid, async (node) => {
+        await node.close()
+        events.push('resolved')
+      })
+      await world.sleep(10)
+      expect(events).toEqual(['resolved', 'CLOSED'])
+    }),
+  )
+
   it('is retried a few times at most while earlier work holds the close up', async () => {
     let errors = 0
     await warningsOf(async ({ world, as, close }) => {

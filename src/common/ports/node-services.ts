@@ -57,6 +57,8 @@ export interface NodeServices {
   holdLinks(owner: object, pids: readonly Pid[]): void
   /** Keeps the promise of `close` pending until `released` has completed. */
   awaitRelease(released: Observable<unknown>): void
+  /** Runs `work` at once, or after `close` has resolved if it only waits for such releases now. */
+  afterReleases(work: () => void): void
 }
 
 const SERVICES = new WeakMap<object, NodeServices>()

@@ -188,7 +188,12 @@ export class Holdings {
   fail(error: unknown): void {
     this.#error ??= error
     this.#deadlines.unsubscribe()
-    for (const holding of [...this.#subscribed]) holding.fail(error)
+    const services = servicesOf(this.#mailbox)
+    for (const { kind, fail } of [...this.#subscribed]) {
+      // An awaited `withLock` would end a member's process before `close` has resolved.
+      if (kind === 'withLock' && services !== undefined) services.afterReleases(() => fail(error))
+      else fail(error)
+    }
   }
 
   /** The store closes, and not its node: no job is spared for a handler. */
