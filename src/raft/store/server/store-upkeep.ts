@@ -96,8 +96,6 @@ export function storeUpkeep(
     mergeMap(({ lease, leaving }) => (leaving === undefined ? EMPTY : revokeAfter(leaving, lease))),
   )
   // Its read fails at a leader that is removed, which may be added again later.
-  const leading = leaderJobs(replica, lead).pipe(
-    retry({ delay: () => timer(CLOCK_MS, scheduler) }),
-  )
+  const leading = leaderJobs(replica, lead).pipe(retry({ delay: () => timer(CLOCK_MS, scheduler) }))
   return merge(leading, revocations, restoreRefusals(replica, commands).pipe(mergeMap(write)))
 }
