@@ -20,8 +20,9 @@ export function tempFolder() {
 /** Removes these temporary folders, or all. */
 export function removeFolders(/** @type {Iterable<string>} */ paths = folders) {
   for (const path of paths) {
-    rmSync(path, { recursive: true, force: true, maxRetries: 5 })
+    // A folder that cannot be removed fails its own test file, and not every later one.
     folders.delete(path)
+    rmSync(path, { recursive: true, force: true, maxRetries: 5 })
   }
 }
 

@@ -1,4 +1,5 @@
 /** Lets the library run at full speed in tests. */
+import { sep } from 'node:path'
 import type { Plugin } from 'vitest/config'
 
 const NAMED_IMPORT = /^import \{([^}\n]+)\} from ("[^"]+");$/gm
@@ -8,7 +9,8 @@ const NAMED_IMPORT = /^import \{([^}\n]+)\} from ("[^"]+");$/gm
  * This plugin reads the names of RxJS and of the library once instead, which is safe because `src`
  * has no circular imports and exports only constants. Builtins stay live: simulations replace them.
  */
-export function bindImports(src: string): Plugin {
+export function bindImports(folder: string): Plugin {
+  const src = folder.replaceAll(sep, '/')
   return {
     name: 'bind-imports',
     enforce: 'post',

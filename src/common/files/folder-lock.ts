@@ -11,6 +11,8 @@
  * A refused socket stays dead, because names are random and never used again. Each process connects
  * after it has renamed its own socket. So of two that start together, one at least sees the other:
  * both may be refused, and never both get the folder.
+ *
+ * Windows has a lock of its own, in `windows.ts`.
  */
 import { connect, createServer } from 'node:net'
 import { mkdtemp, open, readdir, rename, rm, symlink, unlink } from 'node:fs/promises'
@@ -20,6 +22,7 @@ import { once } from 'node:events'
 import { randomUUID } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { existsSync } from 'node:fs'
+import { IS_WINDOWS, holdLockFile, isLockFileHeld } from './windows.ts'
 
 /** Names that begin with a dot belong to the lock; the files of the log have none. */
 const LOCK_PREFIX = '.lock-'
@@ -40,11 +43,13 @@ export type Unlock = () => Promise<void>
  * @returns undefined where another process has it, or another caller in this one
  */
 export function lockFolder(folder: string): Promise<Unlock | undefined> {
+  if (IS_WINDOWS) return holdLockFile(folder)
   return withShortPath(folder, (path) => claim(folder, path))
 }
 
 /** Returns whether a process has reserved a folder, without writing to it. */
 export function isFolderLocked(folder: string): Promise<boolean> {
+  if (IS_WINDOWS) return isLockFileHeld(folder)
   return withShortPath(resolve(folder), async (path) => {
     for (const name of await readdir(folder)) {
       if (name.startsWith(LOCK_PREFIX) && (await accepts(join(path, name), join(folder, name))))

@@ -1,8 +1,9 @@
-/** The files port on the file system of Node.js: a folder on a local disk of Linux or macOS. */
+/** The files port on the file system of Node.js: a folder on a local disk. */
 import type { Files, FilesCallback, FilesError, OpenFile } from '../ports/files.ts'
 import { type Unlock, lockFolder } from './folder-lock.ts'
 import { dirname, join, resolve } from 'node:path'
-import fs from 'node:fs'
+import { FOLDER_FLAGS, IS_WINDOWS, fs, isUnsyncable, makeFolders, openCopy } from './windows.ts'
+import type { Stats } from 'node:fs'
 import { constants } from 'node:os'
 
 /** No process has this descriptor: calls with it end with `EBADF`. */
@@ -31,7 +32,7 @@ class NodeFiles implements Files, FileOwner {
   /** Open while the folder is reserved: a sync of it then needs no free descriptor. */
   #descriptor = NOT_OPEN
   /** The reserved folder. While the descriptor is open, no other one gets its inode. */
-  #reserved: fs.Stats | undefined
+  #reserved: Stats | undefined
 
   constructor(folder: string, access: number) {
     this.#access = access
@@ -77,6 +78,14 @@ class NodeFiles implements Files, FileOwner {
     )
   }
 
+  readonly openCopy: Files['openCopy'] = IS_WINDOWS
+    ? (name, done) =>
+        void openCopy(this.#folder, name).then(
+          (descriptor) => done(undefined, new NodeFile(descriptor, this)),
+          (error) => done(errorOf(error)),
+        )
+    : undefined
+
   remove(name: string, done: FilesCallback): void {
     this.whenThere(done, () => fs.unlink(join(this.#folder, name), doneOf(done)))
   }
@@ -103,7 +112,7 @@ class NodeFiles implements Files, FileOwner {
   }
 
   syncFolder(done: FilesCallback): void {
-    fs.fsync(this.#descriptor, doneOf(done))
+    fs.fsync(this.#descriptor, (error) => doneOf(done)(error && isUnsyncable(error) ? null : error))
   }
 
   space(done: (freeBytes: number, totalBytes: number) => void): void {
@@ -138,7 +147,7 @@ class NodeFiles implements Files, FileOwner {
     if (unlock === undefined) return false
     try {
       this.#reserved = fs.statSync(this.#folder)
-      this.#descriptor = fs.openSync(this.#folder, 'r')
+      this.#descriptor = fs.openSync(this.#folder, FOLDER_FLAGS)
     } catch (error) {
       await unlock()
       throw error
@@ -272,14 +281,22 @@ function partsAfter(parts: readonly Uint8Array[], written: number): readonly Uin
  * @param mode of the folder itself, if it is new
  */
 export async function createFolder(folder: string, mode = 0o777): Promise<void> {
-  const above = await fs.promises.mkdir(dirname(folder), { recursive: true })
-  const own = await fs.promises.mkdir(folder, { recursive: true, mode })
+  const above = await makeFolders(dirname(folder))
+  const own = await makeFolders(folder, mode)
   const first = above ?? own
   if (first === undefined) return
   for (let created = folder; created.length >= first.length; created = dirname(created)) {
-    const parent = await fs.promises.open(dirname(created), 'r')
-    await parent.sync()
-    await parent.close()
+    await syncFolder(dirname(created))
+  }
+}
+
+/** Makes the names in a folder durable. */
+export async function syncFolder(path: string): Promise<void> {
+  try {
+    const folder = await fs.promises.open(path, FOLDER_FLAGS)
+    await folder.sync().finally(() => folder.close())
+  } catch (error) {
+    if (!isUnsyncable(error)) throw error
   }
 }
 

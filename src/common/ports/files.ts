@@ -27,6 +27,11 @@ export interface Files {
   open(name: string, create: boolean, done: FilesCallback<OpenFile>): void
   /** Renames a file, replacing any existing file with the new name. */
   rename(from: string, to: string, done: FilesCallback): void
+  /**
+   * @internal Exists where an open file cannot be replaced. Opens a copy of a file for reading,
+   * which has no name and lasts as long as it is open.
+   */
+  readonly openCopy?: ((name: string, done: FilesCallback<OpenFile>) => void) | undefined
   remove(name: string, done: FilesCallback): void
   /** Makes file creations, renames and removals in the folder durable. */
   syncFolder(done: FilesCallback): void

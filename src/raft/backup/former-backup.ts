@@ -6,6 +6,7 @@ import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
 import { crc32 } from 'node:zlib'
 import { existsSync } from 'node:fs'
 import { systemEnvironment } from '../../common/runtime/system.ts'
+import { whenReleased } from '../../common/files/windows.ts'
 import { type Origin, areForeign, originOf } from '../consensus/raft/origin.ts'
 
 const START_BYTES = 128 * 1024
@@ -57,7 +58,7 @@ export async function protectFormer(
   let kept = `${path}.${former.revision}.kept`
   for (let count = 2; existsSync(kept); count++) kept = `${path}.${former.revision}-${count}.kept`
   // Not every file system has links.
-  await link(path, kept).catch(() => rename(path, kept))
+  await link(path, kept).catch(() => whenReleased(() => rename(path, kept)))
   const other = `belongs to a different group (${JSON.stringify(former.group)})`
   const why = isOther
     ? other
@@ -69,7 +70,7 @@ export async function protectFormer(
 
 /** Returns undefined for a file that is no backup. */
 async function markOf(path: string): Promise<BackupMark | undefined> {
-  const file = await open(path)
+  const file = await whenReleased(() => open(path))
   const read = file.read(Buffer.alloc(START_BYTES), 0, START_BYTES, 0)
   const { buffer, bytesRead } = await read.finally(() => file.close())
   const start = buffer.subarray(0, bytesRead)

@@ -2,7 +2,7 @@
 import { A_PID, A_STRING } from '../../common/model/check-arguments.ts'
 import { Observable, Subject, firstValueFrom, merge } from 'rxjs'
 import { type ReplicaImage, snapshotBytes } from './replica-image.ts'
-import { fileError, syncFolder } from './safe-files.ts'
+import { fileError } from './safe-files.ts'
 import { foundingMembership, recordOf } from '../consensus/raft/identity.ts'
 import { mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import { ClusterError } from '../../common/model/cluster-error.ts'
@@ -12,7 +12,8 @@ import type { RecordedIdentity } from '../consensus/raft/membership.ts'
 import type { SavedState } from '../consensus/log/saved-state.ts'
 import type { Storage } from '../consensus/log/storage.ts'
 import { floorAbove } from './clock-floor.ts'
-import { createFolder } from '../../common/files/node-files.ts'
+import { createFolder, syncFolder } from '../../common/files/node-files.ts'
+import { whenReleased } from '../../common/files/windows.ts'
 import { fileStorage } from '../storage/file-storage.ts'
 import { join, resolve } from 'node:path'
 import { randomInt } from 'node:crypto'
@@ -64,9 +65,10 @@ export async function foundGroup(
       await fill(folders, { ...image, group }).finally(() =>
         Promise.all(folders.map((one) => one.close())),
       )
-      for (const name of names) await rename(join(partial, name), join(to, name))
+      for (const name of names)
+        await whenReleased(() => rename(join(partial, name), join(to, name)))
     } finally {
-      await rm(partial, { recursive: true })
+      await whenReleased(() => rm(partial, { recursive: true }))
     }
     await syncFolder(to)
   } catch (error) {

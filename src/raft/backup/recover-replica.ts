@@ -18,6 +18,7 @@ import { ClusterError } from '../../common/model/cluster-error.ts'
 import { SNAPSHOT_FILE } from '../storage/snapshot-file.ts'
 import { blockPart } from '../replication/state/applier.ts'
 import { existsSync } from 'node:fs'
+import { whenReleased } from '../../common/files/windows.ts'
 import { writeBackup } from './backup-file.ts'
 
 const RULES = { acceptLoss: A_BOOLEAN, machine: oneOf('store', 'custom') }
@@ -137,7 +138,7 @@ function imageOf({ path, identity, snapshot, recovered, blocks }: FolderContent)
       })
       const name = join(path, SNAPSHOT_FILE)
       yield marker
-      const file = await open(name)
+      const file = await whenReleased(() => open(name))
       try {
         yield* imageParts(file, name)
       } finally {
@@ -153,7 +154,8 @@ function imageOf({ path, identity, snapshot, recovered, blocks }: FolderContent)
 
 async function checkOutside(folder: string, target: string): Promise<void> {
   let existing = resolve(target)
-  while (!existsSync(existing)) existing = dirname(existing)
+  // On Windows, the drive itself may be missing.
+  while (!existsSync(existing) && existing !== dirname(existing)) existing = dirname(existing)
   // A pipe has no real path.
   const real = await realpath(existing).catch(() => existing)
   if ((real + sep).startsWith((await realpath(folder)) + sep)) {

@@ -3,6 +3,8 @@ import { type FileHandle, mkdtemp, open, realpath, rename, rm, stat } from 'node
 import { createReadStream, createWriteStream, existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { ClusterError } from '../../common/model/cluster-error.ts'
+import { syncFolder } from '../../common/files/node-files.ts'
+import { whenReleased } from '../../common/files/windows.ts'
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { randomUUID } from 'node:crypto'
@@ -61,7 +63,7 @@ export async function withInput<T>(
   read: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
   const use = async (name: string): Promise<T> => {
-    const file = await open(name)
+    const file = await whenReleased(() => open(name))
     return read(file).finally(() => file.close())
   }
   try {
@@ -89,14 +91,6 @@ export async function* chunksOf(file: FileHandle): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** Makes the names in a folder durable. */
-export async function syncFolder(path: string): Promise<void> {
-  // Windows cannot sync a folder.
-  if (process.platform === 'win32') return
-  const folder = await open(path)
-  await folder.sync().finally(() => folder.close())
-}
-
 /** Turns the error of a system call into `STORAGE_FAILED`, and returns any other as it is. */
 export function fileError(what: string, error: unknown): unknown {
   const { syscall, errno, code = '', message } = (error ?? {}) as NodeJS.ErrnoException
@@ -118,12 +112,12 @@ async function replace<T>(
     await file.sync()
     await file.close()
     if (existsSync(path)) await beforeReplacing?.(path, result)
-    await rename(partial, path)
+    await whenReleased(() => rename(partial, path))
     await syncFolder(dirname(path))
     return result
   } finally {
     await file.close()
-    await rm(partial, { force: true })
+    await whenReleased(() => rm(partial, { force: true }))
   }
 }
 
@@ -136,5 +130,6 @@ async function withScratchFile<T>(use: (path: string) => Promise<T>): Promise<T>
   const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-')).catch((error: unknown) => {
     throw scratchError(error)
   })
-  return use(join(folder, 'backup')).finally(() => rm(folder, { recursive: true }))
+  const remove = (): Promise<void> => whenReleased(() => rm(folder, { recursive: true }))
+  return use(join(folder, 'backup')).finally(remove)
 }

@@ -13,8 +13,8 @@ import { systemEnvironment } from '../../common/runtime/system.ts'
  *
  *     openReplica(node, { group: 'orders', members: [1, 2, 3], storage: fileStorage('data/1') })
  *
- * The folder is created if it is missing. It must be on a local disk, on Linux or macOS. It belongs
- * to a single replica, and a second process is refused. Never replace it with an older copy.
+ * The folder is created if it is missing. It must be on a local disk. It belongs to a single
+ * replica, and a second process is refused. Never replace it with an older copy.
  *
  * If the storage fails, the replica errors with `STORAGE_LOCKED`, `STORAGE_FOREIGN`,
  * `STORAGE_VERSION`, `STORAGE_CORRUPT` or `STORAGE_FAILED`.

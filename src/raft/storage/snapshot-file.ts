@@ -1,6 +1,7 @@
 /** The file `snapshot`: it is replaced as a whole, once the next one is durable. */
 import { removeIfThere } from '../../common/files/space.ts'
-import type { Files, OpenFile } from '../../common/ports/files.ts'
+import { isShortage } from '../../common/files/shortage.ts'
+import type { Files, FilesError, OpenFile } from '../../common/ports/files.ts'
 import { type Steps, call } from '../../common/files/steps.ts'
 import type { Checksum } from '../../common/codec/bytes/checksum.ts'
 import type { SavedSnapshot } from '../consensus/log/saved-state.ts'
@@ -88,10 +89,7 @@ export class SnapshotFile {
     const snapshot = savedSnapshot(this.#decoder, this.#bytes)
     if (file === undefined || snapshot === undefined) return undefined
     yield* call((done) => file.sync(done))
-    if (this.#id !== undefined && this.#present !== undefined && this.#keptIds.includes(this.#id)) {
-      this.#replaced.set(this.#id, this.#present)
-      this.#present = undefined
-    }
+    yield* this.#keepPresent()
     yield* this.#closeNamed()
     yield* call((done) => this.#files.rename(NEW_SNAPSHOT_FILE, SNAPSHOT_FILE, done))
     yield* call((done) => this.#files.syncFolder(done))
@@ -128,6 +126,23 @@ export class SnapshotFile {
   *close(): Steps<void> {
     yield* this.keep([])
     yield* this.#closeNamed()
+  }
+
+  /** Lets the present snapshot outlast its replacement, if a transfer is reading it. */
+  *#keepPresent(): Steps<void> {
+    const [id, file, { openCopy }] = [this.#id, this.#present, this.#files]
+    if (id === undefined || file === undefined || !this.#keptIds.includes(id)) return
+    if (openCopy === undefined) {
+      this.#replaced.set(id, file)
+      this.#present = undefined
+      return
+    }
+    try {
+      this.#replaced.set(id, yield* call<OpenFile>((done) => openCopy(SNAPSHOT_FILE, done)))
+    } catch (error) {
+      // Without the copy, the transfer starts again with the new snapshot.
+      if (!isShortage(error as FilesError)) throw error
+    }
   }
 
   *#closeNamed(): Steps<void> {

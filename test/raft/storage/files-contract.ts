@@ -28,7 +28,11 @@ export function filesContract(name: string, createFixture: () => FilesFixture): 
       files = fixture.openFolder()
       await valueOf((done) => files.lock(done))
     })
-    afterEach(() => fixture.remove?.())
+    afterEach(async () => {
+      // Windows cannot remove a folder that is locked.
+      if (fixture.remove !== undefined) await valueOf((done) => files.close(done))
+      fixture.remove?.()
+    })
 
     /** Resolves with the value or the error of a call. */
     async function outcomeOf<Value>(
