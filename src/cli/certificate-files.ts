@@ -4,14 +4,16 @@ import { X509Certificate, createPrivateKey, generateKeyPairSync, randomBytes } f
 import { existsSync } from 'node:fs'
 import { mkdir, mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, normalize, resolve } from 'node:path'
 import { isDeepStrictEqual, promisify } from 'node:util'
+import { whenReleased } from '../common/files/windows.ts'
 import { nameOfNode, withPid } from '../common/keys/certificate-names.ts'
 import { timeProblem } from '../common/keys/chain-problems.ts'
 import { readCertificates } from '../common/keys/read-credentials.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { TLS_FILES, TlsConfig } from '../common/model/tls.ts'
 import { CommandError, replaceFile } from './errors.ts'
+import { portablePath } from './invocation.ts'
 import { ignoreSecrets, writeSecret } from './key-files.ts'
 
 /** Lists pids, one per line. A renewal removes `node-*`, which must not match it. */
@@ -92,12 +94,12 @@ export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certi
   throw new CommandError(`${found}: check the clock, or replace the CA with keygen --new-ca`)
 }
 
-/** Returns the setting `tls` for a directory of `createCertificates`. */
+/** Returns the setting `tls` for a directory of `createCertificates`, as any system can read it. */
 export function certificateFilesIn(directory: string): CertificateFiles {
   return {
-    caFile: join(directory, 'ca.crt'),
-    certFile: join(directory, 'node-{pid}.crt'),
-    keyFile: join(directory, 'node-{pid}.key'),
+    caFile: portablePath(join(directory, 'ca.crt')),
+    certFile: portablePath(join(directory, 'node-{pid}.crt')),
+    keyFile: portablePath(join(directory, 'node-{pid}.key')),
   }
 }
 
@@ -105,7 +107,9 @@ export function certificateFilesIn(directory: string): CertificateFiles {
 export function certificateDirectory(tls: TlsConfig | undefined): string | undefined {
   if (tls?.caFile === undefined || tls.identity !== undefined) return undefined
   const directory = dirname(tls.caFile)
-  return isDeepStrictEqual(tls, certificateFilesIn(directory)) ? directory : undefined
+  const files = Object.entries(certificateFilesIn(directory))
+  const resolved = Object.fromEntries(files.map(([field, path]) => [field, normalize(path)]))
+  return isDeepStrictEqual(tls, resolved) ? directory : undefined
 }
 
 /** Adds pids, and those of the directory's files, to its list of issued pids. Returns the list. */
@@ -193,7 +197,7 @@ export async function createCertificate(order: CertificateOrder): Promise<void> 
     const paths = [resolve(issuer?.keyFile ?? keyFile), '-out', resolve(order.certFile)]
     await openssl(scratch, `${sign} ${dates} ${signer} -keyfile`, ...paths)
   } finally {
-    await rm(scratch, { recursive: true, force: true })
+    await whenReleased(() => rm(scratch, { recursive: true, force: true }))
   }
 }
 
@@ -208,7 +212,9 @@ async function openssl(cwd: string, words: string, ...more: readonly string[]): 
     await promisify(execFile)('openssl', [...words.split(' '), ...more], { cwd })
   } catch (cause) {
     const { code, stderr } = cause as { readonly code?: unknown; readonly stderr?: string }
-    const missing = 'the openssl command was not found; install it, or add it to PATH'
+    const missing =
+      'the openssl command was not found; install it, add it to PATH, or use ' +
+      'init --tls --shared, which needs no certificates'
     const problem = code === 'ENOENT' ? missing : stderr?.trim()
     throw new CommandError(`cannot create a certificate with openssl: ${problem}`, { cause })
   }

@@ -2,6 +2,8 @@
 import { isError } from '../common/base/built-ins.ts'
 import { ClusterError, type ErrorCode } from '../common/model/cluster-error.ts'
 import { dirname } from 'node:path'
+import { whenReleased } from '../common/files/windows.ts'
+import { mkdirCommand } from './invocation.ts'
 import { EXIT } from './exit-codes.ts'
 import { chmod, chown, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 
@@ -89,7 +91,7 @@ export async function replaceFile(path: string, text: string): Promise<void> {
         console.error(`Warning: ${path} now belongs to you: check that the nodes can read it`),
       )
     }
-    await rename(next, target)
+    await whenReleased(() => rename(next, target))
   } finally {
     await rm(next, { force: true }).catch(() => undefined)
   }
@@ -99,7 +101,7 @@ function writeProblem(path: string, error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException
   switch (code) {
     case 'ENOENT':
-      return `there is no directory ${dirname(path)}; create it first (mkdir -p ${dirname(path)})`
+      return `there is no directory ${dirname(path)}; create it first (${mkdirCommand(dirname(path))})`
     case 'EISDIR':
       return 'it is a directory; specify a file'
     case 'EACCES':

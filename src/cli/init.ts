@@ -5,7 +5,7 @@ import { createKeyFiles, ignoreSecrets, keyFileOf, writeSecret } from './key-fil
 import { integerParser } from './numbers.ts'
 import { isIP, isIPv6 } from 'node:net'
 import { isLoopback, parseHostEndpoint, PORT_MAX, transportOf } from '../common/model/endpoint.ts'
-import { programName, quoted } from './invocation.ts'
+import { portablePath, programName, quoted, quotedForSsh } from './invocation.ts'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { ConfigInput, ListConfig, MemberConfig } from '../node/config/config-input.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -141,7 +141,7 @@ export function initCommand(): Command {
         options.shared !== true &&
         command.getOptionValueSource('dir') === 'default'
       await init(
-        path,
+        portablePath(path),
         isBesideConfig ? { ...options, dir: join(dirname(path), options.dir) } : options,
       )
     })
@@ -198,7 +198,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
       ? former.peers.some(({ publicKey }) => publicKey !== undefined)
       : !isTls && secretFile === undefined && (options.keys === true || !isLocal)
   if (options.keys === true && !hasKeys) {
-    const advice = `leave out --keys, or first run keygen --cluster ${path} --write`
+    const advice = `leave out --keys, or first run keygen --cluster ${quoted(path)} --write`
     throw new CommandError(`${path} lists no public keys, so new nodes cannot have any: ${advice}`)
   }
   const write = (publicKeys?: ReadonlyMap<Pid, string>): Promise<void> => {
@@ -229,7 +229,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
   else
     for (const line of summary(path, nodes, next, isLocal, isPlain)) console.log(escapeText(line))
   if (isPlain && !decoded.insecure && exposedNodes(decoded).length > 0) {
-    const advice = `give them all a cluster secret, or run keygen --cluster ${path} --write`
+    const advice = `give them all a cluster secret, or run keygen --cluster ${quoted(path)} --write`
     console.error(escapeText(`Warning: the nodes cannot start without keys: ${advice}`))
   }
   if (!json && isPlain && options.hosts !== undefined && options.add !== true) {
@@ -241,7 +241,7 @@ async function init(path: string, options: InitOptions): Promise<void> {
     return
   }
   const keys = CLIENT_PIDS.map((pid) =>
-    isTls ? join(dir, `node-${pid}.*`) : keyFileOf(dir, pid),
+    isTls ? portablePath(join(dir, `node-${pid}.*`)) : keyFileOf(dir, pid),
   ).join(' and ')
   console.log(
     `\n${escapeText(`To run the store commands on ${hosts[0]}, copy ${keys} there too.`)}`,
@@ -288,7 +288,7 @@ function secretFileOf(
   { tls, peers }: ListConfig,
   { shared = false, add = false, dir }: InitOptions,
 ): string | undefined {
-  const file = join(dir, SECRET_FILE)
+  const file = portablePath(join(dir, SECRET_FILE))
   if (!add) return shared ? file : undefined
   const hasOwnKeys = tls !== undefined || peers.some(({ publicKey }) => publicKey !== undefined)
   if (!hasOwnKeys && existsSync(file)) return file
@@ -405,7 +405,7 @@ function remote(path: string, node: NewNode): readonly string[] {
   const up = [basename(path), String(pid), ...key.map((word) => basename(word))]
   return [
     `scp ${[path, ...key.slice(1), `${target}:`].map(quoted).join(' ')}`,
-    `ssh -t ${quoted(host)} npx rx-cluster up ${up.map(quoted).join(' ')}`,
+    `ssh -t ${quoted(host)} npx rx-cluster up ${up.map(quotedForSsh).join(' ')}`,
   ]
 }
 
@@ -415,13 +415,13 @@ function remoteWithTls(path: string, node: NewNode, { tls }: ListConfig): readon
   const target = isIPv6(host) ? `[${host}]` : host
   const start = [
     `scp ${quoted(path)} ${quoted(`${target}:`)}`,
-    `ssh -t ${quoted(host)} npx rx-cluster up ${quoted(basename(path))} ${pid}`,
+    `ssh -t ${quoted(host)} npx rx-cluster up ${quotedForSsh(basename(path))} ${pid}`,
   ]
   if (certFile === undefined) return start
   const folder = dirname(tls?.caFile ?? '')
   const files = [certificateFilesIn(dirname(certFile)).caFile, certFile, keyFile].map(quoted)
   return [
-    `ssh ${quoted(host)} mkdir -p ${quoted(quoted(folder))}`,
+    `ssh ${quoted(host)} mkdir -p ${quotedForSsh(folder)}`,
     `scp ${files.join(' ')} ${quoted(`${target}:${folder}/`)}`,
     ...start,
   ]

@@ -5,6 +5,7 @@ import type { Pid } from '../common/model/pid.ts'
 import { formatKey } from '../common/keys/key-text.ts'
 import { generateKeyPair } from '../common/keys/x25519.ts'
 import { join } from 'node:path'
+import { portablePath } from './invocation.ts'
 
 const SECRET_MODE = 0o600
 const DIRECTORY_MODE = 0o700
@@ -13,7 +14,7 @@ const GITIGNORE = '/node-*.key\n/ca.key\n/ca.old.key\n/cluster.secret\n'
 
 /** Returns the path of the secret key of a node in a directory. */
 export function keyFileOf(directory: string, pid: Pid): string {
-  return join(directory, `node-${pid}.key`)
+  return portablePath(join(directory, `node-${pid}.key`))
 }
 
 /** Writes a secret that only its user can read. Overwrites no file. */

@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdtemp, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { whenReleased } from '../common/files/windows.ts'
 import { isIssuer } from '../common/keys/chain-problems.ts'
 import { readCertificates } from '../common/keys/read-credentials.ts'
 import { createCertificate, issuerIn, orderOfCa, signerOf } from './certificate-files.ts'
@@ -23,10 +24,10 @@ export async function addCa(directory: string): Promise<void> {
     await createCertificate(orderOfCa(created))
     // In this order, every key has its certificate wherever the command is interrupted.
     await replaceFile(certFile, [...trusted, await readFile(created.certFile, 'utf8')].join('\n'))
-    if (existsSync(keyFile)) await rename(keyFile, oldKeyFile)
-    await rename(created.keyFile, keyFile)
+    if (existsSync(keyFile)) await whenReleased(() => rename(keyFile, oldKeyFile))
+    await whenReleased(() => rename(created.keyFile, keyFile))
   } finally {
-    await rm(scratch, { recursive: true, force: true })
+    await whenReleased(() => rm(scratch, { recursive: true, force: true }))
   }
 }
 
@@ -43,7 +44,7 @@ export async function dropOldCas(
     throw new CommandError(`${certFile} was signed by an old CA: renew the certificates first`)
   }
   await replaceFile(issuer.certFile, String(signer))
-  await rm(oldKeyIn(directory), { force: true })
+  await whenReleased(() => rm(oldKeyIn(directory), { force: true }))
 }
 
 function oldKeyIn(directory: string): string {

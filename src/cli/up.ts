@@ -11,6 +11,7 @@ import { access } from 'node:fs/promises'
 import { createNode } from '../node/create-node.ts'
 import { internalsOf } from '../node/node-internals.ts'
 import { dirname } from 'node:path'
+import { mkdirCommand } from './invocation.ts'
 import {
   type DiscoveryOptions,
   DISCOVERY_HELP,
@@ -150,7 +151,7 @@ async function up(
 /** Fails at the start, because a recording that cannot be written at the end is lost. */
 async function requireDirectory(directory: string): Promise<void> {
   await access(directory).catch(() => {
-    const advice = `create it first (mkdir -p ${directory})`
+    const advice = `create it first (${mkdirCommand(directory)})`
     throw new CommandError(`cannot record: there is no directory ${directory}; ${advice}`)
   })
 }

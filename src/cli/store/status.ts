@@ -6,7 +6,7 @@ import { type StoreOptions, useNode } from './connection.ts'
 import { type Survey, type Surveyed, surveyUntil } from './survey.ts'
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
-import { programName, quoted } from '../invocation.ts'
+import { portablePath, programName, quoted, quotedPath } from '../invocation.ts'
 import { duration } from '../../problems/format.ts'
 import { worded } from '../../problems/find-problems.ts'
 import { wordTally } from '../../problems/wording/tallies.ts'
@@ -96,9 +96,10 @@ function commandsFor(
   config: string,
   { group, as, key, secret, insecure }: StoreOptions,
 ): CommandOf {
-  const flags = Object.entries({ group: group === 'store' ? undefined : group, as, key, secret })
+  const files = { key: key && portablePath(key), secret: secret && portablePath(secret) }
+  const flags = Object.entries({ group: group === 'store' ? undefined : group, as, ...files })
     .flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, quoted(`${value}`)]))
     .concat(insecure === true ? ['--insecure'] : [])
   return (action, pid) =>
-    [programName(), 'store member', action, quoted(config), pid, ...flags].join(' ')
+    [programName(), 'store member', action, quotedPath(config), pid, ...flags].join(' ')
 }
