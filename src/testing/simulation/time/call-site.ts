@@ -2,7 +2,7 @@
 import { CLOSE_PROMISE } from '../../../common/base/promise-of.ts'
 import { LIBRARY_FOLDER } from '../../library-folder.ts'
 import { describeValue } from '../../../common/base/describe-value.ts'
-import { isNativeError } from 'node:util/types'
+import { isError } from '../../../common/base/built-ins.ts'
 import { fileURLToPath } from 'node:url'
 
 const FRAMES_MAX = 40
@@ -11,12 +11,13 @@ const SITE_FRAMES = 2
 
 /**
  * The folder of this library, whose own calls are allowed, as stacks show it. In a bundle, its
- * files are those of the user, and only the promise of `close()` needs to be recognised.
+ * files are those of the user, and only the promise of `close()` needs to be recognised. On
+ * Windows, Node.js shows a path with backslashes, and Vitest shows it with slashes.
  */
 const OWN = [
   CLOSE_PROMISE,
   ...(LIBRARY_FOLDER === undefined ? [] : [LIBRARY_FOLDER, fileURLToPath(LIBRARY_FOLDER)]),
-]
+].map(withSlashes)
 
 /** A function whose frame, and those that it called, are left out of a stack. */
 export type Below = (...args: never[]) => unknown
@@ -40,18 +41,18 @@ export function callSiteOf(called: Below): string {
 
 /** Returns the innermost line outside Node.js, its builtins and RxJS; undefined without one. */
 export function userLine(lines: readonly string[]): string | undefined {
-  return lines.find((line) => !isNode(line) && !line.includes('/rxjs/'))?.trim()
+  return lines.find((line) => !isNode(line) && !withSlashes(line).includes('/rxjs/'))?.trim()
 }
 
 /** Returns a thrown value as text, with the file and line of the application that created it. */
 export function describeThrown(thrown: unknown): string {
-  if (!isNativeError(thrown)) return describeValue(thrown)
+  if (!isError(thrown)) return describeValue(thrown)
   return `${thrown.name}: ${thrown.message}${placeOf(thrown)}`
 }
 
 /** Returns ` (file.js:12)` for the line of the application that created an error, if it has one. */
 export function placeOf(thrown: unknown): string {
-  return isNativeError(thrown) ? placeIn(thrown.stack ?? '') : ''
+  return isError(thrown) ? placeIn(thrown.stack ?? '') : ''
 }
 
 /** Returns ` (file.js:12)` for the innermost line of the application in a stack, if it has one. */
@@ -66,7 +67,12 @@ export function placeIn(stack: string): string {
 
 /** Whether a line of a stack is in this library. */
 export function isOwn(line: string): boolean {
-  return OWN.some((folder) => line.includes(folder))
+  const text = withSlashes(line)
+  return OWN.some((folder) => text.includes(folder))
+}
+
+function withSlashes(text: string): string {
+  return text.replaceAll('\\', '/')
 }
 
 /** Whether a line of a stack is in Node.js, or in a builtin of the language. */
