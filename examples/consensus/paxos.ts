@@ -13,6 +13,7 @@ import {
 import * as rx from 'rxjs'
 
 const TIMEOUT_MS = 300
+const TIMEOUT_MS_MAX = 5_000
 
 const Vote = t.type({ ballot: t.number, value: t.string })
 const Message = t.union([
@@ -61,6 +62,9 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
   )
 
   // The proposer goes through two phases, and starts again with a higher ballot if one times out.
+  // Each attempt waits longer than the last, so that slow disks get their time.
+
+  let attempts = 0
 
   /** Asks all nodes, and emits the answers of a majority. */
   function ask(question: Message, answerType: Message['type']) {
@@ -68,7 +72,7 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
     return all.inbox.pipe(
       rx.filter(({ msg }) => msg.type === answerType && msg.ballot === question.ballot),
       majority(all.peers),
-      rx.timeout(TIMEOUT_MS),
+      rx.timeout(Math.min(TIMEOUT_MS * attempts, TIMEOUT_MS_MAX)),
       rx.map(({ answers }) => answers.map(({ msg }) => msg)),
     )
   }
@@ -80,6 +84,7 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
   }
 
   function attempt(ballot: number, ownValue: string) {
+    attempts++
     return ask({ type: 'prepare', ballot }, 'promise').pipe(
       rx.map((promises) => latestVote(promises)?.value ?? ownValue),
       rx.switchMap((value) => accept(ballot, value)),
@@ -87,6 +92,7 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
   }
 
   function propose(value: string) {
+    attempts = 0
     const nextRound = rx.defer(() => save({ round: state.value.round + 1 }))
     return nextRound.pipe(
       // A ballot ends in the pid, so no two proposers have the same one.

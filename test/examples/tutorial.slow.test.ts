@@ -43,6 +43,21 @@ it('the consensus tutorial prints what it shows', { timeout: 240_000 }, async ()
   )
   expect(run('late.mjs').trim().split('\n').toSorted(), 'a late node chooses within 5 s').toEqual(['1', '2'])
 
+  save(
+    'slow.mjs',
+    `import { simulate } from 'rx-cluster/testing'
+    import { of } from 'rxjs'
+    import { paxos } from './paxos.mjs'
+    for (const syncMs of [100, 160, 300]) {
+      const network = \`(\${[1, 2, 3].map((pid) => \`disk \${pid} slow \${syncMs}ms\`).join('; ')})\`
+      simulate({ peers: 3, network, protocol: (node, local) => paxos(node, local, of({ name: node.pid })) }, (world) => {
+        world.trace.subscribe(({ type, pid }) => type === 'output' && console.log(pid))
+        world.run(60_000)
+      })
+    }`,
+  )
+  expect(run('slow.mjs').trim().split('\n').toSorted().join(''), 'all choose on slow disks').toBe('111222333')
+
   const chosen = async (...wishes: (string | undefined)[]) => {
     const started = wishes.map((wish, at) => startNode(['main.mjs', `${at + 1}`, ...(wish ? [wish] : [])], { cwd }))
     const lines = await Promise.all(started.map(async (one) => `${await one.nextLine()}\n`))
