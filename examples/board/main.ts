@@ -43,7 +43,8 @@ if (cluster.isWorker) {
   await import('./server.ts')
 } else {
   for (let count = 0; count < INSTANCES; count++) await start()
-  console.log(`Open http://127.0.0.1:${process.env['PORT'] ?? 8080} in several tabs.`)
+  const port = process.argv[2] ?? process.env['PORT'] ?? 8080
+  console.log(`Open http://127.0.0.1:${port} in several tabs.`)
   console.log('Enter r for a rolling restart, k to kill an instance, or q to quit.')
   for await (const line of createInterface({ input: process.stdin })) {
     if (line === 'r') await restartAll()

@@ -67,7 +67,7 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
 const server = createServer((request, response) => {
   answer(request, response).catch((error: Error) => response.writeHead(400).end(error.message))
 })
-server.listen(Number(process.env['PORT'] ?? 8080), '127.0.0.1')
+server.listen(Number(process.argv[2] ?? process.env['PORT'] ?? 8080), '127.0.0.1')
 
 process.once('SIGTERM', async () => {
   server.close().closeAllConnections()

@@ -54,6 +54,27 @@ it.each(PAGES)('the code of $path is formatted like the source', async ({ path, 
   }
 })
 
+/** What sh, cmd.exe and PowerShell 7 do not all run alike. */
+const NOT_PORTABLE = {
+  'a glob': /\*/,
+  'a comment': /(^|\s)#/,
+  'a variable': /(^|&& )\w+=|[$%]/,
+  'single quotes': /^[^"]*("[^"]*"[^"]*)*'[^"]*$/,
+  'a program that not every system has': /(^|&& )(?!(node|npm|npx|scp|cd|mkdir) )/,
+  'an option or a slash after mkdir': /mkdir \S*[/-]/,
+}
+
+it.each(PAGES.filter(({ path }) => !path.includes('how-to')))('the commands of $path work in every shell', ({ text }) => {
+  const fenced = fencesOf(text).flatMap(({ info, body }) => (info === 'sh' ? body.split('\n') : []))
+  const prose = text.replaceAll(/^```[^]*?^```/gm, '')
+  const inline = prose.match(/(?<=`)(?:\w+=\S+ )?(?:node|npm|npx|cp|kill|rm|mkdir) [^`\n]+(?=`)/g) ?? []
+  const problems = [...fenced, ...inline].flatMap((line) =>
+    Object.entries(NOT_PORTABLE).flatMap(([problem, pattern]) => (pattern.test(line) ? `${line}: ${problem}` : [])),
+  )
+  expect(fenced).not.toEqual([])
+  expect(problems).toEqual([])
+})
+
 it.each([
   ['README.md', 'a replicated log in', ['raft.ts']],
   ['docs/tutorial/raft-as-streams.md', 'read Raft in', ['raft.ts']],
@@ -64,4 +85,8 @@ it.each([
   const stated = Number(new RegExp(`${words} about (\\d+) lines`).exec(prose)?.[1])
   const real = files.flatMap((file) => read(`examples/${file}`).trimEnd().split('\n')).length
   expect(Math.abs(stated - real), `${stated} stated, ${real} real`).toBeLessThan(real / 10)
+})
+
+it('the README installs the tarball of this version', () => {
+  expect(read('README.md')).toContain(`/rx-cluster-${JSON.parse(read('package.json')).version}.tgz `)
 })
