@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { readOptions } from '../harness/options.js'
+import { EXIT_SKIPPED } from './steps.js'
 
 const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
 const checks = Object.keys(scripts).filter((name) => /^check:(?!release$)/.test(name))
@@ -12,7 +13,7 @@ const COMMANDS = [...scripts['test:full'].split(' && '), ...checks.map((name) =>
 const USAGE = `Usage: npm run check:release
 
 Runs these commands, and goes on after a failure. They need the package registry and the git
-history, but no root.
+history. A check that needs more, such as Wine or root, is reported as skipped without it.
 
 ${COMMANDS.map((command) => `  ${command}`).join('\n')}
 
@@ -21,14 +22,19 @@ Exit code 1 when one of them fails.`
 const { json } = readOptions(USAGE, {}).values
 /** @type {string[]} */
 const failed = []
+/** @type {string[]} */
+const skipped = []
 for (const command of COMMANDS) {
   console.error(`\n$ ${command}`)
-  if (spawnSync(command, { shell: true, stdio: [0, json ? 2 : 1, 2] }).status !== 0) failed.push(command)
+  const { status } = spawnSync(command, { shell: true, stdio: [0, json ? 2 : 1, 2] })
+  if (status === EXIT_SKIPPED) skipped.push(command)
+  else if (status !== 0) failed.push(command)
 }
-const passed = COMMANDS.length - failed.length
-if (json) console.log(JSON.stringify({ check: 'check:release', passed, failed: failed.length, rerun: failed }))
+const passed = COMMANDS.length - failed.length - skipped.length
+if (json) console.log(JSON.stringify({ check: 'check:release', passed, failed: failed.length, skipped, rerun: failed }))
 else {
-  console.log(`\ncheck:release: ${passed} passed, ${failed.length} failed`)
+  console.log(`\ncheck:release: ${passed} passed, ${failed.length} failed${skipped.length > 0 ? `, ${skipped.length} skipped` : ''}`)
+  for (const command of skipped) console.log(`Skipped: ${command}`)
   if (failed.length > 0) console.log(['To run the failed steps again:', ...failed].join('\n  '))
 }
 process.exitCode = failed.length === 0 ? 0 : 1

@@ -8,6 +8,9 @@ import { tempFolder } from '../harness/temp-folder.js'
 /** The option that `runCheck` takes as `keep`. */
 export const KEEP = { default: false, about: 'keep the temporary folder' }
 
+/** The exit code of a check that cannot run on this machine, as in Automake. */
+export const EXIT_SKIPPED = 77
+
 const SIGNALS = { SIGINT: 130, SIGTERM: 143, SIGHUP: 129 }
 
 /**

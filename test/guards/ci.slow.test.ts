@@ -49,3 +49,10 @@ it('check:release goes on after a failure, and ends with the failed commands', (
   const { status, lines } = runIn({ 'package.json': JSON.stringify({ scripts }) }, process.execPath, join(ROOT, 'checks/release.js'))
   expect([status, lines.at(-4), ...lines.slice(-2)]).toEqual([1, 'check:release: 2 passed, 2 failed', '  npm test', '  npm run -s check:a'])
 })
+
+it('check:windows names what it lacks, and check:release reports it as skipped', () => {
+  const scripts = { 'test:full': 'true', 'check:windows': `PATH=/nowhere "${process.execPath}" "${join(ROOT, 'checks/windows.js')}"` }
+  const { status, lines } = runIn({ 'package.json': JSON.stringify({ scripts }) }, process.execPath, join(ROOT, 'checks/release.js'))
+  expect(lines).toContainEqual(expect.stringMatching(/^check:windows: skipped, because it needs .*(micromamba|Linux)/))
+  expect([status, ...lines.slice(-2)]).toEqual([0, 'check:release: 1 passed, 0 failed, 1 skipped', 'Skipped: npm run -s check:windows'])
+})
