@@ -1,4 +1,5 @@
 /** The two formats of `rx-cluster up`: plain lines for users, JSON lines for programs. */
+import { IS_WINDOWS } from '../../common/files/windows.ts'
 import { contentFromJson, contentToJson, headersText } from '../../common/codec/json-envelope.ts'
 import { paintLines } from '../colors.ts'
 import { jsonText, toJson } from '../../common/codec/json-message.ts'
@@ -53,7 +54,7 @@ export const PLAIN: LineFormat = {
   },
   ready: (pid, endpoint, stay) =>
     `* node ${pid} is listening at ${endpoint}\n* each line is sent to all peers, but ` +
-    `"@2 hello" goes only to node 2; ${stay ? '^C or SIGTERM' : '^D'} exits`,
+    `"@2 hello" goes only to node 2; ${exitKeys(stay)} exits`,
   metrics: (url) => `* metrics are served at ${url}`,
   envelope: ({ pid, msg, error, headers }) => {
     const texts = escapeText(headersText(headers))
@@ -184,4 +185,9 @@ function onOneLine(text: string): string {
 /** Formats a message on one line. */
 function messageText(msg: unknown): string {
   return escapeText(typeof msg === 'string' ? msg : jsonText(msg))
+}
+
+function exitKeys(stay: boolean): string {
+  if (IS_WINDOWS) return '^C'
+  return stay ? '^C or SIGTERM' : '^D'
 }
