@@ -1,6 +1,7 @@
 // @ts-check
 /** Temporary folders. None outlives this process, or the test file that has created it. */
 import { mkdtempSync, rmSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 // At the exit, children must end before their folders are removed.
@@ -20,10 +21,17 @@ export function tempFolder() {
 /** Removes these temporary folders, or all. */
 export function removeFolders(/** @type {Iterable<string>} */ paths = folders) {
   for (const path of paths) {
-    // A folder that cannot be removed fails its own test file, and not every later one.
-    folders.delete(path)
     rmSync(path, { recursive: true, force: true, maxRetries: 5 })
+    folders.delete(path)
   }
+}
+
+/** Removes all temporary folders, while this process goes on to close files: Windows waits for that. */
+export async function removeFoldersWhenClosed() {
+  const paths = [...folders]
+  // A folder that cannot be removed fails its own test file, and not every later one.
+  folders.clear()
+  await Promise.all(paths.map((path) => rm(path, { recursive: true, force: true, maxRetries: 10 })))
 }
 
 /**

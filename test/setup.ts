@@ -1,6 +1,6 @@
 /** Runs before each test file. */
 import { afterAll, vi } from 'vitest'
-import { removeFolders } from '../harness/temp-folder.js'
+import { removeFoldersWhenClosed } from '../harness/temp-folder.js'
 import './cached-stacks.ts'
 
 // Only a file that simulates loads the simulator.
@@ -11,4 +11,4 @@ vi.mock('../src/testing/simulation/sim-world.ts', async (importOriginal) => {
   return original
 })
 
-afterAll(() => removeFolders())
+afterAll(() => removeFoldersWhenClosed())

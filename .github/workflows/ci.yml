@@ -30,13 +30,17 @@ jobs:
       - run: .ci/run
 
   quick:
-    name: npm test on Node.js ${{ matrix.node }}
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    name: npm test on Node.js ${{ matrix.node }}, ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
+        os: [ubuntu-24.04]
         node: [22, 24, 26]
+        include:
+          - { os: windows-latest, node: 22 }
+          - { os: macos-latest, node: 22 }
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5

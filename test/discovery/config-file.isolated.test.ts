@@ -19,6 +19,7 @@ import { configFile } from '../../src/discovery.ts'
 import { join } from 'node:path'
 import { observedBy } from '../../src/discovery/peer-source.ts'
 import { tempFolder } from '../../harness/temp-folder.js'
+import { IS_WINDOWS } from '../windows.ts'
 
 const content = (...pids: readonly number[]): string =>
   JSON.stringify({ peers: pids.map((pid) => ({ pid, endpoint: `tcp://127.0.0.1:${7000 + pid}` })) })
@@ -67,7 +68,8 @@ describe('a file is read again', () => {
     }
   })
 
-  it('when Kubernetes swaps the link to the directory of a ConfigMap', async () => {
+  it('when Kubernetes swaps the link to the directory of a ConfigMap', async ({ skip }) => {
+    skip(IS_WINDOWS, 'on Windows, symbolic links need a privilege')
     const versions = ['..2026_01', '..2026_02', '..2026_03']
     for (const [index, version] of versions.entries()) {
       await mkdir(join(folder, version))
@@ -84,7 +86,8 @@ describe('a file is read again', () => {
     }
   })
 
-  it('on SIGHUP, which does not end the process while it is watched', async () => {
+  it('on SIGHUP, which does not end the process while it is watched', async ({ skip }) => {
+    skip(IS_WINDOWS, 'Windows cannot send SIGHUP')
     const { has } = follow()
     await has('1')
     // A bind mount or a network file system sends no events: only the signal helps.

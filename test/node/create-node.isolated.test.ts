@@ -12,6 +12,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import type { ConfigInput } from '../../src/node/config/config-input.ts'
 import { createNode } from '../../src/node/create-node.ts'
 import { isClusterError } from '../../src/common/model/cluster-error.ts'
+import { IS_WINDOWS } from '../windows.ts'
 
 let directory: string
 beforeEach(() => void (directory = tempFolder()))
@@ -34,7 +35,7 @@ async function errorText(config: unknown, pid: unknown = 1): Promise<string> {
 
 describe('createNode', () => {
   it('takes a path, a file: URL and an object', async () => {
-    const config = configWith(`ipc://${directory}/1`)
+    const config = configWith('tcp://127.0.0.1:1', 'tcp://127.0.0.1:0')
     const path = join(directory, 'config.json')
     await writeFile(path, JSON.stringify({ $schema: './config.schema.json', ...config }))
     for (const source of [path, pathToFileURL(path), config]) {
@@ -89,7 +90,8 @@ describe('an address that cannot be bound', () => {
     },
   )
 
-  it('is in a directory that does not exist, which the error names', async () => {
+  it('is in a directory that does not exist, which the error names', async ({ skip }) => {
+    skip(IS_WINDOWS, 'ipc:// needs the sockets of Unix')
     const text = await errorText(configWith(`ipc://${directory}/none/1`))
     expect(text).toContain(`the directory ${directory}/none does not exist: create it first`)
   })

@@ -15,6 +15,7 @@ import { nodeConfig } from '../../src/node/config/node-config.ts'
 import { openConfigured } from '../../src/node/open-configured.ts'
 import { openNode } from '../../src/node/open-node.ts'
 import { tempFolder } from '../../harness/temp-folder.js'
+import { IS_WINDOWS } from '../windows.ts'
 
 const pairs = Array.from({ length: 5 }, generateKeyPair)
 const pairAt = (index: number): KeyPair => pairs[index] ?? generateKeyPair()
@@ -141,13 +142,19 @@ describe('createNode', () => {
     expect(await create({ secretKey: publicKey(1) })).toBe('KEY_IS_PUBLIC')
     expect(await create({ secretKey: 7 })).toBe('INVALID_ARGUMENT')
     expect(await create({ secretKeyFile: 7 })).toBe('INVALID_ARGUMENT')
+    vi.stubEnv('RX_CLUSTER_KEY_FILE', path)
+    vi.stubEnv('RX_CLUSTER_SECRET_FILE', path)
+    expect(await create({})).toBe('KEYS_CONFLICT')
+  })
+
+  it('refuses a file that others can read before anything is bound', async ({ skip }) => {
+    skip(IS_WINDOWS, 'Windows has no file modes')
+    const path = join(directory, 'key')
     await writeFile(path, secretKey(1), { mode: 0o600 })
     await chmod(path, 0o644)
     expect(await create({ secretKeyFile: path })).toBe('KEY_FILE_EXPOSED')
     vi.stubEnv('RX_CLUSTER_KEY_FILE', path)
     expect(await create({})).toBe('KEY_FILE_EXPOSED')
-    vi.stubEnv('RX_CLUSTER_SECRET_FILE', path)
-    expect(await create({})).toBe('KEYS_CONFLICT')
   })
 
   it('says for a secret instead of a config what is expected, without the secret', async () => {

@@ -11,6 +11,7 @@ import { tempFolder } from '../../harness/temp-folder.js'
 import { join } from 'node:path'
 import { fromPeer } from '../../src/operators/from-peer.ts'
 import { createNode } from '../../src/node/create-node.ts'
+import { IS_WINDOWS } from '../windows.ts'
 
 let real: Real
 afterEach(() => real?.close())
@@ -33,9 +34,10 @@ describe('over tcp and ipc', () => {
     ['tcp', async () => undefined],
     ['ipc', async () => `ipc://${join(tempFolder(), 'node')}`],
   ]
-  it.each(transports)(
+  it.for(transports)(
     '%s: 20,000 envelopes arrive in order, and a node closes after the last',
-    async (_, place) => {
+    async ([name, place], { skip }) => {
+      skip(IS_WINDOWS && name === 'ipc', 'ipc:// needs the sockets of Unix')
       real = new Real()
       const bind = await place()
       const one = await real.open(1, bind === undefined ? {} : { bind: `${bind}-1` })

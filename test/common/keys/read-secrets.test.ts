@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readSecrets } from '../../../src/common/keys/read-secrets.ts'
 import { tempFolder } from '../../../harness/temp-folder.js'
+import { IS_WINDOWS } from '../../windows.ts'
 
 const KEY = formatKey(generateKeyPair().secretKey)
 const SHARED = generateClusterSecret()
@@ -50,14 +51,15 @@ describe('a file with a secret', () => {
     })
   })
 
-  it.each([
+  it.for<[number, string]>([
     [0o644, 'read'],
     [0o604, 'read'],
     [0o602, 'change'],
     [0o660, 'change'],
     [0o620, 'change'],
     [0o777, 'read'],
-  ])('with the mode %o is refused', async (mode, verb) => {
+  ])('with the mode %o is refused', async ([mode, verb], { skip }) => {
+    skip(IS_WINDOWS, 'Windows has no file modes')
     const path = await fileWith(KEY, mode)
     const { code, message } = await errorOf({ secretKeyFile: path })
     expect(code).toBe('KEY_FILE_EXPOSED')
@@ -67,7 +69,8 @@ describe('a file with a secret', () => {
     expect((await errorOf({ clusterSecretFile: path })).code).toBe('KEY_FILE_EXPOSED')
   })
 
-  it('may be behind symbolic links, as in Kubernetes: the mode of the file counts', async () => {
+  it('may be behind symbolic links, as in Kubernetes: the mode of the file counts', async ({ skip }) => {
+    skip(IS_WINDOWS, 'Windows has no file modes')
     await mkdir(join(directory, '..2026'))
     await writeFile(join(directory, '..2026', 'key'), `${SHARED}\n`, { mode: 0o440 })
     await symlink('..2026', join(directory, '..data'))
@@ -144,12 +147,13 @@ describe('a file with a secret', () => {
     expect(error.cause).toMatchObject({ code: 'ENOENT' })
     const folder = await errorOf({ secretKeyFile: directory })
     expect(folder.message).toContain('it is not a regular file')
-    if (IS_ROOT) return
+    if (IS_ROOT || IS_WINDOWS) return
     const closed = await fileWith(KEY, 0o000)
     expect((await errorOf({ secretKeyFile: closed })).message).toContain('EACCES')
   })
 
-  it('that is a pipe without a writer does not block', async () => {
+  it('that is a pipe without a writer does not block', async ({ skip }) => {
+    skip(IS_WINDOWS, 'Windows has no pipes in folders')
     const path = join(directory, 'pipe')
     execFileSync('mkfifo', ['-m', '600', path])
     expect((await errorOf({ secretKeyFile: path })).message).toContain('not a regular file')

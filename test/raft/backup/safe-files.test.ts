@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { constants, tmpdir } from 'node:os'
 import { fileError, writeAtomically } from '../../../src/raft/backup/safe-files.ts'
+import { IS_WINDOWS } from '../../windows.ts'
 
 it('names the temporary directory if a backup for a pipe does not fit there', async () => {
   const full = Object.assign(new Error(), { syscall: 'write', code: 'ENOSPC' })
@@ -10,7 +11,8 @@ it('names the temporary directory if a backup for a pipe does not fit there', as
   )
 })
 
-it('names a used-up quota, for which Node.js 20 has no code', () => {
+it('names a used-up quota, for which Node.js 20 has no code', ({ skip }) => {
+  skip(IS_WINDOWS, 'Windows has no error number for a quota')
   const errno = -constants.errno.EDQUOT
   const code = `Unknown system error ${errno}`
   const error = Object.assign(new Error(code), { syscall: 'write', errno, code })

@@ -10,6 +10,7 @@ import {
 } from 'node:fs'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { join } from 'node:path'
+import { IS_WINDOWS } from '../../windows.ts'
 
 /** A text that stands once in a file, and what replaces it. The file is a path below `src`. */
 export type Edit = readonly [file: string, find: string, replacement: string]
@@ -32,9 +33,9 @@ export function editedCopy(
   mkdirSync(copy, { recursive: true })
   for (const folder of readdirSync(SOURCE)) {
     const [from, to] = [join(SOURCE, folder), join(copy, folder)]
-    // An edit through a link would change the real source.
+    // An edit through a link would change the real source. On Windows, links need a privilege.
     const isEdited = edits.some(([name]) => name.startsWith(`${folder}/`))
-    if (isEdited || folders.includes(folder)) cpSync(from, to, { recursive: true })
+    if (isEdited || IS_WINDOWS || folders.includes(folder)) cpSync(from, to, { recursive: true })
     else if (!existsSync(to)) symlinkSync(from, to)
   }
   for (const [name, find, replacement] of edits) {

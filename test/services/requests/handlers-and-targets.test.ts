@@ -4,6 +4,7 @@
  */
 import { tracingChannel } from 'node:diagnostics_channel'
 import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import * as t from 'io-ts'
 import { BehaviorSubject, EMPTY, NEVER, concat, of, throwError, timer } from 'rxjs'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -131,7 +132,7 @@ it('the manual has the same table', async () => {
   const lines = ROWS.map(({ text, byPid, others = 'the same' }) => `| ${text} | ${byPid} | ${others} |\n`)
   const table = /(?<=\| if the handler \|.*\n.*\n)(\|.*\n)*/
   expect(readFileSync(path, 'utf8')).toMatch(table)
-  await expect(readFileSync(path, 'utf8').replace(table, lines.join(''))).toMatchFileSnapshot(path.pathname)
+  await expect(readFileSync(path, 'utf8').replace(table, lines.join(''))).toMatchFileSnapshot(fileURLToPath(path))
 })
 
 describe('sources that go on after their reply by pid', () => {

@@ -1,6 +1,6 @@
 /** Guards the pictures in `docs/marbles`, or renders them: `npm run marbles -- --svg`. */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { PICTURES, pages, slugOf, marbleFiles } from './pictures.ts'
@@ -15,7 +15,7 @@ const expectedPages = pages()
 const existingPaths = (): readonly string[] =>
   readdirSync(`${ROOT}${PICTURES}`, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => `${entry.parentPath}/${entry.name}`.slice(ROOT.length).replaceAll('//', '/'))
+    .map((entry) => relative(ROOT, join(entry.parentPath, entry.name)).replaceAll(sep, '/'))
     .toSorted()
 
 if (RENDER) {

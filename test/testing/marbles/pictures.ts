@@ -51,7 +51,7 @@ These diagrams are generated from the [marble tests](../reference/marbles.md) by
 export function marbleFiles(): readonly string[] {
   return readdirSync(new URL('marbles/', ROOT), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.txt'))
-    .map((name) => `marbles/${name}`)
+    .map((name) => `marbles/${name.replaceAll('\\', '/')}`)
     .toSorted()
 }
 

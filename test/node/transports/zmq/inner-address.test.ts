@@ -4,12 +4,14 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, afterEach, expect, it, vi } from 'vitest'
 import { listenPrivately } from '../../../../src/node/transports/zmq/hardened/inner-address.ts'
+import { IS_WINDOWS } from '../../../windows.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'inner-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 afterEach(() => void vi.unstubAllEnvs())
 
-it('a relay listens in a folder that only its user can enter, and leaves nothing', async () => {
+it('a relay listens in a folder that only its user can enter, and leaves nothing', async ({ skip }) => {
+  skip(IS_WINDOWS, 'on Windows, a relay takes loopback TCP')
   vi.stubEnv('TMPDIR', folder)
   const server = createServer()
   const { endpoint, remove } = await listenPrivately(server)
