@@ -18,7 +18,7 @@ export function imposeWindowsRules(): void {
   replace('open', (path: string, given: number | 'r', ...rest: unknown[]) => {
     const done = rest.at(-1) as Done
     const flags = given === 'r' ? 0 : given
-    if (holders(path).some((one) => (one.flags | flags) & EXCLUSIVE)) return setImmediate(done, failure('EBUSY'))
+    if (holders(path).some((one) => (one.flags | flags) & EXCLUSIVE)) return void setImmediate(done, failure('EBUSY'))
     // On Linux, O_CREAT has the number of TEMPORARY. The library passes that for the names with a dot.
     const isTemporary = /\/\.[^/]*$/.test(path) && (flags & TEMPORARY) !== 0
     const unixFlags = isTemporary ? (flags & EXCLUSIVE ? fs.constants.O_CREAT : 0) : flags & ~EXCLUSIVE
