@@ -1,5 +1,5 @@
 /** A store converts nothing, although the messages of its clients do. */
-import { defer } from 'rxjs'
+import { type Observable, defer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { connectStore } from '../../../src/raft.ts'
 import { withGroup } from './simulated-group.ts'
@@ -14,7 +14,7 @@ it.each([
   withGroup({}, (group) => {
     const { revision } = group.call(pid, (store) => store.put(REPAIRED, 1))
     const store = group.stores.get(pid)!
-    const writes = [
+    const writes: (() => Observable<unknown>)[] = [
       () => store.put('b', new (class User { name = 'ann' })()),
       () => store.put('b', new URL('https://example.com/')),
       () => store.put('b', CUT),
@@ -25,7 +25,7 @@ it.each([
       () => store.lock(CUT, { ttlMs: 1_000 }),
     ]
     for (const write of writes)
-      expect(() => group.call<unknown>(pid, () => defer(write))).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }))
+      expect(() => group.call(pid, () => defer(write))).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }))
 
     const reads = [
       group.record(pid, () => store.get(CUT)),

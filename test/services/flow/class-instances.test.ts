@@ -98,7 +98,7 @@ describe('a refused publication', () => {
       (on, world) => {
         const warnings = warningsOf(world.node(1))
         const letters = on(1, (node) => node.deadLetters).values
-        const refused = [[AnyNews, new Set()], [Kept, 'x'.repeat(30_000)], [Wide, [new Map()]]] as const
+        const refused: [rx.TopicDefinition, unknown][] = [[AnyNews, new Set()], [Kept, 'x'.repeat(30_000)], [Wide, [new Map()]]]
         for (const [topic, value] of [...refused, ...refused]) {
           on(2, (node) => rx.listen(node, topic), 500)
           expect(world.as(1, (node) => rx.publishOne(node, topic, 'new', value))).toBeUndefined()
