@@ -15,6 +15,8 @@ import type { UpkeepHost } from './upkeep.ts'
 
 /** The pause before a follower is asked again doubles up to this, which a person hardly notices. */
 const PAUSE_MS_MAX = 100
+/** Several times what a subject costs both nodes, so that a long question leaves time to catch up. */
+const PAUSE_MS_PER_WAITER = 0.1
 /** Small beside the round trips in which a node learns of its followers. */
 const POLL_MS = 10
 
@@ -115,13 +117,18 @@ export class Sharing {
       if (entry.pid === pid) host.keep(entry)
     }
     const onEnded = (): void => {
-      let pauseMs = Infinity
+      let pauseMs = PAUSE_MS_MAX
+      let lacking = 0
       for (const waiter of waiters) {
         const entry = latest.get(waiter.subject)
         if (entry !== undefined && compareEntries(entry, waiter) >= 0) waiter.confirmed.add(pid)
-        else pauseMs = Math.min(pauseMs, (waiter.pauseMs *= 2), PAUSE_MS_MAX)
+        else {
+          lacking++
+          pauseMs = Math.min(pauseMs, (waiter.pauseMs *= 2))
+        }
       }
-      if (pauseMs === Infinity) this.#busy.delete(pid)
+      pauseMs += Math.floor(lacking * PAUSE_MS_PER_WAITER)
+      if (lacking === 0) this.#busy.delete(pid)
       else host.shared.after(host.life, pauseMs, () => this.#resume(pid))
       this.#checkSoon()
     }
