@@ -28,7 +28,7 @@ documents, known vulnerabilities, and that two fresh clones give the same bytes.
 empty projects and runs a node in each. The project "git" installs the latest commit instead; it
 and "tarball" also run a store in four processes, "tarball" on the oldest supported RxJS.
 The "nest" projects run the NestJS guide, its
-Jest set-up and test/nestjs. Needs the package registry.
+Jest set-up and test/nestjs on Nest 10, 11 and 12. Needs the package registry.
 
 Exit code 1 when a step fails.`
 

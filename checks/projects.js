@@ -175,6 +175,7 @@ export const PROJECTS = {
     ],
   },
   // All others lack its optional peer.
+  'nest-10': nestProject(10),
   'nest-11': nestProject(11),
   'nest-12': nestProject(12),
   opentelemetry: {

@@ -23,7 +23,6 @@ const COPIES = {
   'gateway.ts': 'src/gateway.ts',
   'store.spec.ts': 'src/store.spec.ts',
   '../../test/nestjs': 'esm/test/nestjs',
-  '../../test/refuse-warnings.ts': 'esm/test/refuse-warnings.ts',
   '../../test/warnings.ts': 'esm/test/warnings.ts',
   '../../harness': 'esm/harness',
 }
@@ -69,6 +68,10 @@ async function writeProject(cwd) {
   for (const [from, to] of Object.entries(COPIES)) {
     cpSync(new URL(from, import.meta.url), join(cwd, to), { recursive: true, filter })
   }
+  // The package does not export the function that ends the wait for unused calls.
+  const refusing = readFileSync(new URL('../../test/refuse-warnings.ts', import.meta.url), 'utf8')
+  const ofSource = /^import \{ (\w+) \} from '\.\.\/src\/.*$/gm
+  writeFileSync(join(cwd, 'esm/test/refuse-warnings.ts'), refusing.replace(ofSource, 'const $1 = () => {}'))
   const peerAt = (port, index) => ({ pid: index + 1, endpoint: `tcp://127.0.0.1:${port}` })
   const files = {
     'cluster.json': { peers: (await freePorts(2)).map(peerAt) },

@@ -31,7 +31,7 @@ import { defaultScheduler } from '../common/runtime/system.ts'
 import { CLUSTER_NODE } from './cluster-module.ts'
 import { PING, type Packet, SERVICE_RULES, callSetup, defineService } from './service.ts'
 
-const { node: A_NODE = A_STRING, ...SERVICE } = SERVICE_RULES
+const { node: A_NODE, ...SERVICE } = SERVICE_RULES
 const PING_OPTIONS = {
   required: SERVICE,
   optional: { timeoutMs: integerFrom({ min: 1, max: TIMER_MS_MAX }) },

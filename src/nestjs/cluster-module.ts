@@ -157,8 +157,7 @@ class ClusterDrainModule {}
  */
 function drainModule(nodeToken: InjectionToken): DynamicModule {
   const useFactory = (node: object, modules: ModulesContainer): OnModuleDestroy => {
-    // Nest destroys modules in the order of their distance from the root.
-    for (const one of modules.values()) if (one.metatype === ClusterDrainModule) one.distance = -1
+    orderShutdown(modules)
     return {
       onModuleDestroy: () => Promise.all([...usersOf(node).servers].map((one) => one.close())),
     }
@@ -166,5 +165,20 @@ function drainModule(nodeToken: InjectionToken): DynamicModule {
   return {
     module: ClusterDrainModule,
     providers: [{ provide: 'drain', inject: [nodeToken, ModulesContainer], useFactory }],
+  }
+}
+
+/**
+ * Makes Nest call the hooks of the drain module first, and those of `ClusterModule` last. From
+ * version 11 on, Nest begins at the smallest distance from the root, and gives global modules the
+ * largest. Nest 10 begins at the largest, and treats global modules like all others.
+ */
+function orderShutdown(modules: ModulesContainer): void {
+  const all = [...modules.values()]
+  const beginsAtRoot = all.some(({ distance }) => distance === Number.MAX_VALUE)
+  for (const one of all) {
+    if (one.metatype === ClusterDrainModule)
+      one.distance = beginsAtRoot ? -1 : Number.MAX_SAFE_INTEGER
+    if (one.metatype === ClusterModule && !beginsAtRoot) one.distance = -1
   }
 }

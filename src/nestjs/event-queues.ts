@@ -16,7 +16,7 @@ export interface ArrivedEvent {
   /** Runs the handler, and calls back when it has ended. */
   readonly run: (onEnded: () => void) => void
   /** Tells the sender that the event is taken. A fan-out event has no confirmation. */
-  readonly confirm?: () => void
+  readonly confirm?: (() => void) | undefined
 }
 
 /** An event whose handler has not started. */
@@ -31,6 +31,8 @@ interface Queue {
   bytes: number
   running: number
   isStarting: boolean
+  /** Called when one of its handlers has ended. */
+  readonly onEnded: () => void
 }
 
 /** One queue for each sender, as over TCP for each connection: a burst delays no other sender. */
@@ -47,11 +49,18 @@ export class EventQueues {
 
   /** @returns false if the event was dropped: the buffer is full, and its sender cannot wait */
   add(sender: string, event: ArrivedEvent): boolean {
-    const hasRoom = (this.#queues.get(sender)?.bytes ?? 0) < BUFFER_BYTES
-    if (!hasRoom && event.confirm === undefined) return false
-    this.#count(1)
-    this.#push({ ...event, sender, context: contextForOneRun() })
-    if (hasRoom) event.confirm?.()
+    const { text, call, run, confirm } = event
+    const queue = this.#queueOf(sender)
+    const hasRoom = queue.bytes < BUFFER_BYTES
+    if (!hasRoom && confirm === undefined) return false
+    if (queue.waiting.length === 0 && queue.running < this.#concurrency) {
+      queue.running++
+      run(queue.onEnded)
+    } else {
+      this.#count(1)
+      this.#push({ text, call, run, confirm, sender, context: contextForOneRun() })
+    }
+    if (hasRoom) confirm?.()
     return true
   }
 
@@ -60,9 +69,12 @@ export class EventQueues {
    *
    * @returns the event and what to call with its outcome; undefined if there is none
    */
-  lend(): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
+  lend(
+    mayLeave: (text: string) => boolean,
+  ): readonly [WaitingEvent, (isGone: boolean) => void] | undefined {
     for (const queue of this.#queues.values()) {
-      if (queue.waiting.at(0)?.confirm === undefined) continue
+      const next = queue.waiting.at(0)
+      if (next?.confirm === undefined || !mayLeave(next.text)) continue
       const event = this.#shift(queue)
       return [event, (isGone) => (isGone ? this.#drop(event) : this.#push(event))]
     }
@@ -82,13 +94,27 @@ export class EventQueues {
     this.#count(-1)
   }
 
+  #queueOf(sender: string): Queue {
+    const known = this.#queues.get(sender)
+    if (known !== undefined) return known
+    const onEnded = (): void => {
+      queue.running--
+      this.#startMore(sender, queue)
+    }
+    const queue: Queue = {
+      waiting: new RingQueue(),
+      bytes: 0,
+      running: 0,
+      isStarting: false,
+      onEnded,
+    }
+    this.#queues.set(sender, queue)
+    return queue
+  }
+
   #push(event: WaitingEvent): void {
     const { sender } = event
-    let queue = this.#queues.get(sender)
-    if (queue === undefined) {
-      queue = { waiting: new RingQueue(), bytes: 0, running: 0, isStarting: false }
-      this.#queues.set(sender, queue)
-    }
+    const queue = this.#queueOf(sender)
     queue.waiting.push(event)
     queue.bytes += event.text.length + EVENT_BYTES
     this.#startMore(sender, queue)
@@ -107,12 +133,7 @@ export class EventQueues {
     while (queue.running < this.#concurrency && queue.waiting.length > 0) {
       const { context, run, confirm } = this.#shift(queue)
       queue.running++
-      context.runInAsyncScope(() =>
-        run(() => {
-          queue.running--
-          this.#startMore(sender, queue)
-        }),
-      )
+      context.runInAsyncScope(() => run(queue.onEnded))
       confirm?.()
       this.#count(-1)
     }

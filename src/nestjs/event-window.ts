@@ -1,5 +1,6 @@
 /** Limits the events in flight, so that the end of a long burst does not time out while it waits. */
-import { Observable, type Subscriber, retry, throwError, timer } from 'rxjs'
+import type { Observable, Observer } from 'rxjs'
+import { promiseOf } from '../common/base/promise-of.ts'
 import { RingQueue } from '../common/base/ring-queue.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
@@ -10,63 +11,78 @@ import { defaultScheduler } from '../common/runtime/system.ts'
 const IN_FLIGHT_MAX = 2_048
 const PAUSE_MS = 100
 
-/** The instances are there, but full: the event has not arrived, and keeps waiting. */
-const whileOverloaded = retry({
-  delay: (error: unknown) =>
-    isClusterError(error, 'OVERLOADED')
-      ? timer(PAUSE_MS, defaultScheduler)
-      : throwError(() => error),
-})
+/** An event on its way. Each operator around its call would cost a further subscription. */
+interface Sending {
+  readonly call: Observable<unknown>
+  readonly meter: CallMeter
+  readonly sender: Pick<Observer<never>, 'complete' | 'error'>
+}
 
-/** Sends the events of one client in order. */
+/** Sends the events of one client to one service, in order. */
 export class EventWindow {
-  readonly #waiting = new RingQueue<
-    readonly [Observable<unknown>, Subscriber<never>, Context, CallMeter]
-  >()
+  readonly #waiting = new RingQueue<readonly [Sending, Context]>()
   #inFlight = 0
   #isSending = false
 
-  /** Subscribes to `event` in its turn, and ends as it does. An event cannot be withdrawn. */
-  send(event: Observable<unknown>, meter: CallMeter): Observable<never> {
-    return new Observable((subscriber) => {
-      meter.wait(1)
-      this.#waiting.push([event, subscriber, contextForOneRun(), meter])
-      this.#sendMore()
+  get isIdle(): boolean {
+    return this.#inFlight === 0
+  }
+
+  /** Subscribes to `call` in its turn, and ends as it does. An event cannot be withdrawn. */
+  send(call: Observable<unknown>, meter: CallMeter): Promise<void> {
+    return promiseOf({ subscribe: (sender) => this.#add({ call, meter, sender }) })
+  }
+
+  #add(event: Sending): void {
+    if (this.#waiting.length === 0 && this.#inFlight < IN_FLIGHT_MAX) return this.#start(event)
+    event.meter.wait(1)
+    // Its turn comes in the context of another event, with that one's trace.
+    this.#waiting.push([event, contextForOneRun()])
+  }
+
+  #start(event: Sending): void {
+    this.#inFlight++
+    this.#attempt(event)
+  }
+
+  #attempt(event: Sending): void {
+    event.call.subscribe({
+      complete: () => {
+        event.sender.complete()
+        this.#onEnded()
+      },
+      error: (error: unknown) => this.#onFailed(event, error),
     })
   }
 
-  #sendMore(): void {
+  #onFailed(event: Sending, error: unknown): void {
+    // The instances are there, but full: the event has not arrived, and keeps waiting.
+    if (isClusterError(error, 'OVERLOADED')) {
+      return void defaultScheduler.schedule(() => this.#attempt(event), PAUSE_MS)
+    }
+    event.sender.error(error)
+    // No instance takes events: without this, the backlog would grow for as long as that lasts.
+    if (isClusterError(error, 'NOT_SERVED')) {
+      for (const [{ meter, sender }] of this.#waiting.drain()) {
+        meter.wait(-1)
+        sender.error(error)
+      }
+    }
+    this.#onEnded()
+  }
+
+  #onEnded(): void {
+    this.#inFlight--
+    // An event that fails at once calls this again.
     if (this.#isSending) return
     this.#isSending = true
     while (this.#inFlight < IN_FLIGHT_MAX) {
       const next = this.#waiting.shift()
       if (next === undefined) break
-      // Its turn comes in the context of another event, with that one's trace.
-      const [event, subscriber, context, meter] = next
-      meter.wait(-1)
-      context.runInAsyncScope(() => this.#start(event, subscriber))
+      const [event, context] = next
+      event.meter.wait(-1)
+      context.runInAsyncScope(() => this.#start(event))
     }
     this.#isSending = false
-  }
-
-  #start(event: Observable<unknown>, subscriber: Subscriber<never>): void {
-    this.#inFlight++
-    const error = (cause: unknown): void => {
-      subscriber.error(cause)
-      // No instance takes events: without this, the backlog would grow for as long as that lasts.
-      if (isClusterError(cause, 'NOT_SERVED')) {
-        for (const [, waiting, , meter] of this.#waiting.drain()) {
-          meter.wait(-1)
-          waiting.error(cause)
-        }
-      }
-    }
-    event
-      .pipe(whileOverloaded)
-      .subscribe({ error, complete: () => subscriber.complete() })
-      .add(() => {
-        this.#inFlight--
-        this.#sendMore()
-      })
   }
 }

@@ -15,7 +15,8 @@ import {
 import { isClusterError } from '../common/model/cluster-error.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 import type { EventQueues } from './event-queues.ts'
-import type { Packet } from './service.ts'
+import type { RouteWatch } from './route-watch.ts'
+import { type Packet, parsePacket } from './service.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100
@@ -26,18 +27,20 @@ const PROBE = JSON.stringify({ pattern: 'rx-cluster/probe' } satisfies Packet)
  * Waits until another instance answers, and then sends it the events that still wait. Until then
  * none is given out, so the only instance of a service works through them itself.
  *
+ * @param mayLeave returns whether another instance could handle an event
  * @param send calls another instance
  * @param onFailed gets the error of an event that may or may not have arrived
  * @returns an Observable that keeps trying until it is unsubscribed
  */
 export function handOverEvents(
   queues: EventQueues,
+  mayLeave: (text: string) => boolean,
   send: (text: string) => Observable<unknown>,
   onFailed: (error: unknown) => void,
 ): Observable<never> {
   /** Emits if the next event may follow. */
   const one = new Observable<void>((subscriber) => {
-    const lent = queues.lend()
+    const lent = queues.lend(mayLeave)
     if (lent === undefined) return subscriber.complete()
     const [{ text, confirm }, settle] = lent
     let isRefused = false
@@ -60,4 +63,12 @@ export function handOverEvents(
   const attempt = concat(send(PROBE), all).pipe(onErrorResumeNextWith(), ignoreElements())
   const pause = (): Observable<unknown> => timer(PAUSE_MS, defaultScheduler)
   return defer(() => (queues.size.value === 0 ? EMPTY : attempt)).pipe(repeat({ delay: pause }))
+}
+
+/** During a deploy, an event that was routed by its pattern stays while an instance lacks that. */
+export function suitsAllInstances(watch: RouteWatch, service: string, text: string): boolean {
+  const { pattern, subject } = parsePacket(text) as Packet
+  if (subject === undefined) return true
+  watch.follow()
+  return watch.current !== undefined && watch.current.lacking(service, pattern) === undefined
 }

@@ -1,16 +1,26 @@
 /** What must finish before `ClusterModule` closes a node. */
+import type { Subscription } from 'rxjs'
+import { ChurnSet } from '../common/base/churn-map.ts'
+import { promiseOf } from '../common/base/promise-of.ts'
 
 interface NodeUsers {
   readonly servers: Set<{ close(): Promise<void> }>
-  /** Emitted events that are on their way. These promises never reject. */
-  readonly events: Set<Promise<unknown>>
+  /** Emitted events that are on their way. Each subscription ends with its event. */
+  readonly events: ChurnSet<Subscription>
 }
 
 const users = new WeakMap<object, NodeUsers>()
 
 /** Servers and clients are created outside the injector, so they register here. */
 export function usersOf(node: object): NodeUsers {
-  const found = users.get(node) ?? { servers: new Set(), events: new Set() }
+  const found = users.get(node) ?? { servers: new Set(), events: new ChurnSet() }
   users.set(node, found)
   return found
+}
+
+/** Resolves once the events that are on their way now have ended. */
+export async function whenSent(events: Iterable<Subscription>): Promise<void> {
+  const endOf = (event: Subscription): Promise<void> =>
+    promiseOf({ subscribe: ({ complete }) => event.add(complete) })
+  await Promise.all([...events].map(endOf))
 }

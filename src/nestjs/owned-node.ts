@@ -8,7 +8,7 @@ import { connectStore } from '../raft/store/client/connect-store.ts'
 import type { ClientOptions, Store } from '../raft/store/client/store.ts'
 import { openStore } from '../raft/store/server/open-store.ts'
 import { logToNest } from './log-to-nest.ts'
-import { usersOf } from './node-users.ts'
+import { usersOf, whenSent } from './node-users.ts'
 import { TestingCluster } from './testing-cluster.ts'
 
 type AnyStore = Pick<Store, 'close'>
@@ -53,7 +53,7 @@ export class OwnedNode {
     try {
       await this.store?.close()
     } finally {
-      await Promise.all(usersOf(this.node).events)
+      await whenSent(usersOf(this.node).events)
       await this.node.close()
       if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true })
     }

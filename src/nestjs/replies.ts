@@ -2,7 +2,7 @@
  * The replies to one call, in batches. A batch is a JSON array of `[value]`, or `[]` for undefined.
  * The last batch ends with `{}` or `{ err }`: exceptions travel as data, and so keep their fields.
  */
-import type { WritePacket } from '@nestjs/microservices'
+import { NatsRecord, type WritePacket } from '@nestjs/microservices'
 import type { Observer } from 'rxjs'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
@@ -26,12 +26,21 @@ export interface Results extends Observer<unknown> {
 export class ReplyWriter implements Results {
   readonly #batches: Observer<string>
   readonly #onUnwritable: (error: unknown) => void
+  readonly #unwrapsRecords: boolean
   #items = ''
   #endsWithUndefined = false
   #isScheduled = false
 
-  /** @param onUnwritable gets the error for a value that JSON cannot hold */
-  constructor(batches: Observer<string>, onUnwritable: (error: unknown) => void) {
+  /**
+   * @param onUnwritable gets the error for a value that JSON cannot hold
+   * @param unwrapsRecords whether a `NatsRecord` stands for its data, as on NATS
+   */
+  constructor(
+    batches: Observer<string>,
+    onUnwritable: (error: unknown) => void,
+    unwrapsRecords: boolean,
+  ) {
+    this.#unwrapsRecords = unwrapsRecords
     this.#batches = batches
     this.#onUnwritable = onUnwritable
   }
@@ -62,7 +71,8 @@ export class ReplyWriter implements Results {
   }
 
   #add(value: unknown): void {
-    const json = this.#stringify(value)
+    const isRecord = this.#unwrapsRecords && value instanceof NatsRecord
+    const json = this.#stringify(isRecord ? value.data : value)
     if (this.#items.length + json.length > BATCH_LENGTH) this.#flush()
     this.#items += `[${json}],`
     this.#endsWithUndefined = json === ''

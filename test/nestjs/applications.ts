@@ -1,7 +1,12 @@
 /** `check:package` also runs this folder against the packed package, so nothing imports `src`. */
 import { Module, type ModuleMetadata } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
+import { ClientProxy } from '@nestjs/microservices'
+import type { ClusterNode } from 'rx-cluster'
+import { CLUSTER_NODE, ClusterServer } from 'rx-cluster/nestjs'
 import { type Observable, lastValueFrom, materialize, map, toArray } from 'rxjs'
+
+export const IS_NEST_10 = !Object.hasOwn(ClientProxy.prototype, 'status')
 
 export const logged: string[] = []
 /** What the node logs depends on the machine: a busy one stalls. */
@@ -20,6 +25,16 @@ export async function start(metadata: ModuleMetadata, options: object) {
   const app = await NestFactory.createMicroservice(moduleOf(metadata), { ...QUIET, ...options })
   await app.listen()
   return app
+}
+
+/** Serves on the node of `ClusterModule`. Nest 10 ignores `useFactory`, so it gets a hybrid application. */
+export async function startService(metadata: ModuleMetadata, service: string) {
+  const useFactory = (node: ClusterNode) => ({ strategy: new ClusterServer({ node, service }) })
+  if (!IS_NEST_10) return start(metadata, { inject: [CLUSTER_NODE], useFactory })
+  const app = await NestFactory.create(moduleOf(metadata), QUIET)
+  app.connectMicroservice(useFactory(app.get(CLUSTER_NODE)))
+  await app.init()
+  return app.startAllMicroservices()
 }
 
 /** The values, and then `'complete'` or `{ error }`. */

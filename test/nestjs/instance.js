@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Controller } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
-import { MessagePattern } from '@nestjs/microservices'
+import { ClientProxy, MessagePattern } from '@nestjs/microservices'
 import { CLUSTER_NODE, ClusterModule, ClusterServer } from 'rx-cluster/nestjs'
 import { NEVER, startWith } from 'rxjs'
 
@@ -31,15 +31,19 @@ for (const name of ['work', 'hold']) {
 }
 
 const imports = [ClusterModule.forRoot({ config, pid })]
-const app = await NestFactory.createMicroservice(
-  // oxlint-disable-next-line typescript/no-extraneous-class
-  { module: class App {}, imports, controllers: [Work] },
-  {
-    logger: { log() {}, error: console.error, warn: warnUnlessOfLinks },
-    inject: [CLUSTER_NODE],
-    useFactory: (node) => ({ strategy: new ClusterServer({ node, service: 'work' }) }),
-  },
-)
+// oxlint-disable-next-line typescript/no-extraneous-class
+const module = { module: class App {}, imports, controllers: [Work] }
+const logger = { log() {}, error: console.error, warn: warnUnlessOfLinks }
+const useFactory = (node) => ({ strategy: new ClusterServer({ node, service: 'work' }) })
+// Nest 10 ignores `useFactory`.
+const isHybrid = !Object.hasOwn(ClientProxy.prototype, 'status')
+const app = isHybrid
+  ? await NestFactory.create(module, { logger })
+  : await NestFactory.createMicroservice(module, { logger, inject: [CLUSTER_NODE], useFactory })
 app.enableShutdownHooks()
 process.on('disconnect', () => process.exit(1))
-await app.listen()
+if (isHybrid) {
+  app.connectMicroservice(useFactory(app.get(CLUSTER_NODE)))
+  await app.init()
+  await app.startAllMicroservices()
+} else await app.listen()

@@ -7,12 +7,11 @@ import {
   CLUSTER_STORE,
   ClusterClient,
   ClusterModule,
-  ClusterServer,
 } from 'rx-cluster/nestjs'
 import type { Store } from 'rx-cluster/raft'
 import { firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
-import { QUIET, loggedByNodes, moduleOf, start } from './applications.ts'
+import { QUIET, loggedByNodes, moduleOf, startService } from './applications.ts'
 import '../refuse-warnings.ts'
 
 async function serve(cluster: DynamicModule, answer: string) {
@@ -27,15 +26,7 @@ async function serve(cluster: DynamicModule, answer: string) {
     Object.getOwnPropertyDescriptor(Orders.prototype, 'list')!,
   )
   Controller()(Orders)
-  const app = await start(
-    { imports: [cluster], controllers: [Orders] },
-    {
-      inject: [CLUSTER_NODE],
-      useFactory: (node: ClusterNode) => ({
-        strategy: new ClusterServer({ node, service: 'orders' }),
-      }),
-    },
-  )
+  const app = await startService({ imports: [cluster], controllers: [Orders] }, 'orders')
   onTestFinished(() => app.close())
   return app
 }

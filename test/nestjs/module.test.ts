@@ -6,7 +6,7 @@ import { CLUSTER_NODE, CLUSTER_STORE, ClusterModule, ClusterServer } from 'rx-cl
 import type { Store } from 'rx-cluster/raft'
 import { firstValueFrom, timer } from 'rxjs'
 import { expect, it } from 'vitest'
-import { QUIET, moduleOf } from './applications.ts'
+import { IS_NEST_10, QUIET, moduleOf } from './applications.ts'
 
 const create = (metadata: ModuleMetadata) =>
   NestFactory.createApplicationContext(moduleOf(metadata), QUIET)
@@ -32,14 +32,19 @@ it('closes the servers, the application, the store and the node, in this order',
     }),
   })
   const useValue = { onModuleDestroy: step('destroy'), onApplicationShutdown: step('shutdown') }
-  const app = await create({ imports: [cluster], providers: [{ provide: 'database', useValue }] })
+  const providers = [{ provide: 'database', useValue }]
+  const nested = moduleOf({ imports: [moduleOf({ imports: [moduleOf({ providers })] })] })
+  const app = await create({ imports: [cluster, nested], providers })
   const node = app.get<ClusterNode>(CLUSTER_NODE)
   node.closing.subscribe(() => order.push('node'))
   const server = new ClusterServer({ node, service: 'a' })
-  server.status.subscribe((status) => order.push(status))
+  if (!IS_NEST_10) server.status.subscribe((status) => order.push(status))
+  const close = server.close.bind(server)
+  server.close = () => close().then(step('server'))
   await promisify(server.listen).call(server)
   await app.close()
-  expect(order).toEqual(['connected', 'disconnected', 'destroy', 'shutdown', 'store', 'node'])
+  const statuses = IS_NEST_10 ? [] : ['connected', 'disconnected']
+  expect(order).toEqual([...statuses, 'server', 'destroy', 'destroy', 'shutdown', 'shutdown', 'store', 'node'])
 })
 
 it('gives each testing application a store of its own', async () => {

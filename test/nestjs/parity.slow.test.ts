@@ -3,7 +3,7 @@ import {
   type CallHandler,
   Controller,
   type ExecutionContext,
-  type INestMicroservice,
+  type INestApplicationContext,
   Inject,
   Scope,
   UseFilters,
@@ -22,12 +22,12 @@ import {
   type TcpContext,
   Transport,
 } from '@nestjs/microservices'
-import type { AddressInfo, Server } from 'node:net'
 import type { ClusterNode } from 'rx-cluster'
-import { CLUSTER_NODE, ClusterClient, ClusterModule, ClusterServer } from 'rx-cluster/nestjs'
+import { CLUSTER_NODE, ClusterClient, ClusterModule } from 'rx-cluster/nestjs'
 import { EMPTY, concat, interval, map, of, take, throwError } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { outcomeOf, start } from './applications.ts'
+import { freePort } from '../../harness/ports.js'
+import { outcomeOf, start, startService } from './applications.ts'
 import '../refuse-warnings.ts'
 
 class Order {
@@ -168,20 +168,21 @@ const CASES: [string, unknown, unknown, unknown[]][] = [
   ['a request that JSON cannot hold', 'echo', 1n, [{ error: expect.any(TypeError) }]],
 ]
 
-describe.each(['TCP', 'rx-cluster'])('over %s', (transport) => {
-  let app: INestMicroservice
+describe.each(['TCP', 'rx-cluster', 'rx-cluster by pattern'])('over %s', (transport) => {
+  let app: INestApplicationContext
   let client: ClientTCP | ClusterClient
 
   beforeAll(async () => {
     const [controllers, host, service] = [[Orders, Scoped], '127.0.0.1', 'orders']
     if (transport === 'TCP') {
-      app = await start({ controllers }, { options: { host, port: 0 } })
-      client = new ClientTCP({ host, port: (app.unwrap<Server>().address() as AddressInfo).port })
+      const port = await freePort()
+      app = await start({ controllers }, { options: { host, port } })
+      client = new ClientTCP({ host, port })
     } else {
-      const useFactory = (node: ClusterNode) => ({ strategy: new ClusterServer({ node, service }) })
       const imports = [ClusterModule.forTesting()]
-      app = await start({ controllers, imports }, { inject: [CLUSTER_NODE], useFactory })
-      client = new ClusterClient({ node: app.unwrap(), service })
+      app = await startService({ controllers, imports }, service)
+      const node = app.get<ClusterNode>(CLUSTER_NODE)
+      client = new ClusterClient(transport === 'rx-cluster' ? { node, service } : { node })
     }
   })
   afterAll(async () => {
@@ -189,7 +190,11 @@ describe.each(['TCP', 'rx-cluster'])('over %s', (transport) => {
     await app.close()
   })
 
-  it.each(CASES)('%s', async (_, pattern, data, expected) => {
+  // As on a broker, an unknown pattern has no service that could answer, and keys are sorted.
+  const DIFFERENT = new Set(['an unknown pattern', 'a handler for Kafka', 'the context'])
+  const isAlike = ([title]: (typeof CASES)[number]) => !transport.endsWith('pattern') || !DIFFERENT.has(title)
+
+  it.each(CASES.filter(isAlike))('%s', async (_, pattern, data, expected) => {
     expect(await outcomeOf(client.send(pattern, data))).toEqual(expected)
   })
 

@@ -2,11 +2,12 @@ import { type ChildProcess, fork, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { Logger } from '@nestjs/common'
-import { createNode } from 'rx-cluster'
-import { ClusterClient } from 'rx-cluster/nestjs'
+import { createNode, synced } from 'rx-cluster'
+import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { firstValueFrom, tap } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
@@ -21,12 +22,13 @@ it('fails no call in a rolling restart, and only its own when an instance is kil
   const node = await createNode(config, 0)
   onTestFinished(() => node.close())
   const client = new ClusterClient({ node, service: 'work', timeoutMs: 60_000 })
-  const work = () => firstValueFrom(client.send('work', 0))
+  const byPattern = new ClusterClient({ node, timeoutMs: 60_000 })
+  const work = (caller = client) => firstValueFrom(caller.send('work', 0))
   const [answered, failures] = [new Set(), [] as unknown[]]
   const load = new AbortController()
-  const callers = Array.from({ length: 8 }, async () => {
+  const callers = Array.from({ length: 8 }, async (_, index) => {
     while (!load.signal.aborted && failures.length === 0) {
-      answered.add(await work().catch((error) => failures.push(error)))
+      answered.add(await work(index % 2 ? client : byPattern).catch((error) => failures.push(error)))
     }
   })
   const instances = new Map<number, ChildProcess>()
@@ -52,10 +54,26 @@ it('fails no call in a rolling restart, and only its own when an instance is kil
   const message = expect.stringContaining('became unreachable')
   expect(end).toMatchObject({ error: { code: 'PEER_DOWN', message } })
   const survivor = [...instances.values()].find(({ pid }) => pid !== killed)
-  expect(new Set(await Promise.all(Array.from({ length: 20 }, work)))).toEqual(
+  expect(new Set(await Promise.all(Array.from({ length: 20 }, () => work())))).toEqual(
     new Set([survivor?.pid]),
   )
 }, 180_000)
+
+it('routes the first event although a peer is silent', async () => {
+  const ports: number[] = await freePorts(2)
+  const silent = createServer((socket) => socket.resume().on('error', () => {})).listen(ports[1], '127.0.0.1')
+  onTestFinished(() => void silent.close())
+  await once(silent, 'listening')
+  const node = await createNode({ peers: ports.map((port, pid) => ({ pid, endpoint: `tcp://127.0.0.1:${port}` })) }, 0)
+  onTestFinished(() => node.close())
+  const [server, paid, onSynced] = [new ClusterServer({ node, service: 'a' }), vi.fn(), vi.fn()]
+  server.addHandler('paid', async () => paid(), true)
+  server.listen(() => {})
+  const syncing = synced(node).subscribe(onSynced)
+  await firstValueFrom(new ClusterClient({ node }).emit('paid', 0))
+  syncing.unsubscribe()
+  expect([paid.mock.calls.length, onSynced.mock.calls.length]).toEqual([1, 0])
+})
 
 it('names a missing Nest package, which other entry points do not need', () => {
   const manifest = createRequire(import.meta.url).resolve('rx-cluster/package.json')

@@ -29,7 +29,7 @@ import {
   timer,
 } from 'rxjs'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { QUIET, logged, outcomeOf } from './applications.ts'
+import { IS_NEST_10, QUIET, logged, outcomeOf } from './applications.ts'
 import '../refuse-warnings.ts'
 
 type Handlers = Record<string, (data: never, context: ClusterContext) => unknown>
@@ -301,7 +301,9 @@ it('cancels an Observable, and a handler whose promise is pending', async () => 
       return defer(async () => seen.push('subscribed'))
     },
   })
-  server.setOnProcessingEndHook(() => seen.push('ended'))
+  // Nest 10 has no setter for its hooks.
+  if (IS_NEST_10) Object.assign(server, { onProcessingEndHook: () => seen.push('ended') })
+  else server.setOnProcessingEndHook(() => seen.push('ended'))
   await ask('stream')
   const call = clientOf().send('pending', 0).subscribe()
   await eventually(() => expect(seen.toSorted()).toEqual(['ended', 'ended', 'torn down']))

@@ -11,6 +11,8 @@ import { Audience, type AudienceHost, type RecordChange, type Viewer } from './a
 
 /** The presence of `onOneNode`. Its subscribers decide by what has arrived, so they cannot lag. */
 export const JOBS_PRESENCE = 'rx-cluster/jobs'
+/** The patterns of NestJS servers. Calls are routed by them, so they cannot lag behind the offers. */
+export const PATTERNS_PRESENCE = 'rx-cluster/nestjs'
 
 /** The records of a definition, or of one of its keys. */
 interface Room {
@@ -43,7 +45,8 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
     if (key !== undefined) this.#index(name)
     const id = idOf(name, key)
     const room = this.#roomOf(id)
-    const audience = (room.audience ??= new Audience(this, room.records, name !== JOBS_PRESENCE))
+    const isPaced = name !== JOBS_PRESENCE && name !== PATTERNS_PRESENCE
+    const audience = (room.audience ??= new Audience(this, room.records, isPaced))
     audience.add(viewer)
     return () => {
       audience.delete(viewer)

@@ -385,7 +385,7 @@ export class Calls implements Feature, CallSender {
 }
 
 /** Under overload most calls fail. Their stacks would cost more than the calls, and show only ours. */
-function withoutStack(code: ErrorCode, message: string): ClusterError {
+export function withoutStack(code: ErrorCode, message: string): ClusterError {
   const { stackTraceLimit } = Error
   Reflect.set(Error, 'stackTraceLimit', 0)
   try {

@@ -1,0 +1,29 @@
+/** The class `LateRequests`. */
+import type { History } from '../services/flow/streams/call-setup.ts'
+import { fnv1a } from '../services/flow/streams/key-owner.ts'
+
+const REMEMBERED_MAX = 65_536
+const HASHED_LENGTH = 1_024
+
+/**
+ * Recognises the retry of a request that was too late, which Nest shows to a client as a new call.
+ * A request that is mistaken for a retry only waits behind the others of an overloaded service.
+ */
+export class LateRequests {
+  readonly #hashes = new Set<number>()
+
+  /** Returns the history of a request that begins. */
+  historyOf(text: string): History {
+    return { wasTooLate: this.#hashes.size > 0 && this.#hashes.delete(hashOf(text)) }
+  }
+
+  ended(text: string, { wasTooLate }: History): void {
+    if (!wasTooLate) return
+    if (this.#hashes.size >= REMEMBERED_MAX) this.#hashes.clear()
+    this.#hashes.add(hashOf(text))
+  }
+}
+
+function hashOf(text: string): number {
+  return fnv1a(text.slice(0, HASHED_LENGTH)) ^ text.length
+}

@@ -1,0 +1,206 @@
+/** The calls of a client without `service`: each goes to the services that have its pattern. */
+import { Logger } from '@nestjs/common'
+import { NatsRecord, type ReadPacket, type WritePacket } from '@nestjs/microservices'
+import { Subscription, first, mergeMap, take, throwError, timeout } from 'rxjs'
+import { promiseOf } from '../common/base/promise-of.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
+import { ClusterError } from '../common/model/cluster-error.ts'
+import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
+import { type CallMeter, OTHER } from '../services/flow/call-meters.ts'
+import { PatternMeters } from './pattern-meters.ts'
+import { RouteWatch } from './route-watch.ts'
+import { PATTERN_BYTES_MAX, type Route, type Routes, canAnnounce } from './routes.ts'
+import { type CallerOptions, type Outgoing, ServiceCaller, TIMEOUT_MS } from './service-caller.ts'
+import type { Packet } from './service.ts'
+
+type Reply = (packet: WritePacket) => void
+
+/** In the name of a meter, this stands for the service of a pattern that no service has. */
+const NO_SERVICE = '_NONE'
+/** Patterns may be made from data, and must not fill the log or use up the node's 256 meters. */
+const UNSERVED_MAX = 32
+
+/** Looks up the services of a pattern, and calls each as a client with that `service` would. */
+export class PatternCaller {
+  readonly #logger = new Logger('ClusterClient')
+  readonly #options: CallerOptions
+  readonly #normalize: (pattern: ReadPacket['pattern']) => string
+  readonly #watch: RouteWatch
+  readonly #callers = new Map<string, ServiceCaller>()
+  /** The requests that wait for a service with their pattern. */
+  readonly #waiting = new Set<Reply>()
+  readonly #meters: PatternMeters
+  /** The patterns that have a meter because no service had them. */
+  readonly #unserved = new Set<string>()
+  /** The patterns whose events are dropped, and that have had their warning. */
+  readonly #dropped = new Set<string>()
+  /** The patterns of several services that have had their warning. */
+  readonly #contested = new Set<string>()
+
+  /** @param normalize turns a pattern into the text under which Nest registers its handler */
+  constructor(options: CallerOptions, normalize: (pattern: ReadPacket['pattern']) => string) {
+    this.#options = options
+    this.#normalize = normalize
+    this.#watch = new RouteWatch(options.node)
+    this.#meters = new PatternMeters(options.node, 'caller', NO_SERVICE)
+  }
+
+  /** Sends a request to one service, and waits for one if necessary. @returns cancels it */
+  send(packet: ReadPacket, callback: Reply): () => void {
+    const subject = this.#normalize(packet.pattern)
+    const body = bodyOf(subject, packet)
+    const routes = this.#watch.current?.find(subject)
+    if (routes?.length) return this.#sendTo(routes, subject, body, callback)
+    const { timeoutMs = TIMEOUT_MS } = this.#options
+    const startMs = defaultScheduler.now()
+    const call = new Subscription(() => this.#waiting.delete(callback))
+    this.#waiting.add(callback)
+    const late = (): Error => this.#notServed(subject, timeoutMs)
+    const found = this.#watch.changes.pipe(
+      first((all) => all.find(subject).length > 0),
+      timeout({ first: timeoutMs, with: () => throwError(late), scheduler: defaultScheduler }),
+      inSubscriberContext,
+    )
+    const next = (all: Routes): void => {
+      this.#waiting.delete(callback)
+      const leftMs = Math.max(0, Math.round(startMs + timeoutMs - defaultScheduler.now()))
+      call.add(this.#sendTo(all.find(subject), subject, body, callback, leftMs))
+    }
+    call.add(found.subscribe({ next, error: (err) => callback({ err, isDisposed: true }) }))
+    return () => call.unsubscribe()
+  }
+
+  /** Sends an event to each matching handler. As on a broker, it does not wait for one to start. */
+  emit(packet: ReadPacket): Promise<void> {
+    const subject = this.#normalize(packet.pattern)
+    const body = bodyOf(subject, packet, true)
+    const routes = this.#watch.current
+    if (routes !== undefined) return this.#emitTo(routes.find(subject), subject, body)
+    const emit = (all: Routes): Promise<void> => this.#emitTo(all.find(subject), subject, body)
+    return promiseOf(this.#watch.changes.pipe(take(1), inSubscriberContext, mergeMap(emit)))
+  }
+
+  /** The services that have not yet taken all their events. */
+  get awaited(): readonly string[] {
+    return [...this.#callers.values()].flatMap(({ awaited }) => awaited)
+  }
+
+  /** Fails the requests that wait or run. */
+  close(err: ClusterError): void {
+    for (const callback of this.#waiting) callback({ err, isDisposed: true })
+    for (const caller of this.#callers.values()) caller.close(err)
+    this.#watch.release()
+  }
+
+  #sendTo(
+    routes: readonly Route[],
+    subject: string,
+    body: string,
+    callback: Reply,
+    timeoutMs?: number,
+  ): () => void {
+    const route = routes.length === 1 ? (routes[0] as Route) : this.#choose(routes)
+    return this.#callerOf(route).sendText(this.#outgoing(route, subject, body), callback, timeoutMs)
+  }
+
+  /** An event handler gets a request only if no message handler matches. */
+  #choose(routes: readonly Route[]): Route {
+    const [route, rival] = routes.filter(({ isEvent }) => !isEvent)
+    if (route === undefined) return routes[0] as Route
+    if (rival?.pattern === route.pattern && !this.#contested.has(route.pattern)) {
+      this.#contested.add(route.pattern)
+      this.#logger.warn(
+        `the services "${route.service}" and "${rival.service}" both handle the pattern ` +
+          `"${route.pattern}", and only "${route.service}" gets its requests: ` +
+          'rename one pattern, or use a client with the option service',
+      )
+    }
+    return route
+  }
+
+  #emitTo(routes: readonly Route[], subject: string, body: string): Promise<void> {
+    if (routes.length === 0) return Promise.resolve(this.#drop(subject))
+    if (this.#dropped.size > 0) this.#dropped.delete(subject)
+    const emit = (route: Route): Promise<void> =>
+      this.#callerOf(route).emitText(this.#outgoing(route, subject, body), route.fanOut)
+    return routes.length === 1 ? emit(routes[0] as Route) : this.#whenAll(routes.map(emit))
+  }
+
+  /** Rejects with the first error, which the client logs. It logs the others itself. */
+  async #whenAll(events: readonly Promise<void>[]): Promise<void> {
+    const results = await Promise.allSettled(events)
+    const [failure, ...others] = results.filter((one) => one.status === 'rejected')
+    for (const { reason } of others) this.#logger.error(`an event failed: ${messageOf(reason)}`)
+    if (failure !== undefined) throw failure.reason
+  }
+
+  /** A broker drops such events too, so they count as cancelled, and not as failed. */
+  #drop(subject: string): void {
+    const meter = this.#meterOfUnserved('event', subject)
+    meter.cancel(meter.start())
+    if (this.#dropped.has(subject) || this.#dropped.size >= UNSERVED_MAX) return
+    this.#dropped.add(subject)
+    this.#logger.warn(
+      `no running service handles the pattern "${subject}", so its events are dropped` +
+        adviceFor(subject),
+    )
+  }
+
+  #notServed(subject: string, timeoutMs: number): ClusterError {
+    const problem = `no service offered the pattern "${subject}" within ${timeoutMs} ms`
+    const error = new ClusterError('NOT_SERVED', problem + adviceFor(subject))
+    const meter = this.#meterOfUnserved('request', subject)
+    meter.fail(meter.start() - timeoutMs, error)
+    return error
+  }
+
+  #meterOfUnserved(kind: 'request' | 'event', subject: string): CallMeter {
+    if (this.#unserved.size < UNSERVED_MAX) this.#unserved.add(subject)
+    return this.#meters.of(kind, this.#unserved.has(subject) ? subject : OTHER)
+  }
+
+  #outgoing({ service, pattern }: Route, subject: string, body: string): Outgoing {
+    return {
+      pattern,
+      subject,
+      text: `{"pattern":${JSON.stringify(pattern)},${body}`,
+      avoids: () => this.#watch.current?.lacking(service, pattern),
+    }
+  }
+
+  #callerOf({ service }: Route): ServiceCaller {
+    let caller = this.#callers.get(service)
+    if (caller === undefined) {
+      caller = new ServiceCaller(this.#options, service)
+      this.#callers.set(service, caller)
+    }
+    return caller
+  }
+}
+
+/**
+ * Returns the JSON of a packet from its second field on, because the first differs by route. It is
+ * written at once, so that a call that waits does not see later changes of its data.
+ */
+function bodyOf(subject: string, { data, metadata }: ReadPacket, isEvent?: true): string {
+  if (data instanceof NatsRecord) {
+    metadata = { ...metadata, ...firstValuesOf(data.headers ?? {}) }
+    data = data.data
+  }
+  const packet: Omit<Packet, 'pattern'> = { subject, data, metadata, isEvent }
+  return JSON.stringify(packet).slice(1)
+}
+
+/** The headers of NATS iterate over lists of values. Nest also accepts a plain object. */
+function firstValuesOf(headers: object): Record<string, string> {
+  if (!(Symbol.iterator in headers)) return { ...headers }
+  const entries = [...(headers as Iterable<[string, string | string[]]>)]
+  return Object.fromEntries(entries.map(([name, values]) => [name, [values].flat()[0] ?? '']))
+}
+
+function adviceFor(subject: string): string {
+  return canAnnounce(subject)
+    ? ': check that a ClusterServer with such a handler is listening'
+    : `: a pattern needs the option service unless it is valid text of up to ${PATTERN_BYTES_MAX} bytes`
+}

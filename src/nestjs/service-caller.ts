@@ -1,0 +1,209 @@
+/** The calls of one client to one service. */
+import type { ReadPacket, WritePacket } from '@nestjs/microservices'
+import { type Observable, lastValueFrom, of, takeUntil, throwIfEmpty, timer } from 'rxjs'
+import { ChurnSet } from '../common/base/churn-map.ts'
+import { promiseOf } from '../common/base/promise-of.ts'
+import { type StartCall, traceCall } from '../common/handlers/trace-calls.ts'
+import { closedForGood } from '../common/model/closed-error.ts'
+import { type ClusterError, isClusterError } from '../common/model/cluster-error.ts'
+import type { FailOperation } from '../common/runtime/diagnostics.ts'
+import { CapturedContext } from '../common/runtime/subscriber-context.ts'
+import { defaultScheduler } from '../common/runtime/system.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import type { CallMeter } from '../services/flow/call-meters.ts'
+import { type Flow, flowOf } from '../services/flow/flow.ts'
+import { oneOf, synced } from '../services/flow/one-of.ts'
+import { publish } from '../services/flow/publish.ts'
+import type { CallPolicy, History } from '../services/flow/streams/call-setup.ts'
+import { withoutStack } from '../services/flow/streams/calls.ts'
+import { EventWindow } from './event-window.ts'
+import { LateRequests } from './late-requests.ts'
+import { PatternMeters } from './pattern-meters.ts'
+import { callerError, endsWithError, replyReader } from './replies.ts'
+import { type Packet, type Service, type Timing, callSetup, defineService } from './service.ts'
+
+/** The default of the option `timeoutMs`. */
+export const TIMEOUT_MS = 5_000
+
+/** The options of a `ClusterClient` that apply to each service. */
+export interface CallerOptions {
+  readonly node: ClusterNode
+  readonly fanOut?: boolean | undefined
+  readonly timeoutMs?: number | undefined
+  readonly graceMs?: number | undefined
+}
+
+/** A request or an event that is ready to be sent. */
+export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
+  readonly pattern: string
+  /** The pattern that a client without `service` was given. */
+  readonly subject: string | undefined
+  /** The JSON of its `Packet`. */
+  readonly text: string
+}
+
+/** Balances requests and events over the instances of a service. */
+export class ServiceCaller {
+  readonly #options: CallerOptions
+  readonly #name: string
+  readonly #service: Service
+  readonly #meters: PatternMeters
+  readonly #target = oneOf()
+  readonly #timing: Timing
+  readonly #calls = new ChurnSet<(packet: WritePacket) => void>()
+  readonly #late = new LateRequests()
+  readonly #events = new EventWindow()
+  #usedFlow: Flow | undefined
+  #synced: Promise<void> | undefined
+
+  constructor(options: CallerOptions, service: string) {
+    const { node, timeoutMs = TIMEOUT_MS, graceMs = 0 } = options
+    this.#options = options
+    this.#name = service
+    this.#service = defineService(service)
+    this.#meters = new PatternMeters(node, 'caller', service)
+    this.#timing = { timeoutMs, graceMs }
+  }
+
+  /** Sends a request. @returns cancels it */
+  send(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
+    return this.sendText(outgoingOf(packet), callback)
+  }
+
+  /** Resolves once an instance has taken the event. */
+  emit(packet: ReadPacket): Promise<void> {
+    return this.emitText(outgoingOf(packet, true), false)
+  }
+
+  /** The name of the service, if it has not yet taken all its events. */
+  get awaited(): readonly string[] {
+    return this.#events.isIdle ? [] : [this.#name]
+  }
+
+  /** Fails the running requests. */
+  close(err: ClusterError): void {
+    for (const callback of this.#calls) callback({ err, isDisposed: true })
+  }
+
+  /** @param timeoutMs what is left of the timeout, if the request has already waited */
+  sendText(
+    request: Outgoing,
+    callback: (packet: WritePacket) => void,
+    timeoutMs?: number,
+  ): () => void {
+    // One value of the stream holds many replies.
+    const context = new CapturedContext()
+    const { pattern, text } = request
+    const meter = this.#meters.of('request', pattern)
+    const startMs = meter.start()
+    let answeredMs: number | undefined
+    let failure: Error | undefined
+    let failSpan: FailOperation | undefined
+    const history = this.#late.historyOf(text)
+    const onReply = (reply: WritePacket): void => {
+      answeredMs ??= meter.nowMs()
+      if (reply.err !== undefined) {
+        reply = { ...reply, err: this.#naming(reply.err, request) }
+        failure = callerError(reply.err)
+        failSpan?.(failure)
+        this.#late.ended(text, history)
+      }
+      if (reply.isDisposed === true) context.runLast(() => callback(reply))
+      else context.call(callback, undefined, reply)
+    }
+    const timing = timeoutMs === undefined ? this.#timing : { ...this.#timing, timeoutMs }
+    const replies = this.#call(request, timing, meter, history, (fail) => (failSpan = fail))
+    const call = replies.subscribe(replyReader(onReply))
+    this.#calls.add(onReply)
+    return () => {
+      if (!this.#calls.delete(onReply)) return
+      call.unsubscribe()
+      if (failure !== undefined) meter.fail(startMs, failure, answeredMs)
+      else if (answeredMs !== undefined) meter.succeed(startMs, answeredMs)
+      else meter.cancel(startMs)
+    }
+  }
+
+  /** @param fanOut whether the service wants the event at each instance */
+  async emitText(event: Outgoing, fanOut: boolean): Promise<void> {
+    const meter = this.#meters.of('event', event.pattern)
+    const startMs = meter.start()
+    try {
+      if (fanOut || this.#options.fanOut === true) await this.#fanOut(event.text)
+      else await this.#events.send(this.#call(event, this.#timing, meter), meter)
+    } catch (error) {
+      meter.fail(startMs, error)
+      throw this.#naming(error, event)
+    }
+    meter.succeed(startMs)
+  }
+
+  /** The errors of a stream name only the service, which a caller by pattern does not know. */
+  #naming(error: unknown, { subject }: Outgoing): unknown {
+    if (subject === undefined || !isClusterError(error) || error.code === 'CLOSED') return error
+    const message = `the pattern "${subject}" of the service "${this.#name}": ${error.message}`
+    const { cause } = error
+    return Object.assign(
+      withoutStack(error.code, message),
+      error,
+      cause === undefined ? {} : { cause },
+    )
+  }
+
+  get #flow(): Flow {
+    return (this.#usedFlow ??= flowOf('ClusterClient', this.#options.node))
+  }
+
+  /** @param onTraced gets what marks the span as failed, because an exception arrives as a value */
+  #call(
+    { pattern, text: value, avoids }: Outgoing,
+    timing: Timing,
+    meter: CallMeter,
+    history?: History,
+    onTraced?: (fail: FailOperation | undefined) => void,
+  ): Observable<string> {
+    const { node, timeoutMs } = this.#options
+    const request = {
+      target: this.#target,
+      name: this.#service.stream.name,
+      value,
+      headers: undefined,
+    }
+    const call: StartCall<unknown> = (subscriber, headers, fail) => {
+      onTraced?.(fail)
+      const policy: CallPolicy = {
+        waitsIfBusy: true,
+        // A handler that blocks its event loop cannot accept its call, and may take any time.
+        outlastsTimeout: timeoutMs === undefined,
+        isSheddable: timeoutMs !== undefined && meter.kind === 'request',
+        isFailure: endsWithError,
+        // A span ends in its own context.
+        needsContext: fail !== undefined,
+        avoids,
+      }
+      this.#flow.calls.start(
+        callSetup(this.#service, request, headers, timing, policy, meter, history),
+        subscriber,
+      )
+    }
+    return traceCall(node, request, call, `${this.#name}/${pattern}`) as Observable<string>
+  }
+
+  async #fanOut(text: string): Promise<void> {
+    const { node } = this.#options
+    // A node that has just started knows no listeners.
+    await (this.#synced ??= promiseOf(
+      synced(node).pipe(takeUntil(timer(this.#timing.timeoutMs, defaultScheduler))),
+    ))
+    const closed = (): Error => closedForGood(`node ${node.pid} was closed`)
+    await lastValueFrom(
+      of(text).pipe(publish(node, this.#service.topic, 'event'), throwIfEmpty(closed)),
+    )
+  }
+}
+
+function outgoingOf({ pattern: given, data, metadata }: ReadPacket, isEvent?: true): Outgoing {
+  const pattern = typeof given === 'string' ? given : JSON.stringify(given)
+  const text = JSON.stringify({ pattern, data, metadata, isEvent } satisfies Packet)
+  return { pattern, subject: undefined, text, avoids: undefined }
+}
