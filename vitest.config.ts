@@ -25,7 +25,7 @@ export default defineConfig({
   resolve: {
     alias: [
       { find: /^rx-cluster$/, replacement: source('./src/index.ts') },
-      { find: /^rx-cluster\/(\w+)$/, replacement: source('./src/$1.ts') },
+      { find: /^rx-cluster\/([\w.]+)$/, replacement: source('./src/$1.ts') },
     ],
   },
   test: {

@@ -65,7 +65,7 @@ describe('the bundle', () => {
     expect(own.length).toBeLessThan(6)
     const modules = own.flatMap((url) => modulesIn(readFileSync(new URL(url), 'utf8')))
     expect(modules).toContain('src/node/open-node.ts')
-    const lazy = /^src\/(node\/transports\/(zmq|tls|nats)|testing|cli|raft\/store|nestjs|otel)\//
+    const lazy = /^src\/(node\/transports\/(zmq|tls|nats)|testing|cli|raft\/store|nestjs|otel|socket-io)\//
     expect(modules.filter((path) => lazy.test(path))).toEqual([])
     expect(loaded.filter((url) => /\.node$|zeromq|@nats-io|^node:tls$/.test(url))).toEqual([])
   })

@@ -60,6 +60,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     rank: 14,
     packages: ['rxjs', 'node:*', '@nestjs/common', '@nestjs/core', '@nestjs/microservices'],
   },
+  'socket-io': { rank: 14, packages: ['rxjs', 'socket.io', 'socket.io-adapter'] },
   otel: { rank: 14, packages: ['rxjs', 'node:diagnostics_channel', '@opentelemetry/api'] },
   testing: {
     rank: 11,
@@ -109,6 +110,7 @@ const ENTRY_FILES = new Set([
   'src/nats.ts',
   'src/otel.ts',
   'src/raft.ts',
+  'src/socket.io.ts',
   'src/testing.ts',
 ])
 /** The folder of the native addon, and the one file that imports it, at run time. */

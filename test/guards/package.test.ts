@@ -195,10 +195,10 @@ describe('the repository', () => {
   })
 })
 
-it('accepts any Nest or NATS client, since npm refuses a conflict even of an optional peer', () => {
+it('accepts any Nest, NATS client or Socket.IO, since npm refuses a conflict even of an optional peer', () => {
   const peers = Object.entries(MANIFEST['peerDependencies'] as Record<string, string>)
-  const ranges = peers.filter(([name]) => /^@(nestjs|nats-io)/.test(name)).map(([, range]) => range)
-  expect(ranges).toEqual(['*', '*', '*', '*'])
+  const ranges = peers.filter(([name]) => /^(@nestjs|@nats-io|socket\.io)/.test(name)).map(([, range]) => range)
+  expect(ranges).toEqual(['*', '*', '*', '*', '*', '*'])
 })
 
 it('test/nestjs imports the package by its name, because check:package runs it on each major of Nest', () => {

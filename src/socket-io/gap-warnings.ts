@@ -1,0 +1,29 @@
+/** The default of the option `missed`. */
+import type { Pid } from '../common/model/pid.ts'
+import type { Environment } from '../common/ports/environment.ts'
+import type { Missed } from '../services/flow/topics/topic-carrier.ts'
+
+/** An overflow causes many gaps in a row. After this long without one, the outage is over. */
+const QUIET_MS = 10_000
+
+/** Returns a sink that warns once per peer and outage. */
+export function gapWarnings(
+  own: Pid,
+  environment: Pick<Environment, 'monotonicMs' | 'warn'>,
+): (gap: Missed) => void {
+  const lastGapsMs = new Map<Pid, number>()
+  return ({ pid, reason }) => {
+    const nowMs = environment.monotonicMs()
+    for (const [one, lastMs] of lastGapsMs) if (nowMs - lastMs > QUIET_MS) lastGapsMs.delete(one)
+    // A node reports each loss of a peer only once, so a loss always begins an outage.
+    const isKnown = reason === 'dropped' && lastGapsMs.has(pid)
+    lastGapsMs.set(pid, nowMs)
+    if (isKnown) return
+    const problem =
+      reason === 'lost'
+        ? `may have missed broadcasts from node ${pid}, which has died or was cut off:`
+        : `have missed broadcasts from node ${pid}, whose queue was full: raise topicBufBytes there, or`
+    const advice = 'pass a `missed` sink to createAdapter to handle such gaps'
+    environment.warn?.(`the Socket.IO clients of node ${own} ${problem} ${advice}`)
+  }
+}

@@ -1,0 +1,62 @@
+/** Socket.IO gives its clients JSON and binary parts, so the clients of other nodes get the same. */
+import type { ClusterMessage, ClusterResponse, MessageType, ServerId } from 'socket.io-adapter'
+
+/** What the adapters of a namespace send each other. */
+export type Message = ClusterMessage | ClusterResponse
+
+/** A message on the topic. A node that lacks the namespace need not parse the data. */
+export type Packed = readonly [
+  nsp: string,
+  uid: ServerId,
+  type: MessageType,
+  data: string,
+  parts: readonly Uint8Array[],
+]
+
+/** The only key of an object that stands for a binary part. Its value is the part's index. */
+const PART = '\0part'
+
+/** The schema of the topic. */
+export function isPacked(value: unknown): value is Packed {
+  if (!Array.isArray(value)) return false
+  const [nsp, uid, type, data, parts] = value as unknown[]
+  const hasTexts = typeof nsp === 'string' && typeof uid === 'string' && typeof data === 'string'
+  return hasTexts && typeof type === 'number' && Array.isArray(parts)
+}
+
+/** @throws if JSON cannot hold the message */
+export function pack(message: Message): Packed {
+  const parts: Uint8Array[] = []
+  const data = 'data' in message ? withoutBinaries(message.data, parts) : null
+  return [message.nsp, message.uid, message.type, JSON.stringify(data), parts]
+}
+
+/** Returns a message of its own for each call, because the base class changes it. */
+export function unpack([nsp, uid, type, json, parts]: Packed): ClusterMessage {
+  const revive = (_key: string, value: { [PART]?: number } | null): unknown => {
+    const part = typeof value?.[PART] === 'number' ? parts[value[PART]] : undefined
+    return part === undefined ? value : Buffer.from(part)
+  }
+  const data: unknown = JSON.parse(json, parts.length > 0 ? revive : undefined)
+  return { nsp, uid, type, data } as ClusterMessage
+}
+
+/** Moves the binary values to `parts`, and copies only the objects that hold one. */
+function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (value instanceof ArrayBuffer) return withoutBinaries(new Uint8Array(value), parts)
+  if (ArrayBuffer.isView(value)) {
+    const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
+    return { [PART]: parts.push(bytes) - 1 }
+  }
+  if ('toJSON' in value && typeof value.toJSON === 'function') return value
+  let copy: object | undefined
+  for (const key of Object.keys(value)) {
+    const count = parts.length
+    const one = withoutBinaries(Reflect.get(value, key), parts)
+    if (parts.length === count) continue
+    copy ??= Array.isArray(value) ? [...value] : { ...value }
+    Reflect.set(copy, key, one)
+  }
+  return copy ?? value
+}

@@ -1,0 +1,145 @@
+/** The adapter's losses, mistakes and life cycle, with servers in one process. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { type ClusterNode, type Missed, memoryTransport, openNode } from 'rx-cluster'
+import { type AdapterOptions, createAdapter } from 'rx-cluster/socket.io'
+import { Server } from 'socket.io'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { gapWarnings } from '../../src/socket-io/gap-warnings.ts'
+import { connect, eventually, next } from './clients.ts'
+
+let nodes: ClusterNode[]
+let servers: Server[]
+let warnings: string[]
+
+async function serve(pid: number, options?: AdapterOptions) {
+  const http = createServer()
+  const io = new Server(http, { adapter: createAdapter(nodes[pid]!, options) })
+  servers.push(io)
+  await once(http.listen(0, '127.0.0.1'), 'listening')
+  return Object.assign(io, { port: (http.address() as AddressInfo).port })
+}
+
+const countsOf = (all: Server[]) => Promise.all(all.map((io) => io.sockets.adapter.serverCount()))
+const knowEachOther = (...all: Server[]) =>
+  eventually(async () => expect(await countsOf(all)).toEqual(all.map(() => all.length)))
+
+/** Publishes more in one task than the queue for a node holds. */
+function overflow(io: Server) {
+  for (let index = 0; index < 200; index++) io.to('nobody').emit('large', 'x'.repeat(1_000))
+}
+
+beforeEach(() => {
+  const transport = memoryTransport({ microtask: queueMicrotask })
+  const peers = [0, 1].map((pid) => ({ pid, endpoint: `inproc://socket-io-${pid}` }))
+  nodes = peers.map(({ pid }) => openNode({ peers, topicBufBytes: 65_536, maxMessageBytes: 32_768 }, pid, { transport }))
+  servers = []
+  warnings = []
+  vi.spyOn(process, 'emitWarning').mockImplementation((warning) => void warnings.push(`${warning}`))
+})
+afterEach(async () => {
+  await Promise.all(servers.map((io) => io.close()))
+  await Promise.all(nodes.map((node) => node.close()))
+  vi.restoreAllMocks()
+})
+
+const ownWarnings = () => warnings.filter((one) => one.includes('Socket.IO'))
+
+it('refuses a wrong node, a wrong option, and connectionStateRecovery', () => {
+  expect(() => createAdapter({} as never)).toThrow(/createAdapter.*node: expected a node/s)
+  expect(() => createAdapter(nodes[0]!, { mised() {} } as never)).toThrow(/mised.*missed/)
+  const adapter = createAdapter(nodes[0]!)
+  expect(() => new Server({ adapter, connectionStateRecovery: {} })).toThrow('connectionStateRecovery is not supported')
+})
+
+it('gives its own clients a broadcast before a later emit or disconnect', async () => {
+  const io = await serve(0)
+  const client = await connect(io.port)
+  const socket = io.sockets.sockets.get(client.id!)!
+  io.socketsJoin('a')
+  io.to('a').emit('first')
+  socket.emit('second')
+  socket.disconnect()
+  await next(client, 'disconnect')
+  expect(client.heard).toEqual([['first'], ['second']])
+})
+
+it('connects the servers of one node, and keeps topics apart', async () => {
+  const [one, other, apart] = [await serve(0), await serve(0), await serve(1, { topic: 'admin' })]
+  await knowEachOther(one, other)
+  const [client, outsider] = [await connect(other.port), await connect(apart.port)]
+  one.emit('news')
+  expect((await one.fetchSockets()).map(({ id }) => id)).toEqual([client.id])
+  apart.emit('own')
+  await eventually(() => expect([client.heard, outsider.heard]).toEqual([[['news']], [['own']]]))
+})
+
+it('warns once of an overflow, however many namespaces and gaps it has', async () => {
+  const [sender, receiver] = [await serve(0), await serve(1)]
+  for (const name of ['/a', '/b']) receiver.of(name)
+  await knowEachOther(sender, receiver)
+  for (const round of [1, 2]) {
+    const before = nodes[1]!.stats().flow!.missed
+    overflow(sender)
+    await eventually(() => expect(nodes[1]!.stats().flow!.missed, `round ${round}`).toBeGreaterThan(before))
+  }
+  expect(ownWarnings()).toEqual([expect.stringContaining('clients of node 1 have missed broadcasts from node 0')])
+})
+
+it('gives each gap to `missed` instead', async () => {
+  const gaps: Missed[] = []
+  const [sender, receiver] = [await serve(0), await serve(1, { missed: (gap) => gaps.push(gap) })]
+  receiver.of('/a')
+  await knowEachOther(sender, receiver)
+  overflow(sender)
+  await eventually(() => expect(gaps).not.toEqual([]))
+  expect(gaps).toEqual([{ pid: 0, reason: 'dropped', count: nodes[1]!.stats().flow!.missed }])
+  expect(ownWarnings()).toEqual([])
+})
+
+it('counts each loss of a peer as an outage, and an overflow only after a quiet time', () => {
+  let nowMs = 0
+  const missed = gapWarnings(0, { monotonicMs: () => nowMs, warn: (text) => warnings.push(text) })
+  const warns = (afterMs: number, pid: number, reason: Missed['reason']) => {
+    nowMs += afterMs
+    missed({ pid, reason })
+    return warnings.splice(0).length
+  }
+  const counts = [warns(0, 1, 'lost'), warns(0, 2, 'dropped'), warns(9_000, 1, 'dropped'), warns(9_000, 1, 'dropped')]
+  expect([...counts, warns(1, 1, 'lost'), warns(11_000, 1, 'dropped')]).toEqual([1, 1, 0, 0, 1, 1])
+})
+
+it('warns of a message that JSON cannot hold, or that is too large', async () => {
+  const [sender, receiver] = [await serve(0), await serve(1)]
+  await knowEachOther(sender, receiver)
+  const client = await connect(sender.port)
+  for (const _ of [1, 2]) sender.serverSideEmit('count', 1n)
+  expect(warnings.splice(0)).toEqual([expect.stringMatching(/not sent to the other nodes: .*BigInt/)])
+  sender.emit('large', 'x'.repeat(40_000))
+  await next(client, 'large')
+  expect(warnings).toEqual([expect.stringContaining('too-large')])
+})
+
+it('serves its own clients after the node has closed, and warns that it reaches no others', async () => {
+  const [closed, other] = [await serve(0), await serve(1)]
+  await knowEachOther(closed, other)
+  const client = await connect(closed.port)
+  await nodes[0]!.close()
+  await knowEachOther(other)
+  expect(await closed.fetchSockets()).toHaveLength(1)
+  expect(ownWarnings()).toEqual([])
+  closed.emit('news')
+  await next(client, 'news')
+  expect(ownWarnings()).toEqual([expect.stringContaining('node 0 is closed')])
+})
+
+it('still broadcasts after the server has closed, but no request waits for it', async () => {
+  const [closed, other] = [await serve(0), await serve(1)]
+  await knowEachOther(closed, other)
+  const client = await connect(other.port)
+  await closed.close()
+  closed.emit('left')
+  await next(client, 'left')
+  expect(await countsOf([other])).toEqual([1])
+})
