@@ -26,6 +26,7 @@ const NAMES = [
   'deployed/deployed',
   'streams/streams',
   'streams/nestjs',
+  'streams/socket-io',
   'overload/overload',
   'overload/shedding',
   'dashboard/dashboard',

@@ -4,7 +4,7 @@
  * What a contender does in a benchmark is in `<benchmark>-ends.js`, as its users would write it.
  * The two ends of a pair, `far` and `near`, are separate processes connected by TCP on loopback.
  */
-import { startNats } from '../../harness/nats.js'
+import { natsAbsence, startNats } from '../../harness/nats.js'
 import { spawnSync } from 'node:child_process'
 import { createRequire } from 'node:module'
 
@@ -17,6 +17,9 @@ const NEEDS = {
   'over nats': { packages: ['@nats-io/kv'], programs: ['nats-server'] },
   grpc: { packages: ['@grpc/grpc-js', '@grpc/proto-loader'], programs: [] },
   nest: { packages: ['@nestjs/microservices'], programs: [] },
+  'nest redis': { packages: ['@nestjs/microservices', 'ioredis'], programs: ['redis-server'] },
+  'nest nats': { packages: ['@nestjs/microservices', '@nats-io/transport-node'], programs: ['nats-server'] },
+  'redis adapter': { packages: ['@socket.io/redis-adapter', 'ioredis'], programs: ['redis-server'] },
   etcd: { packages: [], programs: ['etcd'] },
   moleculer: { packages: ['moleculer'], programs: [] },
   'node net': { packages: ['msgpackr'], programs: [] },
@@ -27,6 +30,7 @@ const NEEDS = {
 
 const HOW_TO_INSTALL = {
   'nats-server': 'apt-get install nats-server',
+  'redis-server': 'apt-get install redis-server',
   etcd: 'apt-get install etcd-server',
   default: 'npm ci --prefix bench',
 }
@@ -67,6 +71,7 @@ function installed(name) {
 }
 
 function runs(program) {
+  if (program === 'nats-server') return natsAbsence() === undefined
   return spawnSync(program, ['--version']).error === undefined
 }
 

@@ -1,60 +1,80 @@
 /** The application (pid 0) or its client. */
-import { library as rx, requireOfBuild as load, rxjs } from '../runner/adapters.js'
+import { createRequire } from 'node:module'
+import { library as rx, requireOfBuild } from '../runner/adapters.js'
 import { messageOf } from '../runner/contenders.js'
 import { serve } from '../runner/worker-pool.js'
 
-// Both transports use the copy of Nest that the library loads.
-const { Controller } = load('@nestjs/common')
-const { NestFactory } = load('@nestjs/core')
-const { ClientTCP, MessagePattern, ServerTCP } = load('@nestjs/microservices')
-const { ClusterClient, ClusterServer } = load('./nestjs.js')
-
-class App {
-  /** @type {(request: object) => object} */
-  echo(request) {
-    return request
-  }
-  /** @type {(request: { sequence: number }) => object} */
-  ticks({ sequence }) {
-    return rxjs.range(0, sequence).pipe(rxjs.map(messageOf))
-  }
-}
-Controller()(App)
-for (const name of ['echo', 'ticks']) {
-  MessagePattern(name)(App.prototype, name, Object.getOwnPropertyDescriptor(App.prototype, name))
-}
+const HOST = '127.0.0.1'
 
 let client
 let received = 0
+/** The count of events that the benchmark waits for, and what to call then. */
+let awaited
+
+/** @type {(load: (name: string) => any) => Function} */
+function controllerOf(load) {
+  const { map, range } = load('rxjs')
+  const { EventPattern, MessagePattern } = load('@nestjs/microservices')
+  class App {
+    /** @type {(request: object) => object} */
+    echo(request) {
+      return request
+    }
+    /** @type {(request: { sequence: number }) => object} */
+    ticks({ sequence }) {
+      return range(0, sequence).pipe(map(messageOf))
+    }
+    note() {
+      if (++received === awaited?.count) awaited.resolve()
+    }
+  }
+  load('@nestjs/common').Controller()(App)
+  const decorators = { echo: MessagePattern, ticks: MessagePattern, note: EventPattern }
+  for (const [name, decorator] of Object.entries(decorators)) {
+    decorator(name)(App.prototype, name, Object.getOwnPropertyDescriptor(App.prototype, name))
+  }
+  return App
+}
+
+/** @type {(load: (name: string) => any, end: any) => Promise<[Function, Function, object]>} */
+async function transportOf(load, { name, pid, ports, tls, broker }) {
+  const nest = load('@nestjs/microservices')
+  if (name === 'nest') return [nest.ServerTCP, nest.ClientTCP, { host: HOST, port: ports[0] }]
+  if (name === 'nest redis') return [nest.ServerRedis, nest.ClientRedis, { host: HOST, port: broker.port }]
+  if (name === 'nest nats') return [nest.ServerNats, nest.ClientNats, { servers: [broker.url], queue: 'bench' }]
+  const { ClusterClient, ClusterServer } = load('./nestjs.js')
+  const peers = ports.map((port, at) => ({ pid: at, endpoint: `${tls ? 'tls' : 'tcp'}://${HOST}:${port}` }))
+  const node = await rx.createNode({ peers, tls }, pid)
+  const isByPattern = name === 'by pattern' && pid > 0
+  return [ClusterServer, ClusterClient, isByPattern ? { node } : { node, service: 'bench' }]
+}
 
 serve(
   {
-    open: async ({ name, pid, ports, tls }) => {
-      const peers = ports.map((port, at) => ({
-        pid: at,
-        endpoint: `${tls ? 'tls' : 'tcp'}://127.0.0.1:${port}`,
-      }))
-      const [Server, Client, options] =
-        name === 'nest'
-          ? [ServerTCP, ClientTCP, { host: '127.0.0.1', port: ports[0] }]
-          : [
-              ClusterServer,
-              ClusterClient,
-              { node: await rx.createNode({ peers, tls }, pid), service: 'bench' },
-            ]
-      if (pid > 0) return void (client = new Client(options))
+    open: async (end) => {
+      // The library needs its own copy of Nest, and a broker the copy beside its driver.
+      const load = end.broker === undefined ? requireOfBuild : createRequire(import.meta.url)
+      const [Server, Client, options] = await transportOf(load, end)
+      if (end.pid > 0) return void (client = new Client(options))
       // oxlint-disable-next-line typescript/no-extraneous-class
-      const module = { module: class Root {}, controllers: [App] }
-      const strategy = new Server(options)
-      await (await NestFactory.createMicroservice(module, { strategy, logger: ['error'] })).listen()
+      const module = { module: class Root {}, controllers: [controllerOf(load)] }
+      const settings = { strategy: new Server(options), logger: ['error'] }
+      await (await load('@nestjs/core').NestFactory.createMicroservice(module, settings)).listen()
     },
-    load: async ({ pattern, count, concurrency, values }) => {
+    load: async ({ method, pattern, count, concurrency, values }) => {
       const before = received
       const caller = async () => {
-        while (count-- > 0) await client.send(pattern, messageOf(values)).forEach(() => received++)
+        while (count-- > 0) await client[method](pattern, messageOf(values)).forEach(() => received++)
       }
       await Promise.all(Array.from({ length: concurrency }, caller))
       return received - before
+    },
+    handle: async (count) => {
+      if (received < count) await new Promise((resolve) => (awaited = { count, resolve }))
+      const handled = received
+      received = 0
+      awaited = undefined
+      return handled
     },
     cpu: () => process.cpuUsage().user + process.cpuUsage().system,
   },

@@ -1,0 +1,62 @@
+/** A Socket.IO server, or the client of one. */
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { createRequire } from 'node:module'
+import { setImmediate } from 'node:timers/promises'
+import { library as rx, requireOfBuild } from '../runner/adapters.js'
+import { messageOf } from '../runner/contenders.js'
+import { serve } from '../runner/worker-pool.js'
+
+const HOST = '127.0.0.1'
+/** The broadcasts of one task. The sender then waits until the other server has had them. */
+const BURST = 1_000
+
+let io
+let received = 0
+/** The count of broadcasts that the benchmark waits for, and what to call then. */
+let awaited
+
+/** @type {(end: any) => Promise<Function>} */
+async function adapterOf({ pid, ports, tls, redisPort }) {
+  if (redisPort === undefined) {
+    const peers = ports.map((port, at) => ({ pid: at, endpoint: `${tls ? 'tls' : 'tcp'}://${HOST}:${port}` }))
+    return requireOfBuild('./socket.io.js').createAdapter(await rx.createNode({ peers, tls }, pid))
+  }
+  const load = createRequire(import.meta.url)
+  const { Redis } = load('ioredis')
+  return load('@socket.io/redis-adapter').createAdapter(new Redis(redisPort, HOST), new Redis(redisPort, HOST))
+}
+
+serve(
+  {
+    listen: async (end) => {
+      const http = createServer()
+      io = new (requireOfBuild('socket.io').Server)(http, { adapter: await adapterOf(end) })
+      await once(http.listen(0, HOST), 'listening')
+      return http.address().port
+    },
+    connect: async (port) => {
+      const socket = requireOfBuild('socket.io-client').io(`http://${HOST}:${port}`, { transports: ['websocket'] })
+      socket.on('news', () => ++received === awaited?.count && awaited.resolve())
+      await once(socket, 'connect')
+    },
+    findClient: async () => {
+      while ((await io.fetchSockets()).length === 0) await setImmediate()
+    },
+    broadcast: async (count) => {
+      for (let sent = 1; sent <= count; sent++) {
+        io.emit('news', messageOf(received++))
+        if (sent % BURST === 0) await io.fetchSockets()
+      }
+    },
+    fetch: async (count) => {
+      while (count-- > 0) received += (await io.fetchSockets()).length
+    },
+    hear: async (count) => {
+      if (received < count) await new Promise((resolve) => (awaited = { count, resolve }))
+      received = 0
+      awaited = undefined
+    },
+  },
+  () => received,
+)

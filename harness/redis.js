@@ -1,0 +1,17 @@
+/** A real Redis server on loopback, for benchmarks. */
+import { freePort } from './ports.js'
+import { Program } from './program.js'
+
+/**
+ * Starts a server that saves nothing, and ends with `close` or with this process.
+ *
+ * @returns {Promise<{ port: number, close: () => void }>}
+ */
+export async function startRedis() {
+  const port = await freePort()
+  // The server must not disconnect a subscriber that lags behind.
+  const settings = ['--save', '', '--client-output-buffer-limit', 'pubsub 0 0 0']
+  const program = new Program(['redis-server', '--bind', '127.0.0.1', '--port', `${port}`, ...settings])
+  await program.until(() => program.out.includes('Ready to accept connections') || undefined)
+  return { port, close: () => void program.child.kill('SIGKILL') }
+}
