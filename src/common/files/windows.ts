@@ -7,7 +7,7 @@
  * - A folder is synced through a handle that may write, and some file systems cannot sync one.
  */
 import { firstValueFrom, timer } from 'rxjs'
-import { join } from 'node:path'
+import { dirname, join, toNamespacedPath } from 'node:path'
 import nodeFs from 'node:fs'
 import { promisify } from 'node:util'
 import { randomUUID } from 'node:crypto'
@@ -52,10 +52,20 @@ export function isUnsyncable(error: unknown): boolean {
 
 /** Creates a folder and those above it. Returns the first that was new, as a start of `folder`. */
 export async function makeFolders(folder: string, mode?: number): Promise<string | undefined> {
+  const make = (): Promise<string | undefined> =>
+    nodeFs.promises.mkdir(folder, { recursive: true, mode })
+  if (!IS_WINDOWS) return make()
   // Windows refuses to create the root of a drive, although it exists.
-  if (IS_WINDOWS && nodeFs.existsSync(folder)) return undefined
-  const first = await nodeFs.promises.mkdir(folder, { recursive: true, mode })
-  return IS_WINDOWS ? first?.replace(/^\\\\\?\\(?:UNC(\\))?/, '$1$1') : first
+  if (folder === dirname(folder)) return undefined
+  const first = await make().catch((error: Error) => {
+    // If the drive is missing, Node.js names only what precedes its letter.
+    error.message = error.message.replace("'\\\\?'", () => `'${folder}'`)
+    throw error
+  })
+  if (first === undefined) return undefined
+  // Node.js may put `\\?\` in front of the result.
+  const restLength = toNamespacedPath(folder).length - toNamespacedPath(first).length
+  return folder.slice(0, folder.length - restLength)
 }
 
 /** Reserves a folder, and returns what ends the reservation; undefined if it is in use. */
@@ -125,7 +135,7 @@ async function repeatWhileHeld<T>(work: (waitedMs: number) => Promise<T>): Promi
     try {
       return await work(waitedMs)
     } catch (error) {
-      if (!HELD_CODES.has(codeOf(error))) throw error
+      if (!isHeld(error)) throw error
       if (waitedMs >= HELD_MS_MAX) {
         const held = `another program has held the file for ${HELD_MS_MAX / 1_000} s`
         ;(error as Error).message += `; ${held}, or you may not write to it`
@@ -136,6 +146,12 @@ async function repeatWhileHeld<T>(work: (waitedMs: number) => Promise<T>): Promi
     await firstValueFrom(timer(pauseMs, systemEnvironment.scheduler))
     waitedMs += pauseMs
   }
+}
+
+function isHeld(error: unknown): boolean {
+  const { syscall } = error as NodeJS.ErrnoException
+  // libuv has no name for the refusal to truncate a file that a program has mapped into memory.
+  return HELD_CODES.has(codeOf(error)) || (syscall === 'ftruncate' && codeOf(error) === 'UNKNOWN')
 }
 
 function codeOf(error: unknown): string {

@@ -1,6 +1,6 @@
 /** Durable data on Windows. Other systems run the same code on a file system with its rules. */
 import fs from 'node:fs'
-import { dirname, join, parse } from 'node:path'
+import { dirname, join, parse, resolve, toNamespacedPath } from 'node:path'
 import { promisify } from 'node:util'
 import { crc32 } from 'node:zlib'
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -90,11 +90,14 @@ describe('a file that another program holds', () => {
     expect(Math.round(pausedMs / 1_000)).toBe(10)
   })
 
-  it('is written once a lock on its bytes has ended', async () => {
+  it('is written and truncated once a lock on its bytes and a mapping have ended', async () => {
     const { folder, files } = await locked()
     const file = await run(call<OpenFile>((done) => files.open('a', true, done)))
     vi.spyOn(fs, 'writev').mockImplementationOnce((...args: unknown[]) => (args.at(-1) as (error: Error) => void)(failure('EBUSY')))
-    await run(call((done) => file.write(0, [Buffer.from('kept')], done)))
+    const mapped = Object.assign(failure('UNKNOWN'), { syscall: 'ftruncate' })
+    vi.spyOn(fs, 'ftruncate').mockImplementationOnce((...args: unknown[]) => (args.at(-1) as (error: Error) => void)(mapped))
+    await run(call((done) => file.write(0, [Buffer.from('kept, lost')], done)))
+    await run(call((done) => file.truncate(4, done)))
     await run(call((done) => file.close(done)))
     expect(fs.readFileSync(join(folder, 'a'), 'utf8')).toBe('kept')
   })
@@ -131,11 +134,17 @@ describe('a folder', () => {
     expect(await new Promise((resolve) => files.syncFolder((error) => resolve(error?.code)))).toBe(expected)
   })
 
-  it('that is new is synced in its parent, as are those above it', async () => {
-    const place = tempFolder()
+  it.each([resolve, toNamespacedPath])('that is new is synced in its parent, as are those above it: %o', async (spell) => {
+    const place = spell(tempFolder())
     const open = vi.spyOn(fs.promises, 'open')
     await createFolder(join(place, 'a', 'b', 'c'))
     expect(open.mock.calls).toEqual([join(place, 'a', 'b'), join(place, 'a'), place].map((path) => [path, 'r+']))
+  })
+
+  it('on a missing drive is named by the error', async () => {
+    const place = tempFolder()
+    vi.spyOn(fs.promises, 'mkdir').mockRejectedValue(new Error("ENOENT: mkdir '\\\\?'"))
+    await expect(createFolder(join(place, 'a'))).rejects.toThrow(`ENOENT: mkdir '${place}'`)
   })
 
   it('may be in the root of a drive, which can be neither created nor synced', async () => {
