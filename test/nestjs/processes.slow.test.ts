@@ -5,6 +5,7 @@ import { createRequire } from 'node:module'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { promisify } from 'node:util'
 import { Logger } from '@nestjs/common'
 import { createNode, synced } from 'rx-cluster'
 import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
@@ -73,6 +74,22 @@ it('routes the first event although a peer is silent', async () => {
   await firstValueFrom(new ClusterClient({ node }).emit('paid', 0))
   syncing.unsubscribe()
   expect([paid.mock.calls.length, onSynced.mock.calls.length]).toEqual([1, 0])
+})
+
+it('routes the first event although the start of the application blocks the event loop', async () => {
+  const config = { peers: (await freePorts(2) as number[]).map((port, pid) => ({ pid, endpoint: `tcp://127.0.0.1:${port}` })) }
+  const open = async (pid: number) => {
+    const node = await createNode(config, pid)
+    onTestFinished(() => node.close())
+    return node
+  }
+  const [server, paid] = [new ClusterServer({ node: await open(1), service: 'a' }), vi.fn()]
+  server.addHandler('paid', async () => paid(), true)
+  await promisify(server.listen).call(server)
+  const sent = firstValueFrom(new ClusterClient({ node: await open(0) }).emit('paid', 0))
+  setImmediate(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200))
+  await sent
+  expect(paid).toHaveBeenCalledOnce()
 })
 
 it('names a missing Nest package, which other entry points do not need', () => {
