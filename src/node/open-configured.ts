@@ -68,14 +68,17 @@ export interface Setup {
   readonly probe?: Probe | undefined
   readonly gate?: GateFactory | undefined
   readonly admit?: Admit | undefined
-  /** Dials only once it is bound, so that a duplicate does not supersede the running process. */
+  /**
+   * If true, the node dials only once it is bound. A second process with the same endpoint then
+   * fails to bind before it can supersede the running one.
+   */
   readonly bindsFirst?: boolean
-  /** Present for a node of `joinCluster`. */
+  /** The hooks of `joinCluster`; undefined for any other node. */
   readonly joining?: {
     readonly greeter: AdmissionParts['greeter']
     /** Called when a peer has connected to this node. */
     readonly onCall: () => void
-    /** Returns whether a caller that is no peer is left waiting, instead of being refused. */
+    /** Returns whether a caller that is not a peer should be left waiting, instead of refused. */
     readonly isExpected: (endpoint: string) => boolean
     readonly hasChosenPid: boolean
     /** Whether the node tries another port if this one is in use. */
@@ -84,7 +87,7 @@ export interface Setup {
 }
 
 /**
- * Opens a node from its own part of a config, which is not checked.
+ * Opens a node from its own part of a config. The caller must have checked that config.
  *
  * @throws ClusterError `DESCRIPTORS_EXHAUSTED`
  */
@@ -137,7 +140,7 @@ class OpenNode implements ClusterNode {
   ) {
     const pool = LinkPool.of(transport)
     const shortage = pool.descriptorShortage(endpointsOf(config.peers), config)
-    // Check first: if the constructor throws, the caller has no node to close.
+    // This check comes first, because a constructor that throws leaves no node to close.
     if (shortage !== undefined) throw shortage
     const codec = messagePack({ maxMessageValues: config.maxMessageValues, converts: true })
     const incarnation = randomIncarnation(environment)
@@ -266,7 +269,7 @@ class OpenNode implements ClusterNode {
         isClosing: () => this.isClosing,
       }),
     )
-    // The caller learns of a failure from `bound()`.
+    // The error is ignored here, because `bound()` reports it to the caller.
     if (bindsFirst)
       this.#bound.subscribe({ next: main.dispatcher.holdDials(), error: () => undefined })
     listener.bind()
@@ -420,7 +423,7 @@ class OpenNode implements ClusterNode {
       this.peers.end()
       this.#events.next({ type: 'closed' })
       this.#events.complete()
-      // Has no effect on a node that was bound: `bound()` has completed.
+      // This error reaches only a node that was never bound: otherwise `bound()` has completed.
       this.#bound.error(closedForGood(`node ${this.pid} was closed`))
     })
     this.#closed.next()

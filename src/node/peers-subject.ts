@@ -65,11 +65,14 @@ export class PeersSubject extends LazySubject<Peers> {
   isDiscoveryPrinted = false
   readonly #parts: PeersParts
   readonly #queue = new SerialQueue<PeersChange, PeersSubject>(PeersSubject.#run, this)
-  /** Present from the first `addPeer` or `removePeer` on: 700 nodes know 699 peers each. */
+  /**
+   * An index of the peers. It is built only when a single peer is checked, added or removed,
+   * because 700 nodes in one process would each index 699 peers.
+   */
   #index: PeerIndex | undefined
   /** The pids that `removePeer` has removed and nobody has added since. `admit` cannot add them. */
   readonly #removed = new Set<Pid>()
-  /** The peers that a source or `admit` has brought. */
+  /** The peers that were added by a discovery source or by `admit`. */
   readonly #discovered = new Set<Pid>()
   readonly #origins: PeerOrigins
   /** The result of `#usable`, if it has an error and nothing has replaced the peers since. */
@@ -77,7 +80,7 @@ export class PeersSubject extends LazySubject<Peers> {
   /** Whether the last emitted map is out of date. */
   #changed = false
 
-  /** @param peers those of the config; `start` opens their links */
+  /** @param peers the peers of the config, whose links `start` opens */
   constructor(peers: Peers, parts: PeersParts) {
     // The peers of a decoded config are frozen, and all its nodes share them.
     super(isFrozenMap(peers) ? peers : frozenCopy(peers), () => this.#refresh())
@@ -92,7 +95,7 @@ export class PeersSubject extends LazySubject<Peers> {
       if (!(error instanceof ClusterError)) throw error
       subject.#reject(error)
     } finally {
-      // A failover must not find the removed peer in `peers`.
+      // Dead letters are reported last, so that code which fails over finds the new `peers`.
       subject.#parts.channels.reportRemoved()
     }
   }
@@ -129,7 +132,10 @@ export class PeersSubject extends LazySubject<Peers> {
     return this.#removed.has(pid)
   }
 
-  /** Notes that these pids are about to be added by a discovery. Present peers keep their origin. */
+  /**
+   * Notes that discovery is about to add these pids. Those that are peers already, or are in the
+   * config, do not count as discovered.
+   */
   found(pids: Iterable<Pid>): void {
     const { current } = this
     const { members } = this.#parts.rules
@@ -141,9 +147,9 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 
   /**
-   * Replaces the peers. An entry for the node itself is left out, as a discovery emits it.
+   * Replaces the peers. An entry for the node itself is ignored, because discovery sources list it.
    *
-   * @throws ClusterError as `addPeer` does, where nothing is subscribed to the events of the node
+   * @throws ClusterError as `addPeer` does, if nothing is subscribed to the node's events
    */
   override next(peers: Peers): void {
     const log = loggedMembers.get(peers)
@@ -192,7 +198,7 @@ export class PeersSubject extends LazySubject<Peers> {
     this.#queue.run({ type: 'remove', pid })
   }
 
-  /** Removes a peer that may be admitted again. It works while the node closes, too. */
+  /** Removes a peer, but lets `admit` add it again. This also works while the node closes. */
   forget(pid: Pid): void {
     this.#queue.run({ type: 'forget', pid })
   }
@@ -226,7 +232,10 @@ export class PeersSubject extends LazySubject<Peers> {
     super.next(peers)
   }
 
-  /** A closing node ignores its peers: the caller need not know that it closes. */
+  /**
+   * Reports a refused change. A closing node never throws here, because the caller need not know
+   * that it is closing.
+   */
   #reject(error: ClusterError): void {
     const { events, shutdown } = this.#parts
     const event = { type: 'peers-refused', error } as const
@@ -300,7 +309,7 @@ export class PeersSubject extends LazySubject<Peers> {
   #reportDiscovery(event: DiscoveryEvent): void {
     const { events, warn } = this.#parts
     const message = describeDiscovery(event)
-    // The rule of `NodeEvents.report`, except that a source has no caller to throw to.
+    // This follows `NodeEvents.report`, but warns where that throws: a source has no caller.
     if (!events.errors.isLogged && !this.isDiscoveryPrinted) {
       if (events.isObserved) events.errors.warnOnce(message, message)
       else warn(message)
@@ -345,7 +354,11 @@ function invalidPeers(issues: readonly string[]): ClusterError {
   })
 }
 
-/** Returns what the application passed as a peer. @throws ClusterError `PEER_INVALID` */
+/**
+ * Reads the value that the application has passed as a peer.
+ *
+ * @throws ClusterError `PEER_INVALID`
+ */
 function readPeer(peer: unknown): Peer {
   const expected = 'expected { pid, endpoint }, or a pid'
   if (typeof peer !== 'object' || peer === null) {
@@ -356,7 +369,7 @@ function readPeer(peer: unknown): Peer {
   throw invalidPeers([`pid: expected ${PID_RANGE}, got ${describeValue(pid)}${textPidAdvice(pid)}`])
 }
 
-/** @param own entries that are frozen already, and keep their identity */
+/** Copies and freezes a map. Peers that are also in `own` are frozen already, and are reused. */
 function frozenCopy(peers: Peers, own?: Peers): Peers {
   return frozenMap(
     [...peers].map(([pid, peer]) => [pid, peer === own?.get(pid) ? peer : frozenPeer(peer)]),

@@ -94,7 +94,7 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
   const { bufSize, concurrency = 1, overflow = 'error', dropped } = options
   return (source) =>
     defer(() => {
-      // A value starts in the context in which it arrived, not in that of the one that has ended.
+      // A value starts in the async context in which it arrived, not in that of the previous value.
       const queue = new RingQueue<readonly [T, Context]>()
       const started = new Subject<T>()
       let active = 0

@@ -74,7 +74,7 @@ interface PeerHistory {
   stalledMs: number
   /** Whether the last interval was over the threshold, and therefore not recorded. */
   wasOutage: boolean
-  /** How many more heartbeats may arrive that a gap has delayed. */
+  /** How many more heartbeats may still arrive late because of the last gap. */
   delayedCount: number
   suspected: boolean
 }
@@ -85,7 +85,7 @@ const BURST_PART = 0.5
 const READ_SOCKETS_MS = 50
 /** Up to this many stalls in a row postpone an assessment. */
 const POSTPONED_MAX = 3
-/** The turns of the event loop, in which sockets are read, before a new suspicion. */
+/** How many turns of the event loop pass before a new suspicion, so that sockets are read first. */
 const TURNS_BEFORE_SUSPICION = 4
 
 /**

@@ -158,7 +158,7 @@ function votersOf({ peers, follow = false }: QuorumOptions): Observable<Voters> 
   return follow ? voters : voters.pipe(take(1))
 }
 
-/** The error of a handler is no answer. */
+/** Returns whether an envelope carries a handler's error, which does not count as an answer. */
 function isError(answer: Pick<Envelope, 'pid'> & { readonly error?: unknown }): boolean {
   return answer.error !== undefined
 }

@@ -15,7 +15,7 @@ import { markedReceipts } from '../common/runtime/awaited-calls.ts'
 
 const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
 const RESULTS = new WeakMap<object, Mailbox>()
-/** The outboxes that reach their own node already. */
+/** The outboxes that already send to their own node too. */
 const OUTBOXES = new WeakSet<object>()
 
 /**

@@ -69,12 +69,15 @@ export interface PipelineSetup {
   readonly onLink: (pid: Pid, state: LinkState, reason?: string) => void
 }
 
-/** Events about a peer's process, which the main link reports already. */
+/** The events about a peer's process. A channel omits them, because the main link reports them. */
 const MAIN_EVENTS = new Set<NodeEvent['type']>(['peer-restarted', 'pid-taken', 'refused-peer'])
-/** An application that follows the `link` events of its peers must not get each three times. */
+/**
+ * The only events that the library's own channels report. Otherwise an application would get each
+ * `link` event once more for each of those channels.
+ */
 const LIBRARY_EVENTS = new Set<NodeEvent['type']>(['bad-frame', 'link-failed'])
 
-/** One inbox, and one queue and link per peer. */
+/** A pipeline has one inbox, and one queue and link per peer. */
 export class Pipeline {
   readonly linkStates: LinkStates
   readonly deadLetters: DeadLetters
@@ -163,7 +166,7 @@ export class Pipeline {
 
   /** Returns the pipeline's counters. The arguments are counters that only the whole node has. */
   stats(lateReplies = 0, copied = 0, lagMs = 0): Stats {
-    // No spread: senders poll this for backpressure.
+    // The fields are copied without a spread, which is slow: senders poll this for backpressure.
     const { sent, delivered, dead, inFlight } = this.dispatcher.counters()
     const { received, unobserved, pauses } = this.inbox
     return {

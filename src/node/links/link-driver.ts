@@ -39,27 +39,27 @@ const LINGER_MS = 200
 
 const tunings = new WeakMap<Transport, LinkTuning>()
 
-/** Observes what a link does for a session: the outbox of a peer. */
+/** Observes what a link does for a session. `PeerOutbox` implements it. */
 export interface SessionObserver {
   /**
-   * Counts a settlement. Must not call back: every settlement of a step is counted before any of
-   * them is reported.
+   * Counts a settlement. This method must not call back into the link, because every settlement of
+   * a step is counted before any of them is reported.
    */
   recordSettlement(settlement: Settlement): void
   settled(settlement: Settlement): void
   linkState(linkState: LinkState, reason: string | undefined): void
   established(): void
-  /** @param truePid for `wrong-pid`: the pid that listens */
+  /** @param truePid for `wrong-pid`, the pid of the node that really listens at the address */
   refused(reason: RefusalReason, detail: string, truePid: Pid | undefined): void
   badFrame(detail: string): void
-  /** No socket could be opened for the link. Called once until one can. */
+  /** Reports that no socket could be opened. It is not called again until one has opened. */
   linkFailed(error: ClusterError): void
 }
 
 /** The node that a link connects to, and the options of its connections. */
 export interface LinkTarget {
   readonly cluster: string
-  /** Undefined for a main link. */
+  /** The name of the channel; undefined for a main link. */
   readonly channel?: string | undefined
   readonly to: Pid
   readonly endpoint: string
@@ -70,7 +70,7 @@ export interface LinkTarget {
   readonly options: TransportOptions
 }
 
-/** Runs one step of its link at a time. */
+/** Queues the events of one link, so that its steps run one at a time. */
 export class LinkDriver implements ConnectionHandler {
   readonly #environment: Environment
   readonly #transport: Transport
@@ -82,12 +82,12 @@ export class LinkDriver implements ConnectionHandler {
   readonly #flusher: FlushScheduler<LinkDriver>
   readonly #keys = new LinkKeys()
   #link: Link
-  /** Undefined until a frame has cost anything. */
+  /** Limits the frames that the listener may send. It is created for the first that counts. */
   #budget: AnswerBudget | undefined
   #connection: LinkConnection | undefined
   /** Sessions whose `add` waits in the queue. */
   #attaching: OutboundSession[] = EMPTY_LIST
-  /** Sessions with new entries since the last flush; the link keeps those that may write. */
+  /** The sessions with new entries since the last flush, which hands them to the link. */
   #ready: OutboundSession[] = EMPTY_LIST
   #outOfDescriptors = false
   /** Whether the present connection has opened. */
@@ -95,9 +95,9 @@ export class LinkDriver implements ConnectionHandler {
   /** The key that the listener of the present connection must have; undefined without keys. */
   #connectionKey: Uint8Array | undefined
   #closed = false
-  /** Present only while the first session is added. */
+  /** An open connection to use instead of dialling. It is set only during `add`. */
   #spare: SpareConnection | undefined
-  /** Undefined until a question has used the connection. */
+  /** The questions for the members that share the connection; undefined before the first. */
   #borrowers: Borrowers | undefined
 
   /** @param onLag called when this process stalled for `lagMs` */
@@ -116,7 +116,8 @@ export class LinkDriver implements ConnectionHandler {
     const link = { cluster, channel, to, ownEndpoint, keyed, tuning }
     this.#link = createLink(link, environment.monotonicMs())
     this.#onLag = onLag
-    // No closures: a process with 700 nodes has half a million links.
+    // The callbacks are static, not closures, because a process with 700 nodes has half a million
+    // links.
     this.#flusher = new FlushScheduler<LinkDriver>(environment, LinkDriver.#onFlushDue, this)
     this.#timer = new DeadlineTimer<LinkDriver>(environment, LinkDriver.#onDue, this)
   }
@@ -131,7 +132,7 @@ export class LinkDriver implements ConnectionHandler {
     driver.#queue.run({ type: 'tick', lagMs })
   }
 
-  /** Skips a closed link, because `close` has flushed it. */
+  /** Flushes the link, unless it is closed: `close` has flushed it then. */
   static #onFlushDue(this: void, driver: LinkDriver): void {
     if (!driver.#closed) LinkDriver.#flush(driver)
   }
@@ -175,7 +176,7 @@ export class LinkDriver implements ConnectionHandler {
     return this.#attaching.some(({ localNode }) => localNode.pid === pid)
   }
 
-  /** @param spare replaces the dial, if the link dials now */
+  /** Adds a session. If that makes the link dial, it uses the connection `spare` instead. */
   add(session: OutboundSession, spare?: SpareConnection): void {
     this.#attaching = append(this.#attaching, session)
     this.#keys.tryAll()
@@ -194,16 +195,20 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   remove(session: OutboundSession, migrates: boolean): void {
-    // Not queued: no observer may be called for the session after this returns.
+    // This bypasses the queue, because no observer may be called for the session after the return.
     this.#removeAttaching(session)
     this.#applyEvent({ type: 'remove', session, migrates })
     this.#flusher.schedule()
   }
 
-  /** The peer has called. @param isOther whether a session is established with another process */
+  /**
+   * Notes that the peer has connected to this node, and so is running.
+   *
+   * @param isOther whether the session is established with another process of that peer
+   */
   peerStarted(isOther = false): void {
-    // Hundreds of nodes in a process learn it of each other, mostly while their links are open or
-    // in their first handshake.
+    // These checks skip the step where it would change nothing. With hundreds of nodes in a
+    // process, most peers connect while the link is open or in its first handshake.
     const { phase, attempts, isPeerWaiting } = this.#link
     if (phase === 'open' ? !isOther : isPeerWaiting) return
     if (phase === 'handshake' && attempts === 0 && !isOther) return
@@ -222,9 +227,13 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run({ type: 'keys', session })
   }
 
-  /** Schedules a flush of a session. @param awaited whether the sender of the new entry waits */
+  /**
+   * Schedules a flush of a session.
+   *
+   * @param awaited whether the sender of the new entry waits for its receipt
+   */
   flush(session: OutboundSession, awaited: boolean): void {
-    // Thousands of entries in a row are common.
+    // One session often adds thousands of entries in a row, and is listed only once for them.
     if (this.#ready[this.#ready.length - 1] !== session) {
       this.#ready = append(this.#ready, session)
     }
@@ -236,7 +245,7 @@ export class LinkDriver implements ConnectionHandler {
     LinkDriver.#onFlushDue(this)
   }
 
-  /** DATA from this incarnation of the receiver acknowledges a session. */
+  /** Applies an acknowledgement that came in a DATA frame from this incarnation of the receiver. */
   acknowledged(
     session: OutboundSession,
     incarnation: Incarnation,
@@ -275,12 +284,13 @@ export class LinkDriver implements ConnectionHandler {
     }
   }
 
-  /** The connection is closed, and not by `LinkConnection.detach`. */
+  /** Handles a connection that has ended by itself, and not through `LinkConnection.detach`. */
   closed(reason: string, error?: Error & { readonly code?: string | undefined }): void {
     this.#connection = undefined
     if (error?.code === 'EMFILE') this.#onOutOfDescriptors(error)
     else if (!this.#hasOpened && this.#keys.failed(error?.code, this.#link.sessions.size)) {
-      // The link sees the same attempt, with a new time limit, because the next dial may be queued.
+      // The driver dials again with another key. To the link this is still the same attempt, but
+      // its time limit starts anew, because the next dial may be queued.
       this.queued(false)
       this.#dial()
       return
@@ -296,7 +306,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run('close')
   }
 
-  /** @returns undefined for a malformed frame, which it reports */
+  /** Decodes a frame. A malformed frame is reported, and gives undefined. */
   #decode(parts: Frame): WireFrame | undefined {
     try {
       return decodeFrame(parts, 'listener')
@@ -307,7 +317,7 @@ export class LinkDriver implements ConnectionHandler {
     }
   }
 
-  /** @returns whether the session was waiting */
+  /** Removes a session from `#attaching`, and returns whether it was there. */
   #removeAttaching(session: OutboundSession): boolean {
     const index = this.#attaching.indexOf(session)
     if (index < 0) return false
@@ -329,7 +339,7 @@ export class LinkDriver implements ConnectionHandler {
     return effects
   }
 
-  /** @returns undefined for a session that has left the link */
+  /** Returns the observer of a session, or undefined if the session has left the link. */
   #observerOf(session: OutboundSession): SessionObserver | undefined {
     const isPresent = this.#link.sessions.get(session.localNode.pid) === session
     return isPresent ? (session.observer as SessionObserver) : undefined
@@ -397,14 +407,14 @@ export class LinkDriver implements ConnectionHandler {
     }
     const security = this.#keys.next(this.#link.sessions.values())
     if (security === undefined && this.#link.keyed) {
-      // Never without keys: any process that answers would get the envelopes unencrypted.
+      // A node with keys never dials without them: whoever answered would get plain envelopes.
       const reason = `this node has no public key for peer ${this.#link.to}`
       this.#queue.run({ type: 'closed', reason })
       return
     }
     const { to, sessions } = this.#link
     const caller = sessions.first?.localNode.senders?.sessions.get(to)?.connection
-    // Keys that follow a leading spread would give each of these objects a hidden class of its own.
+    // The spreads come last, or V8 would give each of these objects a hidden class of its own.
     const options = { to, caller, ...this.#options, ...(security && { security }) }
     this.#hasOpened = false
     this.#connectionKey = security?.serverKey
@@ -420,7 +430,10 @@ export class LinkDriver implements ConnectionHandler {
   }
 }
 
-/** All links of a transport share one tuning. A simulation has no wake-ups to save. */
+/**
+ * Returns the tuning that all links of a transport share. Pings are aligned to save wake-ups,
+ * except in a simulation, which has none to save.
+ */
 function tuningOf(transport: Transport, { timerSlackMs = 0 }: Environment): LinkTuning {
   const tuning = tunings.get(transport) ?? {
     ...LINK_TUNING,

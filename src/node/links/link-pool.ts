@@ -10,20 +10,20 @@ import type { Transport } from '../../common/ports/transport.ts'
 import { formerBudget } from '../../common/compat/node.ts'
 import type { Limits } from '../../common/model/limits.ts'
 
-/** Up to this many new links are opened without a check of the budget. */
+/** Up to this many new links are opened without counting the free file descriptors. */
 const LINKS_UNCHECKED_MAX = 3
 
 const pools = new WeakMap<Transport, LinkPool>()
 
-/** Sharing makes the number of sockets grow with addresses instead of pairs of nodes. */
+/** Shares links between nodes, so that sockets grow with the addresses, not with pairs of nodes. */
 export class LinkPool {
   readonly #transport: Transport
-  /** By endpoint, nearly always one each. */
+  /** The links by endpoint. Nearly every endpoint has only one. */
   readonly #drivers = new Map<string, LinkDriver[]>()
   readonly #lagObservers = new Set<(lagMs: number) => void>()
   #lagReportedAtMs = -Infinity
   #spare: SpareConnection | undefined
-  /** Shared by all links. */
+  /** The one callback through which all links report a stall of the process. */
   readonly #onLag = (lagMs: number, environment: Environment): void =>
     this.#emitLag(lagMs, environment)
 
@@ -41,17 +41,17 @@ export class LinkPool {
     return pool
   }
 
-  /** Calls `notify` when the process stalled. @returns stops that */
+  /** Calls `notify` after each stall of the process, until the returned function is called. */
   observeLag(notify: (lagMs: number) => void): () => void {
     this.#lagObservers.add(notify)
     return () => this.#lagObservers.delete(notify)
   }
 
   /**
-   * Returns the error for links that need more descriptors than are free; undefined where they fit.
+   * Returns an error if new links would need more file descriptors than are free.
    *
-   * @param endpoints the addresses of the links; those with a link already need no descriptor
-   * @param channels those that may connect to each address, beside the main link
+   * @param endpoints the addresses of the links; an address that has a link needs no descriptor
+   * @param channels the channels that may connect to each address, beside the main link
    */
   descriptorShortage(
     endpoints: Iterable<string>,
@@ -80,7 +80,10 @@ export class LinkPool {
     return new ClusterError('DESCRIPTORS_EXHAUSTED', message)
   }
 
-  /** Offers a connection to the main link that `open` attaches to its endpoint. */
+  /**
+   * Runs `open`. If that attaches a main link to the spare's endpoint, the link uses the spare
+   * connection instead of dialling.
+   */
   withSpare<T>(spare: SpareConnection, open: () => T): T {
     this.#spare = spare
     try {
@@ -115,7 +118,7 @@ export class LinkPool {
     else this.#drivers.delete(driver.endpoint)
   }
 
-  /** Every link of the process notices the same lag: reported once. */
+  /** Reports a stall once, although every link of the process notices it. */
   #emitLag(lagMs: number, { monotonicMs }: Environment): void {
     const nowMs = monotonicMs()
     if (nowMs - this.#lagReportedAtMs < lagMs) return

@@ -12,8 +12,8 @@ interface EarlyEnvelope {
 export type EarlyLimits = Pick<Limits, 'bufSize' | 'windowBytes'>
 
 /**
- * A queue that is full with `bufSize` envelopes, or with `windowBytes`: all senders together get
- * what one sender has as its window.
+ * A queue that is full at `bufSize` envelopes or at `windowBytes`. So all senders together may fill
+ * it with as many bytes as one sender's window holds.
  */
 export class EarlyEnvelopes {
   readonly #limits: EarlyLimits
@@ -28,7 +28,7 @@ export class EarlyEnvelopes {
     return this.#queue.length
   }
 
-  /** Whether no more may be taken. The last envelope may have exceeded the bytes. */
+  /** Whether the queue takes no more envelopes. The last one may have exceeded `windowBytes`. */
   get isFull(): boolean {
     return this.length >= this.#limits.bufSize || this.#bytes >= this.#limits.windowBytes
   }
@@ -45,7 +45,7 @@ export class EarlyEnvelopes {
     return first?.envelope
   }
 
-  /** Removes all envelopes. @returns their number */
+  /** Removes all envelopes, and returns their number. */
   clear(): number {
     this.#bytes = 0
     return this.#queue.drain().length

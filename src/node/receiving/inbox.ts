@@ -48,7 +48,7 @@ export interface InboxLimits extends SenderRateLimits, EarlyLimits {
 
 type InboxEnvironment = Pick<Environment, 'microtask' | 'monotonicMs' | 'scheduler' | 'task'>
 
-/** What an inbox uses. */
+/** The parts of the node that an inbox uses. */
 export interface InboxParts {
   readonly environment: InboxEnvironment
   readonly receiver: Pick<ReceiverDriver, 'takePending' | 'setPaused'>
@@ -58,7 +58,7 @@ export interface InboxParts {
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   readonly replyConsumers: ReplyConsumers
   readonly probe: Probe | undefined
-  /** Default: rates of its own, from `limits`. */
+  /** The senders' rate limits, if other inboxes share them. By default they come from `limits`. */
   readonly rates?: SenderRates | undefined
   readonly lastServed?: LastServed
   /** Takes the envelopes that belong to the library, and returns true for them. */
@@ -91,31 +91,45 @@ export class Inbox implements BatchConsumer {
   readonly #counters: NodeCounters
   readonly #events: Pick<Subject<NodeEvent>, 'next'>
   probe: Probe | undefined
-  /** Set in a simulation. */
+  /** In a simulation, the gate through which faults hold back or drop envelopes. */
   gate: InboxGate | undefined
-  /** Invariant: while anything is left to take or to emit, the inbox is paused or a turn is due. */
+  /**
+   * The batches that wait to be taken. Invariant: while anything is left to take or to emit, the
+   * inbox is paused or a turn is due.
+   */
   readonly #pending: FairQueue
-  /** They take turns with the batches of peers. */
+  /** The envelopes that no session carries. They take turns with the batches of peers. */
   #local: RingQueue<LocalEnvelope> | undefined
   #isLocalTurn = false
   readonly #divert: InboxParts['divert']
   readonly #rates: SenderRates
-  /** The batches whose bytes are in memory of the transport. Invariant: none outlasts its task. */
+  /**
+   * The batches whose bytes still lie in the transport's memory. Invariant: the list is empty at
+   * the end of each task.
+   */
   #borrowed: PendingBatch[] = EMPTY_LIST
   /** The batch that is being taken. */
   #taking: PendingBatch | undefined
   readonly #replyConsumers: ReplyConsumers
   /** Envelopes that were taken before the first subscriber. Invariant: at most `bufSize`. */
   readonly #buffered: EarlyEnvelopes
-  /** Invariant: with a subscriber, it holds only while `#emitScheduled` does. */
+  /**
+   * Whether envelopes go into `#buffered`. Invariant: if the inbox has a subscriber, this is true
+   * only while `#emitScheduled` is.
+   */
   #isBuffering = true
   #isComplete = false
   #emitScheduled = false
   #pauses = 0
-  /** Set when the last subscriber leaves during a pause: the backlog must not be taken for nobody. */
+  /**
+   * Whether the last subscriber has left during a pause. The inbox then stays paused for a moment,
+   * so that it does not emit its backlog to nobody.
+   */
   #isHeld = false
   #isClosing = false
-  /** What the receiver was last told. Invariant: it equals `#isPaused()`. */
+  /**
+   * Whether the receiver was last told that the inbox is paused. Invariant: equals `#isPaused()`.
+   */
   #reportedPause = false
   #unobservedReported = false
   #onFull: (() => void) | undefined
@@ -207,13 +221,13 @@ export class Inbox implements BatchConsumer {
 
   discardNonMembers(members: Pick<ReadonlySet<Pid>, 'has'>): InboxReport | undefined {
     this.#discardIf(({ pid }) => !members.has(pid))
-    // A subscriber may call this in the middle of a batch.
+    // A subscriber may remove a peer in the middle of a batch, whose taken part must be reported.
     const taking = this.#taking
     if (taking === undefined || members.has(taking.session.pid)) return undefined
     return this.#reportOf(taking)
   }
 
-  /** Emits an envelope that arrived on another channel; drops it while nothing is emitted. */
+  /** Emits an envelope from another channel, or drops it if the inbox is buffering or paused. */
   offer(envelope: Envelope): void {
     if (!this.#isBuffering && !this.#isPaused()) this.#emit(envelope)
   }
@@ -224,7 +238,11 @@ export class Inbox implements BatchConsumer {
     this.#receiver.takePending()
   }
 
-  /** Stops taking. @returns resumes; works once */
+  /**
+   * Pauses the inbox.
+   *
+   * @returns a function that ends this pause; further calls of it do nothing
+   */
   pause(): () => void {
     this.#pauses++
     this.#reportPause()
@@ -238,7 +256,11 @@ export class Inbox implements BatchConsumer {
     }
   }
 
-  /** Gives the replies of a peer that `consumer` expects to it. @returns stops it; works once */
+  /**
+   * Passes to `consumer` the replies that it expects from a peer.
+   *
+   * @returns a function that removes the consumer; further calls of it do nothing
+   */
   consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void {
     this.#replyConsumers.add(pid, consumer)
     let consumes = true
@@ -249,7 +271,10 @@ export class Inbox implements BatchConsumer {
     }
   }
 
-  /** From now on, a backlog whose last subscriber has left waits for the next incarnation. */
+  /**
+   * Notes that the node is closing. If the last subscriber leaves during a pause from now on, the
+   * backlog stays unacknowledged, so that its senders keep it for the node's next incarnation.
+   */
   beginClose(): void {
     this.#isClosing = true
   }
@@ -299,7 +324,7 @@ export class Inbox implements BatchConsumer {
     }
   }
 
-  /** Waits for a microtask, by which time `retry` has subscribed again. */
+  /** Clears `#isHeld` after a microtask, by which time a `retry` has subscribed again. */
   #scheduleRelease(): void {
     this.#environment.microtask(() => {
       if (!this.#isHeld || this.#isComplete) return
@@ -358,7 +383,7 @@ export class Inbox implements BatchConsumer {
     const consumers = this.#replyConsumers.find(session.pid, re)
     if (consumers.length === 0) return false
     const { ended } = this.#replyConsumers
-    // A peer may send any number of them: decoding all of a frame would take seconds.
+    // Late replies are dropped undecoded, because decoding a frame full of them would take seconds.
     if (consumers[0] === ended && this.probe === undefined && ended.dropUnread()) {
       this.received++
       return true
@@ -371,7 +396,7 @@ export class Inbox implements BatchConsumer {
     return true
   }
 
-  /** Counts and records an entry whose message was decoded. */
+  /** Builds the envelope of a decoded entry, counts it, and shows it to the probe. */
   #envelopeOf({ pid, incarnation }: InboundSession, cursor: EntryCursor, msg: unknown): Envelope {
     const { msgId, re, headers, isError } = cursor
     this.received++
@@ -464,7 +489,10 @@ export class Inbox implements BatchConsumer {
     else this.#emit(envelope)
   }
 
-  /** Returns the envelope at a cursor; otherwise rejects the entry, if its batch is given. */
+  /**
+   * Decodes the entry at a cursor. An invalid entry gives undefined, and is added to the rejections
+   * of `batch`, if that is given.
+   */
   #decode(
     session: InboundSession,
     cursor: EntryCursor,
@@ -497,7 +525,7 @@ export class Inbox implements BatchConsumer {
     return this.#envelopeOf(session, cursor, msg)
   }
 
-  /** @returns whether it was the reply to a request */
+  /** Passes a reply to the requests that wait for it, and returns whether there were any. */
   #giveReply(envelope: Envelope): boolean {
     if (this.#replyConsumers.isEmpty) return false
     const consumers = this.#replyConsumers.find(envelope.pid, envelope.re as MsgId)
@@ -518,7 +546,7 @@ export class Inbox implements BatchConsumer {
   }
 }
 
-/** Creates an envelope with headers, or of the error of a handler. */
+/** Creates an envelope that has headers, or that carries the error of a handler. */
 function withExtras(
   { pid, incarnation, msgId, re }: Pick<Envelope, 'pid' | 'incarnation' | 'msgId' | 're'>,
   headers: EnvelopeHeaders | undefined,
@@ -538,7 +566,10 @@ function withExtras(
   }
 }
 
-/** A function of its own: a closure in `#takeEntry` would slow down nodes without a probe. */
+/**
+ * Calls the probe. The closure is kept out of `#envelopeOf`, where it would slow down nodes without
+ * a probe.
+ */
 function notifyProbe(probe: Probe, envelope: Envelope, cursor: EntryCursor): void {
   probe.received(envelope, () => cursor.wholeBody())
 }

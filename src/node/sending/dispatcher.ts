@@ -80,7 +80,7 @@ export interface DispatcherParts {
   readonly watchers?: Watchers
   /** The sessions from the peers. */
   readonly inbound: InboundSessions
-  /** The name of the channel, and the dispatcher of the main outbox; undefined for that one. */
+  /** The name of the channel. This and `main` are undefined for the main dispatcher itself. */
   readonly channel: string | undefined
   readonly main: Dispatcher | undefined
   readonly lazy?: IdlePeers | undefined
@@ -91,7 +91,10 @@ export interface DispatcherParts {
  * tasks.
  */
 export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObserver {
-  /** Set by a protocol that reports its own dead letters. It must not call back. */
+  /**
+   * Replaces the dead letters, for a protocol that reports its own losses. The function must not
+   * call back into the dispatcher.
+   */
   onSettled: ((pid: Pid, isLost: boolean) => void) | undefined
   readonly #config: NodeConfig
   readonly #late: LateEnds
@@ -113,18 +116,26 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   readonly #main: Dispatcher | undefined
   readonly #inbound: InboundSessions
   readonly #lazy: IdlePeers | undefined
-  /** Invariant: only members of a lazy node are in it. */
+  /**
+   * The last known incarnation of each idle peer. Invariant: it has only members of a lazy node.
+   */
   readonly #idleIncarnations = new IdleIncarnations()
   readonly #clients: OccasionalClients
   readonly #isOfLibrary: boolean
   readonly #onForwarded: (origin: Incarnation) => void
-  /** The entries of removed peers: counted, and not yet reported. Invariant: none outlasts its task. */
+  /**
+   * The entries of removed peers, which are counted as dead but not yet reported. Invariant: the
+   * list is empty at the end of each task.
+   */
   #removed: (readonly [Pid, readonly DeadEntry[]])[] = EMPTY_LIST
   #stopped = false
   #holdsDials = false
   /** The outboxes that `drain` has not yet seen empty. */
   #undrained: PeerOutbox[] = []
-  /** Set while `drain` waits. Invariant: then `#stopped` holds, so that no outbox fills again. */
+  /**
+   * The callback of a `drain` that is waiting. Invariant: while it is set, `#stopped` is true, so
+   * that no outbox fills again.
+   */
   #onDrained: (() => void) | undefined
 
   constructor(parts: DispatcherParts) {
@@ -136,7 +147,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.#config = config
     this.#late = parts.late
     this.#environment = environment
-    // One series of `msgId`s per node: a reply finds its request on any channel.
+    // Channels share the node's series of `msgId`s, so a reply finds its request on any channel.
     this.#encoder = main === undefined ? new EnvelopeEncoder(codec, config) : main.#encoder
     this.#buffers = main === undefined ? new SharedBuffers(codec) : main.#buffers
     this.#onForwarded =
@@ -170,7 +181,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     }
   }
 
-  /** Opens, closes and moves links until they are those of `wanted`, whose keys may be others. */
+  /** Opens, closes and moves links until they match `wanted`, and applies changed public keys. */
   reconcile(wanted: Peers): void {
     const present = new Map([...this.#peers].map(([pid, outbox]) => [pid, outbox.endpoint]))
     const { close, open, move } = reconcile(present, wanted)
@@ -180,7 +191,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     for (const peer of open) this.addPeer(peer)
   }
 
-  /** Opens the link of a new peer; gives that of a present one its address and keys. */
+  /** Opens the link to a new peer, or updates the address and keys of an existing one. */
   addPeer(peer: Peer): void {
     const outbox = this.#peers.get(peer.pid)
     if (outbox === undefined) {
@@ -234,7 +245,11 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.checkDrained()
   }
 
-  /** Closes a channel's link until its next use. @returns its entries: counted, not reported */
+  /**
+   * Closes a channel's link until its next use.
+   *
+   * @returns the entries that were waiting, which are counted as dead, for the caller to report
+   */
   hangUp(pid: Pid): readonly DeadEntry[] {
     const outbox = this.#peers.get(pid)
     if (outbox === undefined) return []
@@ -294,7 +309,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     return Object.assign(all, { msgId })
   }
 
-  /** Encodes an envelope for `sendToSelf`. @returns undefined if it is invalid */
+  /** Encodes an envelope for `sendToSelf`. Returns undefined if the envelope is invalid. */
   encode(envelope: OutgoingEnvelope): EncodedEnvelope | undefined {
     const encoded = this.#encoder.encode(envelope, this.#config.ttlMs)
     return 'reason' in encoded ? undefined : encoded
@@ -351,7 +366,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
 
   counters(): Counters {
     let inFlight = 0
-    // Counted in the sessions, so that a wrong counter violates the invariant.
+    // `inFlight` is summed from the sessions, so that a wrong counter shows as a broken invariant.
     for (const outbox of this.#peers.values()) inFlight += outbox.inFlight
     return { ...this.#counters.totals(), inFlight }
   }
@@ -418,7 +433,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   checkDrained(): void {
     const onDrained = this.#onDrained
     if (onDrained === undefined) return
-    // No entry is added any more: an outbox that is empty stays empty.
+    // A draining dispatcher takes no entries, so an outbox that is empty stays empty.
     while (this.#isDrained(this.#undrained.at(-1))) this.#undrained.pop()
     if (this.#undrained.length > 0) return
     this.#onDrained = undefined
@@ -457,7 +472,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     if (this.#onDrained !== undefined && !this.#stopped) yield 'it takes envelopes while it drains'
   }
 
-  /** Says why an entry has waited too long, if its link is the cause. */
+  /** Adds the link's state to a dead entry that has waited too long, if the link is the cause. */
   #explained(pid: Pid, dead: DeadEntry): DeadEntry {
     const isLate = dead.reason === 'expired' || dead.reason === 'peer-timeout'
     const link = isLate && dead.detail === undefined ? this.linkTo(pid) : undefined
@@ -465,7 +480,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     return { ...dead, detail: `the link to peer ${pid} is ${describeLink(link)}` }
   }
 
-  /** The library's protocols repeat what is lost: a dead peer need not delay `close` for them. */
+  /**
+   * Returns whether `close` can stop waiting for an outbox. The library's own protocols resend what
+   * is lost, so their channels do not wait for a peer whose link is not up.
+   */
   #isDrained(outbox: PeerOutbox | undefined): boolean {
     if (outbox === undefined) return false
     if (outbox.inFlight === 0) return true
@@ -496,7 +514,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     return this.#enqueue(outbox, entry)
   }
 
-  /** An envelope that goes back to its sender meets no ids of others there. */
+  /**
+   * Notes that an envelope is forwarded with the `msgId` of another process. One that returns to
+   * its sender does not count, because its id cannot collide with another there.
+   */
   #checkOrigin({ pid, origin }: EncodedEnvelope): void {
     if (origin === undefined || origin === this.#inbound.sessions.get(pid)?.incarnation) return
     this.#onForwarded(origin)
@@ -510,8 +531,10 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   }
 
   /**
-   * Handles an entry, counted as dead, whose receiver has no channels. The library's entries take
-   * the main link instead. @returns whether the entry is queued there
+   * Handles an entry whose receiver does not support channels. The entry is already counted as
+   * dead, but one of the library's own moves to the main link instead.
+   *
+   * @returns whether the entry is queued on the main link
    */
   #withoutChannel(pid: Pid, dead: DeadEntry): boolean {
     const main = this.#main as Dispatcher
@@ -546,9 +569,9 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   }
 
   /**
-   * Reports an envelope that cannot be encoded: of a broadcast, once for each receiver.
+   * Reports an envelope that cannot be encoded. A broadcast is reported once for each receiver.
    *
-   * @param isKnown whether its sender gets an error
+   * @param isKnown whether the envelope's sender gets an error
    */
   #rejectInvalid(value: unknown, invalid: InvalidEnvelope, isKnown: boolean): void {
     const pids = invalid.pid === BROADCAST ? this.#clients.others(this.pids) : [invalid.pid]
@@ -585,7 +608,7 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
     this.probe?.dead(pid, readEntryHeader(entry).msgId, reason, outcome)
     if (this.onSettled !== undefined) return this.onSettled(pid, true)
     if (this.#clients.mayLose(pid, entry)) return
-    // Decoding is costly.
+    // The envelope is decoded only if the dead letter will be emitted, because decoding is costly.
     const isOfLibrary = this.#isOfLibrary || reroutedFrom(entry) !== undefined
     const isExpected = isOfLibrary || (reason === 'expired' && entry.expectsExpiry === true)
     if (!this.#deadLetters.count(dead, isExpected || entry.waiter !== undefined)) return
@@ -597,13 +620,17 @@ export class Dispatcher implements SettlementHandler, DeliveryQueue, SenderObser
   /** Gives a peer a new outbox. */
   open(peer: Peer): void {
     const outbox = new PeerOutbox(this.#shared, peer, this.#idleIncarnations.get(peer.pid))
-    // Register first: an event of its link may call the node.
+    // The outbox is registered before it dials, because an event of its link may call the node.
     this.#peers.set(peer.pid, outbox)
     if (this.#main !== undefined) outbox.follow(this.#main.#peers.get(peer.pid))
     else if (!peer.occasional && !this.#holdsDials) outbox.attach()
   }
 
-  /** Dials no new peer unless an envelope needs it. @returns dials them */
+  /**
+   * Postpones the dials to new peers.
+   *
+   * @returns a function that dials them, and ends the postponement
+   */
   holdDials(): () => void {
     this.#holdsDials = true
     return () => {

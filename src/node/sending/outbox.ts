@@ -7,7 +7,7 @@ import { CHANNELS, publishSend } from '../../common/runtime/diagnostics.ts'
 import { SerialQueue } from '../../common/base/serial-queue.ts'
 import { hasObserver } from '../subjects/has-observer.ts'
 
-/** In the queue, the end of the outbox. */
+/** Marks the end of the outbox in its queue. */
 const END = Symbol('end')
 
 /**
@@ -28,8 +28,8 @@ export class Outbox extends Subject<OutgoingEnvelope> {
   #hasEnded = false
 
   /**
-   * @param node stands in the messages of `rx-cluster:send`
-   * @param onLate called for the first envelope that comes after the end
+   * @param node identifies the node in the messages of the diagnostics channel `rx-cluster:send`
+   * @param onLate called for the first envelope that is sent after the outbox has ended
    */
   constructor(
     node: object,
@@ -70,7 +70,7 @@ export class Outbox extends Subject<OutgoingEnvelope> {
   }
 
   override next(envelope: OutgoingEnvelope): void {
-    // Before the queue: a `next` from within another one has a context of its own.
+    // The send is published before it is queued, while the async context is still its caller's.
     this.#queue.run(CHANNELS.send.hasSubscribers ? publishSend(this.#node, envelope) : envelope)
   }
 
@@ -82,7 +82,7 @@ export class Outbox extends Subject<OutgoingEnvelope> {
     this.#events.report({ type: 'outbox-error', error })
   }
 
-  /** RxJS calls it when the stream of `tap(node.outbox)` ends: to `tap`, it is an observer. */
+  /** RxJS calls this when a stream with `tap(node.outbox)` ends, mistaking it for a `tap` hook. */
   override unsubscribe(): void {
     // The stream has ended, not the node.
   }

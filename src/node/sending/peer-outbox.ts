@@ -38,7 +38,7 @@ export interface SettlementHandler {
 export interface PeerOutboxParts {
   readonly environment: Environment
   readonly cluster: string
-  /** Undefined for the main outbox. */
+  /** The name of the channel; undefined for the main outbox. */
   readonly channel: string | undefined
   /** Where the node listens, as its peers know it. */
   readonly ownEndpoint: string
@@ -49,12 +49,15 @@ export interface PeerOutboxParts {
   readonly linkStates: Pick<LinkStates, 'set'>
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   readonly settlements: SettlementHandler
-  /** Undefined for a channel: the main link tells requests that a peer is gone. */
+  /**
+   * The requests that wait for replies. A channel has none here, because the main link tells
+   * requests that a peer is gone.
+   */
   readonly replyConsumers: ReplyConsumers | undefined
 }
 
 /**
- * The queue of one peer. This side adds entries at its end and cancels queued ones; the link sends
+ * The queue for one peer. This class appends entries and cancels queued ones, and the link sends
  * and settles them.
  */
 export class PeerOutbox implements SessionObserver {
@@ -63,7 +66,7 @@ export class PeerOutbox implements SessionObserver {
   #peer: Peer
   #link: LinkDriver | undefined
   readonly #counters: PeerCounters
-  /** The latest incarnation of the peer, from either direction. */
+  /** The peer's latest incarnation, learned from a connection in either direction. */
   #incarnation: Incarnation | undefined
   #formerIncarnations: Incarnation[] = EMPTY_LIST
   /** The incarnation that has accepted the session last. */
@@ -73,7 +76,7 @@ export class PeerOutbox implements SessionObserver {
   /** Whether the peer has connected to this node. */
   hasCalled = false
 
-  /** @param known the incarnation that the peer had while it was idle */
+  /** @param known the peer's incarnation when its last session ended, on a lazy node */
   constructor(parts: PeerOutboxParts, peer: Peer, known?: Incarnation) {
     this.#incarnation = known
     const { localNode, environment } = parts
@@ -88,7 +91,10 @@ export class PeerOutbox implements SessionObserver {
     }
   }
 
-  /** The main link to an occasional client dials only while that runs, or envelopes wait. */
+  /**
+   * Whether this is the main link to an occasional client. Such a link dials only while the client
+   * runs, or envelopes wait for it.
+   */
   get #isOnDemand(): boolean {
     return this.#peer.occasional === true && this.#parts.channel === undefined
   }
@@ -117,7 +123,7 @@ export class PeerOutbox implements SessionObserver {
     return status === 'established' && reportedState !== 'down' ? receiver?.incarnation : undefined
   }
 
-  /** Returns whether the link is up, to a process that has replaced this one. */
+  /** Returns whether the link is up to a process that has replaced the given incarnation. */
   isReplaced(incarnation: Incarnation): boolean {
     const isLatest = this.link.state === 'up' && this.connectedTo === this.#incarnation
     return isLatest && this.#formerIncarnations.includes(incarnation)
@@ -129,7 +135,7 @@ export class PeerOutbox implements SessionObserver {
     return status === 'established' && (accepts.features & FEATURE.channels) === 0
   }
 
-  /** The link, if it is connected to a process that answers questions on it. */
+  /** The link, if its peer is connected and accepts questions for the members on it. */
   get linkForQuestions(): LinkDriver | undefined {
     const answers = (this.accepts.features & FEATURE.profiles) !== 0
     return answers && this.connectedTo !== undefined ? this.#link : undefined
@@ -144,7 +150,7 @@ export class PeerOutbox implements SessionObserver {
     return this.#session.accepts
   }
 
-  /** The state of its own link. */
+  /** The state of this outbox's link, whatever that of the main link is. */
   get link(): Pick<Link, 'state' | 'reason'> {
     return { state: this.#session.reportedState, reason: this.#session.reportedReason }
   }
@@ -195,7 +201,8 @@ export class PeerOutbox implements SessionObserver {
     const isNew = incarnation !== this.#incarnation
     this.hasCalled = true
     this.#isAbsent = false
-    // A new link has no back-off, and no attempt that began while the client's host was off.
+    // A client that has started gets a new link. The old one may be backing off, or be stuck in an
+    // attempt that began while the client's host was off.
     if (this.#isOnDemand && isNew) this.#detach(true)
     this.#detectRestart(incarnation)
     noteIncarnation(this.#session, incarnation, this.#parts.environment.monotonicMs())
@@ -204,13 +211,13 @@ export class PeerOutbox implements SessionObserver {
       const inbound = this.#parts.localNode.inbound?.sessions.get(this.pid)
       for (const former of this.#formerIncarnations) if (inbound) addPredecessor(inbound, former)
     }
-    // A link that is attached now begins after the call.
+    // A link that is attached now dials after the peer has started, so it needs no `peerStarted`.
     if (this.#isOnDemand && this.#link === undefined) this.attach()
     else if (isMain && this.connectedTo !== incarnation)
       this.#link?.peerStarted(this.connectedTo !== undefined)
   }
 
-  /** Ends the wait of a link that is not connected. */
+  /** Notes that the peer has connected to this node, so that a waiting link dials at once. */
   senderConnected(): void {
     this.#link?.peerStarted()
   }
@@ -229,7 +236,11 @@ export class PeerOutbox implements SessionObserver {
     this.#link?.acknowledged(this.#session, incarnation, acknowledgement)
   }
 
-  /** Adds an entry to the queue. @returns what was dropped for it: counted, not yet reported */
+  /**
+   * Adds an entry to the queue.
+   *
+   * @returns the entries that were dropped, which are counted as dead but not yet reported
+   */
   enqueue(entry: Entry): readonly DeadEntry[] {
     const dead = enqueue(this.#session, entry)
     const counters = this.#counters
@@ -247,12 +258,12 @@ export class PeerOutbox implements SessionObserver {
     this.#session.wantsRoundTrip = true
   }
 
-  /** Removes an entry that is still queued. @returns undefined for one that has been sent */
+  /** Removes an entry that is still queued. Returns undefined if the entry has been sent. */
   cancel(entry: Entry): DeadEntry | undefined {
     const dead = cancel(this.#session, entry)
     if (dead === undefined) return undefined
     this.#counters.dead++
-    // An entry behind it may be smaller than it, and fit the window.
+    // The next entry may be smaller than the cancelled one, and fit the window.
     this.#link?.flush(this.#session, false)
     return dead
   }
@@ -267,7 +278,11 @@ export class PeerOutbox implements SessionObserver {
     if (connects) this.attach()
   }
 
-  /** Leaves the link and fails all entries. @returns them: counted, not yet reported */
+  /**
+   * Leaves the link and fails all entries.
+   *
+   * @returns those entries, which are counted as dead but not yet reported
+   */
   close(reason: 'closed' | 'peer-removed'): DeadEntry[] {
     this.#detach(false)
     this.#parts.replyConsumers?.peerRemoved(this.pid, this.#receiver)
@@ -315,7 +330,7 @@ export class PeerOutbox implements SessionObserver {
     const former = this.#receiver
     this.#receiver = incarnation
     this.#parts.events.next({ type: 'accepted-by-peer', pid: this.pid, incarnation })
-    // Of two processes with this pid, the older one may be back: it still has what it took.
+    // If an older process with this pid has returned, it still has the requests that it took.
     const isNew =
       former !== undefined && former !== incarnation && incarnation === this.#incarnation
     if (isNew) this.#parts.replyConsumers?.peerRestarted(this.pid)
@@ -335,8 +350,8 @@ export class PeerOutbox implements SessionObserver {
   }
 
   /**
-   * Either direction may be the first to know of a new incarnation. A former one is no restart: it
-   * may answer late, or run beside the other.
+   * Reports a restart if the incarnation is new. A connection in either direction may be the first
+   * to see it. A former incarnation is no restart: it may answer late, or run beside the new one.
    */
   #detectRestart(incarnation: Incarnation): void {
     const known = this.#incarnation

@@ -38,16 +38,18 @@ export interface OutboundLimits {
   readonly peerTimeoutMs: number
 }
 
-/** The node that sends, as all its sessions share it. */
+/** The facts about the sending node that all its sessions share. */
 export interface LocalNode {
   readonly pid: Pid
   readonly incarnation: Incarnation
   /** Undefined in a cluster without keys. */
   readonly keys?: NodeKeys | undefined
   readonly limits: OutboundLimits
-  /** The sessions from its peers: batches to a peer acknowledge that of the same peer. */
+  /**
+   * The sessions from the node's peers. A batch to a peer also acknowledges that peer's session.
+   */
   readonly inbound?: InboundSessions | undefined
-  /** The same for the main inbox, which decides between two processes of a peer. */
+  /** The sessions into the main inbox, which decides between two processes with one pid. */
   readonly senders?: InboundSessions | undefined
   readonly endedEpochs: EndedEpochs
   /** Set for a lazy node, which rarely sends PING to a peer that nothing waits for. */
@@ -72,7 +74,7 @@ export interface LocalNode {
 export interface OutboundSession {
   readonly localNode: LocalNode
   readonly to: Pid
-  /** Notified of settlements and states by the driver of the link; opaque here. */
+  /** The object that the link's driver notifies of settlements and states. It is opaque here. */
   readonly observer: unknown
   epoch: number
   status: SessionStatus
@@ -105,8 +107,8 @@ export interface OutboundSession {
   received: number
   readonly buffer: SendBuffer<Entry>
   /**
-   * The entries behind `settled` that were delivered before those in front of them. They have left
-   * the buffer. Undefined for none.
+   * The entries beyond `settled` that were delivered before earlier ones, and have left the buffer.
+   * The field is undefined if there are none.
    */
   takenEarly: SequenceSet | undefined
   unackedBytes: number
@@ -116,9 +118,9 @@ export interface OutboundSession {
   queuedBytes: number
   queuedReplies: number
   inDoubt: InDoubt | undefined
-  /** No queued entry expires earlier. */
+  /** A lower bound for the expiry times of the queued entries. */
   nextExpiryMs: number
-  /** The bytes that the receiver lets be unacknowledged beyond `settled`. */
+  /** How many bytes beyond `settled` the receiver allows to be unacknowledged. */
   credit: number
   /** Like `credit`, but for replies. */
   replyCredit: number
@@ -126,7 +128,7 @@ export interface OutboundSession {
   accepts: Acceptance
   /** Counts rewinds: frames of an earlier generation are no longer on the wire. */
   generation: number
-  /** The rewinds for a gap since a PONG has shown that what was on the wire has arrived. */
+  /** The number of rewinds that gaps have caused since a PONG last confirmed all that was sent. */
   gapRewinds: number
   /** The time of the last rewind for a gap. */
   gapRewoundMs: number
@@ -140,7 +142,7 @@ export interface OutboundSession {
   /** Whether the next batch is to be acknowledged at once, and timed. */
   wantsRoundTrip: boolean
   roundTripMs: number | undefined
-  /** Since when entries are unacked, the receiver grants credit, and nothing was settled. */
+  /** The time since which nothing was settled, although entries are unacked and have credit. */
   stalledSinceMs: number
   /** When the session stopped being established; undefined while it is established. */
   disconnectedSinceMs: number | undefined
@@ -151,13 +153,13 @@ export interface OutboundSession {
   failingSinceMs: number | undefined
 }
 
-/** Starts `peerTimeoutMs` anew: an entry was settled, the receiver pauses, or a wait begins. */
+/** Restarts `peerTimeoutMs`, after an entry was settled, the receiver paused or a wait began. */
 export function noteProgress(session: OutboundSession, nowMs: number): void {
   session.stalledSinceMs = nowMs
   session.failingSinceMs = undefined
 }
 
-/** What a receiver accepts, by its WELCOME. */
+/** What a receiver accepts, as its WELCOME has stated. */
 export interface Acceptance {
   readonly maxMessageBytes: number
   readonly maxMessageValues: number
@@ -186,7 +188,7 @@ export function createOutboundSession(
     epoch: localNode.endedEpochs.next(to),
     status: 'new',
     nonce: 0,
-    // Times start as no integers, or V8 would rebuild every session at its first fraction.
+    // Times start as non-integers, or V8 would rebuild each session at its first fractional time.
     retryAtMs: -Infinity,
     refusalCount: 0,
     lastRefusal: undefined,
@@ -287,7 +289,7 @@ function makeRoom(session: OutboundSession, entry: Entry): DeadEntry[] {
 /** Removes an entry that is still queued; returns undefined if it was sent or has ended. */
 export function cancel(session: OutboundSession, entry: Entry): DeadEntry | undefined {
   const { buffer } = session
-  // Touches only the entries in front of it: requests time out oldest first, by the thousand.
+  // The search starts at the oldest entry, because requests time out oldest first, by the thousand.
   const index = buffer.findQueued((other) => other === entry)
   if (index === buffer.queued) return undefined
   buffer.promote(index)
@@ -312,9 +314,10 @@ export function expire(session: OutboundSession, nowMs: number): DeadEntry[] {
 }
 
 /**
- * Returns the next entry to write and counts it as written; undefined if there is none, window or
- * credit is used up, or it is for the successor of the receiver. One entry larger than the window
- * may be unacknowledged alone. A reply overtakes queued entries that wait for credit.
+ * Returns the next entry to write, and counts it as written. Returns undefined if there is no
+ * entry, if the window or the credit is used up, or if the entry is for the receiver's successor.
+ * An entry that is larger than the window is sent when no other is unacknowledged. A reply
+ * overtakes queued entries that wait for credit.
  */
 export function sendNext(session: OutboundSession): Entry | undefined {
   const toResend = session.buffer.at(session.written)
@@ -375,7 +378,7 @@ function uncountQueued(session: OutboundSession, entry: Entry): void {
   if (isReply(entry)) session.queuedReplies--
 }
 
-/** Removes the queued entries that the receiver would reject, by its WELCOME. */
+/** Removes the queued entries that the receiver would reject, according to its WELCOME. */
 export function dropUnacceptable(session: OutboundSession): DeadEntry[] {
   const deadEntries: DeadEntry[] = []
   const removed = session.buffer.retain((entry) => {
@@ -421,7 +424,7 @@ export function noteIncarnation(
   session.successor = { incarnation, sinceMs: nowMs }
 }
 
-/** Removes the queued entries for incarnations other than the receiver: it is the living one. */
+/** Removes the queued entries for other incarnations, once the receiver is known to be alive. */
 export function dropForOthers(session: OutboundSession): DeadEntry[] {
   session.successor = undefined
   const others = session.buffer.retain((entry) => isForReceiver(session, entry))
@@ -442,7 +445,7 @@ function isForReceiver({ receiver }: OutboundSession, { toIncarnation }: Entry):
   return toIncarnation === undefined || toIncarnation === receiver?.incarnation
 }
 
-/** While the session is not established, the next WELCOME decides. */
+/** Returns whether an incarnation has ended. Only an established session can know that. */
 function isGone({ status, receiver, successor }: OutboundSession, toIncarnation: Incarnation) {
   if (status !== 'established' || toIncarnation === receiver?.incarnation) return false
   return toIncarnation !== successor?.incarnation

@@ -31,12 +31,12 @@ export class ZmqConnection implements Connection {
   readonly #endpoint: string
   readonly #handler: ConnectionHandler
   #dealer: Dealer | undefined
-  /** Between the DEALER and the listener, where the node is hardened. */
+  /** On a hardened node, the relay that stands between the DEALER and the listener. */
   #relay: Relay | undefined
   #opened = false
-  /** The other end is gone; frames that have arrived are still read. */
+  /** Whether the other end is gone. Frames that have arrived are still read. */
   #disconnected = false
-  /** Set once; from then on `closed` is the only callback. */
+  /** Why the connection has closed. Once it is set, the handler gets no callback but `closed`. */
   #closeReason: string | undefined
   #closeError: SystemError | undefined
   readonly #keys: KeyKind
@@ -63,7 +63,7 @@ export class ZmqConnection implements Connection {
     runtime.queueMicrotask(() => void this.#run(options))
   }
 
-  /** Never waits. A frame that cannot be sent closes the connection: frames must have no gap. */
+  /** Sends a frame without waiting. A failure closes the connection, so that frames have no gap. */
   send(frame: Frame): void {
     if (
       !this.#opened ||
@@ -85,7 +85,7 @@ export class ZmqConnection implements Connection {
     this.#wasUnanswered = false
   }
 
-  /** Calls `closed` when the socket is released. */
+  /** Runs the connection, and calls the handler's `closed` once the socket is released. */
   async #run(options: ConnectOptions): Promise<void> {
     try {
       const address = await this.#readyAddress()
@@ -105,7 +105,7 @@ export class ZmqConnection implements Connection {
     try {
       return await this.#turn.wait(parseAddress(this.#endpoint, 'connect'), this.#keys !== 'none')
     } finally {
-      // Its socket is opened in this same task, or never.
+      // The connection is no longer pending: its socket is opened in this same task, or never.
       this.#sockets.pendingConnections--
     }
   }
@@ -133,13 +133,16 @@ export class ZmqConnection implements Connection {
       if (inner === undefined || this.#closeReason !== undefined) this.#onEndedHandshake()
       else await this.#runDealer(this.#sockets.createDealer(options, false), inner)
     } finally {
-      // No effect where it lingers.
+      // This has no effect on a relay that is already closing with a linger time.
       relay.close(0)
       await relay.closed
     }
   }
 
-  /** libzmq reports a refused connection, an unreachable host and a timeout alike. */
+  /**
+   * Finds out with a plain socket why connecting has failed. libzmq reports a refused connection,
+   * an unreachable host and a timeout alike.
+   */
   async #findCause(address: Endpoint): Promise<void> {
     if (!('host' in address)) return
     const probe = (this.#probe = connect(netAddressOf(address)))
@@ -195,8 +198,9 @@ export class ZmqConnection implements Connection {
   }
 
   /**
-   * A peer of an older ZMTP version would stay half open for ever. `setImmediate` reads pending
-   * events first, so that a stall of this process is not taken for silence.
+   * Limits the handshake, which a peer with an older ZMTP version would leave half open for ever.
+   * `setImmediate` lets pending events be read first, so that a stall of this process is not taken
+   * for silence.
    */
   #startHandshakeTimer(): void {
     const timeoutMs = this.#sockets.tuning.handshakeMs + HANDSHAKE_GRACE_MS
@@ -207,7 +211,10 @@ export class ZmqConnection implements Connection {
     this.#handshakeTimer = runtime.setTimeout(() => runtime.setImmediate(onTimeout), timeoutMs)
   }
 
-  /** Each step of a relayed handshake waits for the event loops. libzmq bounds the whole. */
+  /**
+   * Restarts the handshake's timer after each step through the relay, because each step waits for
+   * the event loops. libzmq still limits the handshake as a whole.
+   */
   #extendHandshake(): void {
     if (this.#opened) return
     this.#handshakeTimer?.refresh()
@@ -242,7 +249,10 @@ export class ZmqConnection implements Connection {
     else this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }
 
-  /** False once closed: the handler may close inside its last frame. */
+  /**
+   * Returns whether frames wait to be read. It is false after a close, which the handler may call
+   * while it handles its last frame.
+   */
   #hasUnreadFrames(): boolean {
     return this.#closeReason === undefined && this.#dealer?.readable === true
   }
