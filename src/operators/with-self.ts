@@ -141,7 +141,7 @@ function ownCopy(pid: Pid, envelope: OutgoingEnvelope): OutgoingEnvelope | undef
   return envelope?.pid === BROADCAST ? { ...envelope, transfer: undefined } : undefined
 }
 
-/** Ends when `inbox` does. */
+/** Merges the node's own envelopes into `inbox`. The result ends when `inbox` does. */
 function mergeInto(inbox: Observable<Envelope>, own: Observable<Envelope>): Observable<Envelope> {
   return new Observable((subscriber) => {
     subscriber.add(own.subscribe((envelope) => subscriber.next(envelope)))

@@ -154,7 +154,8 @@ export class Mesh implements PeerHost, FlowHandler {
     if (stalledMs < STALL_MS || this.#isClosed) return
     this.#awakeMs = nowMs
     const isLong = stalledMs >= STALL_MS + GRACE_MS
-    // The features in front of the directory rely on its doubts.
+    // The reverse order lets the directory put its associations in doubt before retained topics
+    // begin to catch up.
     for (const feature of this.features.toReversed()) feature.stalled?.(isLong)
   }
 
