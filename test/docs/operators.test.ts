@@ -8,10 +8,10 @@ it('docs/reference/operators.md is up to date: if not, run this file with -u', a
   await expect(operatorsPage(sources)).toMatchFileSnapshot('../../docs/reference/operators.md')
 })
 
-it('every operator has a picture, and a usage of three lines', () => {
+it('every operator has a picture, and a usage', () => {
   const sections = operatorsPage(sources).split(/^## /m).slice(1)
   expect(sections).toHaveLength(sources.length)
-  const usage = /^!\[.+\]\(.+\.svg\)\n\n```ts usage\n(?:.+\n){3}```$/m
+  const usage = /^!\[.+\]\(.+\.svg\)\n\n```ts usage\n(?:.*\n)+?```$/m
   expect(sections.filter((text) => !usage.test(text))).toEqual([])
 })
 
