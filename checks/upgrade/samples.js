@@ -2,6 +2,7 @@
 /** Compiles the typed samples, examples and type tests of a release against this build. */
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { usageContextOf } from '../../harness/usage-context.js'
 import { StepFailure } from '../steps.js'
 import { TSC, dependOnThisBuild, extract } from './releases.js'
 
@@ -75,7 +76,7 @@ function writeSamples(cwd, path) {
     const target = join(cwd, 'samples', path, file ?? `${index + 1}.ts`)
     mkdirSync(dirname(target), { recursive: true })
     const prelude = `${USAGE_PRELUDE};${/\bz\./.test(code ?? '') ? ZOD_PRELUDE : IO_TS_PRELUDE}`
-    writeFileSync(target, `${kind === ' usage' ? prelude : ''}\n${code}`)
+    writeFileSync(target, `${kind === ' usage' ? `${prelude};${usageContextOf(code ?? '')};` : ''}\n${code}`)
   }
   return samples.length
 }

@@ -4,6 +4,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { format } from 'node:util'
 import { join } from 'node:path'
+import { usageContextOf } from '../../harness/usage-context.js'
 import { fencesOf } from './fences.ts'
 import { GROUPS } from './operators-page.ts'
 
@@ -60,7 +61,7 @@ export function writeBlocks(text: string, path: string): readonly CodeBlock[] {
   mkdirSync(folder, { recursive: true })
   return fences.map(({ info, body, line }) => {
     const file = new URL(`line-${line + 1}.ts`, folder)
-    const prelude = info === 'ts usage' ? USAGE_PRELUDE : ''
+    const prelude = info === 'ts usage' ? `${USAGE_PRELUDE};${usageContextOf(body)};` : ''
     writeFileSync(file, `${prelude}${'\n'.repeat(line)}${body}\n`)
     return {
       location: `${path}:${line + 1}`,

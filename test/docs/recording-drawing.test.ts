@@ -54,6 +54,6 @@ it('docs/how-to/recording.md shows what show prints', () => {
     events: recordedEvents(),
   }
   const lines = renderRecordingTimeline(recording, { columns: 100, last: 200 })
-  const expected = [COMMAND, ...lines].map((line) => `    ${line}`.trimEnd()).join('\n')
+  const expected = [COMMAND, ...lines].map((line) => line.trimEnd()).join('\n')
   expect(readFileSync(absolute('docs/how-to/recording.md'), 'utf8')).toContain(`\n${expected}\n`)
 })

@@ -1,0 +1,79 @@
+// @ts-check
+/** The names that a ` ```ts usage ` of the manual may use without declaring or importing them. */
+
+const IMPORTS = {
+  'node:events': 'once',
+  rxjs: 'EMPTY concatMap defer firstValueFrom from repeat',
+  'rx-cluster': 'createNode createValve expectErrors onOneNode presenceList publishOne retainedMap subjectToken',
+  'rx-cluster/otel': 'instrument',
+  'rx-cluster/raft': 'whileLeader',
+  'rx-cluster/testing': 'explore linearizable registerModel renderHistory',
+  vitest: 'it',
+}
+
+const RX = "import('rx-cluster')"
+const NODE = `${RX}.ClusterNode`
+const TEXT = "import('zod').ZodString"
+const NUMBER = "import('zod').ZodNumber"
+const DEVICE = '{ name: string }'
+/** @param {string} type */
+const observableOf = (type) => `import('rxjs').Observable<${type}>`
+/** @param {string} type */
+const schemaOf = (type) => `import('zod').ZodType<${type}, ${type}>`
+const STREAM = `${RX}.StreamDefinition<${TEXT}, ${TEXT}>`
+
+/** The types of the values that the samples take from the text around them. */
+const VALUES = {
+  gateway: NODE,
+  other: NODE,
+  shop: NODE,
+  web: NODE,
+  worker: NODE,
+  config: `${RX}.ConfigInput`,
+  store: "import('rx-cluster/raft').Store",
+  replica: "import('rx-cluster/raft').Replica<unknown, unknown, unknown>",
+  Price: `${RX}.RequestDefinition<${TEXT}, ${NUMBER}>`,
+  Export: STREAM,
+  Feed: STREAM,
+  Rows: STREAM,
+  Ticks: STREAM,
+  Devices: `${RX}.TopicDefinition<${schemaOf(DEVICE)}>`,
+  Orders: `${RX}.TopicDefinition<${schemaOf('{ id: number; state: string }')}>`,
+  Prices: `${RX}.TopicDefinition<${NUMBER}>`,
+  devices: `${RX}.RetainedMap<${DEVICE}>`,
+  prices: `${RX}.RetainedMap<number>`,
+  orders: observableOf('{ id: number; state: string }'),
+  status: observableOf('string'),
+  disconnected: observableOf('void'),
+  messages: 'string[]',
+  user: 'string',
+  counter: "import('rx-cluster/testing').Scenario",
+  history: "import('rx-cluster/testing').Operation<{ type: 'read' }, number>[]",
+  cleanUp: '(token: number, signal: AbortSignal) => Promise<void>',
+  migrate: '(token: number, signal: AbortSignal) => Promise<void>',
+  format: '(row: string) => string',
+  loadDevices: `() => Promise<${DEVICE}[]>`,
+  startConsumer: '() => Promise<{ stop(): Promise<void> }>',
+  work: '(message: unknown) => Promise<void>',
+}
+
+const STATEMENTS = new Map([
+  ...Object.entries(IMPORTS).flatMap(([module, names]) =>
+    names.split(' ').map((name) => /** @type {const} */ ([name, `import { ${name} } from '${module}'`])),
+  ),
+  ...Object.entries(VALUES).map(([name, type]) => /** @type {const} */ ([name, `declare const ${name}: ${type}`])),
+])
+
+/**
+ * Returns one line that declares the names which a sample mentions, and does not declare itself.
+ *
+ * @param {string} code
+ */
+export function usageContextOf(code) {
+  const mentioned = new Set(code.match(/\w+/g))
+  const declared = new Set(code.match(/(?<=\b(?:const|let|function) )\w+/g))
+  return [...STATEMENTS]
+    .filter(([name]) => mentioned.has(name) && !declared.has(name))
+    .map(([, statement]) => statement)
+    .join(';')
+}
