@@ -4,11 +4,10 @@
 const IMPORTS = {
   'node:events': 'once',
   rxjs: 'EMPTY concatMap defer firstValueFrom from repeat',
-  'rx-cluster': 'createNode createValve expectErrors onOneNode presenceList publishOne retainedMap subjectToken',
+  'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne retainedMap subjectToken',
   'rx-cluster/otel': 'instrument',
   'rx-cluster/raft': 'whileLeader',
   'rx-cluster/testing': 'explore linearizable registerModel renderHistory',
-  vitest: 'it',
 }
 
 const RX = "import('rx-cluster')"
@@ -52,6 +51,7 @@ const VALUES = {
   cleanUp: '(token: number, signal: AbortSignal) => Promise<void>',
   migrate: '(token: number, signal: AbortSignal) => Promise<void>',
   format: '(row: string) => string',
+  lookUp: '(row: string) => Promise<string>',
   loadDevices: `() => Promise<${DEVICE}[]>`,
   startConsumer: '() => Promise<{ stop(): Promise<void> }>',
   work: '(message: unknown) => Promise<void>',
