@@ -7,6 +7,7 @@ import { anchorsOf } from './documents.ts'
 
 const PATH = 'docs/reference/exports.md'
 const ITEM = /^- \[`(\w+)`\]\((\S+?)\).*/gm
+const LINK = /\[`(\w+)`\]\((\S+?)\)/g
 const PAGE = read(PATH)
 const DECLARED = new Map(ENTRIES.flatMap((entry) => [...exportsOf(join(ROOT, entry))]))
 
@@ -34,7 +35,7 @@ it('lists every function, class and constant under its entry point, and nothing 
 })
 
 it('links each name to a section that mentions it', () => {
-  const misled = [...PAGE.matchAll(ITEM)].filter(([, name, link = '']) => {
+  const misled = [...PAGE.matchAll(LINK)].filter(([, name, link = '']) => {
     const [file = '', anchor] = link.split('#')
     const text = read(posix.join(PATH, '..', file))
     const section = anchor ? text.split(/^(?=##+ )/m).find((one) => anchorsOf(one).has(anchor)) : text
