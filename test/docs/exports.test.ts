@@ -1,4 +1,4 @@
-/** `docs/reference/exports.md`: its order and links are written by hand, and its sentences are not. */
+/** `docs/reference/exports.md` lists every export, with a link to its place in the manual. */
 import { join, posix } from 'node:path'
 import { expect, it } from 'vitest'
 import { ENTRIES, docstringOf, exportsOf, firstSentence } from '../guards/declarations.ts'
@@ -6,24 +6,19 @@ import { ROOT, read } from '../guards/sources.ts'
 import { anchorsOf } from './documents.ts'
 
 const PATH = 'docs/reference/exports.md'
-const ITEM = /^- \[`(\w+)`\]\((\S+?)\).*/gm
 const LINK = /\[`(\w+)`\]\((\S+?)\)/g
 const PAGE = read(PATH)
 const DECLARED = new Map(ENTRIES.flatMap((entry) => [...exportsOf(join(ROOT, entry))]))
 
-it('has the first sentence of each docstring: if not, build, and run this file with -u', async () => {
-  const renewed = PAGE.replaceAll(ITEM, (_item, name, link) => {
-    const sentence = firstSentence(docstringOf(DECLARED.get(name)!))
-    expect(sentence, name).toMatch(/^[A-Z`].+\.$/)
-    return `- [\`${name}\`](${link}): ${sentence}`
-  })
-  await expect(renewed).toMatchFileSnapshot(join(ROOT, PATH))
+it('each name has a docstring that begins with a sentence', () => {
+  for (const [, name = ''] of PAGE.matchAll(LINK))
+    expect(firstSentence(docstringOf(DECLARED.get(name)!)), name).toMatch(/^[A-Z`].+\.$/)
 })
 
 it('lists every function, class and constant under its entry point, and nothing else', async () => {
   const listed: string[] = []
   let entry = ''
-  const names = PAGE.slice(PAGE.indexOf('\n## ')).replaceAll(ITEM, '`$1`')
+  const names = PAGE.slice(PAGE.indexOf('\n## '))
   for (const [, name = ''] of names.matchAll(/`([^`]+)`/g)) {
     if (name.startsWith('rx-cluster')) entry = name.split('/')[1] ?? 'index'
     else listed.push(`${entry} ${name}`)
