@@ -12,10 +12,10 @@ import { checkRecording } from '../../node/recording/check-recording.ts'
 import { type Differences, differencesOf } from './differences.ts'
 import { inVirtualTime } from '../simulation/time/in-virtual-time.ts'
 import { allPeersIn, peerIncarnationsOf } from './peer-incarnations.ts'
-import { contentText } from '../../common/codec/json-envelope.ts'
-import { FLOW_CHANNEL, isLibraryChannel } from '../../common/model/channel.ts'
+import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
 import { compareFlow, flowLimitsOf, isFlow } from './flow-content.ts'
+import { messageKey, userChannelOf } from './reply-ids.ts'
 
 /** The result of a replay. */
 export interface Replay {
@@ -36,8 +36,8 @@ export interface Replay {
    */
   readonly sends: Differences<SentEvent>
   /**
-   * The reasons why stream, service, topic or presence traffic can differ even with a correct
-   * protocol. Empty unless that traffic differs.
+   * Why the replay can differ even with a correct protocol: some requests have not got their
+   * recorded replies, or stream, service, topic or presence traffic differs. Otherwise it is empty.
    */
   readonly reasons: readonly string[]
 }
@@ -50,8 +50,9 @@ export interface ReplayOptions {
 
 /**
  * Replays a recording. The node has the recorded incarnation and limits, and runs `protocol`. Its
- * inbox emits the recorded envelopes (same pid, incarnation, `msgId`, `re`, headers, and message or
- * error) in the same order and at the same times, in virtual time.
+ * inbox emits the recorded envelopes (same pid, incarnation, `msgId`, headers, and message or error)
+ * in the same order and at the same times, in virtual time. The `re` of a reply names the replayed
+ * envelope that equals the one which it has answered.
  *
  * Its peers are scripted: real nodes with the recorded incarnations, on a network without delay. At
  * the recorded times, each peer sends what the node received from it. All envelopes therefore pass
@@ -109,7 +110,7 @@ export function replayRecording(
     isReceived(event) && event.from !== recording.pid
   const inbox = compare(events, world.trace, isFromPeer, (event) => {
     const { atMs, from, incarnation } = event
-    return `${atMs} ${from} ${incarnation} ${event.msgId} ${messageKey(event)}`
+    return `${atMs} ${from} ${incarnation} ${event.msgId} ${messageKey({ ...event, re: 0 })}`
   })
   const sends = compareSends(
     recording,
@@ -117,7 +118,8 @@ export function replayRecording(
     withoutOffers(recording, world.trace),
   )
   const differences = [inbox.missing, inbox.added, sends.missing, sends.added].flat()
-  const reasons = differences.some(isFlow) ? flowLimitsOf(recording, world.trace) : []
+  const ofFlow = differences.some(isFlow) ? flowLimitsOf(recording, world.trace) : []
+  const reasons = [...ofFlow, ...world.replies.reasons]
   return { trace: world.trace, same: differences.length === 0, inbox, sends, reasons }
 }
 
@@ -180,15 +182,6 @@ function compare<T extends NodeTraceEvent>(
   keyOf: (event: T) => string,
 ): Differences<T> {
   return differencesOf(recorded.filter(isKind), replayed.filter(isKind), keyOf)
-}
-
-function messageKey(event: ReceivedEvent | SentEvent): string {
-  return `${userChannelOf(event) ?? ''} ${event.re ?? ''} ${contentText(event)}`
-}
-
-/** The library's traffic takes a channel or the main link, depending on the peer's release. */
-function userChannelOf({ channel }: ReceivedEvent | SentEvent): string | undefined {
-  return isLibraryChannel(channel) ? undefined : channel
 }
 
 function readInboxes(recording: Recording): Protocol {

@@ -3,7 +3,7 @@ import type { ClusterNode } from '../../node/cluster-node.ts'
 import { GatedTransport } from './gated-transport.ts'
 import { MemoryNetwork } from '../../node/transports/memory/memory-network.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
-import type { NodeTraceEvent } from '../../node/recording/trace-event.ts'
+import type { NodeTraceEvent, ReceivedEvent } from '../../node/recording/trace-event.ts'
 import { optionalFields } from '../../common/model/envelope.ts'
 import { applyToLinks } from '../../node/recording/link-states.ts'
 import type { LinkState, Peer } from '../../common/model/peer.ts'
@@ -13,6 +13,7 @@ import type { Protocol } from '../simulation/world.ts'
 import { ScriptedPeer, UNLIMITED_WINDOW } from './scripted-peer.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 import { ReplayProbe } from './replay-probe.ts'
+import { ReplyIds } from './reply-ids.ts'
 import { MicrotaskQueue } from '../simulation/time/microtask-queue.ts'
 import { SimProcess } from '../simulation/cluster/sim-process.ts'
 import { Subscription } from 'rxjs'
@@ -33,6 +34,7 @@ import { worldTime } from '../simulation/time/world-time.ts'
 export class ReplayWorld {
   readonly time: VirtualTime
   readonly trace: NodeTraceEvent[] = []
+  readonly replies: ReplyIds
   readonly #recording: Recording
   readonly #seed: number
   readonly #clock = new VirtualClock()
@@ -53,6 +55,7 @@ export class ReplayWorld {
   constructor(recording: Recording, seed: number, startMs: number) {
     const { pid, startedAt } = recording
     this.#recording = recording
+    this.replies = new ReplyIds(recording.events, this.trace)
     this.#seed = seed
     this.#clock.advanceTo(startMs)
     const source = {
@@ -153,13 +156,8 @@ export class ReplayWorld {
       if (event.state === 'up' || event.state === 'idle') this.#transport.allow(event.peer)
       else if (event.state === 'down') this.#transport.block(event.peer)
     } else if (event.type === 'peers') this.#setPeers(event.peers)
-    else if (event.type === 'received') {
-      const { msgId, msg } = event
-      const pid = this.#recording.pid
-      this.#peers
-        .get(event.from)
-        ?.send({ pid, msgId, ...optionalFields(event), msg }, event.channel)
-    }
+    else if (event.type === 'received') this.#receive(event)
+    this.replies.pass(event)
     this.finishEvent()
   }
 
@@ -172,6 +170,23 @@ export class ReplayWorld {
   stop(): void {
     this.#process.runAs(() => this.#subscription.unsubscribe())
     this.finishEvent()
+  }
+
+  #receive(event: ReceivedEvent): void {
+    const { msgId, msg, channel } = event
+    const { pid } = this.#recording
+    const peer = this.#peers.get(event.from)
+    if (peer === undefined) return
+    const send = (re: number | undefined): void =>
+      peer.send({ pid, msgId, ...optionalFields({ ...event, re }), msg }, channel)
+    if (event.re === undefined) return send(undefined)
+    const lateReplies = (): number => (this.#node as ClusterNode).stats().lateReplies
+    this.replies.reply(event, (re) => {
+      const before = lateReplies()
+      send(re)
+      this.finishEvent()
+      return lateReplies() > before
+    })
   }
 
   #setPeers(peers: readonly Peer[]): void {
