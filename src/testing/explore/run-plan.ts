@@ -29,7 +29,6 @@ import type { Runs } from './runs.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
 import type { ExploreWarning } from '../simulation/census/counts.ts'
-import { isInRounds } from './aim/rounds.ts'
 
 /** The result of running a plan. */
 export interface PlanRun {
@@ -131,8 +130,7 @@ export function* planRun(
       if (rate !== 1)
         world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
-    if (aims !== undefined && scenario.envelopeFaults && !isInRounds(scenario, plan.seed))
-      aimAt(world, scenario, plan, aims)
+    if (aims !== undefined && scenario.envelopeFaults) aimAt(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // Envelopes that a protocol sends to itself at its start are already under way.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)

@@ -11,6 +11,7 @@ import { AimedFaults, type Hit } from './aimed-faults.ts'
 import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
 import { Turnover } from './turnover.ts'
 import { turnoverOf } from './turnover-tactics.ts'
+import { isInRounds } from './rounds.ts'
 import { aimAtSaves } from './saves.ts'
 import { type Send, Sends } from './sends.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
@@ -56,15 +57,16 @@ interface Turn {
   add(action: EnvelopeFault['action'], ms?: number, pid?: Pid): Hit
 }
 
-/** Aims faults at the envelopes of a world. @param faults receives them, as a plan would have them */
+/** Aims faults at the saves and envelopes of a world. @param faults receives them, as a plan would have them */
 export function aimAt(world: SimWorld, scenario: Scenario, plan: Plan, faults: TimedFault[]): void {
   const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
+  aimAtSaves(world, scenario, aimed)
+  // Rounds have their own faults on envelopes.
+  if (isInRounds(scenario, plan.seed)) return
   const style = turnoverOf(scenario, plan.seed)
   const turnover = style && new Turnover(world, scenario, plan, aimed, style)
   const sends = new Sends()
   const adversary = new Adversary(world, scenario, plan, aimed)
-  const crash = crashKindOf(allowedKinds(scenario))
-  if (crash !== undefined) aimAtSaves(world, crash, aimed)
   world.trace.subscribe((event) => {
     turnover?.note(event)
     if (turnover?.isActive !== true) sends.note(event)

@@ -35,14 +35,15 @@ export class Arrivals {
 
 /** The faults of one run. */
 export class AimedFaults {
+  /** When the period of faults ends. */
+  readonly endMs: number
   readonly #world: SimWorld
   readonly #faults: TimedFault[]
-  readonly #endMs: number
   readonly #arrivals = new Arrivals()
 
   /** @param faults receives the faults */
   constructor(world: SimWorld, faults: TimedFault[], endMs: number) {
-    this.#endMs = endMs
+    this.endMs = endMs
     this.#world = world
     this.#faults = faults
   }
@@ -88,7 +89,7 @@ export class AimedFaults {
     let atMs = toMicros(fromMs)
     // A replay sets these timers first, which would change their order among tasks of the same moment.
     while (clock.hasTaskAt(atMs)) atMs = toMicros(atMs + 0.001)
-    for (const fault of atMs < this.#endMs ? faults : []) {
+    for (const fault of atMs < this.endMs ? faults : []) {
       this.#faults.push({ atMs, fault })
       clock.at(atMs, () => search?.inject(fault))
     }

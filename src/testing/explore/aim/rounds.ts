@@ -25,7 +25,7 @@ const EMPTY_ROUNDS = 8
 /** The nodes to which the search may move a command. Only a ready workload has such commands. */
 export const POSSIBLE_PIDS = new WeakMap<PlanCommand, readonly Pid[]>()
 
-/** Returns whether a seed runs in rounds, and so has no other faults. */
+/** Returns whether a seed runs in rounds, and so has no other faults but crashes after saves. */
 export function isInRounds({ timingFaults }: Scenario, seed: number): boolean {
   return Boolean(timingFaults) && seededRandom(seed + SHARE_SEED_OFFSET)() < SHARE
 }
