@@ -11,13 +11,19 @@ import {
 import { envelopeKeyProblem } from '../../common/model/envelope-keys.ts'
 import type { OutgoingEnvelope } from '../../common/model/envelope.ts'
 import { BROADCAST, type Pid } from '../../common/model/pid.ts'
-import { DrawingError, type MarbleMark, parseDrawing } from '../marbles/drawing.ts'
-import { SOME_VALUES, lettersOf, valueOf } from './checks/marble-difference.ts'
+import { DrawingError, parseDrawing } from '../marbles/drawing.ts'
+import { SOME_VALUES, valueOf } from './checks/marble-difference.ts'
 import type { ExpectationHost } from './checks/pending-expectations.ts'
 import type { SimCluster } from './cluster/sim-cluster.ts'
+import { takesCommands } from './cluster/run-protocol.ts'
 import { toMicros } from './time/micros.ts'
 
 type Host = ExpectationHost & { readonly cluster: SimCluster }
+
+interface InputMark {
+  readonly letter: string
+  readonly inMs: number
+}
 
 /** The inputs of one simulation. None of them extends the run. */
 export class Inputs {
@@ -41,36 +47,31 @@ export class Inputs {
   }
 
   sends(pid: Pid, marbles: string, values: Readonly<Record<string, OutgoingEnvelope>> = {}): void {
-    checkArgument('sends', 'marbles', marbles, A_STRING)
-    checkArgument('sends', 'values', values, AN_OBJECT)
-    const { marks } = parseDrawing(marbles, this.#frameMs)
-    checkValuesUsed(marks, values)
-    for (const [letter, envelope] of Object.entries(values)) checkEnvelope(letter, envelope)
-    for (const mark of marks) {
-      if (mark.kind !== 'next')
-        throw new DrawingError(`"${marbles}": outbox marbles may only contain letters`)
-      const envelope = values[mark.letter] ?? { pid: BROADCAST, msg: mark.letter }
-      this.add(`the envelope "${mark.letter}" of node ${pid}`, mark.frame * this.#frameMs, () => {
+    const marks = this.#marksOf('sends', marbles, values)
+    if (marks.some(({ letter }) => !(letter in values))) checkValuesUsed(marks, values)
+    const inputs = marks.map(({ letter, inMs }) => {
+      const envelope = letter in values ? values[letter] : { pid: BROADCAST, msg: letter }
+      return { letter, inMs, envelope: checkEnvelope(letter, envelope as OutgoingEnvelope) }
+    })
+    for (const { letter, inMs, envelope } of inputs) {
+      this.add(`the envelope "${letter}" of node ${pid}`, inMs, () => {
         this.#host.as(pid, (node) => node.outbox.next(envelope))
       })
     }
   }
 
   commands(pid: Pid, marbles: string, values?: object): void {
-    checkArgument('commands', 'marbles', marbles, A_STRING)
-    if (values !== undefined) checkArgument('commands', 'values', values, SOME_VALUES)
-    for (const mark of parseDrawing(marbles, this.#frameMs, values ? 'any' : 'letters').marks) {
-      if (mark.kind !== 'next')
-        throw new DrawingError(`"${marbles}": commands never end, so they have no |, #, ^ or !`)
-      const { letter, frame } = mark
+    const marks = this.#marksOf('commands', marbles, values)
+    for (const { letter, inMs } of marks) {
       if (values !== undefined && !(letter in values))
         throw invalidArgument('commands', [`values: expected a command for "${letter}"`])
-      this.add(`the command "${letter}" for node ${pid}`, frame * this.#frameMs, () =>
+      this.add(`the command "${letter}" for node ${pid}`, inMs, () =>
         this.command(pid, valueOf(letter, values ?? {})),
       )
     }
     const { census, cluster } = this.#host
-    if ((cluster.options.protocol?.length ?? 0) < 3) {
+    const { protocol } = cluster.options
+    if (protocol === undefined || !takesCommands(protocol)) {
       const remedy = 'Declare it by name, without a default'
       census.hint('world.commands', 'the protocol has no third parameter for them', remedy)
     }
@@ -101,15 +102,30 @@ export class Inputs {
     const problem = `${first.what} was due ${toMicros(first.atMs - nowMs)} ms later${more}`
     census.hint('the run ended too early', problem, 'Move it, or let the run last longer')
   }
+
+  /** Reads the marbles of any input lane. A final `|` is ignored, because an input never ends. */
+  #marksOf(call: string, marbles: string, values: object = {}): InputMark[] {
+    checkArgument(call, 'marbles', marbles, A_STRING)
+    checkArgument(call, 'values', values, SOME_VALUES)
+    const { marks } = parseDrawing(marbles, this.#frameMs, 'any')
+    return marks.flatMap((mark) => {
+      if (mark.kind === 'complete') return []
+      if (mark.kind !== 'next')
+        throw new DrawingError(`"${marbles}": the marbles of ${call} have no #, ^ or !`)
+      // Only a letter stands for itself: a digit without a value may be a mistyped time.
+      if (!(mark.letter in values)) parseDrawing(mark.letter)
+      return { letter: mark.letter, inMs: mark.frame * this.#frameMs }
+    })
+  }
 }
 
 /**
- * Checks that the marbles use every value: one without a letter was meant to be drawn.
+ * Checks that the marbles use every value. Beside a letter without one, it was meant for that letter.
  *
  * @throws ClusterError `INVALID_ARGUMENT`
  */
-function checkValuesUsed(marks: readonly MarbleMark[], values: object): void {
-  const letters = new Set(lettersOf(marks))
+function checkValuesUsed(marks: readonly InputMark[], values: object): void {
+  const letters = new Set(marks.map(({ letter }) => letter))
   const unused = Object.keys(values).filter((key) => !letters.has(key))
   if (unused.length === 0) return
   const problem = 'this letter does not appear in the marbles: draw it, or remove it'
@@ -129,9 +145,10 @@ const AN_ENVELOPE: Rule = {
  *
  * @throws ClusterError `INVALID_ARGUMENT`
  */
-function checkEnvelope(letter: string, envelope: OutgoingEnvelope): void {
+function checkEnvelope(letter: string, envelope: OutgoingEnvelope): OutgoingEnvelope {
   const name = formatPath('values', [letter])
   checkArgument('sends', name, envelope, AN_ENVELOPE)
   const problem = envelopeKeyProblem(envelope)
   if (problem !== undefined) throw invalidArgument('sends', [`${name}.${problem}`])
+  return envelope
 }

@@ -45,6 +45,7 @@ import { parseNetwork } from './faults/parse-network.ts'
 import { worldTime } from './time/world-time.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
+import { withTestPlace } from './census/test-place.ts'
 import { Census } from './census/census.ts'
 import { callSiteOf, placeIn } from './time/call-site.ts'
 import { Replacements } from './time/replacements.ts'
@@ -108,6 +109,8 @@ export class SimWorld implements World {
   readonly #roles: Roles
   /** For each place that has called `at`, the earliest time that it has given. */
   readonly #callsOfAt = new Map<string, number>()
+  /** Its stack leads to the test, and is formatted only for a hint. */
+  readonly #origin = new Error('a simulation')
   #startEvents: TraceEvent[] = []
   /** When the body of the test began. */
   #beganMs = 0
@@ -509,12 +512,14 @@ export class SimWorld implements World {
   /**
    * Shows the warnings and hints of a simulation outside a search. Call it in real time.
    *
-   * @param prefix names the test
+   * @param prefix names the test. Without it, a text has the file and line of the test
    */
-  warn(prefix = ''): void {
+  warn(prefix?: string): void {
     if (this.search !== undefined) return
     const hints = this.traceChecks.isComplete ? 'all' : 'certain'
-    this.census.warn(this.#options.strict === false ? 'none' : hints, prefix)
+    this.census.warn(this.#options.strict === false ? 'none' : hints, (text) =>
+      prefix === undefined ? withTestPlace(text, this.#origin) : prefix + text,
+    )
   }
 
   #checkAllHappened(): void {

@@ -96,6 +96,11 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
       },
     ],
     [
+      'the first beats of an endless protocol',
+      { protocol: () => rx.timer(0, 100).pipe(rx.map(() => 'a')) },
+      (world) => (world.expectOutput(1).toBe('a 99ms a'), world.expectDead(1).toBe('1s ')),
+    ],
+    [
       'a node that closes after the marbles',
       {},
       (world) => {
@@ -111,6 +116,13 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
     const hints = collectHints()
     await test(options, body)
     expect(hints).toEqual([])
+  })
+
+  it('names the file and line of the test in a hint', async () => {
+    const hints = collectHints()
+    const [, line] = /hints\.test\.ts:(\d+)/.exec(new Error('here').stack ?? '')!
+    await run({ peers: 1 }, () => undefined)
+    expect(hints).toEqual([expect.stringContaining(`(in the test at hints.test.ts:${Number(line) + 1})`)])
   })
 
   it('shows the warning that explains a failure', async () => {
@@ -146,12 +158,12 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
   it('compares values with cycles, and passes despite a later one', async () => {
     const hints = collectHints()
     const cycle = () => ((one) => Object.assign(one, { one }))({})
-    const protocol = () => rx.timer(0, 60).pipe(rx.map(cycle))
+    const protocol = () => rx.timer(0, 30).pipe(rx.take(2), rx.map(cycle))
     await test(
       { protocol },
       (world) => (world.expectOutput(1).toBe('a', { a: cycle() }), wait(world)),
     )
-    expect(hints).toEqual([expect.stringContaining('came in frame 60')])
+    expect(hints).toEqual([expect.stringContaining('came in frame 30')])
   })
 })
 

@@ -126,8 +126,29 @@ describe.each([simulate, simulateAsync])('a command in %o', (run) => {
     })
   })
 
+  it('reaches a protocol that is wrapped with a rest parameter', () =>
+    test({ protocol: (...args: Parameters<typeof echo>) => echo(...args) }, (world) => {
+      world.commands(1, 'a')
+      world.expectOutput(1).toBe('a')
+    }))
+
+  it('takes the same marbles as an envelope', () => {
+    const [marbles, values] = ['1-🙂-|', { 1: { pid: 2, msg: 'a' }, '🙂': { pid: 2, msg: 'b' }, z: { pid: 2, msg: 'z' } }]
+    return test({ peers: 2 }, (world) => {
+      world.commands(1, marbles, values)
+      world.sends(1, marbles, values)
+      world.expectOutput(1).toBe('1-🙂 1s ', values)
+      world.expectInbox(2).toBe('-a-b 1s ')
+    })
+  })
+
+  it.each(['commands', 'sends'] as const)('is refused in %s without a value, beside an unused one', async (lane) => {
+    const body = (world: World) => world[lane](1, 'a', { b: { pid: 1, msg: 'b' } })
+    await expect(test({}, body)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+
   it('leaves a third parameter its default', () => {
-    allowWarnings(/^node 1 lost a command|without a default$/)
+    allowWarnings(/^node 1 lost a command|without a default \(in the test/)
     return test({ protocol: (_node, _local, word = 'hi') => rx.of(word) }, (world) => {
       world.commands(1, 'a')
       world.expectOutput(1).toBe('a', { a: 'hi' })

@@ -374,7 +374,7 @@ describe('an argument of a method of the world', () => {
     ['toBe(5)', (world) => world.expectDead(2).toBe(wrong(5)), 'marbles: expected marbles'],
     ['values that are text', (world) => world.expectInbox(2).toBe('-a', wrong('a')), 'values: expected'],
     ['commands for no node', (world) => world.commands(7, 'a'), 'there is no node 7'],
-    ['commands that end', (world) => world.commands(1, 'a|'), 'commands never end'],
+    ['commands that fail', (world) => world.commands(1, 'a#'), 'the marbles of commands have no #'],
     ['a time without its unit', (world) => world.commands(1, '10 a'), '"1" is not a mark'],
     ['a command without a value', (world) => world.commands(1, 'ab', { a: 1 }), 'a command for "b"'],
     [

@@ -172,14 +172,14 @@ export class Census implements HandlerObserver {
    * Emits the hidden mistakes and the hints as process warnings.
    *
    * @param hints which hints to show: a run that was cut short proves no absence
-   * @param prefix names the test
+   * @param withTest adds to a text which test it is about
    */
-  warn(hints: 'all' | 'certain' | 'none', prefix: string): void {
+  warn(hints: 'all' | 'certain' | 'none', withTest: (text: string) => string): void {
     const isShown = (key: string): boolean =>
       hints === 'all' || (hints === 'certain' && this.#certain.has(key))
     const shown = hintsIn(new Map([...this.suspicions.all].filter(([key]) => isShown(key))))
     for (const { name, problem, remedy } of [...this.#hidden, ...shown])
-      systemEnvironment.warn?.(`${prefix}${name}: ${problem}${remedy && `. ${remedy}`}`)
+      systemEnvironment.warn?.(withTest(`${name}: ${problem}${remedy && `. ${remedy}`}`))
   }
 
   #release(node: ClusterNode): void {

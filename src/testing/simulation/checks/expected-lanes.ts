@@ -81,11 +81,15 @@ export class ExpectedLanes {
     const fromMs = this.#host.nowMs
     const events: TraceEvent[] = []
     let count = 0
-    /** How many of the events came before the next expectation of this lane. */
+    /** How many of the events came before the next expectation of this lane, and when that began. */
     let own = Infinity
+    let handedOverMs: number | undefined
     const key = JSON.stringify(query)
     this.#handOvers.get(key)?.()
-    this.#handOvers.set(key, () => (own = events.length))
+    this.#handOvers.set(key, () => {
+      own = events.length
+      handedOverMs = this.#host.nowMs
+    })
     const subscription = this.#host.trace.subscribe((event) => {
       if (event.type === 'received' && event.channel !== query.channel) return
       if (!matches(event, query)) return
@@ -106,7 +110,7 @@ export class ExpectedLanes {
           const difference = this.#compare(lane, events)
           if (difference !== undefined) return difference
           subscription.unsubscribe()
-          return void this.#noteLater(lane, events.slice(0, own))
+          return void this.#noteLater(lane, events.slice(0, own), handedOverMs ?? this.#host.nowMs)
         }
         const { length } = lettersOf(drawing.marks)
         this.#pending.add(expectation, untilMs, evaluate, () => count < length)
@@ -126,11 +130,14 @@ export class ExpectedLanes {
     return `${difference} the outputs have no |: to expect a completion, use expectObservable\n `
   }
 
-  #noteLater(lane: ExpectedLane, events: readonly TraceEvent[]): void {
-    const [first, ...others] = this.#marksOf(lane, events)
-      .filter((mark) => mark.kind === 'next')
-      .filter(({ frame }) => frame >= lane.drawing.frames)
+  #noteLater(lane: ExpectedLane, events: readonly TraceEvent[], endMs: number): void {
+    const marks = this.#marksOf(lane, events).filter((mark) => mark.kind === 'next')
+    const [first, ...others] = marks.filter(({ frame }) => frame >= lane.drawing.frames)
     if (first === undefined) return
+    // A lane that has not fallen silent is endless, and a test can draw only its beginning.
+    const frames = marks.map(({ frame }) => frame)
+    const silence = frameAt(endMs, lane.fromMs, this.#frameMs) - (frames.at(-1) ?? 0)
+    if (frames.some((frame, at) => at > 0 && frame - (frames[at - 1] ?? 0) >= silence)) return
     const more = others.length === 0 ? '' : `, and ${others.length} more after it`
     this.#host.census.hint(
       `${queryName(lane.query)} has values after its marbles`,

@@ -83,6 +83,14 @@ function outputsOf(result: Promise<unknown>, process: SimProcess): Observable<un
   return from(result).pipe(mergeMap(started))
 }
 
+/**
+ * Returns whether a protocol gets its commands. `length` omits a third parameter with a default, which
+ * has another purpose and keeps it. It is 0 for a wrapper with `(...args)`.
+ */
+export function takesCommands({ length }: NonNullable<SimulationOptions['protocol']>): boolean {
+  return length === 0 || length >= 3
+}
+
 /** Runs a protocol; call it as its process. Unsubscribing ends the protocol. */
 export function runProtocol(
   protocol: NonNullable<SimulationOptions['protocol']>,
@@ -98,8 +106,7 @@ export function runProtocol(
   }
   try {
     process.isStarting = true
-    // `length` omits a third parameter with a default, which has another purpose and keeps it.
-    const commands = protocol.length < 3 ? [] : [process.commands.asObservable()]
+    const commands = takesCommands(protocol) ? [process.commands.asObservable()] : []
     const returned = protocol(node, localOf(process, scheduler), ...commands)
     process.isStarting = isPromise(returned) && simulation.standIns !== undefined
     const result = process.isStarting ? outputsOf(returned as never, process) : returned

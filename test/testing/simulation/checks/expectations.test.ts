@@ -228,8 +228,8 @@ describe('a failed expectation', () => {
       'DrawingError [INVALID_ARGUMENT]: a cluster lane may only contain letters and a final |: to expect an error, use expectObservable (at 4 ms, seed 1)',
       expect.stringContaining('there are marks after the end'),
     ])
-    expect(String(failureOf((world) => world.sends(1, '-|')))).toContain(
-      'outbox marbles may only contain letters',
+    expect(String(failureOf((world) => world.sends(1, '-#')))).toContain(
+      'the marbles of sends have no #',
     )
   })
 })
