@@ -3,7 +3,9 @@
  * payloads and has a wrong address for node 1. Node 5 has not opted in. The cases run in order.
  */
 import { type ChildProcess, execFile, fork } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Browser, type Page, chromium } from 'playwright-core'
@@ -161,6 +163,27 @@ describe.skipIf(executablePath === '')(`the dashboard${SKIP_NOTE}`, () => {
       range.selectNodeContents(document.querySelector('[aria-label^=Streams] td'))
       range.getClientRects().length`
     expect(await other.evaluate(lines)).toBe(1)
+  })
+
+  it('says so while its connection passes nothing, and recovers', async () => {
+    let isSilent = false
+    const sockets: Socket[] = []
+    const tunnel = createServer((near) => {
+      const far = connect(Number(new URL(url).port), '127.0.0.1')
+      sockets.push(near.on('error', () => far.destroy()), far.on('error', () => near.destroy()))
+      near.pipe(far).on('data', (data) => isSilent || near.write(data))
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => void (sockets.forEach((one) => one.destroy()), tunnel.close()))
+    await once(tunnel, 'listening')
+    await using other = await browser.newPage()
+    await other.goto(Object.assign(new URL(url), { port: (tunnel.address() as AddressInfo).port }).href)
+    await other.getByRole('region', { name: 'Nodes' }).waitFor()
+    const notices = () => expect.poll(() => other.getByRole('alert').allInnerTexts(), PATIENCE)
+    await notices().toEqual([])
+    isSilent = true
+    await notices().toEqual([expect.stringContaining('out of date')])
+    isSilent = false
+    await notices().toEqual([])
   })
 
   it('exits with 4 if its port is taken', async () => {

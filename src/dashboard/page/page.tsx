@@ -23,6 +23,11 @@ const LOST =
   'The dashboard command is not responding, so this page is out of date. If you have ' +
   'restarted it, open the new address.'
 
+/** A view is due every second. Counting, unlike a clock, does not blame the feed for a frozen tab. */
+const SILENT_SECONDS_MAX = 5
+/** A dead tunnel never closes its connection, so only a new one can recover. */
+const RECONNECT_SECONDS = 15
+
 function Page(): VNode {
   const [pid, choose] = useChoice('node')
   const [service] = useChoice('service')
@@ -31,12 +36,18 @@ function Page(): VNode {
     undefined,
   )
   const [isLost, setIsLost] = useState(false)
+  const [attempt, setAttempt] = useState(0)
   useEffect(() => {
     const query = new URLSearchParams({
       ...(chosen !== undefined && { node: pid }),
       ...(service && { service }),
     })
     const source = new EventSource(query.size === 0 ? 'events' : `events?${query}`)
+    let silentSeconds = 0
+    const watchdog = setInterval(() => {
+      if (++silentSeconds > SILENT_SECONDS_MAX) setIsLost(true)
+      if (silentSeconds === RECONNECT_SECONDS) setAttempt(attempt + 1)
+    }, 1_000)
     source.addEventListener('error', () => setIsLost(true))
     source.addEventListener('cluster', ({ data }: MessageEvent<string>) => {
       const view = JSON.parse(data) as ClusterView
@@ -44,9 +55,13 @@ function Page(): VNode {
       document.title = `${length > 0 ? `(${length}) ` : ''}${view.name} · rx-cluster`
       setFeed({ view, source })
       setIsLost(false)
+      silentSeconds = 0
     })
-    return () => source.close()
-  }, [chosen, service])
+    return () => {
+      clearInterval(watchdog)
+      source.close()
+    }
+  }, [chosen, service, attempt])
   if (feed === undefined) return <p class="empty">{isLost ? LOST : 'Connecting…'}</p>
   const { view, source } = feed
   const { nodes } = view
