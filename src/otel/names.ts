@@ -31,6 +31,11 @@ export const ATTRIBUTE = {
   /** The pid of this node, and that of the other one. */
   node: 'messaging.rx_cluster.node',
   peer: 'messaging.rx_cluster.peer',
+  topic: 'messaging.rx_cluster.topic',
+  /** For a call of a store, by the conventions for databases. The namespace is its group. */
+  dbSystem: 'db.system.name',
+  dbOperation: 'db.operation.name',
+  dbNamespace: 'db.namespace',
 } as const
 
 /** The histograms of calls, by the conventions for RPC. */
@@ -39,5 +44,5 @@ export const CALL_DURATION = {
   provider: 'rpc.server.call.duration',
 } as const
 
-/** The value of `messaging.system` and `rpc.system.name`. */
+/** The value of `messaging.system`, `rpc.system.name` and `db.system.name`. */
 export const SYSTEM = 'rx_cluster'

@@ -8,7 +8,7 @@ import {
   trace,
 } from '@opentelemetry/api'
 import type { EnvelopeHeaders } from '../common/model/envelope.ts'
-import { encodeHeaders } from '../common/codec/bytes/headers.ts'
+import { problemOfHeaders } from '../common/codec/bytes/headers.ts'
 
 /**
  * Returns headers with the context of a trace; undefined where an envelope could not carry them:
@@ -21,10 +21,10 @@ export function injectContext(
   if (validSpanOf(context) === undefined && propagation.getBaggage(context) === undefined)
     return headers
   // Invalid headers stay as they are, for the node to report.
-  if (typeof encodeHeaders(headers) === 'string') return undefined
+  if (problemOfHeaders(headers) !== undefined) return undefined
   const carrier: Record<string, string> = { ...headers }
   propagation.inject(context, carrier)
-  return typeof encodeHeaders(carrier) === 'string' ? undefined : carrier
+  return problemOfHeaders(carrier) !== undefined ? undefined : carrier
 }
 
 /** Returns whether headers have the context of a trace, which the application has set. */

@@ -1,10 +1,7 @@
 /** Makes spans of what nodes publish on the channels of `node:diagnostics_channel`. */
 import {
-  type Attributes,
   type Context,
   type Span,
-  SpanKind,
-  SpanStatusCode,
   type Tracer,
   context as contexts,
   propagation,
@@ -13,25 +10,16 @@ import {
 import type { Channel, ChannelListener } from 'node:diagnostics_channel'
 import type { OperationMessage, SendMessage } from '../common/model/diagnostic-message.ts'
 import type { Envelope, EnvelopeHeaders, OutgoingEnvelope } from '../common/model/envelope.ts'
-import { parseHostEndpoint } from '../common/model/endpoint.ts'
-import { BROADCAST } from '../common/model/pid.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
 import { CHANNELS, OPERATIONS } from '../common/runtime/diagnostics.ts'
 import { guarded } from './guarded.ts'
-import { ATTRIBUTE, OPERATION, SYSTEM } from './names.ts'
+import { ATTRIBUTE } from './names.ts'
+import { type NodeTracer, type TracedNode, setError, setProvider } from './spans.ts'
+import { startSpan, startStoreSpan } from './spans.ts'
+import { STORE_CALLS, type StoreCallMessage } from '../common/runtime/store-calls.ts'
 import { extractContext, hasContext, injectContext, validSpanOf } from './trace-context.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
 import type { Fields } from '../common/base/fields.ts'
 import { isLibraryChannel } from '../common/model/channel.ts'
-
-type TracedNode = Pick<ClusterNode, 'cluster' | 'pid' | 'peers'>
-
-/** A node and the tracer that makes its spans. */
-interface NodeTracer {
-  readonly node: TracedNode
-  readonly tracer: Tracer
-  readonly namesCalls: boolean
-}
 
 /** One subscription of the channels serves all nodes of a process. */
 const nodeTracers = new Map<object, NodeTracer>()
@@ -61,7 +49,7 @@ const startRequest = guarded((message: OperationMessage): void => {
   const { envelope } = message
   const parent = contexts.active()
   if (isUpkeep(envelope.msg, parent)) return
-  const span = startSpan(found, 'request', SpanKind.CLIENT, envelope.pid, parent, message.name)
+  const span = startSpan(found, 'request', parent, { peer: envelope.pid, called: message.name })
   openSpans.set(message, span)
   if (hasContext(envelope.headers)) return
   const context = trace.setSpan(parent, span)
@@ -101,7 +89,7 @@ function startSend(message: SendMessage | OperationMessage): Span | undefined {
     message.headers = injectContext(parent, message.headers ?? headers)
     return undefined
   }
-  const span = startSpan(found, 'send', SpanKind.PRODUCER, pid, parent)
+  const span = startSpan(found, 'send', parent, { peer: pid, topic: message.topic })
   message.headers = injectContext(trace.setSpan(parent, span), message.headers ?? headers)
   return span
 }
@@ -114,9 +102,9 @@ const startReply = guarded((message: OperationMessage<Envelope>): void => {
   let context = extractContext(headers)
   const sender = validSpanOf(context)
   if (sender !== undefined) {
-    const span = startSpan(found, 'process', SpanKind.CONSUMER, pid, context, message.name, [
-      { context: sender },
-    ])
+    const { name: called, topic } = message
+    const links = [{ context: sender }]
+    const span = startSpan(found, 'process', context, { peer: pid, called, topic, links })
     span.setAttribute(ATTRIBUTE.messageId, `${msgId}`)
     openSpans.set(message, span)
     context = trace.setSpan(context, span)
@@ -128,12 +116,7 @@ const startReply = guarded((message: OperationMessage<Envelope>): void => {
 
 const fail = guarded((message: OperationMessage<object>): void => {
   const span = openSpans.get(message)
-  if (span === undefined) return
-  const { error } = message
-  const { code, name, message: text } = Object(error) as Partial<Record<string, unknown>>
-  const type = [code, name].find((one) => typeof one === 'string') ?? '_OTHER'
-  span.setAttribute(ATTRIBUTE.errorType, type as string)
-  span.setStatus({ code: SpanStatusCode.ERROR, message: String(text ?? error) })
+  if (span !== undefined) setError(span, message.error)
 })
 
 const end = guarded((message: OperationMessage<object>): void => {
@@ -141,46 +124,28 @@ const end = guarded((message: OperationMessage<object>): void => {
   if (span === undefined) return
   openSpans.delete(message)
   if (message.msgId !== undefined) span.setAttribute(ATTRIBUTE.messageId, `${message.msgId}`)
+  const node = nodeTracers.get(keyOf(message.mailbox))?.node
+  if (message.provider !== undefined && node !== undefined)
+    setProvider(span, node, message.provider)
   span.end()
 })
 
-function startSpan(
-  { node, tracer, namesCalls }: NodeTracer,
-  operation: keyof typeof OPERATION,
-  kind: SpanKind,
-  peer: number,
-  parent: Context,
-  called?: string,
-  links: readonly { readonly context: ReturnType<Span['spanContext']> }[] = [],
-): Span {
-  const { name, type } = OPERATION[operation]
-  const attributes: Attributes = {
-    [ATTRIBUTE.system]: SYSTEM,
-    [ATTRIBUTE.operationName]: name,
-    [ATTRIBUTE.destination]: node.cluster,
-    [ATTRIBUTE.node]: node.pid,
-    ...(peer === BROADCAST ? {} : { [ATTRIBUTE.peer]: peer }),
-    ...(type === undefined ? {} : { [ATTRIBUTE.operationType]: type }),
-    ...(kind === SpanKind.CONSUMER ? {} : addressOf(node, peer)),
-    ...(called === undefined
-      ? {}
-      : { [ATTRIBUTE.rpcSystem]: SYSTEM, [ATTRIBUTE.rpcMethod]: called }),
-  }
-  return tracer.startSpan(
-    namesCalls && called !== undefined ? called : `${name} ${node.cluster}`,
-    { kind, attributes, links: [...links] },
-    parent,
-  )
-}
-
-function addressOf({ peers }: TracedNode, pid: number): Attributes {
-  const endpoint = parseHostEndpoint(peers.value.get(pid)?.endpoint ?? '')
-  if (endpoint === undefined) return {}
-  return { [ATTRIBUTE.serverAddress]: endpoint.host, [ATTRIBUTE.serverPort]: endpoint.port }
-}
+/** A store's call begins no trace. Its span is not made active, because its requests are shared. */
+const startStoreCall = guarded((message: StoreCallMessage): void => {
+  const found = nodeTracers.get(keyOf(message.mailbox))
+  const parent = contexts.active()
+  if (found === undefined || trace.getSpan(parent)?.isRecording() !== true) return
+  let span: Span | undefined = startStoreSpan(found, message, parent)
+  message.end = guarded((failure?: { readonly error: unknown }): void => {
+    if (span !== undefined && failure !== undefined) setError(span, failure.error)
+    span?.end()
+    span = undefined
+  })
+})
 
 const SUBSCRIPTIONS = [
   [CHANNELS.send, send],
+  [STORE_CALLS, startStoreCall],
   [OPERATIONS.request.start, startRequest],
   [OPERATIONS.deliver.start, startDelivery],
   [OPERATIONS.reply.start, startReply],

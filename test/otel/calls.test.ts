@@ -8,12 +8,12 @@ import {
   NodeTracerProvider,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node'
-import { NEVER, throwError } from 'rxjs'
+import { NEVER, of, take, throwError } from 'rxjs'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { ClusterClient, ClusterServer } from '../../src/nestjs.ts'
 import { type InstrumentOptions, instrument } from '../../src/otel.ts'
-import { Numbers, Work } from '../services/flow/cluster.ts'
+import { News, Numbers, Work } from '../services/flow/cluster.ts'
 import { QUIET, outcomeOf } from '../nestjs/applications.ts'
 
 const exporter = new InMemorySpanExporter()
@@ -68,6 +68,26 @@ it.each([
     await outcomeOf(rx.request(caller, target, Work, 1))
     await vi.waitFor(() => expect(spans()).toEqual(expected))
   }
+})
+
+const attributeOf = (name: string, key: string) =>
+  exporter.getFinishedSpans().filter((span) => span.name === name).map(({ attributes }) => attributes[`messaging.rx_cluster.${key}`])
+
+it('names the provider that oneOf has chosen', async () => {
+  instrumentBoth({ tracer })
+  await outcomeOf(rx.request(caller, rx.oneOf(), Work, 1))
+  await vi.waitFor(() => expect(attributeOf('request shop', 'peer')).toEqual([2]))
+})
+
+it('names the topic, at the publisher and at the listener', async () => {
+  instrumentBoth({ tracer })
+  const heard = outcomeOf(rx.listen(server, News, 'a').pipe(take(1)))
+  // Its reply follows the listener's announcement.
+  await outcomeOf(rx.request(caller, rx.oneOf(), Work, 1))
+  exporter.reset()
+  await tracer.startActiveSpan('work', () => outcomeOf(of(1).pipe(rx.publish(caller, News, 'a'))))
+  await heard
+  await vi.waitFor(() => expect(['send shop', 'process shop'].map((name) => attributeOf(name, 'topic'))).toEqual([['news'], ['news']]))
 })
 
 it('names a stream, and records its error', async () => {

@@ -2,6 +2,7 @@
 import {
   InMemorySpanExporter,
   NodeTracerProvider,
+  type ReadableSpan,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node'
 import { ROOT_CONTEXT, context, propagation, trace } from '@opentelemetry/api'
@@ -99,6 +100,30 @@ it('makes no spans for an idle lock and watch, even under the span that began th
     }),
   )
   expect(exporter.getFinishedSpans().map(({ name }) => name)).toEqual([])
+})
+
+it.each([1, 5])('gives each call of a store its span at node %i, but no watch or renewal', (pid) => {
+  // An exporter makes Promises, which this simulation refuses.
+  const ended: ReadableSpan[] = []
+  const processor = { onStart() {}, onEnd: (span: ReadableSpan) => ended.push(span) }
+  const tracer = new NodeTracerProvider({ spanProcessors: [processor as never] }).getTracer('test')
+  const parent = tracer.startSpan('work')
+  simulate({ peers: 6, connected: true }, (world) => {
+    const group = new SimulatedGroup(world, {})
+    running.push(world.as(pid, (node) => instrument(node, { tracer })))
+    world.run(5_000)
+    group.record(pid, (store) => store.put('outside', 1))
+    context.with(trace.setSpan(ROOT_CONTEXT, parent), () => {
+      for (const key of ['a', 'b']) group.record(pid, (store) => store.put(key, 1))
+      group.record(pid, (store) => store.get('a'))
+      group.record(pid, (store) => store.lock('a', { ttlMs: 3_000 }))
+      group.record(pid, (store) => store.watch(''))
+    })
+    world.run(10_000)
+  })
+  const spans = ended.filter(({ attributes }) => 'db.operation.name' in attributes)
+  expect(spans.map(({ attributes }) => attributes['db.operation.name']).toSorted()).toEqual(['get', 'lock', 'put', 'put'])
+  expect(new Set(spans.map((span) => span.parentSpanContext?.spanId))).toEqual(new Set([parent.spanContext().spanId]))
 })
 
 it('calls of the store that share a request each emit in their own trace', () => {

@@ -21,7 +21,8 @@ export function toText(value: unknown): string {
 /** Returns a property that is a text; undefined where there is none. Never throws. */
 export function textProperty(value: unknown, name: string): string | undefined {
   try {
-    const property = (value as Readonly<Record<string, unknown>>)[name]
+    // Most callers have no value, and a caught TypeError costs more than a whole request.
+    const property = (value as Readonly<Record<string, unknown>> | undefined)?.[name]
     return typeof property === 'string' ? property : undefined
   } catch {
     return undefined

@@ -2,7 +2,7 @@
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import { type Rule, anyOf, oneOf, withMethods } from '../model/check-arguments.ts'
 import type { OneOf } from '../ports/flow-port.ts'
-import { encodeHeaders } from '../codec/bytes/headers.ts'
+import { problemOfHeaders } from '../codec/bytes/headers.ts'
 
 /** Returns whether a value is what `oneOf` returns. */
 export function isOneOf(value: unknown): value is OneOf {
@@ -12,8 +12,8 @@ export function isOneOf(value: unknown): value is OneOf {
 /** Accepts the headers that an envelope can carry. */
 export const SOME_HEADERS: Rule = {
   expected: 'headers',
-  accepts: (value) => typeof encodeHeaders(value) !== 'string',
-  advice: (value) => ` (${String(encodeHeaders(value))})`,
+  accepts: (value) => problemOfHeaders(value) === undefined,
+  advice: (value) => ` (${String(problemOfHeaders(value))})`,
 }
 
 const PAUSABLE = withMethods('a node', 'pause')
@@ -30,9 +30,12 @@ export const AN_OVERFLOW: Rule = anyOf(oneOf('drop-oldest', 'drop-newest', 'erro
 
 /** Returns a plain copy of valid headers, without undefined ones. */
 export function plainHeaders(headers: EnvelopeHeaders | undefined): EnvelopeHeaders | undefined {
-  return (
-    headers && Object.fromEntries(Object.entries(headers).filter(([, text]) => text !== undefined))
-  )
+  if (headers === undefined) return undefined
+  const entries = Object.entries(headers)
+  // Tracing copies the headers of every call, and a spread is several times faster.
+  return entries.every(([, text]) => text !== undefined)
+    ? { ...headers }
+    : Object.fromEntries(entries.filter(([, text]) => text !== undefined))
 }
 
 /** A name, a key or a subject, in UTF-8. */

@@ -1,7 +1,8 @@
 /** Publishes calls and their handlers on the diagnostics channels. */
 import { Observable, type Subscriber, defer } from 'rxjs'
 import type { Envelope, EnvelopeHeaders } from '../model/envelope.ts'
-import { BROADCAST } from '../model/pid.ts'
+import type { OperationMessage } from '../model/diagnostic-message.ts'
+import { BROADCAST, type Pid } from '../model/pid.ts'
 import { type FailOperation, OPERATIONS, traceSubscriptions } from '../runtime/diagnostics.ts'
 import type { FlowRequest } from '../ports/flow-port.ts'
 import { rawMailboxOf } from './raw-mailbox.ts'
@@ -13,6 +14,15 @@ export type StartCall<T> = (
   headers: EnvelopeHeaders | undefined,
   fail?: FailOperation,
 ) => void
+
+/** The traced calls to `oneOf`, by their subscribers. */
+const operations = new WeakMap<object, OperationMessage<object>>()
+
+/** Notes which provider the call of a subscriber is sent to, if that call is traced. */
+export function traceProvider(subscriber: object, pid: Pid): void {
+  const message = OPERATIONS.request.hasSubscribers ? operations.get(subscriber) : undefined
+  if (message !== undefined) message.provider = pid
+}
 
 /** Publishes each subscription on the diagnostics channel of requests, which may add headers. */
 export function traceCall<T>(
@@ -36,8 +46,11 @@ export function traceCall<T>(
     return traceSubscriptions(
       OPERATIONS.request,
       { mailbox, envelope, name: called, signal },
-      (traced, fail) =>
-        new Observable<T>((inner) => start(inner, plainHeaders(traced.headers), fail)),
+      (traced, fail, message) =>
+        new Observable<T>((inner) => {
+          if (pid === BROADCAST) operations.set(inner, message)
+          start(inner, plainHeaders(traced.headers), fail)
+        }),
     ).subscribe(subscriber)
   })
 }
@@ -48,8 +61,9 @@ export function traceHandler<T>(
   envelope: Envelope,
   handler: (fail?: FailOperation) => Observable<T>,
   name?: string,
+  topic?: string,
 ): Observable<T> {
   if (!OPERATIONS.reply.hasSubscribers) return defer(handler)
-  const operation = { mailbox: rawMailboxOf(mailbox), envelope, name }
+  const operation = { mailbox: rawMailboxOf(mailbox), envelope, name, topic }
   return traceSubscriptions(OPERATIONS.reply, operation, (_, fail) => defer(() => handler(fail)))
 }

@@ -9,6 +9,8 @@ export interface SendMessage {
   readonly mailbox: object
   /** The envelope exactly as the application passed it. It may be invalid. */
   readonly envelope: OutgoingEnvelope
+  /** @internal The topic, if the envelope is a publication. */
+  readonly topic?: string | undefined
   /** A subscriber can set this field to replace the envelope's headers. */
   headers?: EnvelopeHeaders | undefined
 }
@@ -30,6 +32,10 @@ export interface OperationMessage<E = OutgoingEnvelope> {
    * operations.
    */
   readonly name?: string | undefined
+  /** @internal The topic, if the operation is that of a listener. */
+  readonly topic?: string | undefined
+  /** @internal The last provider that a call to `oneOf` was sent to. */
+  provider?: number | undefined
   /** A subscriber to `start` can set this field to replace the outgoing headers. */
   headers?: EnvelopeHeaders | undefined
   /**

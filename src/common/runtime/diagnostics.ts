@@ -37,8 +37,12 @@ export const OPERATIONS = {
 }
 
 /** Publishes an outgoing envelope. @returns the envelope, with any headers a subscriber has set */
-export function publishSend(mailbox: object, envelope: OutgoingEnvelope): OutgoingEnvelope {
-  const message: SendMessage = { mailbox, envelope }
+export function publishSend(
+  mailbox: object,
+  envelope: OutgoingEnvelope,
+  topic?: string,
+): OutgoingEnvelope {
+  const message: SendMessage = { mailbox, envelope, ...(topic !== undefined && { topic }) }
   CHANNELS.send.publish(message)
   return withHeaders(message)
 }
@@ -64,17 +68,23 @@ export function traceSubscriptions<E extends object, T>(
     mailbox,
     envelope,
     name,
+    topic,
     signal,
-  }: Pick<OperationMessage<E>, 'mailbox' | 'envelope' | 'name'> & {
+  }: Pick<OperationMessage<E>, 'mailbox' | 'envelope' | 'name' | 'topic'> & {
     readonly signal?: AbortSignal | undefined
   },
-  source: (envelope: E, fail: FailOperation) => Observable<T>,
+  source: (envelope: E, fail: FailOperation, message: OperationMessage<E>) => Observable<T>,
 ): Observable<T> {
   const traced = new Observable<T>((subscriber) => {
-    const message: OperationMessage<E> = { mailbox, envelope, ...(name && { name }) }
+    const message: OperationMessage<E> = {
+      mailbox,
+      envelope,
+      ...(name && { name }),
+      ...(topic && { topic }),
+    }
     const subscribe = (): void => {
       const fail: FailOperation = (error) => publishError(channels, message, error)
-      source(withHeaders(message), fail)
+      source(withHeaders(message), fail, message)
         .pipe(publishEnd(channels, message, signal))
         .subscribe(subscriber)
     }

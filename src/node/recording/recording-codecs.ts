@@ -6,7 +6,7 @@ import type { EnvelopeHeaders, Incarnation, MsgId } from '../../common/model/env
 import type { LinkState } from '../../common/model/peer.ts'
 import { strictObject } from '../config/strict-object.ts'
 import { isMsgId } from '../../common/model/envelope.ts'
-import { encodeHeaders } from '../../common/codec/bytes/headers.ts'
+import { problemOfHeaders } from '../../common/codec/bytes/headers.ts'
 
 /** The `format` of the first line. */
 export const RECORDING_FORMAT = 'rx-cluster recording'
@@ -33,7 +33,7 @@ const DATE = refinement<string>('a time such as "2026-01-31T12:00:00.000Z"', (va
 /** A message as JSON. That of `undefined` is an object, so the key is always present. */
 const MESSAGE = refinement<unknown>('a message', (value) => value !== undefined)
 const HEADERS = refinement<EnvelopeHeaders>('up to 32 strings, 8 KiB in total', (value) => {
-  return typeof value === 'object' && typeof encodeHeaders(value) !== 'string'
+  return typeof value === 'object' && problemOfHeaders(value) === undefined
 })
 const LINK_STATE = refinement<LinkState>('connecting, up, unresponsive, down or idle', (value) => {
   return ['connecting', 'up', 'unresponsive', 'down', 'idle'].includes(value as string)

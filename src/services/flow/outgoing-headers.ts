@@ -24,10 +24,11 @@ export function headersOf<T>(
   node: object,
   { headers: given }: PublishOptions<T>,
   msg: T,
+  topic?: string,
 ): EnvelopeHeaders | undefined {
   const own = typeof given === 'function' ? given(msg) : given
   const headers = CHANNELS.send.hasSubscribers
-    ? publishSend(node, { pid: BROADCAST, msg, headers: own }).headers
+    ? publishSend(node, { pid: BROADCAST, msg, headers: own }, topic).headers
     : own
   if (headers === undefined) return undefined
   checkArgument(call, 'headers', headers, SOME_HEADERS)

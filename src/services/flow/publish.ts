@@ -177,8 +177,9 @@ export function listen<Value extends AnySchema>(
       if (heard !== undefined) heard.total++
       const message =
         decoded.value === envelope.msg ? envelope : { ...envelope, msg: decoded.value }
-      if (message.headers === undefined) subscriber.next(message)
-      else traceHandler(node, message, () => of(message)).subscribe((one) => subscriber.next(one))
+      if (message.headers === undefined) return subscriber.next(message)
+      const traced = traceHandler(node, message, () => of(message), undefined, definition.name)
+      traced.subscribe((one) => subscriber.next(one))
     }
     // A local packet has the `AsyncLocalStorage` of its first publisher.
     const context = currentContext()
@@ -212,7 +213,8 @@ function publisherOf<T>(
     announce: () => topics.announce(definition.name),
     send: (subject, value) => {
       if (published !== undefined) published.total++
-      topics.publish(definition.name, subject, value, headersOf(call, node, options, value))
+      const headers = headersOf(call, node, options, value, definition.name)
+      topics.publish(definition.name, subject, value, headers)
     },
   }
 }

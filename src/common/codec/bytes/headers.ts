@@ -11,6 +11,12 @@ export const HEADER_BYTES_MAX = 8 * 1024
 /** The problem of headers that cannot be sent: what was expected, and what was found where. */
 export type HeadersProblem = string
 
+/** Returns why headers cannot be sent; undefined if they can. */
+export function problemOfHeaders(value: unknown): HeadersProblem | undefined {
+  const measured = value === undefined ? undefined : measure(value)
+  return typeof measured === 'string' ? measured : undefined
+}
+
 /**
  * Encodes headers: the bytes of what follows as u16, then each key and its value as a text.
  *
@@ -18,39 +24,40 @@ export type HeadersProblem = string
  */
 export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | undefined {
   if (value === undefined) return undefined
+  const measured = measure(value)
+  if (typeof measured === 'string') return measured
+  const { texts, bytes } = measured
+  if (texts.length === 0) return undefined
+  const memory = Buffer.alloc(2 + bytes)
+  let at = memory.writeUInt16BE(bytes)
+  for (const text of texts) {
+    // This replaces a lone surrogate in a value with U+FFFD.
+    const length = memory.write(text, at + 2)
+    at = memory.writeUInt16BE(length, at) + length
+  }
+  return new Uint8Array(memory.buffer, memory.byteOffset, memory.length)
+}
+
+/** Returns the keys and values in turn, and their size when encoded. */
+function measure(value: unknown): { texts: string[]; bytes: number } | HeadersProblem {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     return 'headers: expected an object with string values'
   }
-  const texts: Uint8Array[] = []
+  const texts: string[] = []
   let bytes = 0
   for (const [key, text] of Object.entries(value)) {
     if (text === undefined) continue
     if (typeof text !== 'string') return `headers.${key}: expected a string, got ${typeof text}`
     if (key === '__proto__') return 'headers.__proto__: this key is not allowed'
     if (!key.isWellFormed()) return `headers.${key}: contains a lone surrogate`
-    for (const one of [key, text]) {
-      // This replaces a lone surrogate in the value with U+FFFD.
-      const encoded = Buffer.from(one)
-      bytes += 2 + encoded.length
-      texts.push(encoded)
-    }
+    bytes += 4 + Buffer.byteLength(key) + Buffer.byteLength(text)
+    texts.push(key, text)
   }
-  if (texts.length === 0) return undefined
   if (texts.length > 2 * HEADERS_MAX)
     return `headers: expected at most ${HEADERS_MAX} headers, got ${texts.length / 2}`
   if (bytes > HEADER_BYTES_MAX)
     return `headers: expected at most ${HEADER_BYTES_MAX} bytes in total, got ${bytes}`
-  const memory = new Uint8Array(2 + bytes)
-  memory[0] = bytes >>> 8
-  memory[1] = bytes
-  let at = 2
-  for (const text of texts) {
-    memory[at] = text.length >>> 8
-    memory[at + 1] = text.length
-    memory.set(text, at + 2)
-    at += 2 + text.length
-  }
-  return memory
+  return { texts, bytes }
 }
 
 /**

@@ -36,6 +36,7 @@ import { STOP_ADVICE, runJob } from '../../../common/handlers/run-job.ts'
 import type { RunningWork } from '../../../common/ports/running-work.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { ErrorReports } from '../../../common/ports/error-reports.ts'
+import { type StoreCallMessage, beginStoreCall } from '../../../common/runtime/store-calls.ts'
 import { lockLimit } from './lock-limit.ts'
 
 /** How long closing waits for the group to confirm releases: enough for one election. */
@@ -67,6 +68,8 @@ interface Holding {
   isRunning: boolean
   /** Set once the close has aborted its job, ended its wait, or refused it. */
   interruption?: { readonly error: ClusterError; isOverdue: boolean }
+  /** Ends the span of its wait, if it is traced. */
+  readonly endWait: StoreCallMessage['end']
   /** Ends the monitoring of a singleton. */
   unlist?: (() => void) | undefined
 }
@@ -126,9 +129,10 @@ export class Holdings {
   }
 
   lease(ttlMs: number): Observable<Lease> {
-    return this.#hold('lease', { type: 'grant', ttlMs }, (lease, _, observer) =>
-      observer.next({ lease }),
-    )
+    return this.#hold('lease', { type: 'grant', ttlMs }, (lease, holding, observer) => {
+      holding.endWait?.()
+      observer.next({ lease })
+    })
   }
 
   lock(name: string, ttlMs: number, waitMs = Infinity): Observable<HeldLock> {
@@ -352,6 +356,7 @@ export class Holdings {
           holding.hasLease = true
           const next = (token: number): void => {
             holding.hasLock = true
+            holding.endWait?.()
             waited?.next()
             use({ lease, token }, holding, observer)
           }
@@ -388,6 +393,7 @@ export class Holdings {
       this.#tallies?.of(begin.type === 'lock' ? 'lock-lost' : 'lease-lost', this.#access.group)
       const context = currentContext()
       const fail = (error: unknown): void => {
+        holding.endWait?.({ error })
         // The job stops first: the subscriber may start another one.
         this.#stop(holding)
         context.runInAsyncScope(() => subscriber.error(error))
@@ -413,6 +419,7 @@ export class Holdings {
         fail,
         work: new Subscription(onStopped),
         callOrder: latestCallOrder(),
+        endWait: beginStoreCall(this.#mailbox, this.#access.group, kind),
         hasLease: false,
         hasLock: false,
         isRunning: false,
@@ -427,6 +434,7 @@ export class Holdings {
         holder.start()
       } else if (kind === 'withLock' || this.#closesByItself) this.#interrupt(holding, closedError)
       return () => {
+        holding.endWait?.()
         this.#subscribed.delete(holding)
         this.#stop(holding)
       }

@@ -77,6 +77,7 @@ import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
 import type { WriteGate } from './write-gate.ts'
 import { decodeValue } from '../state/stored-value.ts'
 import { isObject, isPromiseLike } from '../../../common/base/fields.ts'
+import type { TraceStoreCall } from '../../../common/runtime/store-calls.ts'
 import { type MeterOf, countedWatch } from '../../replication/admin/store-meters.ts'
 import { deleteInParts } from './delete-in-parts.ts'
 import { liveMap } from './live-map.ts'
@@ -112,6 +113,7 @@ export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
   readonly conflicts: { hasWarned: boolean }
   readonly guard: LateGuard
   readonly meterOf: MeterOf
+  readonly traced: TraceStoreCall
   /** Counts a stored value that does not match the schema. */
   readonly onInvalid: () => void
   readonly rejected?: Sink<RejectedEntry> | undefined
@@ -171,7 +173,7 @@ export class KeyCalls implements StoreView {
       }),
       this.#setup.writeGuard,
       (source) => mapInSubscriberContext(source, identity, this.#setup.meterOf('deletePrefix')),
-      (source) => marked('store.deletePrefix', source),
+      (source) => marked('store.deletePrefix', this.#setup.traced('deletePrefix', source)),
     )
   }
 
@@ -261,7 +263,10 @@ export class KeyCalls implements StoreView {
     )
     return awaitable(
       'store.update',
-      this.#setup.updateGuard(inSubscriberContext(turns.take(full, loop))),
+      this.#setup.traced(
+        'update',
+        this.#setup.updateGuard(inSubscriberContext(turns.take(full, loop))),
+      ),
     )
   }
 
@@ -290,13 +295,13 @@ export class KeyCalls implements StoreView {
   }
 
   get(key: string, options?: StoreReadOptions): Observable<StoreEntry | undefined> {
-    const { access, guard, meterOf, prefix } = this.#setup
+    const { access, guard, meterOf, prefix, traced } = this.#setup
     const query = { type: 'get', key: fullKey('get', prefix, key) } as const
     if (options !== undefined) checkOptions('get', options, { optional: READ_OPTIONS })
     const page = access.read(query, options?.read ?? 'linearizable')
     return marked(
       'store.get',
-      mapInSubscriberContext(page, this.#firstEntry, meterOf('get'), guard),
+      traced('get', mapInSubscriberContext(page, this.#firstEntry, meterOf('get'), guard)),
     )
   }
 
@@ -321,7 +326,10 @@ export class KeyCalls implements StoreView {
     const meter = this.#setup.meterOf('list')
     return marked(
       'store.list',
-      mapInSubscriberContext(listing, ({ entries }) => entries, meter),
+      this.#setup.traced(
+        'list',
+        mapInSubscriberContext(listing, ({ entries }) => entries, meter),
+      ),
     )
   }
 
@@ -411,13 +419,13 @@ export class KeyCalls implements StoreView {
     transaction: Transaction,
     guard: LateGuard = this.#setup.writeGuard,
   ): Observable<TransactionResult> {
-    const { access, maxPending } = this.#setup
+    const { access, maxPending, meterOf, traced } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
     const written =
       command.then.some(expires) || command.else.some(expires)
         ? this.#setup.expiring.propose(call, command, maxPending)
         : this.#propose(command)
-    return mapInSubscriberContext(written, outcomeOf, this.#setup.meterOf(call), guard)
+    return traced(call, mapInSubscriberContext(written, outcomeOf, meterOf(call), guard))
   }
 
   /** Proposes a write that does not expire, in its turn. */

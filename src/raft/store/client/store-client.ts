@@ -34,6 +34,7 @@ import { promiseOf } from '../../../common/base/promise-of.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { inSubscriberContext } from '../../../common/runtime/subscriber-context.ts'
 import { marked, markedProperty } from '../../../common/runtime/awaited-calls.ts'
+import { storeTracing } from '../../../common/runtime/store-calls.ts'
 import { ExpiringWrites } from './expiring-writes.ts'
 import { pendingWrites } from './pending-writes.ts'
 import { workWithin } from '../../../common/handlers/run-job.ts'
@@ -78,6 +79,7 @@ export class StoreClient extends KeyCalls implements Store {
       access,
       prefix: '',
       meterOf: metersFor(mailbox, access.group),
+      traced: storeTracing(mailbox, access.group),
       onInvalid: () => services?.tallies?.add('rejected', `store ${access.group}`),
       onIgnored: warnOncePerOption(access.warn),
     }

@@ -4,7 +4,7 @@
  */
 import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import { NotDecodableError } from '../../../common/ports/codec.ts'
-import { encodeHeaders } from '../../../common/codec/bytes/headers.ts'
+import { problemOfHeaders } from '../../../common/codec/bytes/headers.ts'
 import {
   type Bytes,
   type CellCodec,
@@ -185,5 +185,5 @@ export function tryDecode(
 
 /** Returns whether a value is undefined, or headers that an envelope could carry. */
 export function isHeaders(value: unknown): value is EnvelopeHeaders | undefined {
-  return typeof encodeHeaders(value) !== 'string'
+  return problemOfHeaders(value) === undefined
 }

@@ -9,6 +9,7 @@ import {
   contextForOneRun,
   currentContext,
 } from '../../../common/runtime/subscriber-context.ts'
+import { traceProvider } from '../../../common/handlers/trace-calls.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../association/cells.ts'
 import { MESSAGE, tryDecode } from '../association/packet.ts'
@@ -158,6 +159,7 @@ export class Call {
       this.setup
     this.association = this.#provider = association
     this.id = id
+    traceProvider(this.subscriber, association.pid)
     this.#pieces = undefined
     // The timeout of a plain stream ends when its provider reads `open`.
     const hasBudget = this.isSheddable && (this.#isRequest || policy !== undefined)
