@@ -246,12 +246,13 @@ export const PROBLEMS = {
   },
   certificate: {
     needs: 'tls',
-    plant: (cluster) => cluster.issueCertificate(3, 2),
+    // A certificate is valid from an hour ago, so its last ten minutes are within the last fifth.
+    plant: (cluster) => cluster.issueCertificate(3, 10 / (24 * 60)),
     isInMetrics: (scrape) =>
       valuesOf(scrape, 'certificate_expiry_timestamp_seconds', 'pid="3"').some(
-        (seconds) => seconds < Date.now() / 1_000 + 3 * 86_400,
+        (seconds) => seconds < Date.now() / 1_000 + 3_600,
       ),
-    sentence: /certificate of node 3 expires in 2 d/,
+    sentence: /certificate of node 3 expires in [\d.]+ min/,
     alert: 'CertificateExpires',
   },
 }
