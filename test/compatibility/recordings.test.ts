@@ -25,7 +25,7 @@ describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6c
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },
       { type: 'sent', to: 2, msgId: 1000, msg: VALUES },
-      ...(['cf52dfcf', 'b2c1d4b9', 'd9588a5a'].includes(release) ? links.toReversed() : links),
+      ...(['cf52dfcf', 'b2c1d4b9'].includes(release) ? links.toReversed() : links),
       { type: 'received', from: 2, re: 1000, msg: 'thanks' },
       { type: 'sent', to: 3, msgId: 1001, msg: 'never sent' },
       { type: 'dead', to: 3, msgId: 1001, reason: 'cancelled', outcome: 'not-delivered' },

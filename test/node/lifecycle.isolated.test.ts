@@ -170,7 +170,7 @@ describe('an envelope for the outbox of a closed node', () => {
       ['while it closes', 'closed'],
     ])
     expect(warn.mock.calls.map(([message, type]) => `${type}: ${message}`)).toEqual([
-      expect.stringMatching(/^ClusterWarning: node 1 is closed, .* takeUntil\(node\.closed\)$/),
+      expect.stringMatching(/^ClusterWarning: node 1 is closed, .* takeUntil\(node\.closing\)$/),
     ])
     expect(node.stats()).toMatchObject({ sent: 3, dead: 3 })
   })
