@@ -145,6 +145,13 @@ groups:
           severity: warning
         annotations:
           summary: 'Node {{ $labels.pid }} keeps reporting {{ $labels.type }}: see its log'
+      - alert: PeersUnusable
+        expr: rx_cluster_peers_unusable == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pid }} ignores its config file or a discovered peer: see its log'
       - alert: ValuesRejected
         expr: |
           increase(rx_cluster_values_rejected_total[5m]) > 0
@@ -288,12 +295,21 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} lacks a voter: run rx-cluster store status'
       - alert: ReplicaNeedsRepair
-        expr: rx_cluster_replica_state{state=~"excluded|foreign|failed|disk-full|stalled"} == 1
+        expr: |
+          rx_cluster_replica_state{state=~"excluded|foreign|failed|disk-full|stalled"} == 1
+          unless ignoring (state, warning) rx_cluster_replica_warning{warning="folder-missing"} == 1
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: 'Replica {{ $labels.pid }} is {{ $labels.state }}: run rx-cluster store status'
+      - alert: ReplicaLostFolder
+        expr: rx_cluster_replica_warning{warning="folder-missing"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Replica {{ $labels.pid }} has lost its folder: stop no member, and run rx-cluster store status'
       # A repair ends the state, so a faulty build may have it only for moments.
       - alert: ReplicaDiverged
         expr: max_over_time(rx_cluster_replica_state{state="diverged"}[10m]) == 1
@@ -355,14 +371,17 @@ groups:
           severity: warning
         annotations:
           summary: 'Group {{ $labels.group }} keeps changing its leader: run rx-cluster store status'
+      # The second half finds a stalled disk. A busy process still ends its syncs, only late.
       - alert: SlowDisk
         expr: |
           (
-            rate(rx_cluster_replica_sync_time_seconds_total[5m])
-            or rate(rx_cluster_replica_sync_time_total[5m])
+            rate(rx_cluster_replica_disk_time_seconds_total[5m])
+            or rate(rx_cluster_replica_disk_time_total[5m])
           ) / rate(rx_cluster_replica_syncs_total[5m]) > 0.25
-          or rx_cluster_replica_sync_pending_seconds > 2
-          or rx_cluster_replica_sync_pending > 2
+          or (
+            (rx_cluster_replica_sync_pending_seconds > 2 or rx_cluster_replica_sync_pending > 2)
+            unless rate(rx_cluster_replica_syncs_total[2m]) > 0
+          )
         for: 2m
         labels:
           severity: warning

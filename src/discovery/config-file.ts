@@ -10,6 +10,7 @@ import {
   debounceTime,
   defer,
   distinctUntilChanged,
+  finalize,
   map,
   merge,
   of,
@@ -66,8 +67,9 @@ export interface ConfigFileOptions {
  *
  * The file is read 100 ms after a change. If it is unreadable or invalid, or its `cluster` changes
  * to another name than the node's, the peers stay as they are, and `node.events` emits one
- * `discovery-failed` event that lists the problems. While the Observable is subscribed, SIGHUP
- * reloads the file instead of ending the process; pass `changes` to avoid that.
+ * `discovery-failed` event that lists the problems. `health` reports `peers-unusable` until the file is
+ * valid again. While the Observable is subscribed, SIGHUP reloads the file instead of ending the
+ * process; pass `changes` to avoid that.
  *
  * @param path the path or `file:` URL of a JSON file
  * @returns an Observable that never completes
@@ -79,6 +81,7 @@ export function configFile(path: string | URL, options: ConfigFileOptions = {}):
   const { scheduler = defaultScheduler, changes = fileChanges(file, scheduler) } = options
   return new PeerSource((node) => {
     const reports = new SourceReports(node)
+    const forgetError = (): void => void node?.invalidFiles.delete(reports)
     // A node may have been given another name than its file has, so only a change is a mistake.
     let accepted: string | undefined
     const read = defer(() => readConfig(file)).pipe(
@@ -90,8 +93,12 @@ export function configFile(path: string | URL, options: ConfigFileOptions = {}):
         accepted = cluster
         return members
       }),
-      tap(() => reports.works()),
+      tap(() => {
+        reports.works()
+        forgetError()
+      }),
       catchError((error: ClusterError) => {
+        node?.invalidFiles.set(reports, error)
         reports.failed(error)
         return EMPTY
       }),
@@ -107,6 +114,7 @@ export function configFile(path: string | URL, options: ConfigFileOptions = {}):
     return concat(of(undefined), settled).pipe(
       switchMap(() => read),
       distinctUntilChanged(samePeers),
+      finalize(forgetError),
     )
   })
 }

@@ -77,6 +77,7 @@ export class PeersSubject extends LazySubject<Peers> {
   readonly #origins: PeerOrigins
   /** The result of `#usable`, if it has an error and nothing has replaced the peers since. */
   #unusable: UsablePeers | undefined
+  #invalidFiles: DiscoveringNode['invalidFiles'] | undefined
   /** Whether the last emitted map is out of date. */
   #changed = false
 
@@ -114,6 +115,7 @@ export class PeersSubject extends LazySubject<Peers> {
       entered: (pid) => this.#origins.entered(pid),
       usable: (peers) => this.#usable(peers),
       unusable: () => this.#unusable,
+      invalidFiles: (this.#invalidFiles ??= new Map()),
     }
   }
 

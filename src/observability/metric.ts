@@ -25,6 +25,7 @@ export interface Snapshot {
   readonly missing: number | undefined
   /** Whether the look-ups of an instance keep failing; undefined for any other node. */
   readonly isLookUpFailing: boolean | undefined
+  readonly hasUnusablePeers: boolean
   readonly deadPaths: number
   /** See `hungProviders`. */
   readonly hung: ReadonlyMap<Pick<CallStats, 'kind' | 'name'>, boolean>

@@ -5,6 +5,7 @@ import { servicesOf } from '../common/ports/node-services.ts'
 import { storeMetersOf } from '../raft/replication/admin/store-meters.ts'
 import { hungProviders } from '../status/call-reports.ts'
 import { deadPaths } from '../status/dead-paths.ts'
+import { unusablePeersOf } from '../status/unusable-peers.ts'
 import { findFlow } from '../services/flow/flow.ts'
 import { TALLY_METRICS } from './tally-metrics.ts'
 import { CALL_METRICS, STORE_CALL_METRICS } from './call-metrics.ts'
@@ -127,6 +128,12 @@ export const NODE_METRICS: readonly Metric[] = [
     help: 'Whether the last reload of the TLS files failed',
     read: ({ stats: { certificate: tls } }) =>
       tls ? [{ value: +(tls.reloadError !== undefined) }] : [],
+  },
+  {
+    name: 'rx_cluster.peers_unusable',
+    type: 'gauge',
+    help: 'Whether the node ignores its config file, or an entry of a source of peers',
+    read: ({ hasUnusablePeers }) => [{ value: +hasUnusablePeers }],
   },
 ]
 
@@ -251,6 +258,7 @@ export function takeSnapshot(node: MeasuredNode): Snapshot {
     tallies: servicesOf(node.links)?.tallies?.report() ?? [],
     jobs: servicesOf(node.links)?.tallies?.jobs.report() ?? [],
     missing: instance?.missing().length,
+    hasUnusablePeers: unusablePeersOf(node) !== undefined,
     isLookUpFailing: instance && instance.lookUp() !== undefined,
     deadPaths: deadPaths(stats.flow && findFlow(node.links), node.links.value).length,
     hung: hungProviders(stats.calls && findFlow(node.links)),

@@ -55,6 +55,14 @@ export const REPLICA_METRICS: readonly Metric[] = [
     unit: 's',
   },
   {
+    ...counter(
+      'replica.disk_time',
+      'Time that the disk itself took for log syncs',
+      (one) => (one.diskMs ?? 0) / 1_000,
+    ),
+    unit: 's',
+  },
+  {
     ...gauge(
       'replica.sync_pending',
       'Age of the oldest unsynced write',

@@ -132,8 +132,10 @@ export interface NodeStatus {
   readonly jobs?: readonly JobReport[] | undefined
   readonly missing?: readonly MissingMember[] | undefined
   readonly lookUp?: LookUpFailure | undefined
-  /** Why the node cannot use all entries of a source of its peers. */
-  readonly unusable?: { readonly reason: string; readonly needsRestart: boolean } | undefined
+  /** Why the node cannot use all entries of a source of its peers, or a whole config file. */
+  readonly unusable?:
+    | { readonly reason: string; readonly needsRestart: boolean; readonly isFile?: boolean }
+    | undefined
   readonly deadPaths?: readonly DeadPath[]
   /** Messages of topics that publishers have dropped for this node. */
   readonly missed?: number

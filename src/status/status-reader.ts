@@ -13,6 +13,7 @@ import type { Links } from '../common/model/peer.ts'
 import { BACKLOG_REPORTS, type Backlog } from './node-status.ts'
 import { CallReports, hungProviders } from './call-reports.ts'
 import { deadPaths } from './dead-paths.ts'
+import { unusablePeersOf } from './unusable-peers.ts'
 import { shorten } from './preview.ts'
 import type { LinkStatus, NodeStatus, ReplicaSummary } from './node-status.ts'
 
@@ -110,8 +111,7 @@ export function presentOf(
   NodeStatus,
   'links' | 'replicas' | 'tallies' | 'missing' | 'lookUp' | 'unusable' | 'deadPaths'
 > {
-  const { tallies, watchers, instance, peers: own } = servicesOf(node) as NodeServices
-  const { error, needsRestart = false } = own.discovering.unusable() ?? {}
+  const { tallies, watchers, instance } = servicesOf(node) as NodeServices
   const links = [...node.links.value]
     .filter(([pid, { occasional }]) => occasional !== true && !watchers.has(pid))
     .map(([pid, { state, reason = null }]): LinkStatus => {
@@ -124,10 +124,7 @@ export function presentOf(
     links,
     missing: instance?.missing(),
     lookUp: instance?.lookUp(),
-    unusable: error && {
-      reason: shorten(error.issues?.[0] ?? error.message, TEXT_MAX),
-      needsRestart,
-    },
+    unusable: unusablePeersOf(node),
     deadPaths: deadPaths(findFlow(node), node.links.value),
     replicas: replicasOf(node, allowsPayloads),
     tallies: tallies?.report().filter(({ type, episode }) => episode ?? TOTALS.has(type)) ?? [],

@@ -161,12 +161,20 @@ tests:
         exp_alerts:
           - exp_labels: { group: s, severity: warning }
             exp_annotations: { summary: 'Group s keeps changing its leader: run rx-cluster store status' }
-  - name: a slow disk and a stalled one
+  - name: a slow disk, a stalled one, and a busy process
     interval: 1m
     input_series:
       - series: 'rx_cluster_replica_syncs_total{group="s",pid="1"}'
         values: '0+100x20'
-      - series: 'rx_cluster_replica_sync_time_seconds_total{group="s",pid="1"}'
+      - series: 'rx_cluster_replica_syncs_total{group="s",pid="3"}'
+        values: '0+20x20'
+      - series: 'rx_cluster_replica_sync_time_seconds_total{group="s",pid="3"}'
+        values: '0+60x20'
+      - series: 'rx_cluster_replica_disk_time_seconds_total{group="s",pid="3"}'
+        values: '0+0.1x20'
+      - series: 'rx_cluster_replica_sync_pending_seconds{group="s",pid="3"}'
+        values: '3x20'
+      - series: 'rx_cluster_replica_disk_time_seconds_total{group="s",pid="1"}'
         values: '0+1x9 50+50x10'
       - series: 'rx_cluster_replica_sync_pending_seconds{group="s",pid="2"}'
         values: '0x9 30+60x10'
@@ -179,6 +187,28 @@ tests:
             exp_annotations: { summary: 'The disk of replica 1 of s is slow' }
           - exp_labels: { group: s, pid: '2', severity: warning }
             exp_annotations: { summary: 'The disk of replica 2 of s is slow' }
+  - name: a deleted folder and an invalid config file
+    interval: 1m
+    input_series:
+      - series: 'rx_cluster_replica_state{group="s",pid="2",state="disk-full"}'
+        values: '1x5'
+      - series: 'rx_cluster_replica_warning{group="s",pid="2",warning="folder-missing"}'
+        values: '1x5'
+      - series: 'rx_cluster_peers_unusable{pid="1"}'
+        values: '0 1x4'
+    alert_rule_test:
+      - { eval_time: 5m, alertname: ReplicaNeedsRepair, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: ReplicaLostFolder
+        exp_alerts:
+          - exp_labels: { group: s, pid: '2', warning: folder-missing, severity: critical }
+            exp_annotations: { summary: 'Replica 2 has lost its folder: stop no member, and run rx-cluster store status' }
+      - { eval_time: 2m, alertname: PeersUnusable, exp_alerts: [] }
+      - eval_time: 4m
+        alertname: PeersUnusable
+        exp_alerts:
+          - exp_labels: { pid: '1', severity: warning }
+            exp_annotations: { summary: 'Node 1 ignores its config file or a discovered peer: see its log' }
   - name: a growing store
     interval: 1m
     input_series:

@@ -16,6 +16,7 @@ import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import type { DiscoveryEvent } from '../../src/common/ports/discovering-node.ts'
 import type { Subscription } from 'rxjs'
 import { configFile } from '../../src/discovery.ts'
+import { createNode, health, metricsText } from '../../src/index.ts'
 import { join } from 'node:path'
 import { observedBy } from '../../src/discovery/peer-source.ts'
 import { tempFolder } from '../../harness/temp-folder.js'
@@ -43,6 +44,7 @@ function follow(path = file) {
   const node = {
     links: { value: new Map() },
     closing: NEVER,
+    invalidFiles: new Map(),
     report: (event: DiscoveryEvent) => events.next(event),
     usable: (peers: ReadonlyMap<number, never>) => ({ peers }),
   }
@@ -129,6 +131,21 @@ it('a bad file, and a directory in its place, are one event each, and change not
   expect(await failure('does not list any members')).toMatchObject({ issues: ['peers: expected a list'] })
   await writeFile(file, content(1, 2))
   await has('1,2')
+})
+
+it('a bad file is a problem of the node until it is valid again, and leaves it ready', async () => {
+  await using node = await createNode({ peers: [{ pid: 1, endpoint: 'inproc://bad-file' }] }, 1)
+  node.events.subscribe()
+  const valid = JSON.stringify({ peers: [...node.peers.value.values()] })
+  await writeFile(file, valid)
+  running = configFile(file).subscribe(node.peers)
+  const state = () => ({ ...health(node), gauge: /peers_unusable\S* (\d)/.exec(metricsText(node).replaceAll(/^#.*/gm, ''))?.[1] })
+  await writeFile(file, '{ "peerz": [] }')
+  const problems = [{ type: 'peers-unusable', text: expect.stringContaining('peerz') }]
+  await expect.poll(state, { timeout: 20_000 }).toMatchObject({ ready: true, problems, gauge: '1' })
+  await writeFile(file, valid)
+  await expect.poll(state, { timeout: 20_000 }).toMatchObject({ gauge: '0' })
+  expect(state().problems ?? []).toEqual([])
 })
 
 it('is read in a directory whose other files never rest', async () => {

@@ -115,6 +115,7 @@ describe('a member that lies', () => {
       cluster: 'test',
       current: () => new Map(),
       isDropped: () => false,
+      invalidFiles: new Map(),
       entered: () => undefined,
       unusable: () => undefined,
     }

@@ -1,8 +1,9 @@
 /** How what a node counts reaches its metrics, its log and `health`. */
-import { NEVER, of, throwError } from 'rxjs'
+import * as t from 'io-ts'
+import { NEVER, concat, of, throwError } from 'rxjs'
 import { expect, it } from 'vitest'
 import { servicesOf } from '../../src/common/ports/node-services.ts'
-import { expectErrors, handle, health, listen, logTo, metricsText, publish, request } from '../../src/index.ts'
+import { defineTopic, expectErrors, handle, health, listen, logTo, metricsText, publish, request, retainedMap } from '../../src/index.ts'
 import type { World } from '../../src/testing.ts'
 import { withGroup } from '../raft/store/simulated-group.ts'
 import { News, Work, cluster } from '../services/flow/cluster.ts'
@@ -40,6 +41,15 @@ it('each tally has its own metric, and losses and failures are logged', () => {
     expect(metricsOf(world, 1)).toEqual(expect.arrayContaining([...expected, 'jobs_running{name="job-started"} 1', 'topic_delivered_total{topic="news"} 2']))
     expect(metricsOf(world, 2)).toContain('topic_published_total{topic="news"} 2')
     expect(warned).toEqual(['job-failed', 'lock-lost', 'lease-lost', 'rejected'].map((name) => expect.stringContaining(name)))
+  })
+})
+
+it('a retained map counts as a listener of its topic', () => {
+  const Prices = defineTopic({ name: 'prices', value: t.number, retain: 1 })
+  cluster((on, world) => {
+    on(1, (node) => retainedMap(node, Prices))
+    on(2, (node) => concat(of(1), NEVER).pipe(publish(node, Prices, 'a')))
+    expect(metricsOf(world, 1)).toContain('topic_delivered_total{topic="prices"} 1')
   })
 })
 

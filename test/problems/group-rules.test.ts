@@ -99,6 +99,7 @@ describe('the problems', () => {
     ]),
     ['a state whose text may quote data', [{}, { state: 'diverged', problem: 'secret' }], [{ text: expect.not.stringContaining('secret') }]],
     ['a warning', [{}, { warnings: [{ type: 'disk-slow', problem: 'is slow' }] }], [{ tone: 'warn', mark: 'disk slow', text: text('node 2 is slow') }]],
+    ['several slow disks', [{}, ...[2, 3].map(() => ({ warnings: [{ type: 'disk-slow', problem: 'is slow' }] }))], [{ type: 'disk-slow', pids: [2, 3], text: text('have slow disks') }]],
     ['a lock without a name', [{ store: { lockBlockedMs: 8_000 } }], [{ type: 'lock-stuck', about: 's' }]],
     [
       'named locks',

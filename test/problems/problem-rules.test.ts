@@ -117,6 +117,14 @@ describe('the statuses of nodes', () => {
     expect([of(499, 499), of(0, 500, 0)]).toMatchObject([[], [{ type: 'blocked' }]])
   })
 
+  it('name all nodes with a blocked event loop in one', () => {
+    const nodes = [1, 2, 3].map((pid) => ({ pid, state: 'up', status: status({}) }) as const)
+    const recent = new Map([1, 3].map((pid) => [pid, [status({ process: { delayMs: 1_000 * pid } })]]))
+    expect(allProblems({ nodes, recent, claims: new Map(), groups: new Map(), nowMs: 0 }, new Map())).toMatchObject([
+      { type: 'blocked', pids: [1, 3], text: expect.stringMatching(/^The event loops of nodes 1, 3 were blocked for up to 3/) },
+    ])
+  })
+
   it('put a group without a leader first, then errors, then warnings', () => {
     const nodes: NodeView[] = [
       { pid: 1, state: 'no data' },

@@ -39,6 +39,8 @@ export interface DiscoveringNode {
   usable(peers: Peers): UsablePeers
   /** Returns the result of `usable` that the peers have come from, if it has an error. */
   unusable(): UsablePeers | undefined
+  /** The watched config files that are ignored at present, each by its watcher and with its error. */
+  readonly invalidFiles: Map<object, ClusterError>
 }
 
 /** Describes an event of a source in one sentence. */

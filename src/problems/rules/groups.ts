@@ -21,6 +21,7 @@ export type GroupDetail = Readonly<
   | { cause: 'silent'; group: string }
   | { cause: 'unheard'; group: string; finding: Finding; witnesses: readonly Pid[] }
   | { cause: 'finding'; group: string; finding: Finding }
+  | { cause: 'slow-disks'; group: string; finding: Finding }
   | { cause: 'lock'; group: string; lock: LockReport }
 >
 type Found = Diagnosis<GroupDetail>
@@ -52,7 +53,7 @@ export function diagnoseGroups(
             unheard(one, group, nodes) ??
             problemOf(one, group, PASSING.has(one.type) ? 'warn' : 'bad'),
         ),
-        ...warnings.map((one) => problemOf(one, group, 'warn')),
+        ...warningProblems(warnings, group),
         ...locks,
       ]
     }),
@@ -119,6 +120,21 @@ function problemOf(finding: Finding, { name: group, pids }: Group, tone: Found['
   const cause = type === 'no-leader' ? finding.detail.cause : undefined
   if (pid === undefined) return { type, subject: group, cause, tone, pids, ageMs, detail }
   return { type, subject: `${group} ${pid}`, name: group, tone, pids: [pid], ageMs, detail }
+}
+
+/** The members of a group mostly have disks of one kind, so slow ones make one problem. */
+function warningProblems(warnings: readonly Finding[], group: Group): Found[] {
+  const all = warnings.map((one) => problemOf(one, group, 'warn'))
+  const slow = all.filter(({ type }) => type === 'disk-slow')
+  const finding = warnings.find(({ type }) => type === 'disk-slow')
+  if (slow.length < 2 || finding === undefined) return all
+  const together = {
+    ...problemOf(finding, group, 'warn'),
+    subject: group.name,
+    pids: slow.flatMap(({ pids }) => pids),
+    detail: { cause: 'slow-disks', group: group.name, finding },
+  } as const
+  return [...all.filter((one) => !slow.includes(one)), together]
 }
 
 function lockProblems({ name: group, leader }: Group): Found[] {

@@ -20,7 +20,7 @@ export type NodeDetail = Readonly<
   | { cause: 'hidden'; reason: string | undefined; witnesses: readonly Pid[] }
   | { cause: 'link-down'; to: Pid; reason: string | undefined; isOneWay: boolean }
   | { cause: 'backlog'; queues: readonly { from: Pid; channel: string | null; count: number }[] }
-  | { cause: 'unusable'; reason: string; needsRestart: boolean }
+  | { cause: 'unusable'; reason: string; needsRestart: boolean; isFile?: boolean }
   | { cause: Rise; amount: number }
   | { cause: 'expiry'; isOfCa: boolean; leftMs: number }
 >
@@ -38,7 +38,12 @@ export function diagnoseProcesses({ nodes, recent, nowMs }: Evidence): Found[] {
   const own = nodes.flatMap(({ pid, status }) =>
     status ? [...rises(pid, recent.get(pid) ?? []), ...certificates(pid, status, nowMs)] : [],
   )
-  return [...slowConsumers(nodes), ...own, ...nodes.flatMap(unusablePeers)]
+  return [
+    ...slowConsumers(nodes),
+    ...blockedLoops(nodes, recent),
+    ...own,
+    ...nodes.flatMap(unusablePeers),
+  ]
 }
 
 function unusablePeers({ pid, status }: NodeReport): Found[] {
@@ -100,19 +105,42 @@ function slowConsumers(nodes: readonly NodeReport[]): Found[] {
   })
 }
 
+/** Nodes that are short of CPU mostly are so together, so they make one problem. */
+function blockedLoops(nodes: readonly NodeReport[], recent: Evidence['recent']): Found[] {
+  const blocked = nodes.flatMap(({ pid, status }) => {
+    if (status === undefined) return []
+    const statuses = recent.get(pid) ?? []
+    // Only a node that a dashboard watches measures single delays.
+    const delays = statuses.flatMap((one) => one.process?.delayMs ?? [])
+    const delayMs = delays.length > 0 ? Math.max(...delays) : riseOf(statuses, 'lagMs')
+    const ofSyncs = status.replicas.map(({ blockedMs = 0 }) => blockedMs)
+    const amount = Math.max(delayMs < BLOCKED_MS ? 0 : delayMs, ...ofSyncs)
+    return amount > 0 ? [{ pid, amount }] : []
+  })
+  if (blocked.length === 0) return []
+  const detail = {
+    cause: 'blocked',
+    amount: Math.max(...blocked.map((one) => one.amount)),
+  } as const
+  const pids = blocked.map(({ pid }) => pid)
+  return [{ type: 'blocked', subject: 'event loops', name: '', tone: 'warn', pids, detail }]
+}
+
+function riseOf(
+  statuses: readonly NodeStatus[],
+  key: 'lagMs' | 'missed' | 'lost' | 'expired',
+): number {
+  return (statuses.at(-1)?.[key] ?? 0) - (statuses[0]?.[key] ?? 0)
+}
+
 /** Finds the counters that have risen over the recent statuses of a node. */
 function rises(pid: Pid, statuses: readonly NodeStatus[]): Found[] {
-  const riseOf = (key: 'lagMs' | 'missed' | 'lost' | 'expired'): number =>
-    (statuses.at(-1)?.[key] ?? 0) - (statuses[0]?.[key] ?? 0)
   const found = (cause: Rise, amount: number, least: number): Found[] =>
     amount < least ? [] : [{ type: cause, tone: 'warn', pids: [pid], detail: { cause, amount } }]
-  // Only a node that a dashboard watches measures single delays.
-  const delays = statuses.flatMap((one) => one.process?.delayMs ?? [])
   return [
-    ...found('blocked', delays.length > 0 ? Math.max(...delays) : riseOf('lagMs'), BLOCKED_MS),
-    ...found('slow-consumer', riseOf('missed'), 1),
-    ...found('dead-letters', riseOf('lost'), 1),
-    ...found('envelopes-expire', riseOf('expired'), EXPIRED_MIN),
+    ...found('slow-consumer', riseOf(statuses, 'missed'), 1),
+    ...found('dead-letters', riseOf(statuses, 'lost'), 1),
+    ...found('envelopes-expire', riseOf(statuses, 'expired'), EXPIRED_MIN),
   ]
 }
 

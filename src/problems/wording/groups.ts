@@ -26,6 +26,10 @@ export function wordGroup(diagnosis: Diagnosis<GroupDetail>, nodes: NodesText): 
     const text = `On ${nodes(...detail.witnesses)}, the group “${group}” has not heard from a leader, so it cannot accept writes there.`
     return { text, next: `${capitalized(next)}.` }
   }
+  if (detail.cause === 'slow-disks') {
+    const text = `The replicas of “${group}” on ${nodes(...pids)} have slow disks.`
+    return { text, next: `${capitalized(next)}.`, mark: 'disk slow' }
+  }
   const replica = `replica of “${group}” on ${nodes(...pids)}`
   const name = {
     group: `The group “${group}”`,

@@ -36,6 +36,10 @@ export function wordNode({ pids, detail }: Diagnosis<NodeDetail>, nodes: NodesTe
       return { text, next: 'Check the address in the config, and the firewall.', mark: 'link down' }
     }
     case 'unusable': {
+      if (detail.isFile === true) {
+        const text = `${capitalized(node)} is ignoring its config file, and keeps the peers that it has${because}.`
+        return { text, next: 'Correct the file before the next start.', mark: 'unusable peers' }
+      }
       const text = `${capitalized(node)} cannot use some discovered entries, and keeps those that it has${because}.`
       const next = detail.needsRestart
         ? 'Restart the node with the keys and the scheme that the new entries need, or restore the old ones.'
@@ -51,7 +55,11 @@ export function wordNode({ pids, detail }: Diagnosis<NodeDetail>, nodes: NodesTe
       return says(`is a slow consumer: ${backlog}. ${oldest}`, 'slow consumer')
     }
     case 'blocked': {
-      const text = `The event loop of ${node} was blocked for ${duration(detail.amount)}.`
+      const time = duration(detail.amount)
+      const text =
+        pids.length === 1
+          ? `The event loop of ${node} was blocked for ${time}.`
+          : `The event loops of ${node} were blocked for up to ${time}.`
       return { text, mark: 'blocked' }
     }
     case 'slow-consumer':

@@ -33,6 +33,7 @@ import type { Random } from '../../common/base/seeded-random.ts'
 import { SerialQueue } from '../../common/base/serial-queue.ts'
 import type { Storage } from '../consensus/log/storage.ts'
 import { createRaft } from '../consensus/raft/raft-state.ts'
+import { syncBeganMs } from '../consensus/raft/writes.ts'
 import { slackMs } from '../consensus/raft/pace.ts'
 import { observation } from './replica-observer.ts'
 
@@ -96,8 +97,8 @@ export interface ReplicaHandler {
 
 /** One replica from the opening of its storage to `close`. */
 export class ReplicaDriver {
-  /** How often the disk has confirmed writes, and how long the oldest had waited, in all. */
-  readonly syncTotals = { syncs: 0, syncMs: 0 }
+  /** How often the disk has confirmed writes, how long the oldest had waited, and the disk's own time. */
+  readonly syncTotals = { syncs: 0, syncMs: 0, diskMs: 0 }
   readonly #setup: ReplicaSetup
   readonly #handler: ReplicaHandler
   readonly #subscriptions = new Subscription()
@@ -116,6 +117,8 @@ export class ReplicaDriver {
   #timerAtMs = Infinity
   /** Proposals of this task: they become one event, and one write. */
   #proposals: Proposal[] = []
+  /** The storage's `blockedMs` at the last sync. */
+  #blockedMs = 0
   #isClosed = false
   /** The end of the log, once the replica has stopped to protect it. */
   #disputed: LogPosition | undefined
@@ -152,11 +155,7 @@ export class ReplicaDriver {
     const { group, mailbox, storage, tuning } = this.#setup
     storage.open({ group, pid: mailbox.pid }, tuning.memoryBytesMax, {
       opened: (saved) => this.#onOpened(saved),
-      written: (number) => {
-        this.syncTotals.syncs++
-        this.syncTotals.syncMs += this.pendingSyncMs
-        this.#run({ type: 'written', number })
-      },
+      written: (number) => this.#onWritten(number),
       fullChanged: (isFull) => this.#run({ type: 'disk', state: isFull ? 'full' : 'ready' }),
       measured: (report) => {
         if (!this.#isClosed) this.#compaction?.onMeasured(report)
@@ -233,6 +232,18 @@ export class ReplicaDriver {
     this.#snapshots?.cancel('the replica is closed')
     this.#subscriptions.unsubscribe()
     this.#timer?.unsubscribe()
+  }
+
+  #onWritten(number: number): void {
+    const { storage, scheduler } = this.#setup
+    const beganMs = this.#raft === undefined ? Infinity : syncBeganMs(this.#raft)
+    const tookMs = Math.max(0, scheduler.now() - beganMs)
+    const blockedMs = Math.min(tookMs, (storage.blockedMs ?? 0) - this.#blockedMs)
+    this.#blockedMs = storage.blockedMs ?? 0
+    this.syncTotals.syncs++
+    this.syncTotals.syncMs += this.pendingSyncMs
+    this.syncTotals.diskMs += tookMs - blockedMs
+    this.#run({ type: 'written', number, blockedMs })
   }
 
   #onOpened(saved: SavedState): void {

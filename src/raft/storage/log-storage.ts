@@ -88,6 +88,10 @@ class LogStorage implements Storage {
     this.#reader = new LogReader(folder.files)
   }
 
+  get blockedMs(): number {
+    return this.#log?.blocked?.totalMs ?? 0
+  }
+
   open(owner: ReplicaName, memoryBytesMax: number, handler: StorageHandler): void {
     this.#handler = handler
     this.#isOpening = true

@@ -6,6 +6,7 @@
  *
  * The batches grow with the load, and a lone write waits for nothing.
  */
+import type { BlockedTime } from '../../common/runtime/blocked-time.ts'
 import type { Files, FilesError } from '../../common/ports/files.ts'
 import { type EncodedRecord, type LogFormat, encodeRecord } from './format/record.ts'
 import { RETRY_MS, isShortage, lacksSpace } from '../../common/files/shortage.ts'
@@ -27,6 +28,8 @@ export type LogState = Pick<LogWrite, 'term' | 'votedFor' | 'recovering' | 'last
 export interface OpenLog {
   readonly files: Files
   readonly scheduler: SchedulerLike
+  /** Undefined in a simulation, where all time is the disk's. */
+  readonly blocked?: BlockedTime | undefined
   readonly format: LogFormat
   readonly index: LogIndex
   /** The size of large segments. */
@@ -186,7 +189,12 @@ export class LogWriter {
     const { file, bytes } = this.#segment
     // A record that extends its segment gets the room first.
     const isOversized = record.bytes > bytes
-    file.write(this.#offset, record.parts, (writeError) => {
+    const onSynced = (syncError?: FilesError): void => {
+      if (syncError === undefined) onDurable()
+      else this.#fail(syncError)
+    }
+    const { blocked } = this.#log
+    const onWritten = (writeError?: FilesError): void => {
       // Nothing is known to be lost before a sync fails, so the same bytes may be written again.
       if (writeError !== undefined && isShortage(writeError)) {
         const retry = (hasRoom: boolean): void => {
@@ -203,11 +211,9 @@ export class LogWriter {
         return
       }
       if (isOversized) this.supply.prepare()
-      file.sync((syncError) => {
-        if (syncError === undefined) onDurable()
-        else this.#fail(syncError)
-      })
-    })
+      file.sync(blocked?.until(onSynced) ?? onSynced)
+    }
+    file.write(this.#offset, record.parts, blocked?.until(onWritten) ?? onWritten)
     if (!isOversized && this.#offset + record.bytes > bytes / 2) this.supply.prepare()
   }
 

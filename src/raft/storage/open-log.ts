@@ -23,6 +23,8 @@ import {
 } from './segments.ts'
 import { NEW_SNAPSHOT_FILE } from './snapshot-file.ts'
 import { isAsNew } from '../consensus/raft/raft-log.ts'
+import { BlockedTime } from '../../common/runtime/blocked-time.ts'
+import { runtimeScheduler } from '../../common/runtime/runtime.ts'
 import { judgeFolder } from './judge-folder.ts'
 import { type Steps, call } from '../../common/files/steps.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
@@ -103,6 +105,7 @@ export function* openLog(
     log: {
       files,
       scheduler: environment.scheduler,
+      blocked: environment.scheduler === runtimeScheduler ? new BlockedTime() : undefined,
       format,
       index: recovered.index,
       segmentBytes,

@@ -7,6 +7,7 @@ import {
   checkOptions,
   invalidArgument,
 } from '../../common/model/check-arguments.ts'
+import type { Decode } from '../../common/handlers/decode-with.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { servicesOf } from '../../common/ports/node-services.ts'
@@ -102,9 +103,19 @@ export function retainedMap<Value extends AnySchema>(
   }
   const topic = (): ReturnType<typeof retainedTopicOf> =>
     retainedTopicOf(call, node, flow, definition)
+  // A map counts as one listener of its topic, to which each accepted value is delivered.
+  const countingDecoder = (): Decode<unknown> => {
+    const decode = decoderOf(value)
+    const heard = servicesOf(node)?.tallies?.of('heard', name)
+    return (msg) => {
+      const decoded = decode(msg)
+      if (heard !== undefined && 'value' in decoded) heard.total++
+      return decoded
+    }
+  }
   let view: MapView | undefined
   const updates = flow.whileOpen<RetainedUpdate>((subscriber) => {
-    if (!view?.isOpen) view = new MapView(topic(), pattern, decoderOf(value), reject)
+    if (!view?.isOpen) view = new MapView(topic(), pattern, countingDecoder(), reject)
     view.add(subscriber)
   })
   const openView = (): MapView => {

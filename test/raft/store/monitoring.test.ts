@@ -75,7 +75,7 @@ it.each([
   ['a majority of the members (1, 2, 3) is connected', (group: SimulatedGroup, other: number) => group.world.crash(other)],
   ['elect one: check that each of them runs its replica', (group: SimulatedGroup, other: number) => group.close(other)],
   [
-    'an election ends, which is slow: disks take up to 2 s to sync',
+    'an election ends, which is slow: disks or busy processes take up to 2 s to sync',
     (group: SimulatedGroup) => {
       for (const pid of group.members) group.world.inject(`disk ${pid} slow 1500ms`)
       group.call(1, (store) => store.put('a', 1))

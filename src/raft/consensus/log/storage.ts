@@ -52,6 +52,8 @@ export interface Storage extends ReplicaStorage {
   measure(done: (use: DiskUse) => void): void
   /** What has become of the folder, while it is missing. The disk then counts as full. */
   readonly missing?: string | undefined
+  /** How long the results of writes and syncs have waited for a blocked event loop, in all. */
+  readonly blockedMs?: number
   /**
    * Gives the size of the disk and what is free of it, and looks for the folder. A simulated disk
    * never answers.

@@ -13,21 +13,27 @@ const NEGLIGIBLE = { roundTrip: 1 / 50, sync: 1 / 20 } as const
 const TIMEOUTS_MAX = 10
 const MEMORY_TIMEOUTS = 30
 const SLOW_SYNC_MS = 250
+/** This many slow syncs in a row are no accident. */
+export const SLOW_SYNCS = 3
 /** On a steady disk, a write that waits for a seal and begins a file takes fewer syncs than this. */
 const STALL_FACTOR = 8
 
 /**
  * Notes a sync that has ended. One quick sync does not end a slow period.
  *
+ * @param blockedMs the part of `tookMs` that is not the disk's. It delays an election all the same
  * @returns false if the disk has stalled. Only another sync can tell whether that is over.
  */
-export function noteSync(raft: Raft, tookMs: number, nowMs: number): boolean {
+export function noteSync(raft: Raft, tookMs: number, nowMs: number, blockedMs = 0): boolean {
   const { pace, tuning } = raft
   const isKnown = tookMs <= Math.max(tuning.diskStallMs, STALL_FACTOR * pace.latestMs)
   pace.latestMs = tookMs
   pace.syncMs = Math.max(isKnown ? tookMs : 0, ownSyncMs(raft, nowMs) / 2)
   pace.syncedMs = nowMs
-  pace.slowSyncs = tookMs > SLOW_SYNC_MS ? pace.slowSyncs + 1 : 0
+  pace.blockedMs = blockedMs
+  pace.slowSyncs = tookMs - blockedMs > SLOW_SYNC_MS ? pace.slowSyncs + 1 : 0
+  pace.blockedSyncs = blockedMs > SLOW_SYNC_MS ? pace.blockedSyncs + 1 : 0
+  if (pace.blockedSyncs >= SLOW_SYNCS) pace.lastBlocked = { ms: blockedMs, atMs: nowMs }
   return isKnown
 }
 

@@ -139,8 +139,13 @@ export interface Pace {
   syncedMs: number
   /** How long the last sync alone has taken. */
   latestMs: number
-  /** How many syncs in a row have been slow enough to delay every write noticeably. */
+  /** How much of that its result has waited for a blocked event loop. */
+  blockedMs: number
+  /** How many syncs in a row the disk, and the event loop, have delayed noticeably. */
   slowSyncs: number
+  blockedSyncs: number
+  /** The latest sync that has ended a series of such waits. */
+  lastBlocked: { readonly ms: number; readonly atMs: number } | undefined
   /** Only the replicas that are slow or hindered. */
   readonly peers: Map<Pid, PeerPace & { readonly atMs: number }>
 }
@@ -265,7 +270,7 @@ export type RaftEvent =
   /** Appends entries, or forwards them to the leader. Those of one turn should be one event. */
   | { readonly type: 'propose'; readonly proposals: readonly Proposal[] }
   /** Everything up to this write is on the disk. */
-  | { readonly type: 'written'; readonly number: number }
+  | { readonly type: 'written'; readonly number: number; readonly blockedMs?: number }
   /** The blocks of a `fetch` effect. */
   | { readonly type: 'fetched'; readonly to: Pid; readonly blocks: readonly EntryBlock[] }
   | { readonly type: 'disk'; readonly state: DiskState }
@@ -411,7 +416,16 @@ export function createRaft(
     foreigners: new Map(),
     claim: undefined,
     bootstrap: log.membership.voters.length > 0 ? undefined : createBootstrap(pid, members, nowMs),
-    pace: { syncMs: 0, syncedMs: -Infinity, latestMs: Infinity, slowSyncs: 0, peers: new Map() },
+    pace: {
+      syncMs: 0,
+      syncedMs: -Infinity,
+      latestMs: Infinity,
+      blockedMs: 0,
+      slowSyncs: 0,
+      blockedSyncs: 0,
+      lastBlocked: undefined,
+      peers: new Map(),
+    },
     leaderSeenMs: -Infinity,
     lostLeader: undefined,
     electionAtMs: nowMs + firstElectionMs(tuning) * (1 + random()),

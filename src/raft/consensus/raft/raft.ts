@@ -108,7 +108,7 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
       propose(raft, event.proposals, effects)
       return
     case 'written':
-      onWritten(raft, event.number, context, effects)
+      onWritten(raft, event, context, effects)
       return
     case 'fetched':
       onFetched(raft, event.to, event.blocks, effects)
@@ -229,10 +229,16 @@ function onTimer(raft: Raft, context: StepContext, effects: RaftEffect[]): void 
 }
 
 /** Lets the promises leave that are on the disk now. */
-function onWritten(raft: Raft, number: number, context: StepContext, effects: RaftEffect[]): void {
+function onWritten(
+  raft: Raft,
+  { number, blockedMs }: Extract<RaftEvent, { readonly type: 'written' }>,
+  context: StepContext,
+  effects: RaftEffect[],
+): void {
   const before = raft.log.durableIndex
   const beganMs = syncBeganMs(raft)
-  const isKnown = beganMs === Infinity || noteSync(raft, context.nowMs - beganMs, context.nowMs)
+  const isKnown =
+    beganMs === Infinity || noteSync(raft, context.nowMs - beganMs, context.nowMs, blockedMs)
   const released = noteWritten(raft, number)
   // An empty write measures the disk: without a leader, nothing else would.
   if (!isKnown && raft.writesInFlight.length === 0) unsavedOf(raft)

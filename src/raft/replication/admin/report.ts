@@ -73,6 +73,10 @@ export interface ReplicaReport extends Omit<ReplicaStatus, 'isExcluded' | 'isRec
   readonly commitLag: number
   readonly syncs: number
   readonly syncMs: number
+  /** The disk's own part of `syncMs`. Releases before 0.9.0 do not say. */
+  readonly diskMs?: number
+  /** How long the event loop has delayed a sync, if it has lately done so several times in a row. */
+  readonly blockedMs?: number | undefined
   /** The age of the oldest write that is not durable yet. */
   readonly pendingSyncMs: number
   readonly store?: StoreReport | undefined

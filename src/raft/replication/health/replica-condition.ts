@@ -106,6 +106,7 @@ export class ReplicaCondition {
       warnings: problems?.warnings() ?? [],
       differsFrom: problems?.differsFrom ?? [],
       freeBytes: problems?.freeBytes,
+      blockedMs: problems?.blockedMs,
       ...shown,
       origin,
       leaderChanges: this.#leaderChanges,

@@ -1,6 +1,6 @@
 /** The problems of a replica that hold now. Each ends by itself once its cause is gone. */
 import { replicasOf } from '../../consensus/raft/membership.ts'
-import { ownSyncMs, slackMs } from '../../consensus/raft/pace.ts'
+import { SLOW_SYNCS, ownSyncMs, slackMs } from '../../consensus/raft/pace.ts'
 import { voteResult } from '../../consensus/raft/quorum.ts'
 import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -13,7 +13,8 @@ const STALL_MS = 5_000
 /** A commit may wait this long while a slow link is carrying entries. */
 export const SLOW_LINK_MS = 60_000
 const STALL_TICKS = STALL_MS / TICK_MS
-const SLOW_SYNCS = 3
+/** As long as the problem `blocked` outlasts any other delay of the event loop. */
+const BLOCKED_MEMORY_MS = 10_000
 const MEASURE_TICKS = 4
 /** A disk with this much free space cannot fill up quickly, and is measured less often. */
 const ROOMY = { bytes: 10 * 2 ** 30, measureTicks: 20 } as const
@@ -79,6 +80,13 @@ export class ReplicaProblems {
     return commitIndex === this.#commitIndex && this.#stalledTicks * TICK_MS >= limitMs
   }
 
+  /** How long the event loop has delayed a sync, if it has lately done so several times in a row. */
+  get blockedMs(): number | undefined {
+    const { raft, scheduler } = this.#replica
+    const { ms = 0, atMs = -Infinity } = raft.pace.lastBlocked ?? {}
+    return scheduler.now() < atMs + BLOCKED_MEMORY_MS ? Math.round(ms) : undefined
+  }
+
   /** Returns why the replica is in a state, as the rest of a sentence. */
   describe(state: ReplicaState): string | undefined {
     if (state === 'diverged') return this.#mismatch()
@@ -123,7 +131,7 @@ export class ReplicaProblems {
     if (this.#write.ticks >= STALL_TICKS) {
       warnings.push({ type: 'disk-stalled', problem: this.#stall() })
     }
-    const syncMs = ownSyncMs(raft, scheduler.now())
+    const syncMs = ownSyncMs(raft, scheduler.now()) - raft.pace.blockedMs
     if (raft.pace.slowSyncs >= SLOW_SYNCS && syncMs > 0) {
       const problem = `has a slow disk: a sync takes ${(syncMs / 1_000).toFixed(1)} s`
       warnings.push({ type: 'disk-slow', problem })

@@ -211,7 +211,7 @@ export class StandingJudge {
     const roundTripMs = peersMs(raft, 'roundTripMs', nowMs)
     const slowMs = raft.tuning.electionTimeoutMs / 4
     if (syncMs >= slowMs)
-      return `an election ends, which is slow: disks take ${seconds(syncMs)} to sync`
+      return `an election ends, which is slow: disks or busy processes take ${seconds(syncMs)} to sync`
     if (roundTripMs >= slowMs) {
       return `an election ends, which is slow: round trips take ${seconds(roundTripMs)}`
     }

@@ -91,6 +91,7 @@ function observed(context: MarbleContext, source: Observable<Peers>) {
     cluster: 'test',
     current: () => new Map(),
     isDropped: () => false,
+    invalidFiles: new Map(),
     entered: () => undefined,
     unusable: () => undefined,
   }
