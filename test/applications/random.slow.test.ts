@@ -20,6 +20,6 @@ it.each(Object.keys(CHECKS))('the check %s finds its planted fault', async (chec
   expect([...symptoms.keys()]).toContainEqual(expect.stringMatching(`^${check}: `))
 })
 
-it.each(LASTING)('the search reports %s', async (symptom, plan, plant) => {
+it.each(LASTING as [string, never, never][])('the search reports %s', async (symptom, plan, plant) => {
   expect([...(await runPlan(plan, plant)).symptoms.keys()]).toContain(symptom)
 })

@@ -5,7 +5,7 @@ import { durableState } from '../../../../src/index.ts'
 import type { Scenario } from '../../../../src/testing.ts'
 import { isInRounds } from '../../../../src/testing/explore/aim/rounds.ts'
 import { generatePlan } from '../../../../src/testing/explore/generate-plan.ts'
-import type { TimedFault } from '../../../../src/testing/explore/plan.ts'
+import type { TimedFault } from '../../../../src/testing/simulation/faults/fault.ts'
 import { runPlan } from '../run-plan.ts'
 import { seeds } from '../aimed-runs.ts'
 
