@@ -20,6 +20,7 @@ import { createNode, health, metricsText } from '../../src/index.ts'
 import { join } from 'node:path'
 import { observedBy } from '../../src/discovery/peer-source.ts'
 import { tempFolder } from '../../harness/temp-folder.js'
+import { allowWarnings } from '../warnings.ts'
 import { IS_WINDOWS } from '../windows.ts'
 
 const content = (...pids: readonly number[]): string =>
@@ -134,9 +135,9 @@ it('a bad file, and a directory in its place, are one event each, and change not
 })
 
 it('a bad file is a problem of the node until it is valid again, and leaves it ready', async () => {
-  await using node = await createNode({ peers: [{ pid: 1, endpoint: 'inproc://bad-file' }] }, 1)
-  node.events.subscribe()
-  const valid = JSON.stringify({ peers: [...node.peers.value.values()] })
+  allowWarnings(/^discovery: /)
+  const valid = JSON.stringify({ peers: [{ pid: 1, endpoint: 'inproc://bad-file' }] })
+  await using node = await createNode(JSON.parse(valid), 1)
   await writeFile(file, valid)
   running = configFile(file).subscribe(node.peers)
   const state = () => ({ ...health(node), gauge: /peers_unusable\S* (\d)/.exec(metricsText(node).replaceAll(/^#.*/gm, ''))?.[1] })
