@@ -1,7 +1,7 @@
 /** The package: what is packed, what the lockfile holds, and no trace of a machine. */
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { linksOf } from '../docs/documents.ts'
 import { ENTRIES } from './declarations.ts'
@@ -30,7 +30,8 @@ const MACHINE = /(?:^|[^\w./@-])\/(?:work|root|home|Users)[/]\w/
 const REGISTRY = /\bregistry[.][\w-]+[.]|\b(?:npm)(?:mirror|js[.]org)|\b(?:arti)factory|\b(?:jf)rog/
 
 function run(command: string, ...args: readonly string[]): string {
-  const { stdout, status } = spawnSync(command, args, { cwd: ROOT, encoding: 'utf8' })
+  // On Windows, npm is a batch file, which only a shell can start.
+  const { stdout, status } = spawnSync([command, ...args].join(' '), { cwd: ROOT, encoding: 'utf8', shell: true })
   if (status !== 0) throw new Error(`${command} ${args.join(' ')} ended with ${status}`)
   return stdout
 }
@@ -52,7 +53,9 @@ function machineMentions(text: string): readonly string[] {
 }
 
 describe('the tarball', () => {
-  const [pack] = JSON.parse(run('npm', 'pack', '--dry-run', '--json', '--ignore-scripts')) as [
+  // The cmd.exe of Wine prints a comment of npm.cmd before the JSON.
+  const printed = run('npm', 'pack', '--dry-run', '--json', '--ignore-scripts')
+  const [pack] = JSON.parse(printed.slice(printed.indexOf('['))) as [
     { readonly files: readonly { readonly path: string }[] },
   ]
   const packed = pack.files.map(({ path }) => path)
@@ -70,7 +73,7 @@ describe('the tarball', () => {
     const reached = new Set(ENTRIES)
     for (const path of reached) {
       const imports = withoutComments(read(path)).matchAll(/['"](\.[^'"]*)\.ts['"]/g)
-      for (const [, to] of imports) reached.add(join(path, '..', `${to}.d.ts`))
+      for (const [, to] of imports) reached.add(posix.join(path, '..', `${to}.d.ts`))
     }
     const page = ['LICENSES.txt', 'icon.svg', 'index.html', 'page.css']
     const others = packed.filter((path) => path.startsWith('dist/') && !path.endsWith('.js'))

@@ -462,6 +462,8 @@ describe('a durable change', () => {
     const [node] = await openNodes(1, { closeTimeoutMs: 20 })
     const warnings = collectWarnings()
     const { files } = StateFolder.of(tempFolder())
+    // The stalled write never releases the folder, which Windows then cannot remove.
+    onTestFinished(() => new Promise<void>((resolve) => files.close(() => resolve())))
     const stalled = new Proxy(files, {
       get: (target, key) =>
         key === 'rename'
