@@ -1,4 +1,4 @@
-/** Follows the README and the start of the service tutorial as a reader does: packed, over TCP. */
+/** Follows the README and the first programs of the manual as a reader does: packed, over TCP. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -12,6 +12,7 @@ import { createPackedProject } from './packed-project.ts'
 
 const readme = readFileSync(absolute('README.md'), 'utf8')
 const tutorial = textOf('tutorial/first-service')
+const redis = textOf('how-to/coming-from-redis')
 const project = createPackedProject(['zod'])
 afterAll(() => rmSync(project, { recursive: true, force: true }))
 
@@ -24,7 +25,7 @@ function programOf(heading: string): string {
 
 /** Starts a command that one of the pages shows. */
 function start(command: string) {
-  expect(readme + tutorial).toContain(`\`${command}\``)
+  expect(readme + tutorial + redis).toContain(`\`${command}\``)
   const child = spawn(process.execPath, command.split(' ').slice(1), { cwd: project })
   const ended = once(child, 'close').then(([code]) => code)
   onTestFinished(() => void child.kill('SIGKILL'))
@@ -69,4 +70,13 @@ it('two instances share the calls, and one goes on alone', { timeout: 120_000 },
   await expect.poll(() => two.output.slice(before.length), { timeout: 40_000 }).toContain(`from ${port + 1}`)
   expect(await two.interrupt()).toBe(0)
   expect(one.output + two.output).not.toContain('Error')
+})
+
+it('the program of "Coming from Redis" prints what it says', { timeout: 90_000 }, async () => {
+  const [{ body = '' } = {}] = fencesOf(redis)
+  writeFileSync(join(project, 'shop.mjs'), body.replace("'shop',", `'shop', port: ${await freePortRange(64)},`))
+  const run = start('node shop.mjs')
+  expect(await run.ended).toBe(0)
+  const stated = body.match(/(?<=console\.log.* \/\/ ).*/g) ?? []
+  expect(run.output.trim().split('\n').toSorted()).toEqual(stated.toSorted())
 })
