@@ -55,7 +55,7 @@ describe('the manual', () => {
     expect(releases).toContain('0.1.0')
     const pages = DOCUMENTS.filter(
       ({ path }) =>
-        /^docs\/.+\//.test(path) && !/\/(upgrade|upgrade-from-[\d.]+|versions)\.md$/.test(path),
+        /^docs\/.+\//.test(path) && !/\/(upgrade|upgrade-from-older|versions)\.md$/.test(path),
     )
     const named = pages.flatMap(({ path, text }) =>
       (text.match(/\d+(\.\d+)+/g) ?? [])
