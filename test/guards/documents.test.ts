@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { ROOT, filesBelow } from './sources.ts'
 import { DEFAULT_LIMITS, IDLE_MS } from '../../src/common/model/limits.ts'
 import { ERROR_CODES } from '../../src/common/model/cluster-error.ts'
-import { anchorsOf, documents, linksOf } from '../docs/documents.ts'
+import { anchorsOf, documents, linksOf, withoutFences } from '../docs/documents.ts'
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
@@ -50,6 +50,14 @@ describe.each(DOCUMENTS)('$path', (document) => {
 })
 
 describe('the manual', () => {
+  it('has no indented samples, which are neither highlighted nor compiled: fence them', () => {
+    const pages = DOCUMENTS.filter(({ path }) => /^docs\/(?!marbles\/)/.test(path))
+    const indented = pages.flatMap(({ path, text }) =>
+      (withoutFences(text).match(/(?<=\n\n|^#.*\n)(?: {4}|\t).*\S/gm) ?? []).map((line) => `${path}: ${line.trim()}`),
+    )
+    expect(indented).toEqual([])
+  })
+
   it('names earlier releases only in the upgrade guides and in versions.md', () => {
     const releases: string[] = read('docs/reference/versions.md').match(/(?<=^\| )[\d.]+(?= \| `)/gm) ?? []
     expect(releases).toContain('0.1.0')

@@ -104,7 +104,7 @@ describe('durableState on real files', () => {
     const folder = newFolder()
     const docs = readFileSync(new URL('../../../docs/reference/durable-state.md', import.meta.url), 'utf8')
     const text = checked('{"format":1,"cluster":"orders","pid":1,"name":"protocol","value":{"starts":2}}')
-    expect(docs).toContain(text.replaceAll(/^(?=.)/gm, '    '))
+    expect(docs).toContain(`\n${text}`)
     writeFileSync(join(folder, 'protocol.state'), text)
     expect(await read(folder)).toEqual({ starts: 2 })
   })
