@@ -87,9 +87,11 @@ describe('metricsText', () => {
     ]
     world.end()
     const path = new URL('../../docs/reference/metrics.md', import.meta.url)
-    const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `(rx_cluster_\w+)` \| (\w+) \|/gm)]
+    const rows = [...readFileSync(path, 'utf8').matchAll(/^\| `(rx_cluster_\w+)` \|/gm)]
+    // The page states this rule, in place of a type for each metric.
+    const typeOf = (name = '') => (name.endsWith('_total') ? 'counter' : name.endsWith('_duration_seconds') ? 'histogram' : 'gauge')
     expect(types).toHaveLength(NODE_METRICS.length + CALL_METRICS.length + FLOW_METRICS.length + REPLICA_METRICS.length + STORE_CALL_METRICS.length + TALLY_METRICS.length + PEER_METRICS.length)
-    expect(rows.map(([, name, type]) => [name, type])).toEqual(
+    expect(rows.map(([, name]) => [name, typeOf(name)])).toEqual(
       types.map(([, name, type]) => [name, type]),
     )
   })
