@@ -116,13 +116,16 @@ it.each([1, 5])('gives each call of a store its span at node %i, but no watch or
     context.with(trace.setSpan(ROOT_CONTEXT, parent), () => {
       for (const key of ['a', 'b']) group.record(pid, (store) => store.put(key, 1))
       group.record(pid, (store) => store.get('a'))
+      group.record(pid, (store) => store.update('c', () => 1))
+      group.record(pid, (store) => store.deletePrefix('d'))
       group.record(pid, (store) => store.lock('a', { ttlMs: 3_000 }))
+      group.record(pid, (store) => store.lock('a', { ttlMs: 3_000, waitMs: 500 }))
       group.record(pid, (store) => store.watch(''))
     })
     world.run(10_000)
   })
   const spans = ended.filter(({ attributes }) => 'db.operation.name' in attributes)
-  expect(spans.map(({ attributes }) => attributes['db.operation.name']).toSorted()).toEqual(['get', 'lock', 'put', 'put'])
+  expect(spans.map(({ attributes }) => `${attributes['db.operation.name']} ${attributes['error.type'] ?? 'ok'}`).toSorted()).toEqual(['deletePrefix ok', 'get ok', 'lock LOCK_BUSY', 'lock ok', 'put ok', 'put ok', 'update ok'])
   expect(new Set(spans.map((span) => span.parentSpanContext?.spanId))).toEqual(new Set([parent.spanContext().spanId]))
 })
 

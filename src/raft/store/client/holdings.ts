@@ -19,6 +19,7 @@ import {
   startWith,
   takeUntil,
   takeWhile,
+  tap,
   timer,
 } from 'rxjs'
 import { type StoreAccess, closedError } from './store-access.ts'
@@ -72,6 +73,17 @@ interface Holding {
   readonly endWait: StoreCallMessage['end']
   /** Ends the monitoring of a singleton. */
   unlist?: (() => void) | undefined
+}
+
+interface HoldingHooks {
+  readonly onBegun?: ((holding: Holding) => void) | undefined
+  readonly onStopped?: () => void
+}
+
+/** What the limit of `waitMs` learns of the wait for a lock. */
+interface LimitedWait extends Pick<HoldingHooks, 'onBegun'> {
+  readonly queued: Subject<LeaseId>
+  readonly waited: Subject<void>
 }
 
 /** The parts of a store handle that its holdings use. */
@@ -348,7 +360,7 @@ export class Holdings {
     use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
   ): Observable<T> {
     const { name } = begin
-    const wait = (queued?: Subject<LeaseId>, waited?: Subject<void>): Observable<T> =>
+    const wait = ({ queued, waited, onBegun }: Partial<LimitedWait> = {}): Observable<T> =>
       this.#hold(
         kind,
         begin,
@@ -364,14 +376,19 @@ export class Holdings {
           holding.work.add(tokens.subscribe({ next, error: holding.fail }))
           queued?.next(lease)
         },
-        () => waited?.next(),
+        { onBegun, onStopped: () => waited?.next() },
       )
     if (waitMs === Infinity) return wait()
     return defer(() => {
       const [queued, waited] = [new ReplaySubject<LeaseId>(1), new ReplaySubject<void>(1)]
       const released = defer(() => this.#untilReleased())
       const limit = lockLimit({ name, waitMs, queued, released }, this.#access, this.#scheduler)
-      return merge(wait(queued, waited), inSubscriberContext(limit).pipe(takeUntil(waited)))
+      let waiting: Holding | undefined
+      const error = (cause: unknown): void => waiting?.endWait?.({ error: cause })
+      return merge(
+        wait({ queued, waited, onBegun: (holding) => (waiting = holding) }),
+        inSubscriberContext(limit).pipe(takeUntil(waited), tap({ error })),
+      )
     })
   }
 
@@ -386,7 +403,7 @@ export class Holdings {
     kind: Kind,
     begin: Grant,
     use: (lease: LeaseId, holding: Holding, observer: Observer<T>) => void,
-    onStopped?: () => void,
+    { onBegun, onStopped }: HoldingHooks = {},
   ): Observable<T> {
     return new Observable((subscriber) => {
       if (this.#error !== undefined) throw this.#error
@@ -425,6 +442,7 @@ export class Holdings {
         isRunning: false,
       }
       this.#subscribed.add(holding)
+      onBegun?.(holding)
       if (this.#mayBegin(kind)) {
         if (begin.type === 'lock' && kind === 'singleton') {
           const { group } = this.#access

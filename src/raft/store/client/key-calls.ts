@@ -150,8 +150,10 @@ export class KeyCalls implements StoreView {
     // As a callback of `map`, it gets an index.
     if (isObject(options) && 'atomic' in options) {
       checkOptions('deletePrefix', options, { optional: { atomic: A_BOOLEAN } })
-      if (options['atomic'] === false)
-        return marked('store.deletePrefix', this.#deleteInParts(command.prefix))
+      if (options['atomic'] === false) {
+        const deleted = this.#deleteInParts(command.prefix)
+        return marked('store.deletePrefix', this.#setup.traced('deletePrefix', deleted))
+      }
     } else if (isObject(options))
       checkWriteOptions(this.#setup, 'deletePrefix', 'options', options, ['atomic'])
     const unsupported = (): never => {
@@ -180,7 +182,7 @@ export class KeyCalls implements StoreView {
   #deleteInParts(fullName: string): ReturnType<StoreView['deletePrefix']> {
     const { access, guard, writeGuard, prefix } = this.#setup
     const remove = (keys: readonly string[]): Observable<Written> =>
-      this.#write(
+      this.#writeStep(
         'transact',
         { then: keys.map((key) => ({ delete: key.slice(prefix.length) })) },
         guard,
@@ -224,7 +226,7 @@ export class KeyCalls implements StoreView {
       const then = [
         { put: key, value, ...(lease === undefined ? { ttlMs } : { lease: { lease } }) },
       ]
-      const result = this.#write(
+      const result = this.#writeStep(
         'update',
         { if: [{ key, ifRevision: revision }], then },
         this.#setup.guard,
@@ -414,18 +416,23 @@ export class KeyCalls implements StoreView {
     }).pipe(retryAfter('REVISION_COMPACTED'), this.#setup.guard)
   }
 
-  #write(
+  #write(call: string, transaction: Transaction): Observable<TransactionResult> {
+    return this.#setup.traced(call, this.#writeStep(call, transaction, this.#setup.writeGuard))
+  }
+
+  /** Returns a write without a span, because it may be one step of a call. */
+  #writeStep(
     call: string,
     transaction: Transaction,
-    guard: LateGuard = this.#setup.writeGuard,
+    guard: LateGuard,
   ): Observable<TransactionResult> {
-    const { access, maxPending, meterOf, traced } = this.#setup
+    const { access, maxPending, meterOf } = this.#setup
     const command = writeCommand(call, transaction, this.#setup, access.version)
     const written =
       command.then.some(expires) || command.else.some(expires)
         ? this.#setup.expiring.propose(call, command, maxPending)
         : this.#propose(command)
-    return traced(call, mapInSubscriberContext(written, outcomeOf, meterOf(call), guard))
+    return mapInSubscriberContext(written, outcomeOf, meterOf(call), guard)
   }
 
   /** Proposes a write that does not expire, in its turn. */
