@@ -198,7 +198,9 @@ it('sees patterns come and go together with the offers, also while the node is b
   const Slow = defineTopic({ name: 'slow', value: (value): value is number => typeof value === 'number' })
   const block = () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2)
   for (let index = 0; index < 50; index++) listen(nodes[0]!, Slow).subscribe(block)
+  const isBusy = firstValueFrom(listen(nodes[0]!, Slow))
   for (let index = 0; index < 3; index++) publishOne(nodes[0]!, Slow, 'now', index)
+  await isBusy
   await serve(2, 'a', {})
   expect(await times(4, () => ask('kept'))).toEqual([1, 1, 1, 1])
 })
@@ -240,6 +242,16 @@ it('announces hundreds of patterns in a few entries, and explains one that is to
   expect(nodes[0]!.stats().flow?.presences).toBe(12)
   await tell(tooLong)
   expect(logged).toEqual([expect.stringContaining('needs the option service')])
+})
+
+it('serves a client with service although the patterns exceed the limits of the directory', async () => {
+  await Promise.all(nodes.map((node) => node.close()))
+  const config = { peers: [{ pid: 0, endpoint: 'inproc://limited' }], maxDirectoryEntries: 4 }
+  nodes = [openNode(config, 0, { transport: memoryTransport({ microtask: queueMicrotask }) })]
+  await serve(0, 'a', { messages: Object.fromEntries([...'abcde'].map((one) => [one.repeat(900), () => one])) })
+  expect(logged).toEqual([expect.stringMatching(/"a" cannot announce its patterns.*maxDirectoryEntries/)])
+  client = new ClusterClient({ node: nodes[0]!, service: 'a' })
+  expect(await ask('e'.repeat(900))).toBe('e')
 })
 
 it('names the pattern and the service in errors and logs', async () => {
