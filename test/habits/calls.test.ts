@@ -182,7 +182,7 @@ const OTHERS = {
     dedupe fromPeer groupByPeer ofType retryBackoff suspect toPeer`,
   promises: `createNode joinCluster backupReplica backupStore inspectReplica recoverReplica restoreReplica
     restoreStore store.close replica.close`,
-  'done when they return': `clearRetained connectStore createValve definePresence defineRequest defineStream
+  'done when they return': `clearRetained connectStore createAdapter createValve definePresence defineRequest defineStream
     defineTopic expectErrors fileStorage health instrument ipv4Address ipv4Pid isClusterError logTo originalError
     memoryTransport metricsText natsTransport oneOf openNode openReplica openStore ordinalPid parseRecording
     pause publishOne renderRecording reply subjectToken node.addPeer node.removePeer node.delPeer

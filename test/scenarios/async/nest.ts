@@ -1,5 +1,7 @@
 /** A NestJS microservice with async handlers. Its decorators are written as calls. */
 import 'reflect-metadata'
+// Nest imports this when an application starts, if it is installed. A simulation cannot read files.
+import '@nestjs/websockets/socket-module.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Controller, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
