@@ -143,17 +143,14 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         startQueued()
       }
       // As in `mergeMap`, the next value starts after the teardown of the one that has completed.
-      const run = (value: T, index: number): Observable<ObservedValueOf<O>> => {
-        let hasCompleted = false
-        return from(project(value, index)).pipe(
-          tap({ complete: () => (hasCompleted = true) }),
-          finalize(() => {
-            if (!hasCompleted) return
-            active -= 1
-            startQueued()
-          }),
-        )
+      const onInnerEnded = (): void => {
+        // After an error or an unsubscription, `started` has lost its subscriber.
+        if (!started.observed) return
+        active -= 1
+        startQueued()
       }
+      const run = (value: T, index: number): Observable<ObservedValueOf<O>> =>
+        from(project(value, index)).pipe(finalize(onInnerEnded))
       const onSourceComplete = (): void => {
         sourceCompleted = true
         startQueued()

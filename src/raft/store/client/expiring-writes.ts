@@ -15,11 +15,13 @@ import {
   EMPTY,
   Observable,
   type SchedulerLike,
+  concat,
   defer,
   endWith,
   finalize,
   forkJoin,
   ignoreElements,
+  last,
   map,
   merge,
   of,
@@ -59,7 +61,7 @@ export class ExpiringWrites {
   /** The grants since `#sinceMs`, by their `ttlMs`. Each is proposed once for all its subscribers. */
   readonly #grants = new Map<number, Observable<Answer>>()
   #sinceMs = -Infinity
-  /** Completes when the latest grant has its answer. */
+  /** Completes when the latest grant has its answer, and is `EMPTY` from then on. */
   #untilGranted: Observable<never> = EMPTY
   /** The keys whose latest write expires and has no answer, with that write. */
   readonly #latest = new Map<string, WriteCommand>()
@@ -148,10 +150,9 @@ export class ExpiringWrites {
     const isOver = ({ leases, askedMs }: Granted): boolean =>
       this.#scheduler.now() - askedMs >= Math.max(2 * FRESH_MS, Math.min(...leases.keys()))
     // An earlier write with another `ttlMs` may hold the gate until its own grant is answered.
-    const earlier = this.#untilGranted.pipe(endWith(undefined))
-    return forkJoin([this.#grant(call, command), earlier]).pipe(
-      switchMap(([first]) => (isOver(first) ? this.#grant(call, command) : of(first))),
-    )
+    const [first, earlier] = [this.#grant(call, command), this.#untilGranted]
+    const inTurn = earlier === EMPTY ? first : concat(first, earlier).pipe(last())
+    return inTurn.pipe(switchMap((one) => (isOver(one) ? this.#grant(call, command) : of(one))))
   }
 
   #grant(call: string, { then, else: otherwise }: WriteCommand): Observable<Granted> {
@@ -172,7 +173,11 @@ export class ExpiringWrites {
         }),
       ),
     )
-    return forkJoin(pairs).pipe(map((all) => ({ leases: new Map(all), askedMs })))
+    const [only, second] = pairs
+    // Nearly every write has one `ttlMs`, and `forkJoin` would add a tenth to its CPU time.
+    return only !== undefined && second === undefined
+      ? only.pipe(map((pair) => ({ leases: new Map([pair]), askedMs })))
+      : forkJoin(pairs).pipe(map((all) => ({ leases: new Map(all), askedMs })))
   }
 
   #sharedGrant(ttlMs: number): Observable<Answer> {
@@ -181,7 +186,10 @@ export class ExpiringWrites {
     const answered = new AsyncSubject<never>()
     const grant: Observable<Answer> = this.#access.upkeep({ type: 'grant', ttlMs }).pipe(
       tap({ error: () => this.#grants.get(ttlMs) === grant && this.#grants.delete(ttlMs) }),
-      finalize(() => answered.complete()),
+      finalize(() => {
+        if (this.#untilGranted === answered) this.#untilGranted = EMPTY
+        answered.complete()
+      }),
     )
     this.#grants.set(ttlMs, grant)
     this.#untilGranted = answered
