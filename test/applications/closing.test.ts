@@ -142,7 +142,7 @@ describe.each(Object.entries(RUNNERS))('a job of %s', (name, runner) => {
         expect(await close(leader, part)).toBeLessThan(1_000)
         expect(await keys(4)).toContain('sent')
       })
-      expect(warnings).toMatch(/^[^\n]*failed after it was aborted: the offsets are lost$/)
+      expect(warnings).toMatch(/^[^\n]*failed after it was aborted: the offsets are lost \(in the test at \S+\)$/)
     },
   )
 

@@ -117,7 +117,8 @@ describe.each(Object.entries(FORMS))('%s', (_form, follow) => {
         [2, 3, 4, 5].map((one) => peer(one)),
       )
     expect(wins).toBe(0)
-    const isUnusable = cell.endsWith('unusable') && !cell.startsWith('seeds')
+    const isBadFile = cell.startsWith('configFile') && !cell.endsWith('late')
+    const isUnusable = isBadFile || (cell.endsWith('unusable') && !cell.startsWith('seeds'))
     expect(problems()).toHaveLength(isUnusable ? 1 : 0)
   })
 })

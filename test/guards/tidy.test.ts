@@ -18,6 +18,7 @@ const AMBIENT: Record<string, string> = {
 /** Files that may use them. */
 const AMBIENT_ALLOWED = [
   'src/cli/',
+  'src/common/runtime/blocked-time.ts',
   'src/dashboard/server/',
   'src/node/transports/nats/',
   'src/node/transports/net/',
