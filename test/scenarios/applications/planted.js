@@ -195,6 +195,6 @@ export const LASTING = [
   [
     'recovers: a map is incomplete at rest',
     planOf(call('publish')),
-    ({ map }) => Object.defineProperty(map, 'complete', { value: false }),
+    (self) => (self.map = Object.create(self.map, { complete: { value: false } })),
   ],
 ]
