@@ -11,7 +11,6 @@ const LONGEST = [
   'examples/programs',
   'bench/bench',
   'docs/code-blocks',
-  'faults/raft',
   'cli/store',
   'testing/explore/planted',
   'faults/scenarios',
@@ -22,9 +21,13 @@ const LONGEST = [
   'faults/soak',
 ]
 
+/** Its nine processes need both cores of a small machine, so it runs when the others are ending. */
+const LAST = 'faults/raft'
+
 /** Returns the place of a file in the list, or the number after the last for all others. */
 function rankOf({ moduleId }: TestSpecification): number {
   const path = moduleId.replace(/(\.slow|\.isolated)?\.test\.ts$/, '')
+  if (path.endsWith(`/test/${LAST}`)) return LONGEST.length + 1
   const rank = LONGEST.findIndex((name) => path.endsWith(`/test/${name}`))
   return rank === -1 ? LONGEST.length : rank
 }
