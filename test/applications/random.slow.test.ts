@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { CHECKS } from '../scenarios/applications/judges.js'
 import { drawPlan } from '../scenarios/applications/plan.js'
-import { EVERYTHING, LASTING, PLANTED } from '../scenarios/applications/planted.js'
+import { EVERYTHING, LASTING, PLANS, PLANTED } from '../scenarios/applications/planted.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
 const SEEDS = [2, ...Array.from({ length: 40 }, (_, index) => 21 + index)]
@@ -15,8 +15,13 @@ it('the plan for the planted faults passes without one', async () => {
   expect([...(await runPlan(EVERYTHING)).symptoms.keys()]).toEqual([])
 })
 
+it.each(Object.entries(PLANS))('the plan for the check %s passes without a fault', async (_, plan) => {
+  expect([...(await runPlan(plan)).symptoms.keys()]).toEqual([])
+})
+
 it.each(Object.keys(CHECKS))('the check %s finds its planted fault', async (check) => {
-  const { symptoms } = await runPlan(EVERYTHING, PLANTED[check as keyof typeof PLANTED])
+  const plan = PLANS[check as keyof typeof PLANS] ?? EVERYTHING
+  const { symptoms } = await runPlan(plan, PLANTED[check as keyof typeof PLANTED])
   expect([...symptoms.keys()]).toContainEqual(expect.stringMatching(`^${check}: `))
 })
 

@@ -1,5 +1,5 @@
 /** The creation function `whenShared`. */
-import { type Observable, defaultIfEmpty, take, takeUntil } from 'rxjs'
+import { type Observable, defaultIfEmpty, take } from 'rxjs'
 import {
   checkArgument,
   checkOptions,
@@ -26,6 +26,9 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  *     publishOne(node, Devices, id, device)
  *     const isShared = await whenShared(node, Devices, id)
  *
+ * It serves reading one's own write at another node, and does not make the write durable: a node that
+ * is cut off from all others also gets true.
+ *
  * It emits false at the timeout, or if the node closes. It emits false at once if that write was
  * refused, or if the node retains no write of its own for the subject.
  *
@@ -45,12 +48,11 @@ export function whenShared(
   checkOptions(call, options, OPTIONS)
   if (definition.retain === undefined)
     throw invalidArgument(call, [`definition: topic "${definition.name}" has no retain`])
-  const outcome = flow.whileOpen<boolean>((subscriber) =>
-    retainedTopicOf(call, node, flow, definition).sharing.wait(subject).subscribe(subscriber),
-  )
   const timeout = delayOf(options.timeoutMs ?? TIMEOUT_MS, flow.mesh.environment.scheduler)
-  return awaitable(
-    call,
-    outcome.pipe(takeUntil(timeout), take(1), defaultIfEmpty(false), inSubscriberContext),
+  const outcome = flow.whileOpen<boolean>((subscriber) =>
+    retainedTopicOf(call, node, flow, definition)
+      .sharing.wait(subject, timeout)
+      .subscribe(subscriber),
   )
+  return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
 }

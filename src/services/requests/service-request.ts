@@ -8,7 +8,7 @@ import {
   map,
   of,
 } from 'rxjs'
-import { GRACE_MS } from '../flow/association/association.ts'
+import { GRACE_MS } from '../flow/tuning.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
 import type { Flow } from '../flow/flow.ts'
 import type { Attempts, History } from '../flow/streams/call-setup.ts'

@@ -18,6 +18,7 @@ import {
   timer,
   toArray,
 } from 'rxjs'
+import { serveCounters } from './outages.js'
 import { PIDS, WRITES } from './plan.js'
 
 const isAnything = () => true
@@ -260,6 +261,7 @@ export async function startProcess(plan, history, given, plant) {
   self.restored = self.state.value
   plant?.(self)
   self.map.subscribe()
+  if (plan.outages) serveCounters(self)
   if (plan.hasWatches) startWatches(self)
   // Beside the handlers, which would otherwise miss the first requests by pid.
   node.inbox.subscribe(({ msg }) => msg?.id !== undefined && self.inbox.push(msg.id))

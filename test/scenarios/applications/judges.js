@@ -1,4 +1,5 @@
 /** Compares the history of an application with what every program may rely on. */
+import { judgeCounts } from './outages.js'
 import { SENDS, WRITES } from './plan.js'
 
 export const CHECKS = {
@@ -24,6 +25,7 @@ export const CHECKS = {
   'store-state': 'a read sees every confirmed write, and keys go with their lease',
   watches: 'every watch sees the same changes, and each confirmed write among them',
   'maps-agree': 'once publishing stops, connected nodes have equal maps',
+  reunion: 'an outage in which only one side writes undoes no confirmed update',
   durable: 'a restart finds every change that was confirmed, or made before close()',
   simulator: 'no rejection is unhandled, and the delivery guarantees hold',
 }
@@ -297,6 +299,6 @@ function* judgeWatches({ calls, processes, watches, entries, restMs }, plan) {
 
 /** Returns each symptom of a history as `[check, text, time]`. */
 export function judge(history, plan) {
-  const judges = [judgeCalls, judgeJobs, judgeCloses, judgeData, judgeWatches]
+  const judges = [judgeCalls, judgeJobs, judgeCloses, judgeData, judgeWatches, judgeCounts]
   return judges.flatMap((one) => [...one(history, plan)])
 }

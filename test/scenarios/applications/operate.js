@@ -1,6 +1,7 @@
 /** The operator, who causes the events of a plan, lets the cluster rest, and at last closes it. */
 import { defectsAtRest, runLastRound } from './application.js'
 import { isCalm } from './judges.js'
+import { causeOutage } from './outages.js'
 import { PIDS } from './plan.js'
 
 export async function operate(plan, history) {
@@ -63,6 +64,10 @@ export async function operate(plan, history) {
     if (event.kind === 'restart' || event.kind === 'crash') await restart(event.pid, event)
     else if (event.kind === 'rolling') for (const pid of PIDS) await restart(pid, event)
     else await disturb(event)
+  }
+  for (const outage of plan.outages ?? []) {
+    await waitFor('calm', () => isCalm(history, world.nowMs))
+    await causeOutage(history, current, outage)
   }
   await world.sleep(1_000)
   history.isQuiet = true

@@ -69,6 +69,10 @@ export function drawPlan(seed) {
       isStoreFirst: maybe(true, 0.25),
     }
   }
+  const drawOutage = () => ({
+    group: pick([1], [3], [1, 2], [1, 3], [2, 3]),
+    ms: between(8_000, 40_000),
+  })
   return {
     seed,
     delayMs: pick(1, 5, 20),
@@ -83,6 +87,7 @@ export function drawPlan(seed) {
     hasClientHandles: maybe(true),
     isJoined: maybe(true, 0.25),
     hasWatches: maybe(true),
+    outages: maybe([drawOutage()], 0.3),
   }
 }
 

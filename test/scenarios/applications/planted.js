@@ -117,6 +117,9 @@ export const PLANTED = {
     if (self.pid === 2)
       self.map = Object.assign(of(), { values: new Map(), whenComplete: () => of(1) })
   },
+  reunion: ({ rx, pid }) => {
+    if (pid !== 1) rx.retainedMap = () => Object.assign(of(), { values: new Map() })
+  },
   durable: (self) => (self.state = { save: (id) => of(id) }),
   simulator: ({ store }) =>
     replace(
@@ -169,6 +172,11 @@ const failingLocks =
   (code) =>
   ({ store }) =>
     replace(store, 'withLock', () => () => failure(code))
+
+/** The plans for the checks that `EVERYTHING` is too short for. */
+export const PLANS = {
+  reunion: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
+}
 
 /** Faults that need a plan of their own, each as `[symptom, plan, plant]`. */
 export const LASTING = [

@@ -7,7 +7,7 @@ import { smallerThan } from './plan.js'
 
 /** Simulates a plan. Returns its history, and the time at which each symptom was first seen. */
 export async function runPlan(plan, plant) {
-  const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [] }
+  const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [], counts: [] }
   const protocol = (node) => startProcess(plan, history, node, plant)
   const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs ?? 1 } }
   let found

@@ -12,8 +12,6 @@ import type { Bytes } from './cells.ts'
 import { type Fields, type Message, PACKET_BYTES, type PacketWriter } from './packet.ts'
 import { SendWindow } from './send-window.ts'
 
-/** How long a peer may be away, unless a stream sets its own time. Above the longest back-off. */
-export const GRACE_MS = 5_000
 /** How often a call that waits for a busy peer checks that the connection still stands. */
 const BUSY_CHECK_MS = 250
 /** What may wait for one peer, of all streams together; the same again of requests. */
@@ -75,6 +73,12 @@ export interface Loss {
   /** After an orderly close: the last stream that the peer has seen. */
   readonly lastOpened?: number
 }
+
+/**
+ * What a node tells a peer that it had lost: true if it was frozen, or else the pids that it reaches.
+ * They are separated by spaces, because a list might exceed `maxMessageValues`.
+ */
+export type Greeting = true | string
 
 /** Streams, topics and the directory: each keeps its own state per association. */
 export interface Feature {
@@ -141,6 +145,10 @@ export class Association {
   readonly window: SendWindow
   /** The bits of `FEATURE` that the peer has announced. */
   features = 0
+  /** What the peer has said in its first `mark`. */
+  greeting: Greeting | undefined
+  /** Whether the peer was lost, and gets no service until this node has caught up: see `Reunion`. */
+  isReturning = false
   controlBytes = 0
   /** Whether a writer has messages that the peer has asked it to hold back. */
   isHeld = false

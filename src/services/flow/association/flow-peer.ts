@@ -13,12 +13,12 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import type { FlowChannel, FlowLink, MessageLimits } from '../../../common/ports/flow-port.ts'
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
+import { SILENT_MS, TICK_MS } from '../tuning.ts'
 import type { Association, Carrier, Loss } from './association.ts'
 import { PACKET_BYTES } from './packet.ts'
 import { PathWatch } from './path-watch.ts'
 
-/** A healthy link sends PING every 3 s. */
-const SILENT_SECONDS_MAX = 6
+const SILENT_SECONDS_MAX = SILENT_MS / TICK_MS
 /** What an envelope takes beside its part of a packet. */
 const ENVELOPE_BYTES = 40
 const ENVELOPE_VALUES = 6
@@ -48,6 +48,8 @@ export class FlowPeer implements Carrier {
   reason: string | undefined
   wasLost = false
   isBusy = false
+  /** Since when its link has not been up; undefined while it is. */
+  awaySinceMs: number | undefined
   readonly path = new PathWatch()
   readonly #host: PeerHost
   readonly #channel: FlowChannel
@@ -116,6 +118,8 @@ export class FlowPeer implements Carrier {
     ;[this.state, this.reason] = this.#stateOf(link)
     this.path.update(this.#idle?.state ?? this.state, link.state)
     this.isBusy = link.isUnresponsive
+    if (this.isAway) this.awaySinceMs ??= this.#host.environment.monotonicMs()
+    else this.awaySinceMs = undefined
     this.#isWaking &&= this.state === 'connecting'
     if (this.#idle === undefined && this.state !== 'unsupported') this.#channel.connect(pid)
     // A peer that has found this node without a flow stays silent until it is introduced.

@@ -7,18 +7,17 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { type Environment, runTask } from '../../../common/ports/environment.ts'
 import type { FlowChannel, FlowHandler } from '../../../common/ports/flow-port.ts'
 import type { LateEnds } from '../../../common/ports/late-ends.ts'
+import { Absences } from './absences.ts'
 import { Arrivals } from './arrivals.ts'
 import { Association, type Carrier, type Emitter, type Feature } from './association.ts'
-import { GRACE_MS, type Loss } from './association.ts'
+import type { Loss } from './association.ts'
 import { CellCodec } from './cells.ts'
 import { FlowPeer, type PeerHost } from './flow-peer.ts'
 import { FEATURES, MESSAGE, type Message, PacketWriter, readPacket } from './packet.ts'
+import { StallClock } from './stall-clock.ts'
 import { Pace } from '../pace.ts'
 import { TopicLosses } from '../topics/topic-losses.ts'
-
-const TICK_MS = 1_000
-/** A peer counts this node as away once a PING has had no answer for this long. */
-const STALL_MS = 3_000
+import { LONG_STALL_MS, TICK_MS } from '../tuning.ts'
 
 /** What a mesh needs of its node. */
 export interface MeshParts {
@@ -39,6 +38,8 @@ export class Mesh implements PeerHost, FlowHandler {
   /** Whether only the peers that are in use have an association. */
   readonly isOnDemand: boolean
   readonly pace: Pace
+  readonly clock: StallClock
+  readonly absences: Absences
   readonly late: LateEnds
   readonly losses: TopicLosses
   readonly features: Feature[] = []
@@ -53,8 +54,6 @@ export class Mesh implements PeerHost, FlowHandler {
   #self: Association | undefined
   #channel: FlowChannel | undefined
   #timer: Unsubscribable | undefined
-  /** When the process was last known to run. Infinity while no tick is due. */
-  #awakeMs = Infinity
   #lastEpoch = 0
   #isDialling = false
   #isClosed = false
@@ -66,6 +65,8 @@ export class Mesh implements PeerHost, FlowHandler {
     this.incarnation = parts.incarnation
     this.isOnDemand = isOnDemand
     this.pace = new Pace(parts.environment)
+    this.clock = new StallClock(parts.environment, (stalledMs) => this.#onStalled(stalledMs))
+    this.absences = new Absences(parts.pid, this.clock, this.associations)
     this.losses = new TopicLosses(parts.pid, parts.environment, () => this.connect())
     this.environment = parts.environment
     this.limits = parts.limits
@@ -150,10 +151,12 @@ export class Mesh implements PeerHost, FlowHandler {
 
   /** Tells the features of a stall. After one, any timer or socket may be the first to run. */
   noticeStall(nowMs: number = this.environment.monotonicMs()): void {
-    const stalledMs = nowMs - this.#awakeMs
-    if (stalledMs < STALL_MS || this.#isClosed) return
-    this.#awakeMs = nowMs
-    const isLong = stalledMs >= STALL_MS + GRACE_MS
+    this.clock.notice(nowMs)
+  }
+
+  #onStalled(stalledMs: number): void {
+    if (this.#isClosed) return
+    const isLong = stalledMs >= LONG_STALL_MS
     // The reverse order lets the directory put its associations in doubt before retained topics
     // begin to catch up.
     for (const feature of this.features.toReversed()) feature.stalled?.(isLong)
@@ -212,12 +215,14 @@ export class Mesh implements PeerHost, FlowHandler {
 
   lose(association: Association, loss: Loss): void {
     association.end()
+    this.noticeStall()
     // What has arrived counts, but a handler could answer nobody.
     for (const message of this.#arrivals.get(association)?.drain() ?? []) {
       if (message.fields[0] !== MESSAGE.open) this.#handle(association, message)
     }
     this.#arrivals.delete(association)
     this.associations.delete(association)
+    this.absences.lost(association, loss)
     for (const feature of this.features) feature.lost(association, loss)
   }
 
@@ -295,11 +300,11 @@ export class Mesh implements PeerHost, FlowHandler {
 
   #scheduleTick(channel: FlowChannel): void {
     if (this.#timer !== undefined) return
-    this.#awakeMs = this.environment.monotonicMs()
+    this.clock.tickedMs = this.environment.monotonicMs()
     this.#timer = this.environment.scheduler.schedule(() => {
       this.noticeStall()
       this.#timer = undefined
-      this.#awakeMs = Infinity
+      this.clock.tickedMs = Infinity
       this.#tick(channel)
     }, TICK_MS)
   }

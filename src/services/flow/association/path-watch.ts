@@ -5,9 +5,9 @@
  * one counts as up until its PING has failed. Such moments do not end the failure.
  */
 import type { FlowLink } from '../../../common/ports/flow-port.ts'
+import { SETTLE_MS, TICK_MS } from '../tuning.ts'
 
-/** Longer than the 6 s in which a PING fails, and than the 5 s of a handshake that stalls. */
-const SETTLE_SECONDS = 8
+const SETTLE_SECONDS = SETTLE_MS / TICK_MS
 /** More than an Ethernet packet holds. */
 const LARGE_BYTES = 1_500
 

@@ -6,15 +6,11 @@ import { Observable, Subject } from 'rxjs'
 import { isCount } from '../../../common/base/fields.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import {
-  type Association,
-  type Emitter,
-  type Feature,
-  GRACE_MS,
-} from '../association/association.ts'
+import type { Association, Emitter, Feature } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, type Message } from '../association/packet.ts'
 import { eachInTurn } from '../pace.ts'
+import { GRACE_MS } from '../tuning.ts'
 import { type OwnRecords, RecordSender } from './record-sender.ts'
 import {
   type Content,
@@ -136,6 +132,17 @@ export class Directory implements Feature, Emitter, OwnRecords {
     return this.#wait(this.#confirmWaiters, this.version)
   }
 
+  /** Sends a returning peer the offers that it has not got yet. */
+  showOffers(association: Association, except?: ReadonlySet<string>): void {
+    this.version++
+    this.#views.get(association)?.sender.showOffers(except)
+  }
+
+  recordsOf(association: Association, kind: Kind): DirectoryRecord[] {
+    const records = this.#views.get(association)?.records.values() ?? []
+    return [...records].filter((record) => record.kind === kind)
+  }
+
   /** Returns whether a peer has yet to confirm that an association has outlasted a stall. */
   isInDoubt(association: Association): boolean {
     const view = this.wokenVersion === 0 ? undefined : this.#views.get(association)
@@ -159,12 +166,12 @@ export class Directory implements Feature, Emitter, OwnRecords {
 
   opened(association: Association): void {
     if (association.pid === this.#mesh.pid) return
-    const sender = new RecordSender(association, this)
+    const sender = new RecordSender(association, this, this.#mesh.absences.greetingFor(association))
     this.#views.set(association, { sender, records: new Map(), state: 'loading', confirmed: 0 })
   }
 
   received(association: Association, message: Message): boolean {
-    const { 0: type, 1: number, 2: mustConfirm, 3: features } = message.fields
+    const { 0: type, 1: number, 2: mustConfirm, 3: features, 4: greeting } = message.fields
     const view = this.#views.get(association)
     if (view === undefined || !isCount(number)) return false
     if (type === MESSAGE.record) return this.#onRecord(association, view, number, message)
@@ -173,6 +180,8 @@ export class Directory implements Feature, Emitter, OwnRecords {
       if (isCount(features)) association.features = features
       if (mustConfirm === true) association.send([MESSAGE.confirm, number])
       if (isLoading(view)) {
+        if (greeting === true || typeof greeting === 'string') association.greeting = greeting
+        this.#mesh.absences.all.delete(association.pid)
         this.#setState(view, 'shown')
         for (const index of Object.values(this.indexes)) index.loaded?.(association)
       }

@@ -1,5 +1,5 @@
 /** Sends a node's records to one peer: all of them first, and then the changes. */
-import type { Association, OrderedWriter } from '../association/association.ts'
+import type { Association, Greeting, OrderedWriter } from '../association/association.ts'
 import { FEATURES, MESSAGE, type PacketWriter } from '../association/packet.ts'
 import type { Content, Kind } from './record.ts'
 import { writeRecord } from './record-message.ts'
@@ -25,12 +25,20 @@ export class RecordSender implements OrderedWriter {
   readonly #unsent = new Map<number, number>()
   /** The unsent refs that no call may pass: all but presence entries, which are many and large. */
   readonly #urgent = new Set<number>()
+  /** The refs of the offers that a returning peer has not got yet. */
+  readonly #hidden = new Set<number>()
+  /** The services whose offers are hidden from the peer. */
+  #hides: 'all' | ReadonlySet<string> | undefined
+  /** Until the first `mark`. */
+  #greeting: Greeting | undefined
   #highestSent = 0
   #markedVersion = -1
 
-  constructor(association: Association, records: OwnRecords) {
+  constructor(association: Association, records: OwnRecords, greeting: Greeting | undefined) {
     this.#association = association
     this.#records = records
+    this.#greeting = greeting
+    this.#hides = association.isReturning ? 'all' : undefined
     this.required = records.wokenVersion
     for (const [ref, { kind }] of records.own) this.#add(ref, kind, 0)
     association.feed(this)
@@ -49,6 +57,13 @@ export class RecordSender implements OrderedWriter {
     if (ref > this.#highestSent && !own.has(ref)) this.#remove(ref)
     else if (!this.#unsent.has(ref)) this.#add(ref, kind, version)
     this.#association.feed(this)
+  }
+
+  showOffers(except: ReadonlySet<string> | undefined): void {
+    const hidden = [...this.#hidden]
+    this.#hides &&= except
+    this.#hidden.clear()
+    for (const ref of hidden) this.changed(ref, 'offer')
   }
 
   /** Sends the present version, even without a change. */
@@ -75,7 +90,9 @@ export class RecordSender implements OrderedWriter {
     if (firstUnsent - 1 > this.#markedVersion) {
       const mustConfirm = awaitsConfirmation || Math.max(0, this.#markedVersion) < this.required
       this.#markedVersion = firstUnsent - 1
-      packet.message([MESSAGE.mark, this.#markedVersion, mustConfirm, FEATURES])
+      const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, FEATURES]
+      packet.message(this.#greeting ? [...mark, this.#greeting] : mark)
+      this.#greeting = undefined
     }
     return isDone
   }
@@ -85,6 +102,9 @@ export class RecordSender implements OrderedWriter {
   }
 
   #add(ref: number, kind: Kind, version: number): void {
+    const offer = kind === 'offer' ? this.#records.own.get(ref) : undefined
+    if (offer && (this.#hides === 'all' || this.#hides?.has(offer.name)))
+      return void this.#hidden.add(ref)
     this.#unsent.set(ref, version)
     if (kind !== 'presence') this.#urgent.add(ref)
   }

@@ -17,12 +17,13 @@ import {
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Mesh } from '../association/mesh.ts'
+import { GRACE_MS } from '../tuning.ts'
 import { tryDecode } from '../association/packet.ts'
 import { type Entry, entryOf } from './entry.ts'
 import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 
 /** A node that sends nothing for this long is asked again later, and no longer holds up listeners. */
-const SILENCE_MS = 5_000
+const SILENCE_MS = GRACE_MS
 /** The bytes that a question needs besides its patterns: the topic's name, and 64 checksums. */
 const QUESTION_BYTES = 1_024
 /** The questions that a node of 0.5.0 gets at a time, which is as many as it asks itself. */

@@ -5,14 +5,13 @@ import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { observe } from '../observe.ts'
 import { type PresenceUpdate, presence, track } from '../track.ts'
+import { ABSENCE_MS } from '../tuning.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
 import type { Shared } from './shared.ts'
 
 /** Changes within this time are announced together. */
 const ANNOUNCE_MS = 500
 const SURVEY_MS = 1_000
-/** How long a lost keeper is expected back. Meanwhile, clearings go only from a full history. */
-const LOST_MS = 600_000
 
 /** The changes of one update of the presence. */
 export interface KeepersChange {
@@ -133,7 +132,7 @@ export class Keepers {
         change.hasLeft = true
         if (this.present.get(pid) !== incarnation) continue
         this.present.delete(pid)
-        if (!this.#empty.has(pid)) this.#lost.set(pid, mesh.pace.nowMs + LOST_MS)
+        if (!this.#empty.has(pid)) this.#lost.set(pid, mesh.pace.nowMs + ABSENCE_MS)
       }
     }
     if (change.hasLeft) this.announce()

@@ -6,10 +6,9 @@ import { type Tallies, Tally } from '../../../common/ports/tallies.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Entry } from './entry.ts'
 import type { Cause, History, Retention } from './history.ts'
+import { LATE_MS } from '../tuning.ts'
 import type { Shared } from './shared.ts'
 
-/** A live message is rarely this late: a silent link is given up after about 11 s. */
-const LATE_MS = 15_000
 /** Ages are rounded at each fetch, so two messages that are closer than this count as concurrent. */
 const CONCURRENT_MS = 100
 /** The warnings given in simulations. Nodes share them, because a search starts thousands. */

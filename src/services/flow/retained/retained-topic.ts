@@ -1,5 +1,6 @@
 /** One retained topic on one node: its history, and a feed for each pattern that the node follows. */
-import { Observable, Subject, Subscription, noop, switchMap } from 'rxjs'
+import { Observable, Subject, Subscription, noop, switchMap, throwError } from 'rxjs'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
@@ -142,7 +143,7 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
     return [...new Set(pids)].sort((one, other) => one - other)
   }
 
-  /** Fetches from all keepers. Completes once those that `isAwaited` names have answered. */
+  /** Fetches from the keepers that `isAwaited` names, and completes once they have answered. */
   fetchAll(isAwaited: (pid: Pid) => boolean): Observable<never> {
     return new Observable((subscriber) => {
       const feeds = (): Feed[] => [...this.#followed.values()].map(({ feed }) => feed)
@@ -153,7 +154,8 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
         const pids = feeds().flatMap(({ unanswered }) => [...unanswered, ...unknown])
         if (!pids.some(isAwaited)) subscriber.complete()
       }
-      for (const feed of feeds()) for (const pid of this.keepers.keys()) feed.want(pid)
+      const asked = [...this.keepers.keys()].filter(isAwaited)
+      for (const feed of feeds()) for (const pid of asked) feed.want(pid)
       subscriber.add(this.#finished.subscribe(check))
       if (!isOnDemand) subscriber.add(this.#keepers.survey(check))
       check()
@@ -255,6 +257,11 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
   }
 
   fetch(pid: Pid, question: Question): Observable<Fetched> {
+    const { isOnDemand, peers } = this.shared.flow.mesh
+    const peer = peers.get(pid)
+    // A lost peer would hold up its round, and with it the fetch from one that is back.
+    if (!isOnDemand && peer?.wasLost === true && peer.association === undefined)
+      return throwError(() => new ClusterError('PEER_DOWN', `peer ${pid} is lost`))
     // A node before 0.7.0 does not count, but begins to send its entries.
     const demand = question[5] ? 2 : undefined
     return observe(this.shared.node, pid, FETCH, question, { graceMs: 0, demand })

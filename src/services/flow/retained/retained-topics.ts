@@ -19,6 +19,7 @@ import { FETCH, type Fetched, type Question, differing, entriesOfAll, sumsIn } f
 import { Handover } from './handover.ts'
 import type { Retention } from './history.ts'
 import { RetainedTopic } from './retained-topic.ts'
+import { Reunion } from './reunion.ts'
 import type { Shared } from './shared.ts'
 import { WakeUp } from './wake-up.ts'
 
@@ -36,6 +37,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly unreached: BehaviorSubject<readonly string[]>
   clock = 0
   readonly #topics = new Map<string, RetainedTopic>()
+  readonly #reunion: Reunion
   readonly #later: (() => void)[] = []
 
   /** @throws ClusterError `OVERLOADED` */
@@ -53,6 +55,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     if (failures.length > 0) throw failures[0]
     flow.handover = this.handover = new Handover(flow, this.#topics)
     this.wakeUp = new WakeUp(flow, this.#topics, this.life)
+    this.#reunion = new Reunion(this, this.#topics)
     flow.whileOpen(() => this.life).subscribe()
     flow.mesh.emitters.push(this)
     // First, so that the handover can count the queue of a lost peer before that is emptied.
@@ -99,7 +102,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   }
 
   opened(association: Association): void {
-    this.wakeUp.opened(association)
+    this.#reunion.opened(association)
   }
 
   received(): boolean {
@@ -109,6 +112,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   lost(association: Association, loss: Loss): void {
     this.handover.lost(association, loss)
     this.wakeUp.lost(association, loss)
+    this.#reunion.lost(association)
   }
 
   stalled(isLong: boolean): void {

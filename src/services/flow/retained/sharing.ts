@@ -8,6 +8,8 @@
  */
 import { Observable, type Subscriber, onErrorResumeNext } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Association } from '../association/association.ts'
+import { RESET_MS } from '../tuning.ts'
 import { type Entry, type Origin, type Stamped, compareEntries } from './entry.ts'
 import { Exchange, type ExchangeHost } from './exchange.ts'
 import type { Keepers } from './keepers.ts'
@@ -55,13 +57,17 @@ export class Sharing {
   }
 
   /** Emits true once the reachable followers have the latest write, or false if there is none. */
-  wait(subject: string): Observable<boolean> {
+  wait(subject: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
       const stamp = this.#host.ownStampOf(subject)
       if (stamp === undefined) return subscriber.next(false)
       const { pid, incarnation } = this.#host.self
       const confirmed = new Set<Pid>()
       const waiter = { pid, incarnation, stamp, subject, subscriber, confirmed, pauseMs: 1 }
+      // A short timeout only cuts the wait for a follower that is away.
+      const isShared = (): boolean =>
+        this.#knowsFollowers() && this.#lacking(waiter).every(({ carrier }) => carrier.isAway)
+      subscriber.add(timeout.subscribe(() => subscriber.next(isShared())))
       this.#waiters.add(waiter)
       this.#checkSoon()
       return this.#host.hold(() => this.#waiters.delete(waiter))
@@ -81,11 +87,12 @@ export class Sharing {
     if (!this.#knowsFollowers()) return this.#checkSoon(POLL_MS)
     const questions = new Map<Pid, Waiter[]>()
     for (const waiter of [...this.#waiters]) {
-      const lacking = this.#followersOf(waiter.subject).filter((pid) => !waiter.confirmed.has(pid))
+      const lacking = this.#lacking(waiter)
       if (lacking.length === 0) waiter.subscriber.next(true)
-      for (const pid of lacking) {
-        if (!questions.has(pid)) questions.set(pid, [])
-        questions.get(pid)?.push(waiter)
+      for (const { pid, carrier } of lacking) {
+        if (carrier.isAway) this.#checkSoon(POLL_MS)
+        else if (questions.has(pid)) questions.get(pid)?.push(waiter)
+        else questions.set(pid, [waiter])
       }
     }
     for (const [pid, waiters] of questions) if (!this.#busy.has(pid)) this.#ask(pid, waiters)
@@ -100,12 +107,16 @@ export class Sharing {
     )
   }
 
-  /** A listener that defines the topic without `retain` is no keeper, and has no history to ask. */
-  #followersOf(subject: string): Pid[] {
-    return this.#host.shared.flow.publishers
+  /** Returns the followers that have yet to confirm, unless they are away for more than a reset. */
+  #lacking({ subject, confirmed }: Waiter): Association[] {
+    const { mesh, publishers } = this.#host.shared.flow
+    const awayMs = (pid: Pid): number =>
+      mesh.environment.monotonicMs() - (mesh.peers.get(pid)?.awaySinceMs ?? -Infinity)
+    // A listener that defines the topic without `retain` is no keeper, and has no history to ask.
+    return publishers
       .listenersOf(this.#host.name, subject)
-      .filter(({ pid, carrier }) => this.#keepers.present.has(pid) && !carrier.isAway)
-      .map(({ pid }) => pid)
+      .filter(({ pid }) => this.#keepers.present.has(pid) && !confirmed.has(pid))
+      .filter(({ pid, carrier }) => !carrier.isAway || awayMs(pid) < RESET_MS)
   }
 
   #ask(pid: Pid, waiters: readonly Waiter[]): void {

@@ -11,19 +11,13 @@
 import { EMPTY, type Observable, Subject, type Subscription, concat, defer, from } from 'rxjs'
 import { endWith, ignoreElements, merge, mergeMap, startWith, switchMap } from 'rxjs'
 import { race, takeWhile, tap, timer } from 'rxjs'
-import { remember } from '../../../common/base/remember.ts'
-import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Loss } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
-
-/** As long as a peer may be away. One that has died during the stall never answers. */
-const CATCH_UP_MS_MAX = 5_000
-/** A process that has crashed never returns. This many cover the largest tested cluster. */
-const ABSENT_MAX = 1_024
+import { CATCH_UP_MS } from '../tuning.ts'
 
 /** See `RetainedTopic`. */
-interface Topic {
+export interface Topic {
   fetchAll(isAwaited: (pid: Pid) => boolean): Observable<never>
   refreshAll(): void
 }
@@ -38,8 +32,6 @@ export class WakeUp {
   /** The peers that had an association at the stall. Undefined unless the node is catching up. */
   #known: Set<Pid> | undefined
   #awaited: readonly Pid[] = []
-  /** The lost peers that may come back, each with whether this node has been alone since. */
-  readonly #absent = new Map<Incarnation, boolean>()
 
   constructor(flow: Flow, topics: ReadonlyMap<string, Topic>, life: Subscription) {
     this.#flow = flow
@@ -63,25 +55,16 @@ export class WakeUp {
   }
 
   lost(association: Association, { reason, isByPeer }: Loss): void {
-    const { mesh, directory, providers } = this.#flow
+    const { directory, providers } = this.#flow
     // A short stall is enough if the links take long to return.
     if (!this.#known && isByPeer && directory.isInDoubt(association)) this.begin([association])
     if (reason === 'closed') this.#known?.delete(association.pid)
-    else {
-      if (this.#known?.has(association.pid)) providers.withholdOffers()
-      remember(this.#absent, association.incarnation, false, ABSENT_MAX)
-    }
-    if ([...mesh.associations].some(({ pid }) => pid !== mesh.pid)) return
-    for (const incarnation of this.#absent.keys()) this.#absent.set(incarnation, true)
+    else if (this.#known?.has(association.pid)) providers.withholdOffers()
   }
 
-  /** A node that had lost every peer may be as far behind as one that was frozen. */
-  opened({ incarnation }: Association): void {
-    const wasAlone = this.#absent.get(incarnation) === true
-    this.#absent.delete(incarnation)
-    if (!wasAlone) return
-    this.#absent.clear()
-    if (this.#known !== undefined || this.#topics.size === 0) return
+  /** No peer depends on a node that had lost them all, so it can afford the steps for its own calls. */
+  beginAlone(): void {
+    if (this.#known !== undefined) return
     this.#flow.providers.withholdOffers()
     this.begin()
   }
@@ -99,9 +82,7 @@ export class WakeUp {
     )
     const offers = defer(() => (providers.offerAgain() ? directory.confirmed() : EMPTY))
     // A further stall makes the timer fire first, and starts the steps again.
-    const limit = timer(CATCH_UP_MS_MAX, mesh.environment.scheduler).pipe(
-      tap(() => mesh.noticeStall()),
-    )
+    const limit = timer(CATCH_UP_MS, mesh.environment.scheduler).pipe(tap(() => mesh.noticeStall()))
     const steps = concat(reunion, fetches, offers).pipe(ignoreElements(), endWith(true))
     return race(steps, limit.pipe(tap(() => this.#warnOfLimit())))
   }
@@ -111,7 +92,7 @@ export class WakeUp {
     const silent = this.#awaited.length === 0 ? '' : ` (no answer from ${this.#awaited.join(', ')})`
     environment.warn?.(
       `node ${pid} was frozen or cut off, and has not caught up on its retained topics within ` +
-        `${CATCH_UP_MS_MAX} ms${silent}: it serves again, and may overwrite newer values`,
+        `${CATCH_UP_MS} ms${silent}: it serves again, and may overwrite newer values`,
     )
   }
 

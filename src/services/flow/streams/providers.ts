@@ -83,6 +83,8 @@ export class Providers implements Feature {
   /** The providers whose offers are withdrawn until the node has caught up. */
   readonly #withheld = new Set<Provider>()
   #isBehind = false
+  /** The calls that have arrived since then wait. Infinity without a pause. */
+  #pausedMs = Infinity
   #isClosing = false
   #onDrained: (() => void) | undefined
 
@@ -178,6 +180,21 @@ export class Providers implements Feature {
   setBehind(isBehind: boolean): void {
     this.#isBehind = isBehind
     if (!isBehind) this.#release()
+  }
+
+  /** While subscribed, new calls wait as if the node were behind. It takes one subscriber at a time. */
+  readonly pause = new Observable<never>(() => {
+    this.#pausedMs = this.#mesh.environment.monotonicMs()
+    return () => {
+      this.#pausedMs = Infinity
+      this.#release()
+    }
+  })
+
+  /** Lets the calls of a returning peer start. */
+  welcome(association: Association): void {
+    association.isReturning = false
+    this.#release()
   }
 
   /** Withdraws the offers until `offerAgain`. Open calls go on. */
@@ -403,7 +420,8 @@ export class Providers implements Feature {
         if (this.#directory.isInDoubt(association)) return true
         // A request to the own pid names its channel.
         const isToPid = typeof extra === 'string' && service.id.kind === 'request'
-        return this.#isBehind && service.offer && !isToPid && !this.lasting.has(name)
+        const isBehind = this.#isBehind || association.isReturning || arrivedMs >= this.#pausedMs
+        return isBehind && service.offer && !isToPid && !this.lasting.has(name)
       },
       run: () => {
         // Until then, the caller's timeout limits the wait.

@@ -1,7 +1,7 @@
 /** Counts what the report of a search takes from the trace of a run. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
-import { GRACE_MS } from '../../../services/flow/association/association.ts'
+import { GRACE_MS } from '../../../services/flow/tuning.ts'
 import type { Census } from '../../simulation/census/census.ts'
 import { isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
 import type { Plan } from '../plan.ts'

@@ -198,3 +198,35 @@ it('can be awaited', async () => {
   rx.publishOne(writer, Seats, 'a', 'taken')
   expect([await rx.whenShared(writer, Seats, 'a', { timeoutMs: Infinity }), seats.values.get('a')]).toEqual([true, 'taken'])
 })
+
+it('waits for a follower whose connection was only reset', () =>
+  cluster((on, world) => {
+    const { follow, write, wait } = tools(on, world)
+    follow(2)
+    write('a', 1)
+    wait('a')
+    world.inject('delay 10ms; reset 1-2')
+    world.run(15)
+    write('a', 2)
+    expect(wait('a')).toEqual([true, 2])
+  }))
+
+it.each([
+  [undefined, 300],
+  [100, 100],
+])('with the timeout %s, the survivor of two gets true after %i ms, and later at once', (timeoutMs, waitMs) =>
+  cluster((on, world) => {
+    const { follow, write, wait } = tools(on, world)
+    follow(2)
+    write('a', 1)
+    wait('a')
+    world.crash(2)
+    write('a', 2)
+    for (const expectedMs of [waitMs, 0]) {
+      const startMs = world.nowMs
+      expect(wait('a', timeoutMs)?.[0]).toBe(true)
+      expect(Math.abs(world.nowMs - startMs - expectedMs)).toBeLessThan(20)
+      world.run(300)
+    }
+  }),
+)

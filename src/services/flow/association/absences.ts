@@ -1,0 +1,67 @@
+/** What a node remembers of the processes that it has lost, and what it tells them when they return. */
+import { remember } from '../../../common/base/remember.ts'
+import type { Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { CATCH_UP_MS, LATE_MS } from '../tuning.ts'
+import type { Association, Greeting, Loss } from './association.ts'
+import type { StallClock } from './stall-clock.ts'
+
+/** A process that has crashed never returns. This many cover the largest tested cluster. */
+const ABSENT_MAX = 1_024
+
+/**
+ * Lasts from a loss until the records of that process are in again. Further associations may open and
+ * end in between.
+ */
+export interface Absence {
+  readonly incarnation: Incarnation
+  /** If this node had stalled just before the loss: the `StallClock.runningMs` at which it woke. */
+  readonly wokenMs: number | undefined
+  /** Whether this node has been without any peer since, and has not caught up. */
+  wasAlone: boolean
+  /** The services that the process had offered. Only a node with retained topics notes them. */
+  offers: readonly string[] | undefined
+}
+
+/** The lost processes that may still be running. */
+export class Absences {
+  readonly all = new Map<Pid, Absence>()
+  readonly #pid: Pid
+  readonly #clock: StallClock
+  readonly #associations: ReadonlySet<Association>
+
+  constructor(pid: Pid, clock: StallClock, associations: ReadonlySet<Association>) {
+    this.#pid = pid
+    this.#clock = clock
+    this.#associations = associations
+  }
+
+  of({ pid, incarnation }: Association): Absence | undefined {
+    const absence = this.all.get(pid)
+    return absence?.incarnation === incarnation ? absence : undefined
+  }
+
+  lost(association: Association, { reason }: Loss): void {
+    const { pid, incarnation } = association
+    if (reason === 'closed' || reason === 'peer-restarted') this.all.delete(pid)
+    else if (this.of(association) === undefined) {
+      const wokenMs = this.#clock.awakeMs < LATE_MS ? this.#clock.wokenMs : undefined
+      const absence = { incarnation, wokenMs, wasAlone: false, offers: undefined }
+      remember(this.all, pid, absence, ABSENT_MAX)
+    }
+    for (const other of this.#associations) if (other.pid !== this.#pid) return
+    for (const absence of this.all.values()) absence.wasAlone = true
+  }
+
+  /** Returns undefined unless this node had lost that process. */
+  greetingFor(association: Association): Greeting | undefined {
+    const absence = this.of(association)
+    if (absence === undefined) return undefined
+    // A node that has run for longer may have served the peer's keys meanwhile.
+    if (this.#clock.runningMs - (absence.wokenMs ?? -Infinity) < CATCH_UP_MS) return true
+    return [...this.#associations]
+      .filter(({ pid, carrier }) => pid !== this.#pid && pid !== association.pid && !carrier.isAway)
+      .map(({ pid }) => pid)
+      .join(' ')
+  }
+}

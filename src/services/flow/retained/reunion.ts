@@ -1,0 +1,150 @@
+/**
+ * While two nodes are apart, each side gives the other's keys to interim owners, which write them in
+ * retained maps. If a key returned at once, its owner would go on from its old value, and undo those
+ * writes. No node can tell which side was cut off, so both follow one rule:
+ *
+ * **A node shows its offers to a peer that it had lost only once it has fetched from that peer's side.**
+ *
+ *     absent ── association ──▶ greeting ── "I was frozen" ─────────────────────────────┐
+ *                                  │ "I reach these nodes"                              ▼
+ *                                  ▼                                                  served
+ *                               fetching ── it and they have answered ──▶ offering ─────┘
+ *                                                                       until all confirm
+ *
+ * The peer sees the offers from `offering` on, and its calls start at `served`. A further loss leads back
+ * to `absent`. A peer that was frozen has written nothing, and catches up by itself: see `WakeUp`.
+ *
+ * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and on a
+ * slow link they would time out although the interim owner could answer them. And the first peer to
+ * return may be a gateway without the map, whose calls would start before the values have come.
+ */
+import { EMPTY, type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
+import { from, ignoreElements, merge, mergeMap, startWith, take, takeUntil, tap } from 'rxjs'
+import type { Absence } from '../association/absences.ts'
+import type { Association } from '../association/association.ts'
+import { CATCH_UP_MS, HIDE_MS, PAUSE_MS, STRAGGLER_MS } from '../tuning.ts'
+import type { Shared } from './shared.ts'
+import type { Topic } from './wake-up.ts'
+
+/** Takes back the peers that a node had lost. */
+export class Reunion {
+  readonly #shared: Shared
+  readonly #topics: ReadonlyMap<string, Topic>
+  /** Emits when a condition of `#when` may have come true. */
+  readonly #changes = new Subject<void>()
+  readonly #fetchesBegun = new Subject<void>()
+  /** The peers from `greeting` until their own answer is in. */
+  readonly #unfetched = new Map<Association, Absence>()
+  /** Those of them that are being asked. */
+  readonly #fetching = new Set<Association>()
+
+  constructor(shared: Shared, topics: ReadonlyMap<string, Topic>) {
+    const { directory, providers, mesh } = shared.flow
+    this.#shared = shared
+    this.#topics = topics
+    // Callers on this side still see the offers. One pause at a time, so that pauses do not add up.
+    const pause = providers.pause.pipe(
+      takeUntil(this.#when(() => this.#fetching.size === 0)),
+      takeUntil(mesh.clock.after(PAUSE_MS)),
+    )
+    shared.life.add(this.#fetchesBegun.pipe(exhaustMap(() => pause)).subscribe())
+    shared.life.add(directory.answers.subscribe(this.#changes))
+  }
+
+  lost(association: Association): void {
+    const { mesh, directory } = this.#shared.flow
+    const absence = mesh.absences.of(association)
+    if (absence !== undefined) {
+      absence.offers ??=
+        this.#unfetched.get(association)?.offers ??
+        directory.recordsOf(association, 'offer').map(({ name }) => name)
+    }
+    if (this.#changes.observed) this.#shared.later(() => this.#changes.next())
+  }
+
+  opened(association: Association): void {
+    const { mesh, directory, providers } = this.#shared.flow
+    const absence = mesh.absences.of(association)
+    if (absence === undefined || this.#topics.size === 0) return
+    association.isReturning = true
+    this.#unfetched.set(association, absence)
+    const steps = concat(
+      this.#when(() => directory.isCurrent(association)),
+      defer(() => this.#catchUp(association, absence)),
+    ).pipe(
+      takeUntil(this.#when(() => association.isEnded)),
+      finalize(() => {
+        directory.showOffers(association)
+        providers.welcome(association)
+        this.#endFetch(association)
+      }),
+    )
+    this.#shared.life.add(steps.subscribe())
+  }
+
+  #catchUp(association: Association, { wasAlone }: Absence): Observable<unknown> {
+    const { mesh, directory } = this.#shared.flow
+    const { greeting = '' } = association
+    if (greeting === true) return EMPTY
+    for (const other of [...mesh.absences.all.values(), ...this.#unfetched.values()])
+      other.wasAlone = false
+    if (wasAlone) this.#shared.wakeUp.beginAlone()
+    // Only the named nodes: waiting for a dead one would prolong the time with two owners.
+    const company = mesh.isOnDemand || greeting === '' ? [] : greeting.split(' ').map(Number)
+    const isBack = (pid: number): boolean =>
+      !mesh.absences.all.has(pid) &&
+      !this.#unfetched.has(mesh.peers.get(pid)?.association as Association)
+    const stragglers = this.#when(() => company.every(isBack)).pipe(
+      takeUntil(mesh.clock.after(STRAGGLER_MS)),
+    )
+    // Once the peers have confirmed the offers, they have stopped writing this node's keys.
+    const offering = defer(() => {
+      directory.showOffers(association)
+      return directory.confirmed()
+    })
+    return concat(
+      merge(this.#fetch(association), stragglers),
+      this.#when(() => this.#fetching.size === 0),
+      offering,
+    ).pipe(takeUntil(this.#limits(association)))
+  }
+
+  #fetch(association: Association): Observable<never> {
+    const { isOnDemand } = this.#shared.flow.mesh
+    this.#fetching.add(association)
+    this.#fetchesBegun.next()
+    // On a bus, the other keepers of that side may have no association that could return.
+    return from([...this.#topics.values()]).pipe(
+      mergeMap((topic) => topic.fetchAll((pid) => isOnDemand || pid === association.pid)),
+      finalize(() => this.#endFetch(association)),
+    )
+  }
+
+  #endFetch(association: Association): void {
+    this.#fetching.delete(association)
+    if (this.#unfetched.delete(association)) this.#changes.next()
+  }
+
+  /** First shows the services that the other side lacks, and emits when the others are due too. */
+  #limits(association: Association): Observable<unknown> {
+    const { mesh, directory, providers } = this.#shared.flow
+    const showUnrivalled = (): void => {
+      const rivalled = new Set([...this.#unfetched.values()].flatMap(({ offers = [] }) => offers))
+      directory.showOffers(association, rivalled)
+      providers.welcome(association)
+    }
+    const warn = (): void =>
+      mesh.environment.warn?.(
+        `node ${mesh.pid} has not caught up on its retained topics within ${HIDE_MS} ms of the ` +
+          `return of node ${association.pid}: it serves that node again, and may overwrite newer values`,
+      )
+    return merge(
+      mesh.clock.after(CATCH_UP_MS).pipe(tap(showUnrivalled), ignoreElements()),
+      mesh.clock.after(HIDE_MS).pipe(tap(warn)),
+    )
+  }
+
+  #when(holds: () => boolean): Observable<unknown> {
+    return this.#changes.pipe(startWith(undefined), filter(holds), take(1))
+  }
+}

@@ -1,0 +1,48 @@
+/** Counters with one owner per key, which one side writes while a group of nodes is cut off. */
+import * as rx from 'rx-cluster'
+import { firstValueFrom, of } from 'rxjs'
+import { PIDS } from './plan.js'
+
+const Counts = rx.defineTopic({ name: 'counts', value: Number.isInteger, retain: 1 })
+const Add = rx.defineRequest({ name: 'add', request: () => true, reply: Number.isInteger })
+
+export function serveCounters(self) {
+  const { node } = self
+  const counts = self.rx.retainedMap(node, Counts)
+  counts.subscribe()
+  function add({ msg: key }) {
+    const count = (counts.values.get(key) ?? 0) + 1
+    rx.publishOne(node, Counts, key, count)
+    return of(count)
+  }
+  rx.handle(node, Add, add, { offer: true }).subscribe()
+}
+
+/** Cuts `group` off. The writer counts from then on, until well after the reunion. */
+export async function causeOutage(history, current, { group, ms }) {
+  const { world, troubles, counts } = history
+  const others = PIDS.filter((pid) => !group.includes(pid))
+  const { node } = current(others[0])
+  const [startMs, endMs] = [world.nowMs, world.nowMs + ms]
+  async function countUp(key) {
+    while (world.nowMs < endMs + 6_000) {
+      const [reply] = await Promise.allSettled([firstValueFrom(rx.request(node, rx.oneOf({ key }), Add, key))])
+      if (reply.value) counts.push({ key, count: reply.value.msg, atMs: world.nowMs })
+      await new Promise((resolve) => setTimeout(resolve, world.nowMs < endMs ? 500 : 30))
+    }
+  }
+  for (const pid of group) troubles.push({ kind: 'partition', pid, startMs, endMs })
+  world.partition(group, others)
+  for (const key of 'abcd') world.as(node.pid, () => void countUp(key))
+  await world.sleep(ms)
+  world.heal()
+  await world.sleep(7_000)
+}
+
+export function* judgeCounts({ counts }) {
+  const latest = new Map()
+  for (const { key, count, atMs } of counts) {
+    if (count <= latest.get(key)) yield ['reunion', 'a confirmed update is undone', atMs]
+    latest.set(key, count)
+  }
+}

@@ -1,0 +1,42 @@
+/** A matrix of outages. More seeds: `SEEDS=20`. */
+import { expect, it } from 'vitest'
+import { upTo } from '../cluster.ts'
+import { type Outage, runOutage } from './outage.ts'
+
+const SEEDS = Number(process.env['SEEDS'] ?? 1)
+const PAIR = { nodes: 4, out: [3, 4] }
+const ROWS: Record<string, Outage> = {
+  '1 of 2 cut off': { nodes: 2, out: [2] },
+  '1 of 3 cut off for 30 s': { nodes: 3, out: [3], ms: 30_000 },
+  '2 of 3 cut off': { nodes: 3, out: [2, 3] },
+  '2 of 4 cut off for 8 s': { ...PAIR, ms: 8_000 },
+  '4 of 6 cut off for 30 s': { nodes: 6, out: [3, 4, 5, 6], ms: 30_000 },
+  '2 of 4 that joinCluster has forgotten': { ...PAIR, ms: 45_000, network: 'joined' },
+  'a gateway that is back first': { nodes: 5, out: [4, 5], hasGateway: true },
+  'two crashes before': { ...PAIR, nodes: 6, crashBefore: [5, 6] },
+  'a crash meanwhile': { ...PAIR, nodes: 5, crashDuring: [5] },
+  '1 Mbit/s': { ...PAIR, bytesPerSecond: 125_000 },
+  'a fetch of 8 s': { ...PAIR, bytesPerSecond: 125_000, bytes: 1_000_000 },
+  '1 of 2 frozen': { nodes: 2, out: [2], isFrozen: true },
+  '2 of 4 frozen for 8 s': { ...PAIR, isFrozen: true, ms: 8_000 },
+  '3 of 5 frozen for 30 s': { nodes: 5, out: [3, 4, 5], isFrozen: true, ms: 30_000 },
+  '1 of 3 frozen and forgotten': { nodes: 3, out: [3], isFrozen: true, ms: 45_000, network: 'joined' },
+  '1 of 3 cut off on a bus': { nodes: 3, out: [3], network: 'bus' },
+  '2 of 4 cut off on a bus': { ...PAIR, network: 'bus' },
+  '2 of 4 cut off on a bus for 40 s': { ...PAIR, network: 'bus', ms: 40_000 },
+  '2 of 4 frozen on a bus': { ...PAIR, network: 'bus', isFrozen: true },
+  '17 of 50 cut off, with 20 topics': { nodes: 50, out: upTo(17).map((at) => 34 + at), topics: 20, bytes: 20_000 },
+}
+
+it.each(Object.entries(ROWS))(
+  'no update is undone, and healthy nodes serve: %s',
+  async (_, outage) => {
+    for (const seed of upTo(SEEDS)) {
+      const result = await runOutage(outage, seed + 1)
+      expect(result, `seed ${seed + 1}`).toMatchObject({ undone: 0, failed: 0, unoffered: 0 })
+      expect(result.confirmed).toBeGreaterThan(300)
+      expect(result.delayMs).toBeLessThanOrEqual(500)
+    }
+  },
+  SEEDS * 600_000,
+)

@@ -1,0 +1,89 @@
+/** The rule for a node that returns. The whole matrix is in the slow suite. */
+import * as t from 'io-ts'
+import { map, of } from 'rxjs'
+import { expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import type { World } from '../../../../src/testing.ts'
+import { collectWarnings } from '../../../habits/kit.ts'
+import { Numbers, type On, Work, cluster, upTo } from '../cluster.ts'
+import { runOutage } from './outage.ts'
+
+const Notes = rx.defineTopic({ name: 'notes', value: t.string, retain: 1 })
+const work = (node: rx.ClusterNode) => rx.handle(node, Work, () => of(1), { offer: true })
+
+/** Nodes 3 and 4 miss about as many seconds of their links. All have `Work`, and only 3 has `Numbers`. */
+function beginSlowReunion(on: On, world: World, seconds: number) {
+  for (const pid of world.pids) on(pid, (node) => rx.retainedMap(node, Notes))
+  for (const pid of world.pids) on(pid, work)
+  on(3, (node) => rx.serve(node, Numbers, () => of(1)), 1_000)
+  world.partition([1, 2], [3, 4])
+  world.run(15_000)
+  world.as(1, (node) => upTo(5 * seconds).forEach((at) => rx.publishOne(node, Notes, `${at}`, 'x'.repeat(20_000))))
+  world.run(1_000)
+  world.heal()
+  for (const link of ['1>3', '1>4', '2>3', '2>4']) world.inject(`bandwidth 100000 ${link}`)
+}
+
+it('two nodes that were cut off together undo no update', async () => {
+  const result = await runOutage({ nodes: 4, out: [3, 4] })
+  expect(result).toMatchObject({ undone: 0, failed: 0, unoffered: 0 })
+  expect(result.delayMs).toBeLessThanOrEqual(500)
+})
+
+it('a server does not wait for its only peer, which is busy again and again', async () => {
+  const result = await runOutage({ nodes: 2, out: [2], isFrozen: true, breaksMs: [20, 40, 30] })
+  expect(result).toMatchObject({ undone: 0, failed: 0, unoffered: 0, delayMs: 0 })
+})
+
+it("a peer's stall withdraws no offer", () =>
+  cluster(
+    (on, world) => {
+      for (const pid of world.pids) on(pid, (node) => rx.retainedMap(node, Notes))
+      on(1, work, 1_000)
+      const offers = on(1, (node) => rx.providers(node, Work))
+      world.pause(2)
+      world.run(15_000)
+      world.resume(2)
+      world.run(10_000)
+      expect(offers.values).toEqual([[1]])
+    },
+    { peers: 2 },
+  ))
+
+it('a long fetch hides a service for 5 s, and one that the other side has too for 30 s', () => {
+  const warnings = collectWarnings()
+  cluster(
+    (on, world) => {
+      beginSlowReunion(on, world, 45)
+      const shared = on(1, (node) => rx.providers(node, Work)).values
+      const sole = on(1, (node) => rx.providers(node, Numbers)).values
+      const after = (ms: number) => (world.run(ms), `${shared.at(-1)} and ${sole.at(-1)}`)
+      expect([4_500, 5_000, 20_000, 5_000].map(after)).toEqual(['1,2 and ', '1,2 and 3', '1,2 and 3', '1,2,3,4 and 3'])
+    },
+    { peers: 4 },
+  )
+  expect(warnings).toContainEqual(expect.stringMatching(/node 3 has not caught up .* 30000 ms/))
+})
+
+it('a long fetch delays no call of the own side by more than half a second', () =>
+  cluster(
+    (on, world) => {
+      beginSlowReunion(on, world, 8)
+      const ask = (node: rx.ClusterNode) => rx.observe(node, rx.oneOf(), Numbers, 0)
+      const calls = upTo(120).map(() => ({ startMs: world.nowMs, seen: on(4, (node) => ask(node).pipe(map(() => world.nowMs))) }))
+      const delaysMs = calls.map(({ startMs, seen }) => seen.values[0]! - startMs)
+      expect(Math.max(...delaysMs)).toBeGreaterThan(300)
+      expect(Math.max(...delaysMs)).toBeLessThan(500)
+    },
+    { peers: 4 },
+  ))
+
+it('a new incarnation sees the offers with the first records', () =>
+  cluster((on, world) => {
+    for (const pid of world.pids) on(pid, (node) => rx.retainedMap(node, Notes))
+    on(1, work, 1_000)
+    world.crash(2)
+    world.run(15_000)
+    world.restart(2)
+    expect(on(2, (node) => rx.providers(node, Work), 3_000).values).toEqual([[1]])
+  }))
