@@ -1,5 +1,6 @@
 /** Limits the events in flight, so that the end of a long burst does not time out while it waits. */
-import type { Observable, Observer } from 'rxjs'
+import type { Observable, Observer, Unsubscribable } from 'rxjs'
+import { ChurnSet } from '../common/base/churn-map.ts'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { RingQueue } from '../common/base/ring-queue.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
@@ -8,58 +9,78 @@ import { type Context, contextForOneRun } from '../common/runtime/subscriber-con
 import { defaultScheduler } from '../common/runtime/system.ts'
 
 /** Half of the streams to one peer, which leaves room for calls. */
-const IN_FLIGHT_MAX = 2_048
+export const IN_FLIGHT_MAX = 2_048
 const PAUSE_MS = 100
 
 /** An event on its way. Each operator around its call would cost a further subscription. */
-interface Sending {
+export interface Sending {
   readonly call: Observable<unknown>
   readonly meter: CallMeter
   readonly sender: Pick<Observer<never>, 'complete' | 'error'>
+  /** Its call, or the pause before the next one. */
+  attempt?: Unsubscribable
 }
 
 /** Sends the events of one client to one service, in order. */
 export class EventWindow {
   readonly #waiting = new RingQueue<readonly [Sending, Context]>()
-  #inFlight = 0
+  readonly #inFlight = new ChurnSet<Sending>()
   #isSending = false
 
   get isIdle(): boolean {
-    return this.#inFlight === 0
+    return this.#inFlight.size === 0
   }
 
-  /** Subscribes to `call` in its turn, and ends as it does. An event cannot be withdrawn. */
+  /** Subscribes to `call` in its turn, and ends as it does. */
   send(call: Observable<unknown>, meter: CallMeter): Promise<void> {
-    return promiseOf({ subscribe: (sender) => this.#add({ call, meter, sender }) })
+    return promiseOf({ subscribe: (sender) => this.add({ call, meter, sender }) })
   }
 
-  #add(event: Sending): void {
-    if (this.#waiting.length === 0 && this.#inFlight < IN_FLIGHT_MAX) return this.#start(event)
+  /** Cancels the events that `takes` returns true for, without telling their senders. */
+  withdraw(takes: (event: Sending) => boolean): void {
+    for (const event of this.#inFlight) {
+      if (!takes(event)) continue
+      this.#inFlight.delete(event)
+      event.attempt?.unsubscribe()
+    }
+    for (const waiting of this.#waiting.drain()) {
+      if (takes(waiting[0])) waiting[0].meter.wait(-1)
+      else this.#waiting.push(waiting)
+    }
+    this.#sendWaiting()
+  }
+
+  add(event: Sending): void {
+    if (this.#waiting.length === 0 && this.#inFlight.size < IN_FLIGHT_MAX) return this.#start(event)
     event.meter.wait(1)
     // Its turn comes in the context of another event, with that one's trace.
     this.#waiting.push([event, contextForOneRun()])
   }
 
   #start(event: Sending): void {
-    this.#inFlight++
+    this.#inFlight.add(event)
     this.#attempt(event)
   }
 
   #attempt(event: Sending): void {
-    event.call.subscribe({
+    const attempt = event.call.subscribe({
       complete: () => {
+        this.#inFlight.delete(event)
         event.sender.complete()
-        this.#onEnded()
+        this.#sendWaiting()
       },
       error: (error: unknown) => this.#onFailed(event, error),
     })
+    if (!attempt.closed) event.attempt = attempt
   }
 
   #onFailed(event: Sending, error: unknown): void {
     // The instances are there, but full: the event has not arrived, and keeps waiting.
     if (isClusterError(error, 'OVERLOADED')) {
-      return void defaultScheduler.schedule(() => this.#attempt(event), PAUSE_MS)
+      event.attempt = defaultScheduler.schedule(() => this.#attempt(event), PAUSE_MS)
+      return
     }
+    this.#inFlight.delete(event)
     event.sender.error(error)
     // No instance takes events: without this, the backlog would grow for as long as that lasts.
     if (isClusterError(error, 'NOT_SERVED')) {
@@ -68,15 +89,14 @@ export class EventWindow {
         sender.error(error)
       }
     }
-    this.#onEnded()
+    this.#sendWaiting()
   }
 
-  #onEnded(): void {
-    this.#inFlight--
+  #sendWaiting(): void {
     // An event that fails at once calls this again.
     if (this.#isSending) return
     this.#isSending = true
-    while (this.#inFlight < IN_FLIGHT_MAX) {
+    while (this.#inFlight.size < IN_FLIGHT_MAX) {
       const next = this.#waiting.shift()
       if (next === undefined) break
       const [event, context] = next

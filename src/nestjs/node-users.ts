@@ -4,6 +4,8 @@ import { ChurnSet } from '../common/base/churn-map.ts'
 import { promiseOf } from '../common/base/promise-of.ts'
 
 interface NodeUsers {
+  /** Counts the senders of held events, which gives each a name. */
+  senders: number
   readonly servers: Set<{ close(): Promise<void> }>
   /** Emitted events that are on their way. Each subscription ends with its event. */
   readonly events: ChurnSet<Subscription>
@@ -13,7 +15,7 @@ const users = new WeakMap<object, NodeUsers>()
 
 /** Servers and clients are created outside the injector, so they register here. */
 export function usersOf(node: object): NodeUsers {
-  const found = users.get(node) ?? { servers: new Set(), events: new ChurnSet() }
+  const found = users.get(node) ?? { senders: 0, servers: new Set(), events: new ChurnSet() }
   users.set(node, found)
   return found
 }

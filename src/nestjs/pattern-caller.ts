@@ -5,9 +5,12 @@ import { Subscription, first, mergeMap, take, throwError, timeout } from 'rxjs'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
 import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 import { type CallMeter, OTHER } from '../services/flow/call-meters.ts'
+import { findFlow } from '../services/flow/flow.ts'
+import type { Holder } from './held-events.ts'
 import { PatternMeters } from './pattern-meters.ts'
 import { RouteWatch } from './route-watch.ts'
 import { PATTERN_BYTES_MAX, type Route, type Routes, canAnnounce } from './routes.ts'
@@ -27,6 +30,8 @@ export class PatternCaller {
   readonly #options: CallerOptions
   readonly #normalize: (pattern: ReadPacket['pattern']) => string
   readonly #watch: RouteWatch
+  /** Present if events wait for an instance that stalls. */
+  readonly #holder: Holder | undefined
   readonly #callers = new Map<string, ServiceCaller>()
   /** The requests that wait for a service with their pattern. */
   readonly #waiting = new Set<Reply>()
@@ -39,11 +44,27 @@ export class PatternCaller {
   readonly #contested = new Set<string>()
 
   /** @param normalize turns a pattern into the text under which Nest registers its handler */
-  constructor(options: CallerOptions, normalize: (pattern: ReadPacket['pattern']) => string) {
+  constructor(
+    options: CallerOptions,
+    normalize: (pattern: ReadPacket['pattern']) => string,
+    track: Holder['track'],
+  ) {
     this.#options = options
     this.#normalize = normalize
-    this.#watch = new RouteWatch(options.node)
     this.#meters = new PatternMeters(options.node, 'caller', NO_SERVICE)
+    const flow = servicesOf(options.node)?.limits.maxStallMs ? findFlow(options.node) : undefined
+    if (flow?.debts === undefined || options.timeoutMs !== undefined) {
+      this.#watch = new RouteWatch(options.node)
+      return
+    }
+    this.#watch = new RouteWatch(options.node, {
+      flow,
+      onChanged: () => this.#callers.forEach(({ held }) => held?.changed()),
+      onEnded: (error) => this.#callers.forEach(({ held }) => held?.close(error)),
+    })
+    this.#holder = { watch: this.#watch, track }
+    // The first event may come when its service is silent already.
+    this.#watch.follow()
   }
 
   /** Sends a request to one service, and waits for one if necessary. @returns cancels it */
@@ -75,7 +96,7 @@ export class PatternCaller {
   emit(packet: ReadPacket): Promise<void> {
     const subject = this.#normalize(packet.pattern)
     const body = bodyOf(subject, packet, true)
-    const routes = this.#watch.current
+    const routes = this.#watch.forEvents
     if (routes !== undefined) return this.#emitTo(routes.find(subject), subject, body)
     const emit = (all: Routes): Promise<void> => this.#emitTo(all.find(subject), subject, body)
     return promiseOf(this.#watch.changes.pipe(take(1), inSubscriberContext, mergeMap(emit)))
@@ -141,9 +162,19 @@ export class PatternCaller {
     meter.cancel(meter.start())
     if (this.#dropped.has(subject) || this.#dropped.size >= UNSERVED_MAX) return
     this.#dropped.add(subject)
-    this.#logger.warn(
-      `no running service handles the pattern "${subject}", so its events are dropped` +
-        adviceFor(subject),
+    this.#logger.warn(this.#describeDrop(subject))
+  }
+
+  #describeDrop(subject: string): string {
+    const mesh = findFlow(this.#options.node)?.mesh
+    const silent = mesh?.absences.silent ?? []
+    if (silent.length === 0 || !canAnnounce(subject))
+      return `no running service handles the pattern "${subject}", so its events are dropped${adviceFor(subject)}`
+    const mayHold = mesh?.isOnDemand === false && this.#options.timeoutMs === undefined
+    return (
+      `the events of the pattern "${subject}" are dropped, and their service may be on a node that ` +
+      `is silent (${silent.join(', ')})` +
+      (mayHold ? ': set maxStallMs above the longest stall on both nodes to keep such events' : '')
     )
   }
 
@@ -172,7 +203,7 @@ export class PatternCaller {
   #callerOf({ service }: Route): ServiceCaller {
     let caller = this.#callers.get(service)
     if (caller === undefined) {
-      caller = new ServiceCaller(this.#options, service)
+      caller = new ServiceCaller(this.#options, service, this.#holder)
       this.#callers.set(service, caller)
     }
     return caller

@@ -1,9 +1,21 @@
 /** Follows the announced patterns, from their first use until it is released. */
-import { Observable, Subscription, type Subscriber } from 'rxjs'
+import { Observable, Subscription, type Subscriber, auditTime } from 'rxjs'
 import { closedForGood } from '../common/model/closed-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
+import type { Flow } from '../services/flow/flow.ts'
+import type { Reach } from '../services/flow/topics/debts.ts'
 import { type PresenceEntry, presenceList } from '../services/flow/track.ts'
 import { PATTERNS, Routes } from './routes.ts'
+
+/** The best first. */
+const REACHES = ['up', 'expected', 'silent'] as const
+
+/** The client of a watch that keeps the routes of stalled instances. */
+export interface Keeping {
+  readonly flow: Flow
+  onChanged(): void
+  onEnded(error: unknown): void
+}
 
 /** The current routes of a node's cluster. */
 export class RouteWatch {
@@ -14,14 +26,42 @@ export class RouteWatch {
   #entries: readonly PresenceEntry<string[]>[] | undefined
   /** The index of `#entries`, which is built only for a call. */
   #routes: Routes | undefined
+  readonly #keeping: Keeping | undefined
+  /** The entries of lost instances that may only have stalled. */
+  #absent: readonly PresenceEntry<string[]>[] = []
+  /** The index of `#entries` and `#absent`. */
+  #eventRoutes: Routes | undefined
 
-  constructor(node: ClusterNode) {
+  constructor(node: ClusterNode, keeping?: Keeping) {
+    this.#keeping = keeping
     this.#node = node
   }
 
   /** Undefined until the first patterns have arrived. It does not begin to follow them. */
   get current(): Routes | undefined {
     return (this.#routes ??= this.#entries && new Routes(this.#entries))
+  }
+
+  /** As `current`, with the instances that may only have stalled. */
+  get forEvents(): Routes | undefined {
+    if (!this.hasAbsent || this.#entries === undefined) return this.current
+    return (this.#eventRoutes ??= new Routes([...this.#absent, ...this.#entries]))
+  }
+
+  get hasAbsent(): boolean {
+    return this.#absent.length > 0
+  }
+
+  /** Returns whether only lost instances can have a pattern. */
+  isAbsent(service: string, pattern: string): boolean {
+    return this.hasAbsent && this.current?.ownersOf(service, pattern) === undefined
+  }
+
+  /** Returns the best reach among the instances that have a pattern. */
+  reachOf(service: string, pattern: string): Reach {
+    const owners = [...(this.forEvents?.ownersOf(service, pattern)?.values() ?? [])]
+    const reaches = new Set(owners.map((owner) => this.#keeping?.flow.debts?.reachOf(owner)))
+    return REACHES.find((reach) => reaches.has(reach)) ?? 'gone'
   }
 
   /** Emits the routes after each change, in the order of subscription. It errors if the node closes. */
@@ -35,13 +75,18 @@ export class RouteWatch {
     if (!this.#following.closed) return
     this.#following = presenceList(this.#node, PATTERNS).subscribe({
       next: (entries) => {
+        const former = this.#entries
         this.#entries = entries
         this.#routes = undefined
+        this.#keepAbsent(former)
         for (const subscriber of [...this.#waiting]) subscriber.next(this.current as Routes)
       },
       error: (error: unknown) => this.#fail(error),
       complete: () => this.#fail(closedForGood(`node ${this.#node.pid} was closed`)),
     })
+    const flow = this.#keeping?.flow
+    const changes = flow?.debts?.changes.pipe(auditTime(0, flow.mesh.environment.scheduler))
+    this.#following.add(changes?.subscribe(() => this.#keepAbsent()))
   }
 
   /** Stops following, unless a call still waits. A later use begins again. */
@@ -51,7 +96,27 @@ export class RouteWatch {
     this.#entries = this.#routes = undefined
   }
 
+  #keepAbsent(former: readonly PresenceEntry<string[]>[] = []): void {
+    if (this.#keeping === undefined) return
+    const { debts, mesh, directory } = this.#keeping.flow
+    const present = new Set(this.#entries?.map(({ ref }) => ref))
+    const mayReturn = (entry: PresenceEntry<string[]>): boolean => {
+      if (present.has(entry.ref) || !debts?.covers(entry)) return false
+      const reach = debts.reachOf(entry)
+      const association = mesh.peers.get(entry.pid)?.association
+      if (reach !== 'up' || association === undefined) return reach !== 'gone'
+      // The presence emits later than the records of an instance return.
+      return directory
+        .recordsOf(association, 'presence')
+        .some(({ name, key }) => name === PATTERNS.name && key === entry.key)
+    }
+    this.#absent = [...this.#absent, ...former].filter(mayReturn)
+    this.#eventRoutes = undefined
+    this.#keeping.onChanged()
+  }
+
   #fail(error: unknown): void {
+    this.#keeping?.onEnded(error)
     this.#following.unsubscribe()
     this.#entries = this.#routes = undefined
     for (const subscriber of [...this.#waiting]) subscriber.error(error)

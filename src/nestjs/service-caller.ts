@@ -16,8 +16,11 @@ import { oneOf, synced } from '../services/flow/one-of.ts'
 import { publish } from '../services/flow/publish.ts'
 import type { CallPolicy, History } from '../services/flow/streams/call-setup.ts'
 import { withoutStack } from '../services/flow/streams/calls.ts'
+import { GRACE_MS } from '../services/flow/tuning.ts'
 import { EventWindow } from './event-window.ts'
+import { type Attempts, HeldEvents, type Holder } from './held-events.ts'
 import { LateRequests } from './late-requests.ts'
+import { usersOf } from './node-users.ts'
 import { PatternMeters } from './pattern-meters.ts'
 import { callerError, endsWithError, replyReader } from './replies.ts'
 import { type Packet, type Service, type Timing, callSetup, defineService } from './service.ts'
@@ -40,10 +43,14 @@ export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
   readonly subject: string | undefined
   /** The JSON of its `Packet`. */
   readonly text: string
+  /** Set for an event that may be held. */
+  readonly attempts?: Attempts
 }
 
 /** Balances requests and events over the instances of a service. */
 export class ServiceCaller {
+  /** Present for a client by pattern with `maxStallMs`. */
+  readonly held: HeldEvents | undefined
   readonly #options: CallerOptions
   readonly #name: string
   readonly #service: Service
@@ -56,13 +63,16 @@ export class ServiceCaller {
   #usedFlow: Flow | undefined
   #synced: Promise<void> | undefined
 
-  constructor(options: CallerOptions, service: string) {
+  constructor(options: CallerOptions, service: string, holder?: Holder) {
     const { node, timeoutMs = TIMEOUT_MS, graceMs = 0 } = options
     this.#options = options
     this.#name = service
     this.#service = defineService(service)
     this.#meters = new PatternMeters(node, 'caller', service)
     this.#timing = { timeoutMs, graceMs }
+    if (holder === undefined) return
+    const from = `${this.#flow.mesh.incarnation}-${++usersOf(node).senders}`
+    this.held = new HeldEvents(this.#flow, service, from, this.#events, holder)
   }
 
   /** Sends a request. @returns cancels it */
@@ -80,9 +90,10 @@ export class ServiceCaller {
     return this.#events.isIdle ? [] : [this.#name]
   }
 
-  /** Fails the running requests. */
+  /** Fails the running requests, and drops the held events. */
   close(err: ClusterError): void {
     for (const callback of this.#calls) callback({ err, isDisposed: true })
+    this.held?.close(err)
   }
 
   /** @param timeoutMs what is left of the timeout, if the request has already waited */
@@ -130,12 +141,20 @@ export class ServiceCaller {
     const startMs = meter.start()
     try {
       if (fanOut || this.#options.fanOut === true) await this.#fanOut(event.text)
-      else await this.#events.send(this.#call(event, this.#timing, meter), meter)
+      else await this.#emitToOne(event, meter)
     } catch (error) {
       meter.fail(startMs, error)
       throw this.#naming(error, event)
     }
     meter.succeed(startMs)
+  }
+
+  #emitToOne(event: Outgoing, meter: CallMeter): Promise<void> {
+    if (!this.held) return this.#events.send(this.#call(event, this.#timing, meter), meter)
+    const { pattern, subject, avoids } = event
+    return this.held.send(event, meter, (text, attempts) =>
+      this.#call({ pattern, subject, text, avoids, attempts }, this.#timing, meter),
+    )
   }
 
   /** The errors of a stream name only the service, which a caller by pattern does not know. */
@@ -156,7 +175,7 @@ export class ServiceCaller {
 
   /** @param onTraced gets what marks the span as failed, because an exception arrives as a value */
   #call(
-    { pattern, text: value, avoids }: Outgoing,
+    { pattern, text: value, avoids, attempts }: Outgoing,
     timing: Timing,
     meter: CallMeter,
     history?: History,
@@ -171,8 +190,16 @@ export class ServiceCaller {
     }
     const call: StartCall<unknown> = (subscriber, headers, fail) => {
       onTraced?.(fail)
+      const only = attempts?.provider
+      if (only && this.#flow.debts?.reachOf(only) !== 'up') {
+        const problem = `peer ${only.pid} was lost, and may have taken the event`
+        return subscriber.error(withoutStack('PEER_DOWN', problem))
+      }
+      const routed = only ? { target: only.pid, value } : request
       const policy: CallPolicy = {
         waitsIfBusy: true,
+        // An instance that wakes without a connection would abort some events, and run later ones.
+        providerGraceMs: attempts && Math.max(GRACE_MS, timing.graceMs),
         // A handler that blocks its event loop cannot accept its call, and may take any time.
         outlastsTimeout: timeoutMs === undefined,
         isSheddable: timeoutMs !== undefined && meter.kind === 'request',
@@ -182,8 +209,9 @@ export class ServiceCaller {
         avoids,
       }
       this.#flow.calls.start(
-        callSetup(this.#service, request, headers, timing, policy, meter, history),
+        callSetup(this.#service, routed, headers, timing, policy, meter, history),
         subscriber,
+        attempts,
       )
     }
     return traceCall(node, request, call, `${this.#name}/${pattern}`) as Observable<string>

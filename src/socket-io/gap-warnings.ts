@@ -12,7 +12,8 @@ export function gapWarnings(
   environment: Pick<Environment, 'monotonicMs' | 'warn'>,
 ): (gap: Missed) => void {
   const lastGapsMs = new Map<Pid, number>()
-  return ({ pid, reason }) => {
+  return ({ pid, reason, count }) => {
+    if (count === 0) return
     const nowMs = environment.monotonicMs()
     for (const [one, lastMs] of lastGapsMs) if (nowMs - lastMs > QUIET_MS) lastGapsMs.delete(one)
     // A node reports each loss of a peer only once, so a loss always begins an outage.

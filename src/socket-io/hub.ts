@@ -10,6 +10,7 @@ import {
   Subject,
   Subscription,
   merge,
+  noop,
   pairwise,
   switchMap,
   catchError,
@@ -109,7 +110,8 @@ export class Hub {
     const gaps = new Subject<Missed>()
     const life = gaps.subscribe((gap) => this.#onGap(gap))
     const messages = merge(
-      listen(node, this.#topic, `${node.pid}`),
+      // The second listener gets the gaps of the whole topic.
+      listen(node, this.#topic, `${node.pid}`, { missed: noop }),
       listen(node, this.#topic, ALL, { ready: greet, missed: gaps }),
       // Other nodes report the loss of this one only while it counts as a publisher.
       NEVER.pipe(publish(node, this.#topic, ALL)),
@@ -164,6 +166,8 @@ export class Hub {
   }
 
   #onGap(gap: Missed): void {
+    // The end of a replay: no adapter's message is missing.
+    if (gap.count === 0) return emitTo(this.#missed, gap)
     if (gap.reason === 'lost') {
       // Messages that waited here until after the link was down have made the node known again.
       this.#forget((pid) => pid === gap.pid)

@@ -76,6 +76,11 @@ export interface Limits {
    * is less.
    */
   readonly topicBufBytes?: number | undefined
+  /**
+   * How long a process may stall without losing topic messages, Socket.IO broadcasts or NestJS events,
+   * in milliseconds. Both nodes need it. Default: 0, with which nothing is kept for a lost peer.
+   */
+  readonly maxStallMs?: number | undefined
 }
 
 /** Overrides for a node's limits. A limit that is omitted or `undefined` keeps its default. */

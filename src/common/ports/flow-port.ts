@@ -54,11 +54,15 @@ export interface FlowChannel {
   inFlight(pid: Pid): number
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>
-  /** @param envelope called only if something receives dead letters; undefined only counts */
+  /**
+   * @param envelope called only if something receives dead letters; undefined only counts
+   * @param isKept whether the message may still be delivered, and so causes no warning
+   */
   deadLetter(
     fate: Omit<DeadLetter, 'envelope'>,
     envelope: (() => OutgoingEnvelope) | undefined,
     to?: Pid,
+    isKept?: boolean,
   ): void
   badMessage(pid: Pid, detail: string): void
 }

@@ -56,10 +56,10 @@ export function openFlowChannel(
     flush: (pid) => outboxes.get(pid)?.flushNow(),
     inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
     takeHeard: () => receiver.takeHeard(),
-    deadLetter: (fate, envelope, to) => {
+    deadLetter: (fate, envelope, to, isKept = false) => {
       if (to !== undefined && outboxes.get(to)?.peer.occasional) return
       // The topic has warned of a mistake itself, with its name.
-      if (deadLetters.count(fate, MISTAKEN_REASONS.has(fate.reason)) && envelope)
+      if (deadLetters.count(fate, isKept || MISTAKEN_REASONS.has(fate.reason)) && envelope)
         deadLetters.next({ ...fate, envelope: envelope() })
     },
     badMessage: (pid, detail) =>

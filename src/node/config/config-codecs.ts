@@ -75,6 +75,7 @@ export const LIMIT_FIELDS = {
   maxStreams: integerCodec(1, COUNT_MAX),
   maxDirectoryEntries: integerCodec(1, COUNT_MAX),
   topicBufBytes: integerCodec(1, Number.MAX_SAFE_INTEGER),
+  maxStallMs: integerCodec(0, TIMER_MS_MAX),
 }
 
 /** Whether nodes may bind and connect beyond this machine without keys. */

@@ -22,6 +22,7 @@ import { allToAll } from './fabric.ts'
 import { Presences } from './presence/presences.ts'
 import { Calls } from './streams/calls.ts'
 import { Providers } from './streams/providers.ts'
+import { Debts } from './topics/debts.ts'
 import { Listeners } from './topics/listeners.ts'
 import { Publishers } from './topics/publishers.ts'
 import type { Rendezvous } from './topics/rendezvous.ts'
@@ -47,6 +48,8 @@ export class Flow {
   readonly calls: Calls
   readonly presences: Presences
   readonly publishers: Publishers
+  /** Present with `maxStallMs`. */
+  readonly debts: Debts | undefined
   readonly listeners: Listeners
   readonly meters: CallMeters
   /** Present once a topic is retained: what the close waits for after the last message. */
@@ -73,7 +76,8 @@ export class Flow {
       fabric.rendezvous(sender, directory),
     )
     this.#rendezvous = publishers.rendezvous
-    const listeners = new Listeners(mesh, directory, publishers, counters)
+    this.debts = mesh.keepsDebts ? new Debts(mesh, directory, publishers) : undefined
+    const listeners = new Listeners(mesh, directory, publishers, this.debts, counters)
     this.publishers = publishers
     this.listeners = listeners
     this.#topics = {
@@ -84,6 +88,8 @@ export class Flow {
     this.#fanOut = fabric.fanOut ?? this.#topics
     this.presences = directory.indexes.presence = new Presences(mesh, counters)
     mesh.emitters.push(directory, listeners, this.presences)
+    // A debt takes the queue and the records of a lost peer before their owners drop them.
+    if (this.debts) mesh.features.push(this.debts)
     // Listeners need the publishers of a lost peer, which the directory then removes.
     mesh.features.push(publishers, listeners, directory, this.calls, this.providers)
     handlers.observer?.flowOpened?.(this)
@@ -157,12 +163,17 @@ export class Flow {
       })
     })
     const leave = new Observable<never>((subscriber) => {
-      const finish = (): void => mesh.whenFlushed(() => subscriber.complete())
+      const flush = (): void => mesh.whenFlushed(() => subscriber.complete())
+      const finish = (): void =>
+        this.debts
+          ? subscriber.add(this.debts.whenSettled().subscribe({ complete: flush }))
+          : flush()
       subscriber.add(() => {
         this.#rendezvous.close()
         this.handover?.end()
         this.directory.close()
         mesh.close((association) => providers.lastOpened(association))
+        this.debts?.close()
         providers.complete()
       })
       this.#end()

@@ -192,6 +192,7 @@ export function listen<Value extends AnySchema>(
         if (!subscriber.closed) context.runInAsyncScope(() => next(envelope))
       },
       missed: (gap: Missed) => run(() => emitOrFail(subscriber, missed, gap)),
+      ignoresGaps: missed === undefined,
       ready: ready && (() => run(() => emitOrFail(subscriber, ready, undefined))),
     }
     subscriber.add(

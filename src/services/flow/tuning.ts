@@ -37,3 +37,8 @@ export const HIDE_MS = 6 * CATCH_UP_MS
 export const PAUSE_MS = 400
 /** A connection that was only reset is back within its first few back-offs. */
 export const RESET_MS = 300
+
+/** How long a node that has woken expects its peers: they notice it, and then connect again. */
+export const RETURN_MS = 2 * GRACE_MS
+/** How long a node that closes just after a stall waits for the peers of its last messages. */
+export const LAST_RETURN_MS = BACK_OFF_MS

@@ -1,6 +1,7 @@
 /** Compares the history of an application with what every program may rely on. */
 import { judgeCounts } from './outages.js'
 import { SENDS, WRITES } from './plan.js'
+import { judgeFeeds } from './stalls.js'
 
 export const CHECKS = {
   settles: 'every call ends, at the latest with its node',
@@ -26,6 +27,7 @@ export const CHECKS = {
   watches: 'every watch sees the same changes, and each confirmed write among them',
   'maps-agree': 'once publishing stops, connected nodes have equal maps',
   reunion: 'an outage in which only one side writes undoes no confirmed update',
+  stall: 'with maxStallMs, topic messages, broadcasts and events arrive once and in order',
   durable: 'a restart finds every change that was confirmed, or made before close()',
   simulator: 'no rejection is unhandled, and the delivery guarantees hold',
 }
@@ -299,6 +301,14 @@ function* judgeWatches({ calls, processes, watches, entries, restMs }, plan) {
 
 /** Returns each symptom of a history as `[check, text, time]`. */
 export function judge(history, plan) {
-  const judges = [judgeCalls, judgeJobs, judgeCloses, judgeData, judgeWatches, judgeCounts]
+  const judges = [
+    judgeCalls,
+    judgeJobs,
+    judgeCloses,
+    judgeData,
+    judgeWatches,
+    judgeCounts,
+    judgeFeeds,
+  ]
   return judges.flatMap((one) => [...one(history, plan)])
 }

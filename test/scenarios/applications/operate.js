@@ -3,6 +3,7 @@ import { defectsAtRest, runLastRound } from './application.js'
 import { isCalm } from './judges.js'
 import { causeOutage } from './outages.js'
 import { PIDS } from './plan.js'
+import { causeStalls } from './stalls.js'
 
 export async function operate(plan, history) {
   const { world, processes, troubles } = history
@@ -68,6 +69,10 @@ export async function operate(plan, history) {
   for (const outage of plan.outages ?? []) {
     await waitFor('calm', () => isCalm(history, world.nowMs))
     await causeOutage(history, current, outage)
+  }
+  if (plan.stalls) {
+    await waitFor('calm', () => isCalm(history, world.nowMs))
+    await causeStalls(history, current, plan.stalls)
   }
   await world.sleep(1_000)
   history.isQuiet = true

@@ -3,7 +3,7 @@ import * as rx from 'rx-cluster'
 import { firstValueFrom, of } from 'rxjs'
 import { PIDS } from './plan.js'
 
-const Counts = rx.defineTopic({ name: 'counts', value: Number.isInteger, retain: 1 })
+const Counts = rx.defineTopic({ name: 'counts', value: () => true, retain: 1 })
 const Add = rx.defineRequest({ name: 'add', request: () => true, reply: Number.isInteger })
 
 export function serveCounters(self) {
@@ -26,7 +26,9 @@ export async function causeOutage(history, current, { group, ms }) {
   const [startMs, endMs] = [world.nowMs, world.nowMs + ms]
   async function countUp(key) {
     while (world.nowMs < endMs + 6_000) {
-      const [reply] = await Promise.allSettled([firstValueFrom(rx.request(node, rx.oneOf({ key }), Add, key))])
+      const [reply] = await Promise.allSettled([
+        firstValueFrom(rx.request(node, rx.oneOf({ key }), Add, key)),
+      ])
       if (reply.value) counts.push({ key, count: reply.value.msg, atMs: world.nowMs })
       await new Promise((resolve) => setTimeout(resolve, world.nowMs < endMs ? 500 : 30))
     }
@@ -35,8 +37,13 @@ export async function causeOutage(history, current, { group, ms }) {
   world.partition(group, others)
   for (const key of 'abcd') world.as(node.pid, () => void countUp(key))
   await world.sleep(ms)
+  // A fetch that takes longer than a few calls.
+  for (const subject of 'vwxyz')
+    world.as(node.pid, () => rx.publishOne(node, Counts, subject, subject.repeat(50_000)))
   world.heal()
+  for (const pid of group) world.inject(`bandwidth 1000000 ${node.pid}>${pid}`)
   await world.sleep(7_000)
+  world.heal()
 }
 
 export function* judgeCounts({ counts }) {

@@ -73,6 +73,16 @@ export function drawPlan(seed) {
     group: pick([1], [3], [1, 2], [1, 3], [2, 3]),
     ms: between(8_000, 40_000),
   })
+  function drawStalls() {
+    const pid = pick(...PIDS)
+    const drawMs = () => between(4_000, pick(12_000, 12_000, 30_000, 70_000, 240_000))
+    const next = {
+      pid: pick(pid, pid, pick(...PIDS)),
+      afterMs: between(0, pick(15, 15, 150, 2_000)),
+      ms: drawMs(),
+    }
+    return [{ pid, afterMs: between(0, 3_000), ms: drawMs() }, ...(maybe([next], 0.7) ?? [])]
+  }
   return {
     seed,
     delayMs: pick(1, 5, 20),
@@ -88,6 +98,7 @@ export function drawPlan(seed) {
     isJoined: maybe(true, 0.25),
     hasWatches: maybe(true),
     outages: maybe([drawOutage()], 0.3),
+    stalls: maybe(drawStalls(), 0.25),
   }
 }
 

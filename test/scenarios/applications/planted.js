@@ -120,6 +120,8 @@ export const PLANTED = {
   reunion: ({ rx, pid }) => {
     if (pid !== 1) rx.retainedMap = () => Object.assign(of(), { values: new Map() })
   },
+  stall: ({ rx }) =>
+    replace(rx, 'listen', (listen) => (node, topic) => listen(node, topic).pipe(skip(1))),
   durable: (self) => (self.state = { save: (id) => of(id) }),
   simulator: ({ store }) =>
     replace(
@@ -176,6 +178,7 @@ const failingLocks =
 /** The plans for the checks that `EVERYTHING` is too short for. */
 export const PLANS = {
   reunion: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
+  stall: { ...planOf(call('get')), stalls: [{ pid: 2, afterMs: 500, ms: 15_000 }] },
 }
 
 /** Faults that need a plan of their own, each as `[symptom, plan, plant]`. */

@@ -4,15 +4,17 @@ import { startProcess } from './application.js'
 import { judge, nameOf } from './judges.js'
 import { operate } from './operate.js'
 import { smallerThan } from './plan.js'
+import { STALL_LIMITS } from './stalls.js'
 
 /** Simulates a plan. Returns its history, and the time at which each symptom was first seen. */
 export async function runPlan(plan, plant) {
   const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [], counts: [] }
   const protocol = (node) => startProcess(plan, history, node, plant)
   const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs ?? 1 } }
+  const limits = plan.stalls ? STALL_LIMITS : {}
   let found
   try {
-    await simulateAsync({ seed: plan.seed, peers: 3, protocol, conditions }, (world) => {
+    await simulateAsync({ seed: plan.seed, peers: 3, protocol, conditions, limits }, (world) => {
       history.world = world
       // A hint does not say when a node has warned.
       world.census.hint = (_, text) => history.warnings.push({ text, atMs: world.nowMs })

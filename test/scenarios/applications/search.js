@@ -8,8 +8,8 @@ import { printHistory, runPlan, shrink } from './run-plan.js'
 const USAGE = `Usage: npm run -s applications -- [options]
 
 Each seed draws a small, correct application for three nodes with a store, and a few restarts,
-crashes, pauses, partitions and outages of several nodes. The run is simulated, and its history is
-checked for this:
+crashes, pauses, partitions, outages of several nodes and long stalls. The run is simulated, and
+its history is checked for this:
 
 ${Object.entries(CHECKS)
   .map(([name, rule]) => `  ${name.padEnd(15)}${rule}`)

@@ -2,7 +2,7 @@
 import { remember } from '../../../common/base/remember.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { CATCH_UP_MS, LATE_MS } from '../tuning.ts'
+import { ABSENCE_MS, CATCH_UP_MS, LATE_MS } from '../tuning.ts'
 import type { Association, Greeting, Loss } from './association.ts'
 import type { StallClock } from './stall-clock.ts'
 
@@ -17,6 +17,8 @@ export interface Absence {
   readonly incarnation: Incarnation
   /** If this node had stalled just before the loss: the `StallClock.runningMs` at which it woke. */
   readonly wokenMs: number | undefined
+  /** If either node may have stalled: the `StallClock.runningMs` of the loss. */
+  readonly silentMs: number | undefined
   /** Whether this node has been without any peer since, and has not caught up. */
   wasAlone: boolean
   /** The services that the process had offered. Only a node with retained topics notes them. */
@@ -36,6 +38,16 @@ export class Absences {
     this.#associations = associations
   }
 
+  /** The peers that are out of reach without a sign that they have ended. */
+  get silent(): Pid[] {
+    const sinceMs = this.#clock.runningMs - ABSENCE_MS
+    const lost = [...this.all].filter(([, { silentMs = -Infinity }]) => silentMs > sinceMs)
+    const away = [...this.#associations].filter(
+      ({ carrier }) => carrier.isAway && carrier.wasSilent,
+    )
+    return [...new Set([...lost.map(([pid]) => pid), ...away.map(({ pid }) => pid)])]
+  }
+
   of({ pid, incarnation }: Association): Absence | undefined {
     const absence = this.all.get(pid)
     return absence?.incarnation === incarnation ? absence : undefined
@@ -46,7 +58,9 @@ export class Absences {
     if (reason === 'closed' || reason === 'peer-restarted') this.all.delete(pid)
     else if (this.of(association) === undefined) {
       const wokenMs = this.#clock.awakeMs < LATE_MS ? this.#clock.wokenMs : undefined
-      const absence = { incarnation, wokenMs, wasAlone: false, offers: undefined }
+      const isSilent = association.carrier.wasSilent || wokenMs !== undefined
+      const silentMs = isSilent ? this.#clock.runningMs : undefined
+      const absence = { incarnation, wokenMs, silentMs, wasAlone: false, offers: undefined }
       remember(this.all, pid, absence, ABSENT_MAX)
     }
     for (const other of this.#associations) if (other.pid !== this.#pid) return

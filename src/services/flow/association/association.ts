@@ -9,7 +9,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import type { MessageLimits } from '../../../common/ports/flow-port.ts'
 import type { Bytes } from './cells.ts'
-import { type Fields, type Message, PACKET_BYTES, type PacketWriter } from './packet.ts'
+import { FEATURE, type Fields, type Message, PACKET_BYTES, type PacketWriter } from './packet.ts'
 import { SendWindow } from './send-window.ts'
 
 /** How often a call that waits for a busy peer checks that the connection still stands. */
@@ -126,6 +126,8 @@ export interface Carrier {
   readonly isAway: boolean
   /** Whether it is away although its connection stands, as with a blocked event loop. */
   readonly isBusy: boolean
+  /** Whether it has fallen silent on an open connection, and has not been steadily up since. */
+  readonly wasSilent: boolean
   /** @returns the number of envelopes that the packet took */
   send(packet: Uint8Array): number
   /** Writes what was sent now, instead of at the end of the task. */
@@ -143,8 +145,14 @@ export class Association {
   readonly incarnation: Incarnation
   readonly carrier: Carrier
   readonly window: SendWindow
-  /** The bits of `FEATURE` that the peer has announced. */
+  /** The bits of `FEATURE` that both nodes have announced. */
   features = 0
+  /** Names the count of topic cells at both ends. An association that resumes continues the last one. */
+  series = 0
+  /** The cells of topics that have come in this series. */
+  heard = 0
+  /** If it has resumed: the peer has kept the messages for this node's listeners up to this ref. */
+  resumedRef: number | undefined
   /** What the peer has said in its first `mark`. */
   greeting: Greeting | undefined
   /** Whether the peer was lost, and gets no service until this node has caught up: see `Reunion`. */
@@ -186,6 +194,11 @@ export class Association {
   /** Whether nothing is left to write, now or later. */
   get isFlushed(): boolean {
     return this.#isIdle && !this.isHeld
+  }
+
+  /** Whether both nodes have `maxStallMs`. */
+  get canResume(): boolean {
+    return (this.features & FEATURE.resume) !== 0
   }
 
   get isEnded(): boolean {

@@ -13,7 +13,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import type { FlowChannel, FlowLink, MessageLimits } from '../../../common/ports/flow-port.ts'
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
-import { SILENT_MS, TICK_MS } from '../tuning.ts'
+import { SETTLE_MS, SILENT_MS, TICK_MS } from '../tuning.ts'
 import type { Association, Carrier, Loss } from './association.ts'
 import { PACKET_BYTES } from './packet.ts'
 import { PathWatch } from './path-watch.ts'
@@ -67,6 +67,8 @@ export class FlowPeer implements Carrier {
     | undefined
   #failure: Loss | undefined
   #silentSeconds = 0
+  /** For how long it must still be up until its last silence is forgotten. */
+  #unsettledMs = 0
   /** From an idle link until its next attempt has a result. That time is no absence. */
   #isWaking = false
   #graceTimer: Unsubscribable | undefined
@@ -81,6 +83,10 @@ export class FlowPeer implements Carrier {
 
   get isAway(): boolean {
     return this.state !== 'up' || this.#failure !== undefined
+  }
+
+  get wasSilent(): boolean {
+    return this.#unsettledMs > 0
   }
 
   /** Whether an answer can be expected soon. */
@@ -99,6 +105,7 @@ export class FlowPeer implements Carrier {
     const { pid } = this
     const { incarnation = this.#incarnation, accepts } = link
     if (incarnation !== this.#incarnation) {
+      if (this.#incarnation !== undefined) this.#unsettledMs = 0
       this.#incarnation = incarnation
       this.path.reset()
       this.#silentSeconds = 0
@@ -118,6 +125,8 @@ export class FlowPeer implements Carrier {
     ;[this.state, this.reason] = this.#stateOf(link)
     this.path.update(this.#idle?.state ?? this.state, link.state)
     this.isBusy = link.isUnresponsive
+    // A transport may close a silent connection just before the last second is counted.
+    if (this.isBusy || this.#silentSeconds >= SILENT_SECONDS_MAX - 1) this.noteSilence()
     if (this.isAway) this.awaySinceMs ??= this.#host.environment.monotonicMs()
     else this.awaySinceMs = undefined
     this.#isWaking &&= this.state === 'connecting'
@@ -131,6 +140,11 @@ export class FlowPeer implements Carrier {
     } else if (this.#graceTimer === undefined && !this.#isWaking) this.#onAway(0)
   }
 
+  /** A process that has stalled may do so again before its connection stands, which looks like a crash. */
+  noteSilence(): void {
+    this.#unsettledMs = SETTLE_MS
+  }
+
   /** Asks again whether a peer uses flow: its own introduction may still be on the way. */
   probe(): void {
     if (this.state !== 'unopened') return
@@ -141,6 +155,7 @@ export class FlowPeer implements Carrier {
 
   /** Called every second: counting, unlike a clock, does not blame the peer for a local stall. */
   tick(wasHeard: boolean, link: FlowLink | undefined): void {
+    if (link !== undefined && this.wasSilent && !this.isAway) this.#unsettledMs -= TICK_MS
     const wasSilent = this.#silentSeconds >= SILENT_SECONDS_MAX
     const isExpected =
       this.#idle === undefined && link?.state !== 'away' && this.#host.isInUse(this.pid)
@@ -231,6 +246,8 @@ export class FlowPeer implements Carrier {
     this.#idle = undefined
     if (this.state !== 'up' || incarnation !== this.#incarnation) this.state = 'connecting'
     this.association = this.#host.open(this, incarnation)
+    // Epochs only grow, so their sum is new for each association, and the same at both ends.
+    this.association.series = this.#epoch + epoch
   }
 
   #end(loss: Loss): void {

@@ -85,6 +85,11 @@ export class Mesh implements PeerHost, FlowHandler {
     return (this.#self ??= this.open(this.#loopback(), this.incarnation))
   }
 
+  /** Whether messages are kept for a process that stalls. */
+  get keepsDebts(): boolean {
+    return (this.limits.maxStallMs ?? 0) > 0 && !this.isOnDemand
+  }
+
   get isConnected(): boolean {
     return this.#channel !== undefined
   }
@@ -248,6 +253,7 @@ export class Mesh implements PeerHost, FlowHandler {
   }
 
   #catchUp(association: Association, type: unknown): number {
+    if (type === MESSAGE.receipt) return Infinity
     let sinceMs = Infinity
     for (const one of this.emitters) sinceMs = Math.min(sinceMs, one.catchUp(association, type))
     return sinceMs
@@ -321,6 +327,7 @@ export class Mesh implements PeerHost, FlowHandler {
       limits: this.limits,
       isAway: false,
       isBusy: false,
+      wasSilent: false,
       send: (packet) => {
         if (packets.push(Buffer.from(packet)) === 1) runTask(this.environment, deliverAll)
         return 1

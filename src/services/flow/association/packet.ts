@@ -43,7 +43,10 @@ export const MESSAGE = {
   mark: 8,
   /** version */
   confirm: 9,
-  /** values `[topic, subject, msg, headers?]`, or `[topic, count]` for dropped ones */
+  /**
+   * true for retained ones that pass a replay; values `[topic, subject, msg, headers?]`, or
+   * `[topic, count]` for dropped ones
+   */
   publish: 10,
   /** the last id of `open` that was read: the node closes */
   bye: 11,
@@ -57,11 +60,15 @@ export const MESSAGE = {
   hold: 15,
   /** id, whether it is the last; some bytes of the cell of one value */
   part: 16,
+  /** series, cells heard, first cell kept, last ref of a listener, whether it stalled: see `Debts` */
+  resume: 17,
+  /** the cells that listeners have got; without a field, it asks for that */
+  receipt: 18,
 } as const
 
 /** The messages that a peer may send only after a `mark` has named them. */
-export const FEATURE = { hold: 1, part: 2 } as const
-/** The features of this release. */
+export const FEATURE = { hold: 1, part: 2, resume: 4 } as const
+/** The features that every node of this release has. */
 export const FEATURES = FEATURE.hold | FEATURE.part
 
 /** A packet takes nothing more from this size on; its last value may be of any size. */

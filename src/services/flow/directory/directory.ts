@@ -8,7 +8,7 @@ import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Emitter, Feature } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
-import { MESSAGE, type Message } from '../association/packet.ts'
+import { FEATURE, FEATURES, MESSAGE, type Message } from '../association/packet.ts'
 import { eachInTurn } from '../pace.ts'
 import { GRACE_MS } from '../tuning.ts'
 import { type OwnRecords, RecordSender } from './record-sender.ts'
@@ -68,6 +68,10 @@ export class Directory implements Feature, Emitter, OwnRecords {
   constructor(mesh: Mesh, lookup: Lookup) {
     this.#mesh = mesh
     this.#lookup = lookup
+  }
+
+  get features(): number {
+    return this.#mesh.keepsDebts ? FEATURES | FEATURE.resume : FEATURES
   }
 
   get awaitsConfirmation(): boolean {
@@ -177,13 +181,14 @@ export class Directory implements Feature, Emitter, OwnRecords {
     if (type === MESSAGE.record) return this.#onRecord(association, view, number, message)
     if (type === MESSAGE.confirm) view.confirmed = number
     else if (type === MESSAGE.mark) {
-      if (isCount(features)) association.features = features
+      if (isCount(features)) association.features = features & this.features
       if (mustConfirm === true) association.send([MESSAGE.confirm, number])
       if (isLoading(view)) {
         if (greeting === true || typeof greeting === 'string') association.greeting = greeting
+        const absence = this.#mesh.absences.of(association)
         this.#mesh.absences.all.delete(association.pid)
         this.#setState(view, 'shown')
-        for (const index of Object.values(this.indexes)) index.loaded?.(association)
+        for (const index of Object.values(this.indexes)) index.loaded?.(association, absence)
       }
     } else return false
     if (type === MESSAGE.confirm) this.answers.next()

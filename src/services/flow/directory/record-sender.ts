@@ -1,6 +1,6 @@
 /** Sends a node's records to one peer: all of them first, and then the changes. */
 import type { Association, Greeting, OrderedWriter } from '../association/association.ts'
-import { FEATURES, MESSAGE, type PacketWriter } from '../association/packet.ts'
+import { MESSAGE, type PacketWriter } from '../association/packet.ts'
 import type { Content, Kind } from './record.ts'
 import { writeRecord } from './record-message.ts'
 
@@ -9,6 +9,8 @@ export interface OwnRecords {
   readonly own: ReadonlyMap<number, Content>
   /** Counts the changes. */
   readonly version: number
+  /** The bits of `FEATURE` that the node has. */
+  readonly features: number
   readonly awaitsConfirmation: boolean
   /** The first version after the node's last stall, or 0. */
   readonly wokenVersion: number
@@ -90,7 +92,7 @@ export class RecordSender implements OrderedWriter {
     if (firstUnsent - 1 > this.#markedVersion) {
       const mustConfirm = awaitsConfirmation || Math.max(0, this.#markedVersion) < this.required
       this.#markedVersion = firstUnsent - 1
-      const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, FEATURES]
+      const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, this.#records.features]
       packet.message(this.#greeting ? [...mark, this.#greeting] : mark)
       this.#greeting = undefined
     }

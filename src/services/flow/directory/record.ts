@@ -1,6 +1,7 @@
 /** The records of the directory: what one process tells all others about itself. */
 import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import type { Limits } from '../../../common/model/limits.ts'
+import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
 import type { Bytes } from '../association/cells.ts'
 
@@ -40,8 +41,8 @@ export interface RecordIndex {
   added(record: DirectoryRecord, former?: DirectoryRecord): void
   /** @param isWithdrawn whether a peer has removed the record itself, instead of being lost */
   removed(record: DirectoryRecord, isWithdrawn?: boolean): void
-  /** The snapshot of a peer was added. */
-  loaded?(owner: Association): void
+  /** The snapshot of a peer was added. @param absence the one that has ended with it */
+  loaded?(owner: Association, absence: Absence | undefined): void
 }
 
 /** Returns how many records of one kind a node may own. */

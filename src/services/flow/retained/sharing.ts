@@ -116,7 +116,9 @@ export class Sharing {
     return publishers
       .listenersOf(this.#host.name, subject)
       .filter(({ pid }) => this.#keepers.present.has(pid) && !confirmed.has(pid))
-      .filter(({ pid, carrier }) => !carrier.isAway || awayMs(pid) < RESET_MS)
+      .filter(
+        ({ pid, carrier, isEnded }) => !isEnded && (!carrier.isAway || awayMs(pid) < RESET_MS),
+      )
   }
 
   #ask(pid: Pid, waiters: readonly Waiter[]): void {

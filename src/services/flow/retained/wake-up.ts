@@ -10,7 +10,7 @@
  */
 import { EMPTY, type Observable, Subject, type Subscription, concat, defer, from } from 'rxjs'
 import { endWith, ignoreElements, merge, mergeMap, startWith, switchMap } from 'rxjs'
-import { race, takeWhile, tap, timer } from 'rxjs'
+import { race, repeat, takeWhile, tap, timer } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Loss } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
@@ -80,7 +80,9 @@ export class WakeUp {
     const fetches = defer(() => from([...this.#topics.values()])).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => mesh.isOnDemand || this.#counts(pid))),
     )
-    const offers = defer(() => (providers.offerAgain() ? directory.confirmed() : EMPTY))
+    // Beside a replay, the write of a call that crossed the offers is slower than the caller's next call.
+    const confirmed = defer(() => directory.confirmed()).pipe(repeat(mesh.keepsDebts ? 2 : 1))
+    const offers = defer(() => (providers.offerAgain() ? confirmed : EMPTY))
     // A further stall makes the timer fire first, and starts the steps again.
     const limit = timer(CATCH_UP_MS, mesh.environment.scheduler).pipe(tap(() => mesh.noticeStall()))
     const steps = concat(reunion, fetches, offers).pipe(ignoreElements(), endWith(true))

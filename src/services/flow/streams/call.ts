@@ -55,6 +55,8 @@ export class Call {
   /** The provider that has it now, and its id there. */
   association: Association | undefined
   id = 0
+  /** The provider that may have run it, also after its end. Undefined while it waits for one. */
+  takenBy: Association | undefined
   /** For `oneOf`: the chosen offer. Only the router sets it. */
   placement: Placement | undefined
   /** Why an earlier provider, which may have run it, is gone. */
@@ -132,6 +134,7 @@ export class Call {
   /** Waits for a provider. A timeout that is running goes on. */
   wait(router: { route(call: Call): void }): void {
     this.#enter('waiting')
+    this.takenBy = undefined
     this.#isNew = this.#timer === undefined
     if (this.#isNew) {
       const { deadlines, onTimeout } = this.#parts
@@ -155,9 +158,9 @@ export class Call {
 
   open(association: Association, id: number): void {
     this.#enter('sent')
-    const { service, demand, demandBytes, graceMs, headers, channel, policy, timeoutMs } =
-      this.setup
-    this.association = this.#provider = association
+    const { service, demand, demandBytes, headers, channel, policy, timeoutMs } = this.setup
+    const graceMs = policy?.providerGraceMs ?? this.setup.graceMs
+    this.association = this.takenBy = this.#provider = association
     this.id = id
     traceProvider(this.subscriber, association.pid)
     this.#pieces = undefined

@@ -72,8 +72,12 @@ export class Calls implements Feature, CallSender {
     return new Observable((subscriber) => this.start(setup, subscriber))
   }
 
-  /** Makes a call, which ends with its subscriber. */
-  start(setup: CallSetup, subscriber: Subscriber<unknown>): void {
+  /** Makes a call, which ends with its subscriber. @param owner is given the call before it leaves */
+  start(
+    setup: CallSetup,
+    subscriber: Subscriber<unknown>,
+    owner?: { latest?: Call | undefined },
+  ): void {
     const meter = setup.meter?.kind === 'stream' ? setup.meter : undefined
     const startMs = meter?.start() ?? 0
     const request = this.#isClosed
@@ -89,6 +93,7 @@ export class Calls implements Feature, CallSender {
       return
     }
     const call = new Call(setup, subscriber, request, (this.#parts ??= this.#createParts()))
+    if (owner) owner.latest = call
     this.#counters.streamsObserved = this.#all.add(call).size
     subscriber.add(() => {
       this.#all.delete(call)

@@ -3,6 +3,7 @@ import { Observable, Subscription, noop, switchMap } from 'rxjs'
 import { isCount } from '../../../common/base/fields.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Absence } from '../association/absences.ts'
 import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
 import type { Bytes } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
@@ -12,16 +13,20 @@ import type { Directory } from '../directory/directory.ts'
 import type { RecordOwner } from '../directory/record.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
 import { Backlog } from './backlog.ts'
+import type { Debts } from './debts.ts'
 import { copierOf } from './message-copies.ts'
 import type { Publishers } from './publishers.ts'
 import { A_SUBJECT, SubjectTrie } from './subjects.ts'
 import type { Listener, Missed } from './topic-carrier.ts'
+import { topicIn } from './topic-queue.ts'
 
 /** A publisher is asked to hold back while this much waits here, until half of it is left. */
 const HOLD_BYTES = 2 ** 20
 
 interface Member {
   readonly listener: Listener
+  /** The ref of its pattern's record. */
+  readonly ref: number
   /** The position of this node's own messages at which the listener subscribed. */
   readonly ownPosition: number
   /** The lost publishers that the listener was told of. */
@@ -44,6 +49,7 @@ export class Listeners implements Feature, Emitter {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #publishers: Publishers
+  readonly #debts: Debts | undefined
   readonly #counters: FlowCounters
   readonly #topics = new Map<string, Topic>()
   /** The topics that each node publishes to. */
@@ -59,16 +65,26 @@ export class Listeners implements Feature, Emitter {
   /** The last subject that was found valid, which saves checking it again. */
   #lastSubject: string | undefined
 
-  constructor(mesh: Mesh, directory: Directory, publishers: Publishers, counters: FlowCounters) {
+  constructor(
+    mesh: Mesh,
+    directory: Directory,
+    publishers: Publishers,
+    debts: Debts | undefined,
+    counters: FlowCounters,
+  ) {
     this.#mesh = mesh
     this.#directory = directory
     this.#publishers = publishers
+    this.#debts = debts
     this.#notices = new Backlog(mesh.pace)
     this.#counters = counters
     directory.indexes.publisher = {
       added: ({ owner, name }) => void this.#published.get(owner)?.add(name),
       removed: ({ owner, name }) => void this.#published.get(owner)?.delete(name),
-      loaded: (owner) => this.#onBack(owner),
+      loaded: (owner, absence) => {
+        this.#onBack(owner)
+        this.#warnOfStall(owner, absence)
+      },
     }
   }
 
@@ -81,7 +97,8 @@ export class Listeners implements Feature, Emitter {
     record.listeners++
     this.#topics.set(name, topic)
     topic.patterns.set(pattern, record)
-    const member = { listener, ownPosition: this.#publishers.ownPosition, told: new Set<Pid>() }
+    const { ownPosition } = this.#publishers
+    const member = { listener, ref: record.ref, ownPosition, told: new Set<Pid>() }
     topic.matching.count(pattern, member, 1)
     topic.listeners.add(member)
     const life = new Subscription(this.#publishers.rendezvous.findPublishers(name).stop)
@@ -119,10 +136,17 @@ export class Listeners implements Feature, Emitter {
   }
 
   received(association: Association, { fields, values }: Message): boolean {
-    if (fields[0] !== MESSAGE.publish) return false
-    const { pid } = association
-    const backlog = this.#backlogOf(pid)
-    backlog.add(values, (cell) => this.#deliver(association, cell))
+    const { 0: type, 1: isPassing } = fields
+    if (type !== MESSAGE.publish && type !== MESSAGE.receipt) return false
+    const backlog = this.#backlogOf(association.pid)
+    if (type === MESSAGE.receipt) {
+      backlog.after([association.heard], (count) => association.send([MESSAGE.receipt, count]))
+    } else if (isPassing === true) {
+      for (const cell of values) this.#pass(association, cell, backlog)
+    } else {
+      association.heard += values.length
+      backlog.add(values, (cell) => this.#deliver(association, cell))
+    }
     const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
     if (!canHold || backlog.bytes <= HOLD_BYTES) return true
     association.send([MESSAGE.hold, true])
@@ -149,8 +173,13 @@ export class Listeners implements Feature, Emitter {
     if (loss.reason === 'peer-removed') this.#cutOff.delete(pid)
     else this.#cutOff.set(pid, incarnation)
     const members = [...published].flatMap((name) => [...(this.#topics.get(name)?.listeners ?? [])])
-    for (const { told } of members) told.add(pid)
-    this.#reportLost(members, pid)
+    const tell = (some: readonly Member[]): void => {
+      for (const { told } of some) told.add(pid)
+      this.#reportLost(some, pid)
+    }
+    if (this.#debts === undefined) return tell(members)
+    tell(members.filter(isFeed))
+    this.#debts.whenGap(association, () => tell(members.filter((one) => !isFeed(one))))
   }
 
   *idleCounters(): Iterable<readonly [string, number]> {
@@ -160,14 +189,33 @@ export class Listeners implements Feature, Emitter {
 
   /** A listener or a publisher may have begun while the two nodes were apart. */
   #onBack(owner: Association): void {
-    const { pid, incarnation } = owner
+    const { pid, incarnation, resumedRef = 0 } = owner
     const wasCutOff = this.#cutOff.get(pid) === incarnation
     if (!this.#cutOff.delete(pid)) return
     for (const [name, { listeners }] of this.#topics) {
       const isGap = wasCutOff && this.#published.get(owner)?.has(name) === true
-      const untold = [...listeners].filter(({ told }) => !told.delete(pid))
+      const untold = [...listeners].filter(
+        (one) => !one.told.delete(pid) && (isFeed(one) || one.ref > resumedRef),
+      )
       if (isGap) this.#reportLost(untold, pid)
     }
+  }
+
+  #warnOfStall({ resumedRef }: Association, absence: Absence | undefined): void {
+    if (absence?.wokenMs === undefined || resumedRef !== undefined) return
+    const unaware = [...this.#topics]
+      .filter(([, { listeners }]) => [...listeners].some(({ listener }) => listener.ignoresGaps))
+      .map(([name]) => name)
+    this.#mesh.losses.warnOfStall(unaware, this.#mesh.isOnDemand)
+  }
+
+  /** A retained message reaches its history at once, however long the listeners need for a replay. */
+  #pass(association: Association, cell: Bytes, backlog: Backlog): void {
+    const { pid, incarnation } = association
+    const fields = tryDecode(this.#mesh.codec, cell, false)
+    const isValid = Array.isArray(fields) && A_SUBJECT.accepts(fields[1]) && isHeaders(fields[3])
+    if (isValid && this.#tap({ pid, incarnation }, fields, cell)) return
+    backlog.add([cell], (one) => this.#deliver(association, one, true))
   }
 
   #backlogOf(pid: Pid): Backlog {
@@ -185,7 +233,7 @@ export class Listeners implements Feature, Emitter {
 
   /** @returns whether only listeners of a retained topic want the message */
   #tap(from: RecordOwner, fields: readonly unknown[], cell: Bytes): boolean {
-    const name = (fields[6] ?? fields[0]) as string
+    const name = topicIn(fields)
     const tap = this.taps.get(name)
     if (tap === undefined) return false
     // This node's own retained messages have reached the topic without a packet.
@@ -194,7 +242,7 @@ export class Listeners implements Feature, Emitter {
     return members.every(isFeed)
   }
 
-  #deliver({ pid, incarnation }: Association, cell: Bytes): PacedWork | void {
+  #deliver({ pid, incarnation }: Association, cell: Bytes, isTapped = false): PacedWork | void {
     const { codec, pace } = this.#mesh
     const position =
       pid === this.#mesh.pid ? (this.#ownPosition += cell.end - cell.start) : Infinity
@@ -203,14 +251,15 @@ export class Listeners implements Feature, Emitter {
     const topic = this.#topics.get(name as string)
     if (isCount(subject)) {
       this.#counters.missed += subject
-      const gap = { pid, reason: 'dropped', count: subject } as const
+      const gap = { pid, reason: subject === 0 ? 'lost' : 'dropped', count: subject } as const
       return eachInTurn(pace, reportsOf([...(topic?.listeners ?? [])], gap), (report) => report())
     }
     const isSubject =
       typeof subject === 'string' && (subject === this.#lastSubject || A_SUBJECT.accepts(subject))
     if (!isSubject || !isHeaders(headers)) return this.#mesh.reportMalformed(pid, MESSAGE.publish)
     this.#lastSubject = subject
-    if (this.taps.size > 0 && this.#tap({ pid, incarnation }, fields as unknown[], cell)) return
+    const mayTap = this.taps.size > 0 && !isTapped
+    if (mayTap && this.#tap({ pid, incarnation }, fields as unknown[], cell)) return
     const msgId = ++this.#counters.heard
     const members = topic?.matching.match(subject) ?? []
     const bare = { pid, incarnation, msgId, subject, msg }

@@ -1,4 +1,5 @@
 /** The sending end of topics: queues each message for the nodes that listen to it. */
+import { isCount } from '../../../common/base/fields.ts'
 import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Feature, Loss } from '../association/association.ts'
@@ -26,12 +27,17 @@ export class Publishers implements Feature, TopicSender {
   readonly rendezvous: Rendezvous
   /** By retained topic, the function that notes a dropped message, or several of any subjects. */
   readonly dropTaps = new Map<string, (to: Association, subject?: string) => void>()
+  /** For `Debts`: called when a peer's records are in, and when a kept queue may have grown. */
+  onLoaded: ((association: Association) => void) | undefined
+  onKept: (() => void) | undefined
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
   /** By topic, the nodes that listen. */
   readonly #nodes = new Map<string, SubjectTrie<Association>>()
   readonly #queues = new Map<Association, TopicQueue>()
+  /** The associations whose queues outlive them. */
+  readonly #kept = new Map<Association, TopicQueue>()
   readonly #announced = new Map<string, Announced>()
   /** The announced topics without a publisher, the least recently used first. */
   readonly #idle = new Set<string>()
@@ -49,7 +55,10 @@ export class Publishers implements Feature, TopicSender {
     directory.indexes.listener = {
       added: (one) => this.#count(one, 1),
       removed: (one) => this.#count(one, -1),
-      loaded: (association) => this.rendezvous.loaded(association),
+      loaded: (association) => {
+        this.onLoaded?.(association)
+        this.rendezvous.loaded(association)
+      },
     }
   }
 
@@ -115,7 +124,19 @@ export class Publishers implements Feature, TopicSender {
   }
 
   queueOf(to: Association): TopicQueue | undefined {
-    return this.#queues.get(to)
+    return this.#queues.get(to) ?? this.#kept.get(to)
+  }
+
+  /** Fills a queue for these listeners whether or not the association stands, until `release`. */
+  keep(owner: Association, queue: TopicQueue, listeners: readonly DirectoryRecord[]): void {
+    this.#kept.set(owner, queue)
+    this.#queues.set(owner, queue)
+    for (const one of listeners) this.#count({ ...one, owner }, 1)
+  }
+
+  release(owner: Association, listeners: readonly DirectoryRecord[]): void {
+    this.#kept.delete(owner)
+    for (const one of listeners) this.#count({ ...one, owner }, -1)
   }
 
   uses(pid: Pid): boolean {
@@ -127,20 +148,21 @@ export class Publishers implements Feature, TopicSender {
   }
 
   opened(association: Association): void {
-    this.#queues.set(association, new TopicQueue(association, this.#mesh))
+    this.#queues.set(association, new TopicQueue(association, this.#mesh, this.dropTaps))
   }
 
   received(association: Association, { fields }: Message): boolean {
-    const { 0: type, 1: isHeld } = fields
-    if (type !== MESSAGE.hold || typeof isHeld !== 'boolean') return false
-    this.#queues.get(association)?.hold(isHeld)
+    const { 0: type, 1: field } = fields
+    if (type === MESSAGE.hold && typeof field === 'boolean') this.queueOf(association)?.hold(field)
+    else if (type === MESSAGE.receipt && isCount(field)) this.queueOf(association)?.confirm(field)
+    else return false
     return true
   }
 
   lost(association: Association, loss: Loss): void {
     const queue = this.#queues.get(association)
     this.#queues.delete(association)
-    queue?.fail(loss)
+    queue?.fail(loss, this.#kept.has(association))
   }
 
   *idleCounters(): Iterable<readonly [string, number]> {
@@ -169,9 +191,9 @@ export class Publishers implements Feature, TopicSender {
   ): void {
     for (const node of nodes) {
       if (this.rendezvous.isStale(node.pid)) continue
-      if (this.#queues.get(node)?.push(topic, cell) === false)
-        this.dropTaps.get(topic)?.(node, subject)
+      if (this.queueOf(node)?.push(topic, cell) === false) this.dropTaps.get(topic)?.(node, subject)
     }
+    if (this.#kept.size > 0) this.onKept?.()
   }
 
   #add(name: string): Announced {

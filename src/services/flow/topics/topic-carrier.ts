@@ -34,7 +34,8 @@ export interface Missed {
   readonly reason: 'dropped' | 'lost'
   /**
    * If `reason` is `dropped`, the number of this topic's messages that were dropped, counted across
-   * all listeners on this node.
+   * all listeners on this node. With `maxStallMs`, `lost` with a count of 0 follows messages that
+   * a stall has only delayed.
    */
   readonly count?: number | undefined
 }
@@ -43,6 +44,8 @@ export interface Missed {
 export interface Listener {
   next(message: TopicMessage): void
   missed(gap: Missed): void
+  /** Whether the application has given no `missed` sink. */
+  readonly ignoresGaps?: boolean
   readonly ready?: (() => void) | undefined
 }
 

@@ -9,6 +9,8 @@ import type { FlowChannel } from '../../../common/ports/flow-port.ts'
 const ROUNDS_MAX = 4
 /** Further dead letters of such a task are only counted. */
 const DEFERRED_MAX = 100_000
+/** Topics may be made from data, and must not fill a terminal. */
+const NAMES_MAX = 20
 
 type Report = Parameters<FlowChannel['deadLetter']>
 
@@ -32,15 +34,20 @@ export class TopicLosses {
     this.#channel = channel
   }
 
-  report(fate: Omit<DeadLetter, 'envelope'>, envelope: Report[1], to?: Pid): void {
+  report(
+    fate: Omit<DeadLetter, 'envelope'>,
+    envelope: Report[1],
+    to?: Pid,
+    isKept?: boolean,
+  ): void {
     if (!this.#isInRound) {
       this.#isInRound = true
       this.#environment.microtask(() => (this.#isInRound = false))
       if (this.#rounds++ === 0) runTask(this.#environment, () => this.flush())
     }
-    if (this.#rounds <= ROUNDS_MAX) this.#channel().deadLetter(fate, envelope, to)
-    else if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push([fate, envelope, to])
-    else this.#channel().deadLetter(fate, undefined, to)
+    if (this.#rounds <= ROUNDS_MAX) this.#channel().deadLetter(fate, envelope, to, isKept)
+    else if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push([fate, envelope, to, isKept])
+    else this.#channel().deadLetter(fate, undefined, to, isKept)
   }
 
   /** Warns once per topic if the value or the size of a message is at fault, and not a full queue. */
@@ -53,9 +60,32 @@ export class TopicLosses {
     )
   }
 
+  /** Warns once that the listeners of these topics do not know of a gap. */
+  warnOfStall(topics: readonly string[], isOnBus: boolean): void {
+    if (topics.length === 0) return
+    const advice = isOnBus ? '' : 'set maxStallMs above the longest stall on all nodes, or '
+    const warning =
+      `node ${this.#pid} stalled for so long that its peers gave it up, and may have missed messages ` +
+      `of ${quoteTopics(topics)}: ${advice}pass a \`missed\` sink to listen`
+    this.#reports.warnOnce(' stall', warning)
+  }
+
+  /** Kept messages have caused no warning about dead letters, so their end needs one. */
+  warnOfDiscarded(to: Pid, topics: readonly string[], reason: string): void {
+    if (topics.length === 0) return
+    const problem = `node ${this.#pid} has discarded the messages of ${quoteTopics(topics)}`
+    this.#environment.warn?.(`${problem} that it kept for node ${to}: ${reason}`)
+  }
+
   /** Reports what has been deferred. */
   flush(): void {
     this.#rounds = 0
     for (const report of this.#deferred.splice(0)) this.#channel().deadLetter(...report)
   }
+}
+
+function quoteTopics(topics: readonly string[]): string {
+  const more = topics.length > NAMES_MAX ? ` and ${topics.length - NAMES_MAX} more` : ''
+  const names = topics.slice(0, NAMES_MAX).join('", "')
+  return `${topics.length === 1 ? 'topic' : 'topics'} "${names}"${more}`
 }

@@ -4,21 +4,20 @@ import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { DeadLetter } from '../../../common/model/dead-letter.ts'
 import type { EncodedMessage } from '../../../common/ports/codec.ts'
 import type { Association, Loss, OrderedWriter } from '../association/association.ts'
-import {
-  type Bytes,
-  CellQueue,
-  type Room,
-  copyOf,
-  excessOf,
-  splitCells,
-} from '../association/cells.ts'
+import { type Bytes, CellQueue, type Room, copyOf, excessOf } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
+import { SentCells } from './sent-cells.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
 const TOPIC_BYTES_MAX = 8 * 2 ** 20
 /** All topics together may queue this many times as much. */
-const TOPICS_SHARE = 8
+export const TOPICS_SHARE = 8
+
+/** Returns the node's `topicBufBytes`, or its default. */
+export function topicBufBytesOf({ topicBufBytes, bufBytes }: Mesh['limits']): number {
+  return topicBufBytes ?? Math.min(TOPIC_BYTES_MAX, bufBytes)
+}
 
 /** The queued messages of one topic. */
 interface Share {
@@ -38,7 +37,13 @@ export class TopicQueue implements OrderedWriter {
   readonly isUrgent = false
   /** The bytes of all cells that were ever queued. */
   position = 0
-  readonly #association: Association
+  readonly sent = new SentCells()
+  /** It has ended while the queue is kept as a debt. */
+  #association: Association
+  /** A replay lasts until the peer has got this many cells. Infinity until the queue has run empty. */
+  #replayEnd = 0
+  /** A retained topic repairs its gaps itself, and so is not replayed. */
+  readonly #retained: Pick<ReadonlySet<string>, 'has'>
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
   /** One order for all topics, but a limit for each. */
@@ -48,18 +53,17 @@ export class TopicQueue implements OrderedWriter {
   #isHeld = false
   /** By topic, the messages that were dropped behind the last queued one. */
   readonly #dropped = new Map<string, number>()
-  /** Kept until they are acknowledged, for their dead letters. */
-  readonly #inFlight = new RingQueue<{ readonly packet: number; readonly cells: Bytes }>()
 
-  constructor(association: Association, mesh: Mesh) {
+  constructor(association: Association, mesh: Mesh, retained: Pick<ReadonlySet<string>, 'has'>) {
     this.#association = association
     this.#mesh = mesh
-    this.#topicBufBytes =
-      mesh.limits.topicBufBytes ?? Math.min(TOPIC_BYTES_MAX, mesh.limits.bufBytes)
-    association.onAcknowledged = () => {
-      while ((this.#inFlight.at(0)?.packet ?? Infinity) < association.window.acknowledged)
-        this.#inFlight.shift()
-    }
+    this.#retained = retained
+    this.#topicBufBytes = topicBufBytesOf(mesh.limits)
+    association.onAcknowledged = () => this.#trim()
+  }
+
+  get keptBytes(): number {
+    return this.#queue.bytes + this.sent.bytes
   }
 
   get queuedBytes(): number {
@@ -80,23 +84,24 @@ export class TopicQueue implements OrderedWriter {
     let count = 0
     for (let at = 0, run; (run = this.#runs.at(at)); at++)
       if (run.share.topic === topic) count += run.count
-    for (let at = 0, packet; (packet = this.#inFlight.at(at)); at++) {
-      for (const cell of splitCells(packet.cells) ?? []) {
-        const fields = this.#mesh.codec.decode(cell) as unknown[]
-        if ((fields[6] ?? fields[0]) === topic) count++
-      }
-    }
+    for (const cell of this.#inFlight()) if (this.#topicOf(cell) === topic) count++
     return count
   }
 
   /** @returns false if there was no room */
   push(topic: string, cell: EncodedMessage): boolean {
-    const problem = this.#shortageOf(topic) ?? excessOf(cell, this.#association.carrier.limits)
+    const association = this.#association
+    if (association.isEnded && this.#retained.has(topic)) return true
+    const problem = this.#shortageOf(topic) ?? excessOf(cell, association.carrier.limits)
     if (problem !== undefined) {
       this.drop(topic, 1)
       this.#mesh.losses.warnIfRefused(topic, problem)
       this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
       return problem.reason !== 'queue-full'
+    }
+    if (this.#passesReplay(topic)) {
+      association.send([MESSAGE.publish, true], copyOf(cell))
+      return true
     }
     if (this.#dropped.size > 0) this.#queueDropped(topic)
     this.#enqueue(topic, cell)
@@ -139,17 +144,74 @@ export class TopicQueue implements OrderedWriter {
     if (hasMore && !this.#isHeld) this.#association.schedule(this)
   }
 
-  /** Turns what is left into dead letters. */
-  fail({ reason, message: detail }: Loss): void {
-    const report = (cell: Bytes, outcome: DeadLetter['outcome']): void => {
-      const isCount = (this.#mesh.codec.decode(cell) as unknown[]).length === 2
-      if (!isCount) this.#deadLetter({ reason, outcome, detail }, cell)
+  /** Notes that the peer's listeners have got this many cells. */
+  confirm(count: number): void {
+    this.sent.received = count
+    this.#trim()
+  }
+
+  /** Turns what is left into dead letters. @param isDebt whether it may still arrive, after `resume` */
+  fail({ reason, message: detail }: Loss, isDebt: boolean): void {
+    const keeps = (topic: string): boolean => isDebt && !this.#retained.has(topic)
+    const report = (cell: Bytes, hasLeft: boolean): void => {
+      const fields = this.#mesh.codec.decode(cell) as string[]
+      const isKept = keeps(topicIn(fields))
+      const outcome = hasLeft || isKept ? 'unknown' : 'not-delivered'
+      if (fields.length > 2) this.#deadLetter({ reason, outcome, detail }, cell, isKept)
     }
+    // First, because a subscriber of dead letters may publish.
+    const queued = this.#drain()
+    for (const [topic, cell] of queued) if (keeps(topic)) this.#enqueue(topic, cell)
     // At an orderly close the channel still delivers what is in flight.
-    for (const { cells } of reason === 'closed' ? [] : this.#inFlight.drain()) {
-      for (const cell of splitCells(cells) ?? []) report(cell, 'unknown')
+    for (const cell of reason === 'closed' ? [] : this.#inFlight()) report(cell, true)
+    for (const [, cell] of queued) report(cell, false)
+    if (!isDebt) this.sent.rewind(this.sent.count)
+  }
+
+  /** Goes on over a new association, with the first cell that the peer has not heard. */
+  resume(association: Association, heard: number): void {
+    const repeated = this.sent.rewind(heard).map((cell) => [this.#topicOf(cell), cell] as const)
+    for (const [topic, cell] of [...repeated, ...this.#drain()])
+      if (!this.#retained.has(topic)) this.#enqueue(topic, cell)
+    // Late messages may undo newer ones of other publishers, so `missed` follows, with a count of 0.
+    for (const topic of this.#shares.keys()) {
+      this.#dropped.set(topic, this.#dropped.get(topic) ?? 0)
+      this.#queueDropped(topic)
     }
-    while (this.#queue.length > 0) report(this.#dequeue({ count: 1, bytes: 0 }), 'not-delivered')
+    this.#association = association
+    this.#replayEnd = this.#queue.length > 0 ? Infinity : 0
+    this.isQueued = false
+    association.onAcknowledged = () => this.#trim()
+    this.hold(false)
+  }
+
+  warnOfDiscarded(reason: string): void {
+    this.#mesh.losses.warnOfDiscarded(this.#association.pid, [...this.#shares.keys()], reason)
+  }
+
+  /** A woken node serves a key once its peers have confirmed, so their writes must not lag behind. */
+  #passesReplay(topic: string): boolean {
+    if (this.sent.received >= this.#replayEnd || !this.#retained.has(topic)) return false
+    return this.#association.controlBytes < this.#topicBufBytes
+  }
+
+  #trim(): void {
+    this.sent.trim(this.#association.window.acknowledged, this.#association.canResume)
+  }
+
+  #inFlight(): Iterable<Bytes> {
+    return this.sent.since(this.#association.window.acknowledged)
+  }
+
+  #topicOf(cell: Bytes): string {
+    return topicIn(this.#mesh.codec.decode(cell) as unknown[])
+  }
+
+  #drain(): (readonly [topic: string, cell: Bytes])[] {
+    return Array.from({ length: this.#queue.length }, () => [
+      (this.#runs.at(0) as Run).share.topic,
+      this.#dequeue({ count: 1, bytes: 0 }),
+    ])
   }
 
   #bytesUpTo(position: number): number {
@@ -159,12 +221,17 @@ export class TopicQueue implements OrderedWriter {
   #write(packet: PacketWriter, position: number): void {
     if (this.#bytesUpTo(position) <= 0) return
     packet.message([MESSAGE.publish])
+    const before = packet.count
     do {
       const { count, bytes } = packet.room
       const cells = this.#dequeue({ count, bytes: Math.min(bytes, this.#bytesUpTo(position)) })
       packet.value(cells, cells.count)
     } while (this.#bytesUpTo(position) > 0 && !packet.isFull)
-    this.#inFlight.push({ packet: this.#association.window.sent, cells: copyOf(packet.values) })
+    this.sent.add(this.#association.window.sent, copyOf(packet.values), packet.count - before)
+    if (!this.#association.canResume) return
+    const isReplayed = this.#replayEnd === Infinity && this.#queue.length === 0
+    if (isReplayed) this.#replayEnd = this.sent.count
+    if (this.sent.needsReceipt() || isReplayed) packet.message([MESSAGE.receipt])
   }
 
   /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
@@ -207,12 +274,17 @@ export class TopicQueue implements OrderedWriter {
     if (this.#dropped.delete(topic)) this.#enqueue(topic, this.#mesh.codec.encode([topic, count]))
   }
 
-  #deadLetter(fate: Omit<DeadLetter, 'envelope'>, cell: Bytes): void {
+  #deadLetter(fate: Omit<DeadLetter, 'envelope'>, cell: Bytes, isKept = false): void {
     const { pid } = this.#association
     const envelope = (): DeadLetter['envelope'] => {
       const [topic, subject, value, , , , cleared] = this.#mesh.codec.decode(cell) as unknown[]
       return { pid, msg: { topic: cleared ?? topic, subject, value } }
     }
-    this.#mesh.losses.report(fate, envelope, pid)
+    this.#mesh.losses.report(fate, envelope, pid, isKept)
   }
+}
+
+/** Returns the topic of a cell's fields. A clearing has it last. */
+export function topicIn(fields: readonly unknown[]): string {
+  return (fields[6] ?? fields[0]) as string
 }

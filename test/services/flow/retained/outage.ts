@@ -34,8 +34,12 @@ export interface Outage {
 /** `failed` and `delayMs` count from the end of the outage; the latter, calls that node 1 serves itself. */
 export async function runOutage(outage: Outage, seed = 1) {
   const { nodes, out, ms = 15_000, crashBefore = [], crashDuring = [], network } = outage
-  const topics = upTo(outage.topics ?? 1).map((at) => rx.defineTopic({ name: `counts-${at}`, value: t.unknown, retain: 1 }))
-  const rest = upTo(nodes).map((at) => at + 1).filter((pid) => !out.includes(pid))
+  const topics = upTo(outage.topics ?? 1).map((at) =>
+    rx.defineTopic({ name: `counts-${at}`, value: t.unknown, retain: 1 }),
+  )
+  const rest = upTo(nodes)
+    .map((at) => at + 1)
+    .filter((pid) => !out.includes(pid))
   const stay = rest.filter((pid) => ![...crashBefore, ...crashDuring].includes(pid))
   const callers = outage.hasGateway ? [1] : stay
   const result = { confirmed: 0, undone: 0, failed: 0, delayMs: 0, unoffered: 0 }
@@ -43,7 +47,8 @@ export async function runOutage(outage: Outage, seed = 1) {
   const isOver = () => phase === 'over'
 
   async function protocol(given: rx.ClusterNode, { pid }: { pid: number }) {
-    const node = network === 'joined' ? await rx.joinCluster({ cluster: 'shop', dns: 'shop.test' }) : given
+    const node =
+      network === 'joined' ? await rx.joinCluster({ cluster: 'shop', dns: 'shop.test' }) : given
     node.deadLetters.subscribe()
     outage.beside?.(node, pid)
     if (pid === 1) rx.handle(node, Ping, () => of(null), { offer: true }).subscribe()
@@ -61,7 +66,9 @@ export async function runOutage(outage: Outage, seed = 1) {
     for (let last = 0; !isOver(); await sleep(phase === 'after' ? 70 : 700)) {
       const counts = phase === 'after'
       try {
-        const { msg } = await firstValueFrom(rx.request(node, rx.oneOf({ key: `key-${key}` }), Add, key))
+        const { msg } = await firstValueFrom(
+          rx.request(node, rx.oneOf({ key: `key-${key}` }), Add, key),
+        )
         result.confirmed++
         result.undone += Math.max(0, last + 1 - msg)
         last = msg
@@ -79,20 +86,26 @@ export async function runOutage(outage: Outage, seed = 1) {
   }
 
   if (network === 'bus') withBus()
-  const limits = { ...outage.limits, ...(network === 'bus' && ({ connect: 'lazy', idleMs: 2_000 } as const)) }
+  const limits = {
+    ...outage.limits,
+    ...(network === 'bus' && ({ connect: 'lazy', idleMs: 2_000 } as const)),
+  }
   const conditions = { delay: { kind: 'uniform', fromMs: 2, toMs: 8 } } as const
   await simulateAsync({ seed, peers: nodes, protocol, conditions, limits }, async (world) => {
     await world.sleep(4_000)
     for (const pid of crashBefore) world.crash(pid)
     if (crashBefore.length > 0) await world.sleep(20_000)
-    for (const key of upTo(Math.max(10, topics.length))) world.as(callers[key % callers.length]!, (node) => void countUp(node, key))
+    for (const key of upTo(Math.max(16, topics.length)))
+      world.as(callers[key % callers.length]!, (node) => void countUp(node, key))
     await world.sleep(1_800)
     if (outage.isFrozen) for (const pid of out) world.pause(pid)
     else world.partition(rest, out)
     for (const pid of crashDuring) world.crash(pid)
     await world.sleep(ms - 1_000)
     const filling = 'x'.repeat((outage.bytes ?? 300_000) / 20)
-    world.as(stay.at(-1)!, (node) => upTo(20).forEach((at) => rx.publishOne(node, topics[0]!, `bulk-${at}`, filling)))
+    world.as(stay.at(-1)!, (node) =>
+      upTo(20).forEach((at) => rx.publishOne(node, topics[0]!, `bulk-${at}`, filling)),
+    )
     world.as(1, (node) => void ping(node))
     await world.sleep(1_000)
     for (const breakMs of outage.breaksMs ?? []) {
@@ -109,8 +122,9 @@ export async function runOutage(outage: Outage, seed = 1) {
       await world.sleep(1_000)
       world.heal()
     }
-    const { bytes = 0, bytesPerSecond = 2_000_000 } = outage
-    for (const from of stay) for (const to of out) world.inject(`bandwidth ${bytesPerSecond} ${from}>${to}`)
+    const { bytes = 0, bytesPerSecond = 1_000_000 } = outage
+    for (const from of stay)
+      for (const to of out) world.inject(`bandwidth ${bytesPerSecond} ${from}>${to}`)
     await world.sleep(8_000 + (2_000 * bytes) / bytesPerSecond)
     phase = 'over'
     await world.sleep(5_000)

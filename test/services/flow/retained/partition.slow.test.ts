@@ -11,21 +11,33 @@ it('a host with two instances returns, and undoes no update', async ({ skip }) =
   onTestFinished(network.close)
   const [staying, leaving] = [network.add('staying'), network.add('leaving')]
   const hosts = [staying, staying, leaving, leaving]
-  const peers = hosts.map(({ address }, at) => ({ pid: at + 1, endpoint: `tcp://${address}:${7_001 + at}` }))
+  const peers = hosts.map(({ address }, at) => ({
+    pid: at + 1,
+    endpoint: `tcp://${address}:${7_001 + at}`,
+  }))
   const nodes = hosts.map((host, at) => {
     const setup = JSON.stringify({ config: { peers, insecure: true }, pid: at + 1 })
-    return new Program([...network.through(host), process.execPath, `${import.meta.dirname}/counter-node.js`, setup])
+    return new Program([
+      ...network.through(host),
+      process.execPath,
+      `${import.meta.dirname}/counter-node.js`,
+      setup,
+    ])
   })
   onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.kill()))))
   const untilProviders = (pid: number, pids: string) => {
     const node = nodes[pid - 1]!
-    return node.until(() => node.lines.findLast((line) => line.startsWith('providers')) === `providers ${pids}` || undefined)
+    return node.until(
+      () =>
+        node.lines.findLast((line) => line.startsWith('providers')) === `providers ${pids}` ||
+        undefined,
+    )
   }
   const counts = new Map<string, number>()
   const undone: string[] = []
   /** Reads results until ten of them are wanted. */
   async function read(isWanted: (key: string, owner: number) => unknown) {
-    for (let left = 10; left > 0; ) {
+    for (let left = 10; left > 0;) {
       const line = await nodes[0]!.nextLine()
       if (line.startsWith('providers')) continue
       const { key, owner, count } = JSON.parse(line)

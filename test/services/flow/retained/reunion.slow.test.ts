@@ -1,10 +1,21 @@
 /** A matrix of outages. More seeds: `SEEDS=20`. */
 import { expect, it } from 'vitest'
-import { upTo } from '../cluster.ts'
+import { listen, publishOne } from '../../../../src/index.ts'
+import { AnyNews, upTo } from '../cluster.ts'
 import { type Outage, runOutage } from './outage.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 1)
 const PAIR = { nodes: 4, out: [3, 4] }
+/** An ordinary topic of 250 kB/s, which is replayed to the nodes that wake. */
+const BACKLOG: Partial<Outage> = {
+  isFrozen: true,
+  ms: 30_000,
+  limits: { maxStallMs: 300_000 },
+  beside(node, pid) {
+    listen(node, AnyNews).subscribe()
+    if (pid === 1) setInterval(() => publishOne(node, AnyNews, 'photo', 'x'.repeat(50_000)), 200)
+  },
+}
 const ROWS: Record<string, Outage> = {
   '1 of 2 cut off': { nodes: 2, out: [2] },
   '1 of 3 cut off for 30 s': { nodes: 3, out: [3], ms: 30_000 },
@@ -20,12 +31,25 @@ const ROWS: Record<string, Outage> = {
   '1 of 2 frozen': { nodes: 2, out: [2], isFrozen: true },
   '2 of 4 frozen for 8 s': { ...PAIR, isFrozen: true, ms: 8_000 },
   '3 of 5 frozen for 30 s': { nodes: 5, out: [3, 4, 5], isFrozen: true, ms: 30_000 },
-  '1 of 3 frozen and forgotten': { nodes: 3, out: [3], isFrozen: true, ms: 45_000, network: 'joined' },
+  '1 of 3 frozen and forgotten': {
+    nodes: 3,
+    out: [3],
+    isFrozen: true,
+    ms: 45_000,
+    network: 'joined',
+  },
+  '1 of 3 frozen, with a backlog': { nodes: 3, out: [3], ...BACKLOG },
+  '3 of 5 frozen, with a backlog': { nodes: 5, out: [3, 4, 5], ...BACKLOG },
   '1 of 3 cut off on a bus': { nodes: 3, out: [3], network: 'bus' },
   '2 of 4 cut off on a bus': { ...PAIR, network: 'bus' },
   '2 of 4 cut off on a bus for 40 s': { ...PAIR, network: 'bus', ms: 40_000 },
   '2 of 4 frozen on a bus': { ...PAIR, network: 'bus', isFrozen: true },
-  '17 of 50 cut off, with 20 topics': { nodes: 50, out: upTo(17).map((at) => 34 + at), topics: 20, bytes: 20_000 },
+  '17 of 50 cut off, with 20 topics': {
+    nodes: 50,
+    out: upTo(17).map((at) => 34 + at),
+    topics: 20,
+    bytes: 20_000,
+  },
 }
 
 it.each(Object.entries(ROWS))(

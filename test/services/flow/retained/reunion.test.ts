@@ -18,7 +18,9 @@ function beginSlowReunion(on: On, world: World, seconds: number) {
   on(3, (node) => rx.serve(node, Numbers, () => of(1)), 1_000)
   world.partition([1, 2], [3, 4])
   world.run(15_000)
-  world.as(1, (node) => upTo(5 * seconds).forEach((at) => rx.publishOne(node, Notes, `${at}`, 'x'.repeat(20_000))))
+  world.as(1, (node) =>
+    upTo(5 * seconds).forEach((at) => rx.publishOne(node, Notes, `${at}`, 'x'.repeat(20_000))),
+  )
   world.run(1_000)
   world.heal()
   for (const link of ['1>3', '1>4', '2>3', '2>4']) world.inject(`bandwidth 100000 ${link}`)
@@ -58,7 +60,12 @@ it('a long fetch hides a service for 5 s, and one that the other side has too fo
       const shared = on(1, (node) => rx.providers(node, Work)).values
       const sole = on(1, (node) => rx.providers(node, Numbers)).values
       const after = (ms: number) => (world.run(ms), `${shared.at(-1)} and ${sole.at(-1)}`)
-      expect([4_500, 5_000, 20_000, 5_000].map(after)).toEqual(['1,2 and ', '1,2 and 3', '1,2 and 3', '1,2,3,4 and 3'])
+      expect([4_500, 5_000, 20_000, 5_000].map(after)).toEqual([
+        '1,2 and ',
+        '1,2 and 3',
+        '1,2 and 3',
+        '1,2,3,4 and 3',
+      ])
     },
     { peers: 4 },
   )
@@ -70,7 +77,10 @@ it('a long fetch delays no call of the own side by more than half a second', () 
     (on, world) => {
       beginSlowReunion(on, world, 8)
       const ask = (node: rx.ClusterNode) => rx.observe(node, rx.oneOf(), Numbers, 0)
-      const calls = upTo(120).map(() => ({ startMs: world.nowMs, seen: on(4, (node) => ask(node).pipe(map(() => world.nowMs))) }))
+      const calls = upTo(120).map(() => ({
+        startMs: world.nowMs,
+        seen: on(4, (node) => ask(node).pipe(map(() => world.nowMs))),
+      }))
       const delaysMs = calls.map(({ startMs, seen }) => seen.values[0]! - startMs)
       expect(Math.max(...delaysMs)).toBeGreaterThan(300)
       expect(Math.max(...delaysMs)).toBeLessThan(500)

@@ -1,0 +1,239 @@
+/**
+ * "Lost" must be a quick verdict, because calls, keys and presence wait for it. But a lost process may
+ * only have stalled, and discarding its messages can wait. So with `maxStallMs`, the topic queue and the
+ * listeners of a peer outlive its association, as a debt to its incarnation.
+ *
+ *     loss ──▶ kept ── association ──▶ offered ── both `resume`s agree ──▶ resumed ── records ──▶ paid
+ *               ▲─────────────────────────┴────────── a further loss ─────────┘
+ *
+ * Both ends count the cells of topics, and begin their next association with `resume`. From these two
+ * messages each reaches the same verdict. If neither has stalled, it was a partition, and nothing resumes.
+ * A debt that ends in any other way, or runs out of time or memory, leaves a gap.
+ */
+import { type Observable, Subject, Subscription, first, interval } from 'rxjs'
+import { observeOn, startWith, takeUntil } from 'rxjs'
+import { isCount } from '../../../common/base/fields.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Association, Feature, Loss } from '../association/association.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { FEATURE, type Fields, MESSAGE, type Message } from '../association/packet.ts'
+import type { Directory } from '../directory/directory.ts'
+import type { DirectoryRecord, RecordOwner } from '../directory/record.ts'
+import { LAST_RETURN_MS, LATE_MS, RETURN_MS, TICK_MS } from '../tuning.ts'
+import type { Publishers } from './publishers.ts'
+import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts'
+
+/** All debts together may take this many times `topicBufBytes`: the full queues of two peers. */
+const DEBTS_SHARE = 2 * TOPICS_SHARE
+
+/**
+ * - `up`: the process can be called.
+ * - `expected`: it should be within seconds, as after a stall of this node.
+ * - `silent`: it may have stalled, and what it is owed is kept.
+ * - `gone`: nothing is kept for it.
+ */
+export type Reach = 'up' | 'expected' | 'silent' | 'gone'
+
+interface Debt {
+  state: 'kept' | 'offered' | 'resumed'
+  /** The association that has the queue and the counts: a lost one, unless the state is `resumed`. */
+  holder: Association
+  readonly queue: TopicQueue
+  readonly listeners: readonly DirectoryRecord[]
+  /** Whether this node had stalled before a loss. It does not change while the debt is `offered`. */
+  hasStalled: boolean
+  /** Defined while the peer is `expected`: the reports of a gap that wait for its return. */
+  reports: (() => void)[] | undefined
+  /** Runs only while the debt is `kept`, because a `resume` that has left is a promise. */
+  timer: Subscription
+}
+
+/** What a node owes to lost processes. */
+export class Debts implements Feature {
+  /** Emits when a result of `reachOf` may have changed, possibly in the middle of that change. */
+  readonly changes = new Subject<void>()
+  readonly #mesh: Mesh
+  readonly #directory: Directory
+  readonly #publishers: Publishers
+  /** The oldest first. */
+  readonly #all = new Map<Pid, Debt>()
+
+  constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
+    this.#mesh = mesh
+    this.#directory = directory
+    this.#publishers = publishers
+    directory.answers.subscribe(this.changes)
+    publishers.onKept = () => this.#limitMemory()
+    // The peer's own records replace those that were kept.
+    publishers.onLoaded = ({ pid }) => this.#end(pid)
+  }
+
+  /** Returns whether a process has `maxStallMs` too, as far as it is still known. */
+  covers(owner: RecordOwner): boolean {
+    return this.#debtOf(owner) !== undefined || this.#associationOf(owner)?.canResume === true
+  }
+
+  reachOf(owner: RecordOwner): Reach {
+    if (owner.pid === this.#mesh.pid) return 'up'
+    const hasWoken = this.#mesh.clock.awakeMs < RETURN_MS
+    const debt = this.#debtOf(owner)
+    if (debt !== undefined) return debt.reports === undefined ? 'silent' : 'expected'
+    const association = this.#associationOf(owner)
+    if (association === undefined) return 'gone'
+    const { carrier, canResume } = association
+    if (!carrier.isAway) return this.#directory.isCurrent(association) ? 'up' : 'expected'
+    if (canResume && carrier.wasSilent) return 'silent'
+    return canResume && hasWoken ? 'expected' : 'gone'
+  }
+
+  /** Calls back at once, unless this node has woken: then only if the peer does not resume in time. */
+  whenGap(association: Association, report: () => void): void {
+    const reports = this.#debtOf(association)?.reports
+    if (reports === undefined) report()
+    else reports.push(report)
+  }
+
+  /** Completes at once, unless this node has woken and a peer may yet ask for its last messages. */
+  whenSettled(): Observable<unknown> {
+    const { associations, clock, environment } = this.#mesh
+    const isAwaited = (one: Association): boolean =>
+      one.canResume &&
+      this.reachOf(one) === 'expected' &&
+      (this.#publishers.queueOf(one)?.keptBytes ?? 0) > 0
+    const holders = (): Association[] => [...this.#all.values()].map(({ holder }) => holder)
+    return this.changes.pipe(
+      observeOn(environment.scheduler),
+      startWith(undefined),
+      first(() => ![...associations, ...holders()].some(isAwaited)),
+      takeUntil(clock.after(LAST_RETURN_MS)),
+    )
+  }
+
+  opened(association: Association): void {
+    const debt = this.#debtOf(association)
+    if (debt === undefined) return this.#end(association.pid, 'it has restarted')
+    const { holder, queue, listeners, hasStalled } = debt
+    const lastRef = listeners.reduce((last, { ref }) => Math.max(last, ref), 0)
+    debt.state = 'offered'
+    debt.timer.unsubscribe()
+    const counts = [holder.series, holder.heard, queue.sent.first]
+    association.send([MESSAGE.resume, ...counts, lastRef, hasStalled])
+  }
+
+  received(association: Association, { fields }: Message): boolean {
+    const debt = this.#all.get(association.pid)
+    if (debt?.state === 'offered' && !this.#resume(debt, association, fields))
+      this.#end(association.pid, 'it was cut off, or no longer expects them')
+    return fields[0] === MESSAGE.resume
+  }
+
+  changed(): void {
+    this.changes.next()
+  }
+
+  lost(association: Association, { reason, isByPeer, message }: Loss): void {
+    const { pid, carrier, canResume } = association
+    if (reason !== 'peer-timeout' && reason !== 'peer-removed') return this.#end(pid, message)
+    const { awakeMs } = this.#mesh.clock
+    // A connection that has ended without a silence before it means a crash.
+    const mayReturn = isByPeer === true || carrier.wasSilent || awakeMs < LATE_MS
+    const debt = this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)
+    if (debt === undefined) return
+    debt.state = 'kept'
+    debt.hasStalled ||= awakeMs < LATE_MS
+    // Unless the peer's own silence has used up its grace period.
+    if (awakeMs < RETURN_MS && (isByPeer || !carrier.isBusy)) debt.reports ??= []
+    // Counting, unlike a clock, does not blame the peer for a further stall of this node.
+    const ticks = interval(TICK_MS, this.#mesh.environment.scheduler)
+    debt.timer = ticks.subscribe((index) => this.#onTick(debt, (index + 1) * TICK_MS))
+  }
+
+  close(): void {
+    for (const pid of this.#all.keys()) this.#end(pid, 'this node is closing')
+  }
+
+  #debtOf({ pid, incarnation }: RecordOwner): Debt | undefined {
+    const debt = this.#all.get(pid)
+    return debt?.holder.incarnation === incarnation ? debt : undefined
+  }
+
+  #associationOf({ pid, incarnation }: RecordOwner): Association | undefined {
+    const association = this.#mesh.peers.get(pid)?.association
+    return association?.incarnation === incarnation ? association : undefined
+  }
+
+  #add(holder: Association): Debt {
+    const debt: Debt = {
+      state: 'kept',
+      holder,
+      queue: this.#publishers.queueOf(holder) as TopicQueue,
+      listeners: this.#directory.recordsOf(holder, 'listener'),
+      hasStalled: false,
+      reports: undefined,
+      timer: Subscription.EMPTY,
+    }
+    this.#all.set(holder.pid, debt)
+    this.#publishers.keep(holder, debt.queue, debt.listeners)
+    return debt
+  }
+
+  /** @returns false unless the message is a `resume` with which neither direction has a gap */
+  #resume(debt: Debt, association: Association, fields: Fields): boolean {
+    const [type, series, heard, firstKept, lastRef, hasStalled] = fields
+    const { holder, queue, listeners } = debt
+    if (type !== MESSAGE.resume || series !== holder.series) return false
+    if (!isCount(heard) || !isCount(firstKept) || !isCount(lastRef)) return false
+    if (heard < queue.sent.first || holder.heard < firstKept) return false
+    if (!debt.hasStalled && hasStalled !== true) return false
+    association.features |= FEATURE.resume
+    association.series = holder.series
+    association.heard = holder.heard
+    association.resumedRef = lastRef
+    if (hasStalled === true) this.#mesh.peers.get(holder.pid)?.noteSilence()
+    debt.state = 'resumed'
+    debt.holder = association
+    this.#publishers.release(holder, listeners)
+    this.#publishers.keep(association, queue, listeners)
+    queue.resume(association, heard)
+    return true
+  }
+
+  #onTick(debt: Debt, keptMs: number): void {
+    const { maxStallMs = 0 } = this.#mesh.limits
+    if (keptMs >= maxStallMs + RETURN_MS)
+      this.#end(debt.holder.pid, `it has been silent for longer than maxStallMs (${maxStallMs})`)
+    else if (keptMs === RETURN_MS) this.#stopExpecting(debt)
+    else if (keptMs === TICK_MS) this.#limitMemory()
+  }
+
+  /** The peer that has been silent for longest is the least likely to return. */
+  #limitMemory(): void {
+    let excess = -DEBTS_SHARE * topicBufBytesOf(this.#mesh.limits)
+    for (const { queue } of this.#all.values()) excess += queue.keptBytes
+    for (const [pid, { state, queue }] of this.#all) {
+      if (excess <= 0 || this.#all.size === 1) return
+      if (state !== 'kept' || queue.keptBytes === 0) continue
+      excess -= queue.keptBytes
+      this.#end(pid, `all silent peers together may take only ${DEBTS_SHARE} times topicBufBytes`)
+    }
+  }
+
+  #stopExpecting(debt: Debt): void {
+    const { reports = [] } = debt
+    debt.reports = undefined
+    for (const report of reports) report()
+    this.changes.next()
+  }
+
+  /** @param reason why the debt is not paid; undefined if it is */
+  #end(pid: Pid, reason?: string): void {
+    const debt = this.#all.get(pid)
+    if (debt === undefined) return
+    this.#all.delete(pid)
+    debt.timer.unsubscribe()
+    this.#publishers.release(debt.holder, debt.listeners)
+    if (reason === undefined) debt.reports = undefined
+    else if (debt.state !== 'resumed') debt.queue.warnOfDiscarded(reason)
+    this.#stopExpecting(debt)
+  }
+}

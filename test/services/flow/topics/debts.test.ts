@@ -1,0 +1,261 @@
+/** `maxStallMs`: what is kept for a process that stalls, and what is said without it. */
+import { interval, map, take } from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
+import type { SimulationOptions, World } from '../../../../src/testing.ts'
+import { onBus } from '../bus/on-bus.ts'
+import { AnyNews, News, type On, cluster, upTo } from '../cluster.ts'
+
+const Prices = rx.defineTopic({ name: 'prices', value: AnyNews.value, retain: 1 })
+const LOST = { pid: 1, reason: 'lost' }
+const LATE = { ...LOST, count: 0 }
+
+/** Node 1 publishes. */
+function tools(on: On, world: World) {
+  const warnings: string[] = []
+  for (const pid of world.pids)
+    flowOf('test', world.node(pid)).mesh.environment.warn = (text) => void warnings.push(text)
+  const hear = (pid: number, pattern = '>') => {
+    const gaps: rx.Missed[] = []
+    const missed = (gap: rx.Missed) => void gaps.push(gap)
+    const { values } = on(
+      pid,
+      (node) => rx.listen(node, AnyNews, pattern, { missed }).pipe(map(({ msg }) => msg)),
+      0,
+    )
+    return { values, gaps }
+  }
+  const count = (total: number) => {
+    world.run(500)
+    on(1, (node) => interval(200).pipe(take(total), rx.publish(node, News, 'a')), 1_000)
+  }
+  const send = (value: unknown, subject = 'a') =>
+    world.as(1, (node) => rx.publishOne(node, AnyNews, subject, value))
+  const stall = (pid: number, ms: number, afterMs = 5_000) => {
+    world.pause(pid)
+    world.run(ms)
+    world.resume(pid)
+    if (afterMs > 0) world.run(afterMs)
+  }
+  return { on, world, warnings, hear, count, send, stall }
+}
+
+function run(
+  body: (all: ReturnType<typeof tools>) => void,
+  limits: SimulationOptions['limits'] = {},
+  peers = 2,
+) {
+  cluster((on, world) => body(tools(on, world)), {
+    peers,
+    limits: { maxStallMs: 60_000, ...limits },
+  })
+}
+
+it.each([15_000, 60_000])(
+  'a listener that stalls for %i ms gets everything once, and nothing warns',
+  (ms) =>
+    run(({ hear, count, stall, warnings }) => {
+      const heard = hear(2)
+      count(ms / 200 + 20)
+      stall(2, ms)
+      expect([heard, warnings]).toEqual([{ values: upTo(ms / 200 + 20), gaps: [LATE] }, []])
+    }),
+)
+
+it('a publisher that wakes, publishes and closes at once loses nothing', () =>
+  run(({ world, hear, count, send, stall }) => {
+    const heard = hear(2)
+    count(1)
+    stall(1, 15_000, 0)
+    for (const value of [1, 2]) send(value)
+    world.as(1, (node) => void node.close())
+    world.run(3_000)
+    expect(heard).toEqual({ values: [0, 1, 2], gaps: [LOST, LATE] })
+  }))
+
+it('two nodes whose stalls overlap lose nothing', () =>
+  run(({ world, hear, count, stall }) => {
+    const heard = hear(2)
+    count(150)
+    world.pause(2)
+    world.run(15_000)
+    world.pause(1)
+    world.resume(2)
+    stall(1, 20_000, 30_000)
+    expect(heard.values).toEqual(upTo(150))
+  }))
+
+it('a listener whose pattern the publisher never got learns of its gap', () =>
+  run(({ world, hear, count, send, stall }) => {
+    hear(2, 'a')
+    count(1)
+    stall(2, 15_000, 0)
+    const late = hear(2, 'b')
+    send(1, 'b')
+    world.run(5_000)
+    expect(late).toEqual({ values: [], gaps: [LOST] })
+  }))
+
+it.each([
+  ['stall beyond maxStallMs', 'pause 2', 'resume 2', /longer than maxStallMs \(60000\)/, 90_000],
+  ['partition', 'partition 1|2', 'heal', /it was cut off/, 20_000],
+])('a %s leaves a gap, and the publisher says so', (_, fault, end, reason, ms) =>
+  run(({ world, hear, count, warnings }) => {
+    const heard = hear(2)
+    count(80)
+    world.inject(fault)
+    world.run(ms)
+    world.inject(end)
+    world.run(10_000)
+    expect([heard.gaps, heard.values.includes(79)]).toEqual([[LOST], false])
+    expect(warnings).toEqual([expect.stringMatching(reason)])
+  }),
+)
+
+it('a listener that wakes reports the gap of a publisher that has died meanwhile', () =>
+  run(({ world, hear, count, stall }) => {
+    const heard = hear(2)
+    count(1)
+    world.pause(2)
+    world.crash(1)
+    stall(2, 15_000, 20_000)
+    expect(heard.gaps).toEqual([LOST])
+  }))
+
+it.each([
+  ['pause 2', 'unknown'],
+  ['crash 2', 'not-delivered'],
+])('after "%s", the queued messages are dead letters with the outcome %s', (fault, outcome) =>
+  run(({ on, world, hear, count }) => {
+    const letters = on(1, (node) => node.deadLetters).values
+    hear(2)
+    count(100)
+    world.inject(fault)
+    world.run(11_000)
+    expect(letters.at(-1)?.outcome).toBe(outcome)
+  }),
+)
+
+it('what exceeds topicBufBytes is a gap with its count', () =>
+  run(
+    ({ on, hear, count, stall }) => {
+      on(1, (node) => node.deadLetters)
+      const { values, gaps } = hear(2)
+      count(150)
+      stall(2, 40_000)
+      expect([values, gaps]).toEqual([
+        upTo(values.length),
+        [{ pid: 1, reason: 'dropped', count: 150 - values.length }],
+      ])
+    },
+    { topicBufBytes: 1_000 },
+  ))
+
+it('when all silent peers together have too much, the one that was lost first gets a gap', () =>
+  run(
+    ({ on, world, warnings }) => {
+      const topics = upTo(7).map((at) => ({ ...AnyNews, name: `topic-${at}` }))
+      const heard = [2, 3, 4].map((pid) =>
+        topics.map((one) => on(pid, (node) => rx.listen(node, one, '>', { missed() {} })).values),
+      )
+      on(1, (node) => rx.synced(node), 500)
+      for (const pid of [2, 3, 4]) {
+        world.pause(pid)
+        world.run(12_000)
+      }
+      world.as(1, (node) => topics.forEach((one) => rx.publishOne(node, one, 'a', 'x'.repeat(900))))
+      for (const pid of [2, 3, 4]) world.resume(pid)
+      world.run(10_000)
+      expect(heard.map((all) => all.flat().length)).toEqual([0, 7, 7])
+      expect(warnings).toEqual([
+        expect.stringMatching(/kept for node 2: .* 16 times topicBufBytes/),
+      ])
+    },
+    { topicBufBytes: 1_000 },
+    4,
+  ))
+
+it('a healthy peer costs no more memory than a packet', () =>
+  run(({ world, hear, count, send }) => {
+    hear(2)
+    count(1)
+    for (const _ of upTo(500)) {
+      send('x'.repeat(1_000))
+      world.run(5)
+    }
+    const { mesh, publishers } = flowOf('test', world.node(1))
+    expect(publishers.queueOf(mesh.peers.get(2)!.association!)!.keptBytes).toBeLessThan(70_000)
+  }))
+
+it('retained writes pass a replay, and keep their place again after it', () =>
+  run(({ on, world, hear, count, send, stall }) => {
+    const { values } = hear(2)
+    const before = on(2, (node) => rx.listen(node, Prices).pipe(map(() => values.length))).values
+    const write = (ms: number) => (
+      world.as(1, (node) => rx.publishOne(node, Prices, 'a', 1)),
+      world.run(ms)
+    )
+    const burst = () => upTo(100).forEach(() => send('x'.repeat(50_000)))
+    count(1)
+    write(1_000)
+    world.inject('bandwidth 1000000 1>2; pause 2')
+    world.run(15_000)
+    burst()
+    stall(2, 1_000, 2_500)
+    write(10_000)
+    burst()
+    write(10_000)
+    expect([before[1]! < 70, before[2]]).toEqual([true, 201])
+  }))
+
+describe('without maxStallMs', () => {
+  const OFF = { maxStallMs: 0 }
+
+  it('a node that was given up warns once, and names the topics whose listeners cannot know', () =>
+    run(
+      ({ on, hear, stall, warnings }) => {
+        for (const pid of [1, 2, 3]) hear(pid)
+        on(2, (node) => rx.listen(node, Prices))
+        stall(2, 15_000)
+        for (const pid of [1, 2]) on(pid, (node) => rx.listen(node, { ...News, name: 'orders' }))
+        stall(2, 4_000)
+        expect(warnings).toEqual([])
+        stall(2, 15_000)
+        stall(2, 15_000)
+        expect(warnings).toEqual([
+          expect.stringMatching(/node 2 stalled .* of topic "orders": set maxStallMs/),
+        ])
+      },
+      OFF,
+      3,
+    ))
+
+  it('a stall leaves a gap', () =>
+    run(({ hear, count, stall }) => {
+      const { values, gaps } = hear(2)
+      count(70)
+      stall(2, 15_000)
+      expect([gaps, values.includes(69)]).toEqual([[LOST], false])
+    }, OFF))
+
+  it('a partition causes no such warning', () =>
+    run(({ on, world, warnings }) => {
+      for (const pid of [1, 2]) on(pid, (node) => rx.listen(node, News))
+      world.partition([1], [2])
+      world.run(15_000)
+      world.heal()
+      world.run(10_000)
+      expect(warnings).toEqual([])
+    }, OFF))
+
+  it('on a bus, the warning does not name the key', () =>
+    onBus((on, world) => {
+      const { count, stall, warnings } = tools(on, world)
+      on(1, (node) => node.deadLetters)
+      on(2, (node) => rx.listen(node, News))
+      count(200)
+      stall(2, 20_000)
+      expect(warnings).toEqual([expect.stringMatching(/of topic "news": pass a `missed` sink/)])
+    }))
+})
