@@ -61,6 +61,7 @@ EXAMPLES.cf52dfcf = { ...sinceJoining, 'raft-processes 600': /applied the same 6
 EXAMPLES['3d6b6cf2'] = EXAMPLES.cf52dfcf
 EXAMPLES.b2c1d4b9 = EXAMPLES.cf52dfcf
 EXAMPLES.d9588a5a = EXAMPLES.cf52dfcf
+EXAMPLES.ac3601b0 = EXAMPLES.cf52dfcf
 
 /**
  * @param {import('../steps.js').Check} check

@@ -26,7 +26,7 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a']
+const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0']
 const LIST = {
   initial: () => ({ items: [] as unknown[] }),
   apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
@@ -94,7 +94,9 @@ it.each([
   ['closed', 'b2c1d4b9'],
   ['crashed', 'b2c1d4b9'],
   ['closed', 'd9588a5a'],
+  ['closed', 'ac3601b0'],
   ['crashed', 'd9588a5a'],
+  ['crashed', 'ac3601b0'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -133,6 +135,7 @@ it.each([
   ['3d6b6cf2', 2],
   ['b2c1d4b9', 2],
   ['d9588a5a', 2],
+  ['ac3601b0', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

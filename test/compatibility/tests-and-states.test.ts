@@ -28,6 +28,7 @@ describe.each([
   ['3d6b6cf2', marbleCommandsOf(library, testing)],
   ['b2c1d4b9', marbleCommandsOf(library, testing)],
   ['d9588a5a', marbleCommandsOf(library, testing)],
+  ['ac3601b0', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
@@ -50,18 +51,18 @@ describe.each([
   })
 })
 
-it.each(['cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a'])('reads and continues the log of %s', async (release) => {
+it.each(['cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0'])('reads and continues the log of %s', async (release) => {
   const opened = library.durableLog<unknown>(NODE, statesOf(release))
   expect(await firstValueFrom(opened.pipe(switchMap((log) => log.append(['new']))))).toBe(5)
   const content = await firstValueFrom(opened.pipe(map((log) => [log.firstIndex, log.slice(2)])))
   expect(content).toEqual([2, [VALUES, { term: 2n ** 60n }, 'last', 'new']])
 })
 
-it.each(['cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a'].flatMap((release) => linesOf(`${release}/lanes.jsonl`)))('hits the same calls of a fake with $network', async ({ network, calls }) => {
+it.each(['cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0'].flatMap((release) => linesOf(`${release}/lanes.jsonl`)))('hits the same calls of a fake with $network', async ({ network, calls }) => {
   expect(await callsUnder(testing, network)).toEqual(calls)
 })
 
-it.each([...linesOf('b2c1d4b9/runners.jsonl'), ...linesOf('d9588a5a/runners.jsonl')])(
+it.each([...linesOf('b2c1d4b9/runners.jsonl'), ...linesOf('d9588a5a/runners.jsonl'), ...linesOf('ac3601b0/runners.jsonl')])(
   'a test on $runner that expects $answer still $verdict',
   async ({ runner, answer, verdict }) => {
     const tests: Record<string, unknown> = runnerTestsOf(library, testing)
