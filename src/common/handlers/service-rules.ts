@@ -28,14 +28,10 @@ export const AN_OVERFLOW: Rule = anyOf(oneOf('drop-oldest', 'drop-newest', 'erro
     PAUSABLE.accepts(value.pause),
 })
 
-/** Returns a plain copy of valid headers, without undefined ones. */
+/** Returns a copy of what the check of headers reads: no symbols, and no undefined values. */
 export function plainHeaders(headers: EnvelopeHeaders | undefined): EnvelopeHeaders | undefined {
   if (headers === undefined) return undefined
-  const entries = Object.entries(headers)
-  // Tracing copies the headers of every call, and a spread is several times faster.
-  return entries.every(([, text]) => text !== undefined)
-    ? { ...headers }
-    : Object.fromEntries(entries.filter(([, text]) => text !== undefined))
+  return Object.fromEntries(Object.entries(headers).filter(([, text]) => text !== undefined))
 }
 
 /** A name, a key or a subject, in UTF-8. */

@@ -6,7 +6,8 @@ import { BROADCAST, type Pid } from '../model/pid.ts'
 import { type FailOperation, OPERATIONS, traceSubscriptions } from '../runtime/diagnostics.ts'
 import type { FlowRequest } from '../ports/flow-port.ts'
 import { rawMailboxOf } from './raw-mailbox.ts'
-import { plainHeaders } from './service-rules.ts'
+import { checkArgument } from '../model/check-arguments.ts'
+import { SOME_HEADERS, plainHeaders } from './service-rules.ts'
 
 /** Makes one call, which ends with its subscriber. */
 export type StartCall<T> = (
@@ -40,7 +41,7 @@ export function traceCall<T>(
   called: string = name,
 ): Observable<T> {
   return new Observable((subscriber) => {
-    if (!OPERATIONS.request.hasSubscribers) return start(subscriber, plainHeaders(headers))
+    if (!OPERATIONS.request.hasSubscribers) return start(subscriber, checkedCopy(called, headers))
     const pid = typeof target === 'number' ? target : BROADCAST
     const envelope = { pid, msg: { request: name, value }, headers }
     return traceSubscriptions(
@@ -49,10 +50,23 @@ export function traceCall<T>(
       (traced, fail, message) =>
         new Observable<T>((inner) => {
           if (pid === BROADCAST) operations.set(inner, message)
-          start(inner, plainHeaders(traced.headers), fail)
+          start(inner, checkedCopy(called, traced.headers), fail)
         }),
     ).subscribe(subscriber)
   })
+}
+
+/**
+ * Headers may have changed since the call checked them, and their packet is encoded in a later task,
+ * where no caller could get the error.
+ */
+function checkedCopy(
+  call: string,
+  headers: EnvelopeHeaders | undefined,
+): EnvelopeHeaders | undefined {
+  const copy = plainHeaders(headers)
+  if (copy !== undefined) checkArgument(call, 'headers', copy, SOME_HEADERS)
+  return copy
 }
 
 /** Runs a handler at subscription, within the trace of its envelope. */

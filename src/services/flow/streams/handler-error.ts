@@ -6,7 +6,7 @@ import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { isRefusal } from '../../../common/handlers/reply-error.ts'
 import type { MessageLimits } from '../../../common/ports/flow-port.ts'
-import { CellCodec } from '../association/cells.ts'
+import { CellCodec, type Unsendable } from '../association/cells.ts'
 import { isLibraryCall } from '../call-meters.ts'
 import { type ServiceId, quoteService } from './service-id.ts'
 
@@ -30,10 +30,17 @@ export function replyErrorOf(error: unknown, limits: MessageLimits = DATA_LIMITS
     maxMessageBytes: Math.min(limits.maxMessageBytes, DATA_LIMITS.maxMessageBytes),
     maxMessageValues: Math.min(limits.maxMessageValues, DATA_LIMITS.maxMessageValues),
   })
+  if ('reason' in cell) return withoutData(fields, cell)
   // A copy: the original may change before it is sent.
-  if (!('reason' in cell)) return { ...fields, data: codec.decode(cell) }
-  const why = cell.reason === 'not-encodable' ? carried(cell.detail) : 'it is too large'
-  return { ...fields, message: `${message} (the data of this error was not sent: ${why})` }
+  const whole = { ...fields, data: codec.decode(cell) }
+  // Inside the error, the data lies one level deeper, which may be one too many.
+  const nested = codec.tryEncode(whole, DEFAULT_LIMITS)
+  return 'reason' in nested ? withoutData(fields, nested) : whole
+}
+
+function withoutData(fields: ReplyError, { reason, detail }: Unsendable): ReplyError {
+  const why = reason === 'not-encodable' ? carried(detail) : 'it is too large'
+  return { ...fields, message: `${fields.message} (the data of this error was not sent: ${why})` }
 }
 
 /** Returns the error of a handler, as its caller gets it. A plain envelope has no service. */
