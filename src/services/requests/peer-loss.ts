@@ -11,7 +11,8 @@ export type WatchedMailbox = Pick<Mailbox, 'peers' | 'links'>
 
 /** Learns that its peer is removed, or that its link was up and went down. */
 export interface PeerWatcher {
-  onPeerLost(message: string): void
+  /** @param failsDeliveries whether the mailbox is about to fail its deliveries to that peer */
+  onPeerLost(message: string, failsDeliveries: boolean): void
 }
 
 const instances = new WeakMap<WatchedMailbox['links'], PeerLossMonitor>()
@@ -75,7 +76,8 @@ export class PeerLossMonitor {
     if (current === previous) return
     this.#peers = current
     for (const pid of [...this.#watchers.keys()]) {
-      if (previous.has(pid) && !current.has(pid)) this.#notify(pid, `peer ${pid} was removed`)
+      if (previous.has(pid) && !current.has(pid))
+        this.#notify(pid, `peer ${pid} was removed`, this.#isOfNode)
     }
   }
 
@@ -93,7 +95,8 @@ export class PeerLossMonitor {
     }
   }
 
-  #notify(pid: Pid, message: string): void {
-    for (const watcher of [...(this.#watchers.get(pid) ?? [])]) watcher.onPeerLost(message)
+  #notify(pid: Pid, message: string, failsDeliveries = false): void {
+    for (const watcher of [...(this.#watchers.get(pid) ?? [])])
+      watcher.onPeerLost(message, failsDeliveries)
   }
 }

@@ -117,8 +117,10 @@ export class RequestAttempts implements Requester, PeerWatcher {
     this.#onLost(new ClusterError('PEER_DOWN', message))
   }
 
-  onPeerLost(message: string): void {
+  onPeerLost(message: string, failsDeliveries: boolean): void {
     this.#loss = message
+    // Only its delivery knows whether a request without a receipt has left this node.
+    if (failsDeliveries && this.#state === 'sent') return
     this.#fail(new ClusterError('PEER_DOWN', message))
   }
 
@@ -169,13 +171,14 @@ export class RequestAttempts implements Requester, PeerWatcher {
         this.#handle.identify(msgId)
       },
       error: (error: unknown) => {
-        if (isLostByRestart(error)) {
+        if (isInDoubt(error, 'peer-restarted')) {
           this.#onLost(error)
           return
         }
         this.#state = isClusterError(error, 'DELIVERY_UNKNOWN') ? 'in-doubt' : 'not-sent'
         if (this.#state === 'in-doubt') this.#doubt = error as ClusterError
-        this.#fail(error)
+        const loss = isInDoubt(error, 'peer-removed') ? this.#loss : undefined
+        this.#fail(loss === undefined ? error : new ClusterError('PEER_DOWN', loss))
       },
     })
   }
@@ -227,8 +230,8 @@ function reasonOf(link: Link | undefined): string {
   return link?.reason === undefined ? '' : ` (${link.reason})`
 }
 
-/** Returns whether a delivery was in doubt when its receiver restarted. */
-function isLostByRestart(error: unknown): error is ClusterError {
+/** Returns whether a delivery has ended in doubt, for this reason. */
+function isInDoubt(error: unknown, reason: DeadLetter['reason']): error is ClusterError {
   if (!isClusterError(error, 'DELIVERY_UNKNOWN')) return false
-  return (error.cause as Partial<DeadLetter> | undefined)?.reason === 'peer-restarted'
+  return (error.cause as Partial<DeadLetter> | undefined)?.reason === reason
 }
