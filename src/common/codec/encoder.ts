@@ -5,27 +5,32 @@ import type { BinaryTaker, EncodedMessage } from '../ports/codec.ts'
 import { MessageWriter } from './message-writer.ts'
 import { encodeDate } from './timestamp.ts'
 import { isDetached } from '../base/is-detached.ts'
-import { isEncodableBigint } from './encodable.ts'
+import { describeValue } from '../base/describe-value.ts'
+import { Failure, errorOf, within } from './encode-failure.ts'
 import { intrinsicLength, kindIn } from './object-kind.ts'
-import { Refusal, standIn } from './stand-in.ts'
+import { Refusal, WHOLE_OBSERVABLE, describeRefusal, isWrapper, standIn } from './stand-in.ts'
+import { isBareObservable } from '../runtime/observable-fields.ts'
 
-/** Thrown for a value that cannot be encoded. The caller finds its path with a second walk. */
-export const NOT_ENCODABLE = Symbol('not encodable')
+type Fields = Readonly<Record<string, unknown>>
 
 const EMPTY_OBJECT = {}
+const INT64_MIN = -(2n ** 63n)
+const UINT64_MAX = 2n ** 64n - 1n
 
 /** Encodes one message at a time. */
 export class MessageEncoder {
   /** See `MessagePackOptions.converts`. */
-  readonly converts: boolean
+  readonly #converts: boolean
   readonly #writer = new MessageWriter()
   readonly #maxValues: number
   #values = 0
+  /** Whether `#tryAsItIs` is running, during which no plain object is converted. */
+  #isTrial = false
   #binaries: BinaryTaker | undefined
 
   /** @param maxValues the largest number of keys and values of a message */
   constructor(maxValues: number, converts: boolean) {
-    this.converts = converts
+    this.#converts = converts
     this.#maxValues = maxValues
   }
 
@@ -33,7 +38,7 @@ export class MessageEncoder {
    * @param headroom bytes left free in front
    * @param binaries takes contents that the encoded message shall lack
    * @param receiver who may read the memory of a large message, also when it is reused
-   * @throws NOT_ENCODABLE, or the error of a getter
+   * @throws NotEncodableError with the path of the first value that cannot be encoded
    */
   encode(
     msg: unknown,
@@ -50,7 +55,7 @@ export class MessageEncoder {
       return writer.finish(this.#values)
     } catch (error) {
       writer.abandon()
-      throw error
+      throw errorOf(within(error))
     } finally {
       this.#binaries = undefined
     }
@@ -64,7 +69,7 @@ export class MessageEncoder {
   #value(value: unknown, depth: number): void {
     switch (typeof value) {
       case 'string':
-        if (!this.#writer.text(value)) this.#text(this.converts ? value.toWellFormed() : value)
+        if (!this.#writer.text(value)) this.#text(this.#converts ? value.toWellFormed() : value)
         return
       case 'number':
         this.#writer.number(value)
@@ -85,7 +90,7 @@ export class MessageEncoder {
         this.#bigint(value)
         return
       default:
-        throw NOT_ENCODABLE
+        throw new Failure(describeValue(value))
     }
   }
 
@@ -94,7 +99,7 @@ export class MessageEncoder {
     if (Array.isArray(value) && value.constructor === Array) return this.#array(value, depth)
     const prototype: unknown = Object.getPrototypeOf(value)
     if (prototype === Object.prototype || prototype === null) {
-      this.#map(value as Readonly<Record<string, unknown>>, depth)
+      this.#plain(value as Fields, depth, true)
     } else if (prototype === Array.prototype && Array.isArray(value)) {
       this.#array(value, depth)
     } else if (prototype === Uint8Array.prototype || prototype === Buffer.prototype) {
@@ -109,10 +114,9 @@ export class MessageEncoder {
   }
 
   #foreign(value: object, depth: number): void {
-    switch (kindIn(value, this.converts)) {
+    switch (kindIn(value, this.#converts)) {
       case 'map':
-        if (Object.getOwnPropertySymbols(value).length > 0) throw NOT_ENCODABLE
-        return this.#ownKeys(value as Readonly<Record<string, unknown>>, depth)
+        return this.#plain(value as Fields, depth, false)
       case 'array':
         return this.#array(value as readonly unknown[], depth)
       case 'bytes':
@@ -121,65 +125,159 @@ export class MessageEncoder {
         const bytes = encodeDate(Date.prototype.getTime.call(value))
         return this.#writer.bytes(bytes, bytes.length)
       }
-      default: {
-        if (!this.converts) throw NOT_ENCODABLE
-        const plain = standIn(value)
-        if (plain instanceof Refusal) throw NOT_ENCODABLE
-        return this.#value(plain, depth)
+      default:
+        // Objects leave their Observables out, so a nested one is an item of an array.
+        if (depth > 0 && this.#leavesOut(value)) return this.#value(undefined, depth)
+        return this.#standIn(value, depth)
+    }
+  }
+
+  #standIn(value: object, depth: number): void {
+    const plain = this.#converts ? standIn(value) : new Refusal(value, '')
+    if (plain instanceof Refusal) throw new Failure(describeRefusal(plain, this.#converts))
+    try {
+      this.#value(plain, depth)
+    } catch (error) {
+      throw within(error, value)
+    }
+  }
+
+  /** Writes a plain object. @param isLocal whether its prototype is that of this realm, or none */
+  #plain(map: Fields, depth: number, isLocal: boolean): void {
+    if (!this.#converts || this.#isTrial) {
+      if (Object.getOwnPropertySymbols(map).length > 0) throw new Failure('a symbol as a key')
+    } else if (
+      'toJSON' in map &&
+      Object.hasOwn(map, 'toJSON') &&
+      typeof map['toJSON'] === 'function'
+    ) {
+      if (!this.#tryAsItIs(map, depth)) this.#standIn(map, depth)
+      return
+    }
+    // `for in` is four times as fast as a loop over `Object.keys`. It also visits inherited keys,
+    // so it must not be used once a program has added keys to `Object.prototype`.
+    for (const _ in EMPTY_OBJECT) return this.#ownKeys(map, depth)
+    if (isLocal) this.#map(map, depth)
+    else this.#ownKeys(map, depth)
+  }
+
+  /**
+   * A `toJSON` that is not enumerable is only a fallback: receivers rely on the fields of a plain
+   * object that can be sent as it is.
+   *
+   * @returns whether the object was written
+   */
+  #tryAsItIs(map: Fields, depth: number): boolean {
+    if (Object.prototype.propertyIsEnumerable.call(map, 'toJSON')) return false
+    const { length } = this.#writer
+    const values = this.#values
+    let isEncodable = true
+    this.#isTrial = true
+    try {
+      this.#plain(map, depth, false)
+    } catch {
+      // The result of `toJSON` is sent instead, or refused with its own reason.
+      isEncodable = false
+    }
+    this.#isTrial = false
+    if (isEncodable && this.#binaries === undefined) return true
+    this.#writer.truncate(length)
+    this.#values = values
+    // A trial takes no binaries, because it could not give them back.
+    if (isEncodable) this.#ownKeys(map, depth)
+    return isEncodable
+  }
+
+  #map(map: Fields, depth: number): void {
+    let count = 0
+    for (const _ in map) count++
+    const headerAt = this.#beginMap(count, depth)
+    let unread = count
+    for (const key in map) {
+      unread--
+      try {
+        if (!this.#entry(map, key, map[key], depth)) this.#writer.recountMap(headerAt, --count)
+      } catch (error) {
+        throw within(error, map, key)
+      }
+    }
+    if (unread !== 0)
+      throw new Failure('a value that cannot be written (a getter has changed its keys)')
+  }
+
+  #ownKeys(map: Fields, depth: number): void {
+    const keys = Object.keys(map)
+    let count = keys.length
+    const headerAt = this.#beginMap(count, depth)
+    for (const key of keys) {
+      try {
+        if (!this.#entry(map, key, map[key], depth)) this.#writer.recountMap(headerAt, --count)
+      } catch (error) {
+        throw within(error, map, key)
       }
     }
   }
 
-  #map(map: Readonly<Record<string, unknown>>, depth: number): void {
-    if (Object.getOwnPropertySymbols(map).length > 0) throw NOT_ENCODABLE
-    // `for in` is four times as fast as a loop over `Object.keys`. It also visits inherited keys,
-    // so it must not be used once a program has added keys to `Object.prototype`.
-    for (const _ in EMPTY_OBJECT) return this.#ownKeys(map, depth)
-    let count = 0
-    for (const _ in map) count++
+  /** @returns the position of the map's header */
+  #beginMap(count: number, depth: number): number {
+    const headerAt = this.#writer.length
     this.#enter(depth, count * 2)
     this.#writer.header(count, 0x80, 15, 0xde)
-    for (const key in map) {
-      // `Object.assign` in a receiver would set the prototype.
-      if (key === '__proto__' || count-- === 0) throw NOT_ENCODABLE
-      this.#text(key)
-      this.#value(map[key], depth + 1)
-    }
-    // A getter has removed a key of its own object.
-    if (count !== 0) throw NOT_ENCODABLE
+    return headerAt
   }
 
-  #ownKeys(map: Readonly<Record<string, unknown>>, depth: number): void {
-    const keys = Object.keys(map)
-    this.#enter(depth, keys.length * 2)
-    this.#writer.header(keys.length, 0x80, 15, 0xde)
-    for (const key of keys) {
-      if (key === '__proto__') throw NOT_ENCODABLE
-      this.#text(key)
-      this.#value(map[key], depth + 1)
+  /** @returns false if the entry is left out */
+  #entry(map: Fields, key: string, value: unknown, depth: number): boolean {
+    if (this.#leavesOut(value)) {
+      if (isWrapper(map)) throw new Failure(WHOLE_OBSERVABLE)
+      this.#values -= 2
+      return false
     }
+    // `Object.assign` in a receiver would set the prototype.
+    if (key === '__proto__') throw new Failure('a reserved key name')
+    this.#text(key)
+    this.#value(value, depth + 1)
+    return true
+  }
+
+  #leavesOut(value: unknown): boolean {
+    return (
+      typeof value === 'object' &&
+      this.#converts &&
+      !Array.isArray(value) &&
+      isBareObservable(value)
+    )
   }
 
   #array(array: readonly unknown[], depth: number): void {
     const { length } = array
     this.#enter(depth, length)
     this.#writer.header(length, 0x90, 15, 0xdc)
-    for (let index = 0; index < length; index++) {
-      const value = array[index]
-      if (value === undefined && !(index in array)) throw NOT_ENCODABLE
-      this.#value(value, depth + 1)
+    let index = 0
+    try {
+      for (; index < length; index++) {
+        const value = array[index]
+        if (value === undefined && !(index in array)) throw new Failure('a hole in an array')
+        this.#value(value, depth + 1)
+      }
+    } catch (error) {
+      throw within(error, array, index)
     }
   }
 
   /** Counts the keys and values of an array or an object, before they are written. */
   #enter(depth: number, values: number): void {
     this.#values += values
-    if (depth >= DEPTH_MAX || this.#values > this.#maxValues) throw NOT_ENCODABLE
+    if (depth >= DEPTH_MAX)
+      throw new Failure(`more than ${DEPTH_MAX} levels of arrays and objects`, 'depth')
+    if (this.#values <= this.#maxValues) return
+    const found = `more than ${this.#maxValues} keys and values in total (maxMessageValues)`
+    throw new Failure(found, 'values')
   }
 
   /** A safe integer gets an extension, or it would decode to a number. */
   #bigint(value: bigint): void {
-    if (!isEncodableBigint(value)) throw NOT_ENCODABLE
+    if (value < INT64_MIN || value > UINT64_MAX) throw new Failure('a bigint larger than 64 bits')
     const isSafe = value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER
     if (isSafe) {
       this.#writer.byte(0xd7)
@@ -191,17 +289,18 @@ export class MessageEncoder {
   }
 
   #text(text: string): void {
-    if (!this.#writer.text(text)) throw NOT_ENCODABLE
+    if (!this.#writer.text(text)) throw new Failure('a lone surrogate')
   }
 
   #binary(bytes: Uint8Array): void {
     const length = intrinsicLength(bytes)
-    if (length === 0 && isDetached(bytes.buffer)) throw NOT_ENCODABLE
+    if (length === 0 && isDetached(bytes.buffer))
+      throw new Failure('bytes whose buffer has been transferred: send a copy')
     if (length < 0x100) {
       this.#writer.byte(0xc4)
       this.#writer.byte(length)
     } else this.#writer.sizedHeader(length, 0xc5)
-    if (this.#binaries?.take(bytes, length, this.#writer.length) === true) return
+    if (!this.#isTrial && this.#binaries?.take(bytes, length, this.#writer.length) === true) return
     this.#writer.bytes(bytes, length)
   }
 }

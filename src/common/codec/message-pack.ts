@@ -1,11 +1,8 @@
 /** The codec for messages: MessagePack, checked while it is written and while it is read. */
-import type { BinaryTaker, Codec, EncodedMessage } from '../ports/codec.ts'
-import { NotEncodableError } from '../ports/codec.ts'
+import type { Codec } from '../ports/codec.ts'
 import { MessageDecoder } from './decoder.ts'
 import { MessageEncoder } from './encoder.ts'
 import { DEFAULT_LIMITS } from '../model/limits.ts'
-import { assertEncodable } from './encodable.ts'
-import { toText } from '../base/thrown-text.ts'
 
 /** The limits of a codec. */
 export interface MessagePackOptions {
@@ -41,11 +38,11 @@ export function messagePack({
     encode: (msg, headroom, binaries, receiver = 0) => {
       // A getter of the message may encode another message.
       if (isEncoding) {
-        return encodeWith(new MessageEncoder(max, converts), max, msg, headroom, binaries, receiver)
+        return new MessageEncoder(max, converts).encode(msg, headroom, binaries, receiver)
       }
       isEncoding = true
       try {
-        return encodeWith(encoder, max, msg, headroom, binaries, receiver)
+        return encoder.encode(msg, headroom, binaries, receiver)
       } finally {
         isEncoding = false
       }
@@ -53,23 +50,5 @@ export function messagePack({
     recycle: (memory) => encoder.recycle(memory),
     decode: (bytes, start, end, owned = false, binaries) =>
       decoder.decode(bytes, start, end, owned, binaries),
-  }
-}
-
-function encodeWith(
-  encoder: MessageEncoder,
-  maxValues: number,
-  msg: unknown,
-  headroom: number,
-  binaries: BinaryTaker | undefined,
-  receiver: number,
-): EncodedMessage {
-  try {
-    return encoder.encode(msg, headroom, binaries, receiver)
-  } catch (error) {
-    // A second walk finds the path and the kind of the value.
-    assertEncodable(msg, maxValues, encoder.converts)
-    // It found nothing: memory ran out, or a getter returned another value this time.
-    throw new NotEncodableError('msg', `a value that cannot be written (${toText(error)})`)
   }
 }

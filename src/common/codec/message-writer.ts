@@ -41,6 +41,20 @@ export class MessageWriter {
     return this.#offset - this.#start - this.#headroom
   }
 
+  /** Discards what follows the first `length` bytes of the current message. */
+  truncate(length: number): void {
+    this.#offset -= this.length - length
+  }
+
+  /** Lowers the count of a map. Its header keeps its size, so that no later byte has to move. */
+  recountMap(headerAt: number, count: number): void {
+    const offset = this.#start + this.#headroom + headerAt
+    const type = this.#memory[offset]
+    if (type === 0xde) this.#view.setUint16(offset + 1, count)
+    else if (type === 0xdf) this.#view.setUint32(offset + 1, count)
+    else this.#memory[offset] = 0x80 | count
+  }
+
   /** Discards the current message. */
   abandon(): void {
     this.#offset = this.#start

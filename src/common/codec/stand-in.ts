@@ -2,8 +2,24 @@
  * Finds what a message carries in place of a class instance: what JSON would see of it, unless that
  * would be empty or wrong. Stored data does not use this, because it must come back as it was.
  */
+import { isBareObservable, isObservableObject, userFieldsOf } from '../runtime/observable-fields.ts'
 import { isError, isMap, isSet } from '../base/built-ins.ts'
 import { extendedKind, isRoot } from './object-kind.ts'
+
+/** What to send instead of an instance of a class. */
+const INSTEAD: Readonly<Record<string, string>> = {
+  Map: 'Object.fromEntries(map) or [...map]',
+  Set: '[...set]',
+  Error: '{ message: error.message }',
+  ArrayBuffer: 'new Uint8Array(buffer)',
+  Promise: 'its value',
+}
+
+/** Describes an Observable that is the user's whole value. */
+export const WHOLE_OBSERVABLE = 'an Observable: subscribe to it, and send its values'
+
+/** The library's wrappers whose `value` is a bare Observable. */
+const wrappers = new WeakSet<object>()
 
 /** Why an instance has no stand-in. */
 export class Refusal {
@@ -35,9 +51,21 @@ export function standIn(instance: object): unknown {
   return typeof json === 'object' && extendedKind(json) === undefined ? fieldsOf(json) : json
 }
 
+/** Marks an object whose `value` is the user's whole value, which is refused rather than left out. */
+export function asWrapper<T extends { readonly value: unknown }>(wrapper: T): T {
+  if (isBareObservable(wrapper.value)) wrappers.add(wrapper)
+  return wrapper
+}
+
+/** Returns whether `asWrapper` has marked an object. */
+export function isWrapper(holder: object): boolean {
+  return wrappers.has(holder)
+}
+
 /** Leaves out symbols, and the methods that a class declares as arrow functions. */
 function fieldsOf(instance: object): object {
-  if (isBuiltIn(instance)) return new Refusal(instance, '')
+  if (isBuiltIn(instance) || isBareObservable(instance)) return new Refusal(instance, '')
+  if (isObservableObject(instance)) return Object.fromEntries(userFieldsOf(instance))
   const fields = Object.entries(instance).filter(([, value]) => typeof value !== 'function')
   if (fields.length > 0 || !hasMembers(instance)) return Object.fromEntries(fields)
   return new Refusal(instance, ', which has getters or methods but no enumerable field')
@@ -55,4 +83,14 @@ function hasMembers(object: object | null): boolean {
   if (object === null || isRoot(object)) return false
   const isMember = (key: PropertyKey): boolean => key !== 'constructor'
   return Reflect.ownKeys(object).some(isMember) || hasMembers(Object.getPrototypeOf(object))
+}
+
+/** Says what was refused, and what to send instead. */
+export function describeRefusal({ value, why }: Refusal, converts: boolean): string {
+  if (isBareObservable(value)) return WHOLE_OBSERVABLE
+  const name: unknown = value.constructor?.name
+  if (typeof name !== 'string' || name === '')
+    return `an object with an unusual prototype${why}: send a plain object`
+  const plain = converts ? 'a plain object, or let toJSON() return its data' : 'a plain object'
+  return `an instance of ${name}${why}: send ${INSTEAD[name] ?? plain}`
 }

@@ -24,6 +24,9 @@ import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-header
 import { carrierOf, retainedTopicOf } from './retained/retained-topics.ts'
 import { A_PATTERN, A_SUBJECT } from './topics/subjects.ts'
 import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
+import { reportUnsent } from './topics/topic-carrier.ts'
+import { asWrapper } from '../../common/codec/stand-in.ts'
+import { isBareObservable } from '../../common/runtime/observable-fields.ts'
 
 /** Options for `listen`. */
 export interface ListenOptions {
@@ -214,7 +217,12 @@ function publisherOf<T>(
     send: (subject, value) => {
       if (published !== undefined) published.total++
       const headers = headersOf(call, node, options, value, definition.name)
-      topics.publish(definition.name, subject, value, headers)
+      // A carrier puts the value into an array, where an Observable would become `undefined`.
+      const cell =
+        isBareObservable(value) && flow.mesh.codec.tryEncode(asWrapper({ value }), flow.mesh.limits)
+      if (cell && 'reason' in cell)
+        reportUnsent(flow.mesh, cell, { topic: definition.name, subject, value })
+      else topics.publish(definition.name, subject, value, headers)
     },
   }
 }

@@ -40,6 +40,7 @@ import { servicesOf } from '../../common/ports/node-services.ts'
 import { serviceRequest } from './service-request.ts'
 import { A_TEXT, SOME_HEADERS, isOneOf } from '../../common/handlers/service-rules.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
+import { asWrapper } from '../../common/codec/stand-in.ts'
 
 const OPTIONS = {
   optional: {
@@ -240,7 +241,7 @@ function sendToInbox(
   options: DefinedRequestOptions,
 ): Observable<Envelope> {
   const { headers } = options
-  const outgoing = { pid, msg: { request: name, value } }
+  const outgoing = { pid, msg: asWrapper({ request: name, value }) }
   return send(mailbox, headers === undefined ? outgoing : { headers, ...outgoing }, options, name)
 }
 

@@ -128,7 +128,7 @@ describe('refused with its path', () => {
     encode(fickle(1, Symbol('now')))
     expect(reads).toBe(1)
     reads = 0
-    const expectedMessage = /^msg: cannot carry a value that cannot be written/
+    const expectedMessage = /^msg\.a: cannot carry a symbol$/
     expect(notEncodableError(fickle(Symbol('now'), 1)).message).toMatch(expectedMessage)
     expect(codec.decode(encode({ a: 1 }, 0), 0, 4)).toEqual({ a: 1 })
   })

@@ -1,7 +1,8 @@
 /** What messages carry in place of class instances and of cut text. */
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
-import { of } from 'rxjs'
+import * as rx from 'rxjs'
+import { WebSocketSubject } from 'rxjs/webSocket'
 import { describe, expect, it } from 'vitest'
 import { messagePack } from '../../../src/common/codec/message-pack.ts'
 import type { Codec } from '../../../src/common/ports/codec.ts'
@@ -63,6 +64,18 @@ class Cache extends Map {
   }
 }
 
+class Feed extends rx.Observable<never> {
+  closed = true
+  value = 1
+}
+class Session extends rx.BehaviorSubject<string> {
+  id = 1
+  changes = this.asObservable()
+}
+const state = new rx.BehaviorSubject('secret')
+state.subscribe()
+const hiding = (object: object, key: PropertyKey, value: unknown) => Object.defineProperty(object, key, { value })
+
 describe('arrives', () => {
   it.each<[string, unknown, unknown]>([
     ['an entity as its fields', { by: [new User()] }, { by: [{ name: 'ann', since: new Date(0) }] }],
@@ -81,6 +94,15 @@ describe('arrives', () => {
     ['an instance whose toJSON returns itself', new Json((self) => self), { id: 1 }],
     ['an Error with toJSON', Object.assign(new Error('no'), { toJSON: () => ({ code: 7 }) }), { code: 7 }],
     ['a Map with toJSON', Object.assign(new Map(), { toJSON: () => [1] }), [1]],
+    ['a plain object without its symbols', [{ id: 1, [Symbol('meta')]: 1 }, hiding({}, Symbol('meta'), 1)], [{ id: 1 }, {}]],
+    ['a plain object as its toJSON', { amount: () => 5, toJSON: () => ({ amount: 5 }) }, { amount: 5 }],
+    ['plain objects of another realm', runInNewContext('[{ [Symbol()]: 1 }, { toJSON: () => 1 }]'), [{}, 1]],
+    ['a hidden toJSON in place of a Map', [hiding({ text: 'x'.repeat(99_999), map: new Map() }, 'toJSON', () => 1), 2], [1, 2]],
+    ['a hidden toJSON in place of a nested symbol', hiding({ inner: { [Symbol('meta')]: 1 } }, 'toJSON', () => 1), 1],
+    ['an instance without its Subject', Object.assign(new Tagged(), { state }), { id: 1 }],
+    ['an Observable as its toJSON', Object.assign(new rx.Subject(), { toJSON: () => 1 }), 1],
+    ['a subclass of Observable as its own fields', new Feed(), { closed: true, value: 1 }],
+    ['a subclass of BehaviorSubject as its own fields', new Session('secret'), { id: 1 }],
     ['cut text', ['hi 🎉'.slice(0, 4), `\udc00${'x'.repeat(99)}`], ['hi \ufffd', `\ufffd${'x'.repeat(99)}`]],
   ])('%s', (_, value, expected) => {
     expect(arrived(value)).toStrictEqual(expected)
@@ -109,7 +131,6 @@ describe('is refused, with its path, its class and what to do', () => {
     [new Secret(), `Secret, ${HIDDEN}`],
     [new (class Child extends Secret {})(), `Child, ${HIDDEN}`],
     [Object.create({ inherited: 1 }), `Object, ${HIDDEN}`],
-    [of(1), `Observable, ${HIDDEN}`],
     [new Json(() => null), `Json, whose toJSON() returns null: ${ADVICE}`],
     [new Json(() => undefined), `Json, whose toJSON() returns undefined: ${ADVICE}`],
     [new Json(() => new Set()), 'Set: send [...set]'],
@@ -120,7 +141,7 @@ describe('is refused, with its path, its class and what to do', () => {
 
   it.each<[string, unknown, string]>([
     ['a cut key', Object.assign(new User(), { '\ud83c': 1 }), 'msg["\\ud83c"]: cannot carry a lone surrogate'],
-    ['a method of a plain object', { toJSON: () => 1 }, 'msg.toJSON: cannot carry a function'],
+    ['a method of a plain object', { save: () => 1 }, 'msg.save: cannot carry a function'],
     ['a hole in a subclass of Array', new List(1), 'msg[0]: cannot carry a hole'],
     ['a toJSON that throws', [new Json(() => JSON.parse(''))], 'msg[0]: cannot carry a value that cannot be read (SyntaxError'],
     ['a cycle through toJSON', new Json((self) => ({ owner: self })), 'msg.owner: cannot carry a cycle'],
@@ -142,4 +163,42 @@ it('every value that needs no conversion keeps its bytes', () => {
     }),
     { seed: 1, numRuns: 300 },
   )
+})
+
+const subclassOf = (parent: unknown, ...args: unknown[]) =>
+  new (class Own extends (parent as new (...args: unknown[]) => object) {})(...args)
+
+it.each<[string, unknown]>([
+  ['an Observable', rx.of(1)],
+  ['a Subject with a subscriber', state],
+  ['a pipe', state.pipe(rx.map(() => 1))],
+  ['the pipe of a subclass', new Session('secret').pipe(rx.map(() => 1))],
+  ['a Subject with an assigned field', Object.assign(new rx.Subject(), { id: 1 })],
+  ['a fieldless ReplaySubject', subclassOf(rx.ReplaySubject)],
+  ['a fieldless AsyncSubject', subclassOf(rx.AsyncSubject)],
+  ['a fieldless ConnectableObservable', subclassOf(rx.ConnectableObservable, state, () => state)],
+  ['a fieldless WebSocketSubject', subclassOf(WebSocketSubject, { url: 'unused', WebSocketCtor: Object })],
+])('%s is left out of its holder, and refused by itself', (_, source) => {
+  expect(arrived({ source, list: [source, 1] })).toStrictEqual({ list: [undefined, 1] })
+  expect(() => arrived(source)).toThrow('msg: cannot carry an Observable: subscribe to it')
+  expect(() => bytesOf(strict, { source })).toThrow('msg.source: cannot carry')
+})
+
+it.each([0, 15, 65_535])('an object with Observables counts only its %i other keys', (length) => {
+  const codec = messagePack({ maxMessageValues: Infinity, converts: true })
+  const others = Object.fromEntries(Array.from({ length }, (_, at) => [`k${at}`, at]))
+  const { memory, start, end, values } = codec.encode([{ first: state, ...others, last: state }], 7)
+  expect(JSON.stringify(codec.decode(memory, start + 7, end))).toBe(JSON.stringify([others]))
+  expect(values).toBe(2 + 2 * length)
+})
+
+it('a plain object that needs no conversion ignores its hidden toJSON', () => {
+  expect(arrived(hiding({ id: 1 }, 'toJSON', () => 2))).toStrictEqual({ id: 1 })
+})
+
+it.each([1, new Map()])('the bytes beside a hidden toJSON and %o are transferred once', (other) => {
+  const bytes = Uint8Array.of(1)
+  const taken: unknown[] = []
+  converting.encode(hiding({ bytes, other }, 'toJSON', () => bytes), 0, { take: (one) => taken.push(one) > 0 })
+  expect(taken).toEqual([bytes])
 })

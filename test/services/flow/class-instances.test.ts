@@ -1,11 +1,12 @@
 /** Every kind of message converts class instances and cut text, and a refused publication warns. */
-import { of } from 'rxjs'
+import { BehaviorSubject, isObservable, of } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import * as rx from '../../../src/index.ts'
 import { AnyNews, AnyOnline, AnyWork, Anything, cluster } from './cluster.ts'
 import { withBus } from './simulated-bus.ts'
 import { warningsOf } from './warnings-of.ts'
+import { allowWarnings } from '../../warnings.ts'
 
 const CUT = 'hi 🎉'.slice(0, 4)
 class Greeting {
@@ -142,4 +143,42 @@ describe('a refused publication', () => {
     await vi.waitUntil(() => warnings().length > 0)
     expect(warnings()).toEqual([expect.stringContaining('topic "news" (too-large: ')])
   })
+})
+
+describe('an Observable', () => {
+  const state = new BehaviorSubject('secret')
+
+  it.each([2, rx.oneOf()])('is refused as the value of a request to %o, also in a retry', (target) =>
+    cluster((on) => {
+      allowWarnings(/cannot carry an Observable/)
+      on(2, (node) => rx.handle(node, AnyWork, () => 1, { offer: true }))
+      const { error } = on(1, (node) => rx.request(node, target, AnyWork, state, { retry: { count: 2, baseMs: 10 } }), 1_000)
+      expect(error?.message).toContain('cannot carry an Observable')
+    }),
+  )
+
+  it.each<rx.TopicDefinition>([AnyNews, Kept])('is refused as a publication of $name', (topic) =>
+    cluster((on, world) => {
+      const heard = on(2, (node) => rx.listen(node, topic))
+      const dead = on(1, (node) => node.deadLetters)
+      for (const value of [state, { value: state }]) world.as(1, (node) => rx.publishOne(node, topic, 'a', value))
+      world.run(500)
+      expect(heard.values.map(({ msg }) => msg)).toStrictEqual([{}])
+      expect(dead.values).toMatchObject([{ detail: expect.stringContaining('msg.value: cannot carry an Observable') }])
+    }),
+  )
+
+  it('of the library is left out', () =>
+    cluster((on, world) => {
+      const { values } = on(2, (node) => node.inbox)
+      world.as(1, (node) => {
+        const { inbox, outbox, peers, links, events, deadLetters, closing, closed } = node
+        const calls = [node.deliver({ pid: 3, msg: 0 }), rx.request(node, 3, AnyWork, 0), rx.retainedMap(node, Kept)]
+        const all = [inbox, outbox, peers, links, events, deadLetters, closing, closed, ...calls]
+        expect(all.every(isObservable)).toBe(true)
+        outbox.next({ pid: 2, msg: Object.fromEntries(all.entries()) })
+      })
+      world.run(100)
+      expect(values.map(({ msg }) => msg)).toStrictEqual([{}])
+    }))
 })
