@@ -1,25 +1,97 @@
 /** Converts what a handler returns to an Observable of replies. */
-import { type Observable, type ObservableInput, finalize, from, of } from 'rxjs'
+import {
+  type BehaviorSubject,
+  Observable,
+  type ObservableInput,
+  defer,
+  finalize,
+  from,
+  of,
+} from 'rxjs'
 import { isMap } from '../base/built-ins.ts'
+import { isObject } from '../base/fields.ts'
+import { excuse } from '../runtime/awaited-calls.ts'
+import { isBareObservable } from '../runtime/observable-fields.ts'
 
 /**
  * The type of the replies that a handler's result produces. A string, a byte array or a Map is a
  * single reply even though it is iterable, as is any value that is not an `ObservableInput`.
- * `undefined` produces no reply.
+ * `undefined` produces no reply. A promise of an Observable produces that Observable's values,
+ * unless it has a `toJSON` or fields of its own, and so is sent as data.
  */
 export type ReplyOf<Result> = Exclude<
   Result extends string | ArrayBufferView | ReadonlyMap<unknown, unknown>
     ? Result
     : Result extends ObservableInput<infer Reply>
-      ? Reply
+      ? Result extends PromiseLike<unknown>
+        ? Reply extends Observable<infer Value>
+          ? {
+              [Key in keyof Reply]-?: Reply[Key] extends
+                ((...args: never) => unknown) | Observable<unknown>
+                ? Extract<Key, 'toJSON'>
+                : Key
+            }[Exclude<
+              keyof Reply,
+              // The named keys are those of `Receipts` and `RetainedMap`.
+              | keyof BehaviorSubject<unknown>
+              | 'msgId'
+              | 'values'
+              | 'rejected'
+              | 'unreached'
+              | symbol
+            >] extends never
+            ? Value
+            : Reply
+          : Reply
+        : Reply
       : Result,
   undefined | void
 >
 
 /** Returns the values of a result, of which `undefined` may be one. */
 export function toReplies<Result>(result: Result): Observable<ReplyOf<Result>> {
+  if (isThenable(result)) return promisedReplies(result, toReplies) as Observable<ReplyOf<Result>>
   const replies = (isInput(result) ? from(result) : of(result)) as Observable<ReplyOf<Result>>
   return isNodeStream(result) ? replies.pipe(finalize(() => result.destroy())) : replies
+}
+
+/**
+ * Emits the value of a handler's promise, or the values of the Observable that it resolves with.
+ *
+ * @param follow reads an Observable as if the handler had returned it directly
+ * @param hold keeps the slot of the call until its result is called
+ */
+export function promisedReplies(
+  promise: PromiseLike<unknown>,
+  follow: (source: Observable<unknown>) => Observable<unknown>,
+  hold?: () => () => void,
+): Observable<unknown> {
+  return new Observable((subscriber) => {
+    const settled = hold?.()
+    const resolved = (value: unknown): void => {
+      if (!isBareObservable(value)) {
+        subscriber.next(value)
+        subscriber.complete()
+      } else if (subscriber.closed) excuse(value)
+      else defer(() => follow(value)).subscribe(subscriber)
+      settled?.()
+    }
+    const rejected = (error: unknown): void => {
+      subscriber.error(error)
+      settled?.()
+    }
+    try {
+      // Without a promise of our own, which a simulation would refuse.
+      void promise.then(resolved, rejected)
+    } catch (error) {
+      rejected(error)
+    }
+  })
+}
+
+/** A call that can be awaited, such as `withLock`, is read as the Observable that it also is. */
+function isThenable(result: unknown): result is PromiseLike<unknown> {
+  return isObject(result) && !('subscribe' in result) && typeof result['then'] === 'function'
 }
 
 /** A Node.js stream's iterator closes it only after the next chunk, which may never come. */

@@ -102,8 +102,8 @@ const OPTIONS = {
  *     }).subscribe()
  *
  * Iterables, async iterables and streams returned by `observe` are pulled on demand. Other
- * Observables cannot be slowed, so their values are buffered. A promise yields one value. If the
- * handler fails, only that stream ends.
+ * Observables cannot be slowed, so their values are buffered. A promise yields one value, or the
+ * values of the Observable that it resolves with. If the handler fails, only that stream ends.
  *
  * @returns an Observable that emits nothing and completes when the node closes, or once `until` has
  *   emitted and the running streams have ended. It errors with `INVALID_ARGUMENT` if the node
@@ -115,7 +115,7 @@ export function serve<Request extends AnySchema, Value extends AnySchema>(
   handler: (
     request: Envelope<OutputOf<Request>>,
     context: HandlerContext,
-  ) => ObservableInput<InputOf<Value>>,
+  ) => ObservableInput<InputOf<Value>> | PromiseLike<InputOf<Value> | Observable<InputOf<Value>>>,
   options: ServeOptions<OutputOf<Request>> = {},
 ): Observable<never> {
   const flow = flowOf('serve', node)

@@ -4,6 +4,7 @@ import {
   type Subscriber,
   type Unsubscribable,
   UnsubscriptionError,
+  defer,
   isObservable,
 } from 'rxjs'
 import { isPromise } from '../../common/base/built-ins.ts'
@@ -22,6 +23,8 @@ import { isInput } from '../../common/handlers/to-replies.ts'
 import { traceHandler } from '../../common/handlers/trace-calls.ts'
 import { reportHandlerFailure } from '../../common/handlers/failure-reports.ts'
 import { type CallMeter, isLibraryCall } from '../flow/call-meters.ts'
+import { excuse } from '../../common/runtime/awaited-calls.ts'
+import { isBareObservable } from '../../common/runtime/observable-fields.ts'
 
 const SENT = { toIncarnation: ALREADY_SENT }
 
@@ -104,7 +107,13 @@ export class Answer {
   #await(result: Promise<unknown>): void {
     const settled = this.#sink.hold?.()
     const onValue = (value: unknown): void => {
-      this.#sendAll([value])
+      if (!isBareObservable(value)) this.#sendAll([value])
+      else if (this.#isOpen) this.#follow(defer(() => this.#repliesOf(value)))
+      else {
+        // The call has ended, so a returned call is dropped on purpose.
+        excuse(value)
+        this.#sink.end()
+      }
       settled?.()
     }
     const onError = (error: unknown): void => {

@@ -153,7 +153,8 @@ const OPTIONS = {
  *   Observable, a promise or an array of replies; `request` takes the first. To send an array as
  *   one reply, wrap it: `[[1, 2]]`. `undefined` is sent as a reply if the schema accepts it. A
  *   result without a value, such as `EMPTY`, sends no reply: a request by another node to this pid
- *   then times out, and any other fails with `REPLY_INVALID`
+ *   then times out, and any other fails with `REPLY_INVALID`. An async handler may return an
+ *   Observable too
  * @param options the sinks, the buffers to transfer, and whether to offer the handler to `oneOf`
  * @see {@link request} sends the requests.
  */
@@ -164,7 +165,9 @@ export function handle<Request extends AnySchema, Reply extends AnySchema>(
     request: Envelope<OutputOf<Request>>,
     index: number,
     context: HandlerContext,
-  ) => HandlerResult<InputOf<Reply>>,
+  ) =>
+    | HandlerResult<InputOf<Reply>>
+    | PromiseLike<OrNothing<InputOf<Reply>> | Observable<OrNothing<InputOf<Reply>>>>,
   options: HandleOptions<OutputOf<Request>, InputOf<Reply>> = {},
 ): Observable<OutgoingEnvelope<InputOf<Reply>>> {
   checkArgument('handle', 'mailbox', mailbox, A_HANDLING_MAILBOX)

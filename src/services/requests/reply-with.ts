@@ -75,7 +75,7 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  * @param project returns the reply, or an Observable, a promise, an array or another iterable of
  *   replies. A string or a byte array is a single reply. To send an array as one reply, wrap it:
  *   `[[1, 2]]`. Returning or resolving to `undefined` sends no reply, so `project` can ignore
- *   envelopes that are not requests
+ *   envelopes that are not requests. An async function may return an Observable too
  * @param options the sink for failed requests, and the buffers to transfer
  * @see {@link request} sends the requests.
  */

@@ -1,7 +1,7 @@
 /** Reads what a handler has returned: pulls iterators on demand, and subscribes to the rest. */
 import { Observable, type Observer, type Subscriber, isObservable } from 'rxjs'
 import { isObject } from '../../../common/base/fields.ts'
-import { isNodeStream, toReplies } from '../../../common/handlers/to-replies.ts'
+import { isNodeStream, promisedReplies, toReplies } from '../../../common/handlers/to-replies.ts'
 import { currentContext } from '../../../common/runtime/subscriber-context.ts'
 import type { Pace } from '../pace.ts'
 import { relayed } from './relay.ts'
@@ -43,24 +43,11 @@ export function sourceOf(
     )
   }
   if (typeof result['then'] !== 'function') return toReplies(result)
-  return new Observable((subscriber) => {
-    const settled = demand.hold()
-    const resolved = (value: unknown): void => {
-      subscriber.next(value)
-      subscriber.complete()
-      settled()
-    }
-    const rejected = (error: unknown): void => {
-      subscriber.error(error)
-      settled()
-    }
-    try {
-      // Without a promise of our own, which a simulation would refuse.
-      void (result as unknown as PromiseLike<unknown>).then(resolved, rejected)
-    } catch (error) {
-      rejected(error)
-    }
-  })
+  return promisedReplies(
+    result as unknown as PromiseLike<unknown>,
+    (source) => sourceOf(source, demand, onLateError),
+    () => demand.hold(),
+  )
 }
 
 /** The `return` of a stream's own iterator waits for the next chunk. */
