@@ -441,9 +441,14 @@ describe('a withLock that nothing waits for', () => {
           .subscribe()
       })
       await world.sleep(100)
-      await close(4)
+      const closed = close(4)
+      await world.sleep(4_010)
+      expect(errors).toSatisfy((count: number) => count > 0 && count < 10)
+      // From four fifths of the time until the releases, a refusal takes 50 ms.
+      errors = 0
+      await closed
     })
-    expect(errors).toSatisfy((count: number) => count > 0 && count < 10)
+    expect(errors).toBeLessThan(10)
   })
 })
 
@@ -462,6 +467,33 @@ it.each<[string, (store: raft.Store, work: () => Promise<unknown>) => PromiseLik
     expect(inner).toBe('CLOSED')
   }),
 )
+
+it('an aborted withLock fails after four fifths of the time if a newer handler waits for it', () =>
+  run(async ({ world, as, close }) => {
+    as(4, (node, store) => {
+      const refresh = outcomeOf(store.withLock('refresh', () => NEVER))
+      rx.handle(node, Ask, () => refresh, { offer: true }).subscribe()
+    })
+    await world.sleep(100)
+    const reply = as(1, (node) => outcomeOf(first(rx.request(node, rx.oneOf(), Ask, 0))))
+    await world.sleep(100)
+    expect(await close(4)).toSatisfy((ms: number) => ms >= 4_000 && ms < 4_200)
+    expect(await reply).toMatchObject({ msg: 'CLOSED' })
+  }))
+
+it('a job that skips ten refused locks in turn ends within the close', () =>
+  run(async ({ world, as, close }) => {
+    const outcomes: unknown[] = []
+    as(4, (node, store) => {
+      const job = async () => {
+        for (let at = 0; at < 10; at++) outcomes.push(await outcomeOf(store.withLock(`${at}`, () => NEVER)))
+      }
+      store.singleton(`job of ${node.pid}`, job).pipe(takeUntil(node.closed)).subscribe()
+    })
+    await world.sleep(100)
+    expect(await close(4)).toBeLessThan(4_500)
+    expect(outcomes).toEqual(Array(10).fill('CLOSED'))
+  }))
 
 describe('a closing leader', () => {
   type Parts = Awaited<ReturnType<typeof setUp>>

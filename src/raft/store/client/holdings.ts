@@ -46,6 +46,10 @@ const RELEASE_MS = 2_500
 const RELEASE_SHARE = 0.1
 /** The share of it after which work that holds a close up is taken to wait for an aborted `withLock`. */
 const AWAITED_SHARE = 0.1
+/** From this share on, newer work is taken to wait for one too: it may await an older promise. */
+const LAST_CALL_SHARE = 0.8
+/** Replaces `AWAITED_SHARE` from then on, so that a job can still skip several locks in turn. */
+const LAST_AWAITED_SHARE = 0.01
 const IF_ABANDONED =
   `so its lock is left to expire: ${STOP_ADVICE}, even while its calls wait for a group ` +
   'without a leader'
@@ -121,6 +125,8 @@ export class Holdings {
   #closesByItself = false
   /** Whether it has held anything during the close. */
   #hadLeases = false
+  /** Whether the close has passed `LAST_CALL_SHARE`. */
+  #isLastCall = false
   #error: unknown
 
   constructor({ access, gate, mailbox, work }: HoldingsSetup) {
@@ -237,6 +243,10 @@ export class Holdings {
       this.#interruptJobs(() => true)
     }
     this.#after(0.5, endJobs)
+    this.#after(LAST_CALL_SHARE, () => {
+      this.#isLastCall = true
+      for (const holding of [...this.#subscribed]) this.#failIfDue(holding)
+    })
     // Work that outlasts the close must not strand the leases of others.
     this.#after(1 - RELEASE_SHARE, () => this.#beginReleases())
     work.add({ stage: 'jobs', finish: doing(() => this.#interruptJobs((one) => earlier.has(one))) })
@@ -268,7 +278,7 @@ export class Holdings {
         error: errorOf(),
         isOverdue: false as boolean,
       })
-      this.#after(AWAITED_SHARE, () => {
+      this.#after(this.#isLastCall ? LAST_AWAITED_SHARE : AWAITED_SHARE, () => {
         interruption.isOverdue = true
         this.#failIfDue(holding)
       })
@@ -288,7 +298,9 @@ export class Holdings {
     const mayBeAwaited =
       kind === 'withLock' &&
       interruption.isOverdue &&
-      (this.#work.parent ?? this.#work).waitsForCallUpTo(callOrder)
+      (this.#work.parent ?? this.#work).waitsForCallUpTo(
+        this.#isLastCall ? latestCallOrder() : callOrder,
+      )
     if (mayBeAwaited || this.#closesByItself) holding.fail(interruption.error)
   }
 
