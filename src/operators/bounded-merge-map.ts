@@ -1,12 +1,16 @@
 /** The operator `boundedMergeMap`. */
-import { defer, finalize, from, ignoreElements, merge, mergeMap, Subject, tap } from 'rxjs'
-import type {
+import {
+  defer,
+  finalize,
+  from,
+  ignoreElements,
+  merge,
+  mergeMap,
   Observable,
-  ObservableInput,
-  ObservedValueOf,
-  OperatorFunction,
-  Unsubscribable,
+  Subject,
+  tap,
 } from 'rxjs'
+import type { ObservableInput, ObservedValueOf, OperatorFunction, Unsubscribable } from 'rxjs'
 import { RingQueue } from '../common/base/ring-queue.ts'
 import {
   A_FUNCTION,
@@ -98,11 +102,13 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       const queue = new RingQueue<readonly [T, Context]>()
       const started = new Subject<T>()
       let active = 0
+      // The active jobs that are being torn down. They take no place, but hold back the next start.
+      let ending = 0
       let sourceCompleted = false
       let starting = false
       let pause: Unsubscribable | undefined
 
-      const freeSlots = (): number => bufSize + concurrency - active - queue.length
+      const freeSlots = (): number => bufSize + concurrency - active + ending - queue.length
       const resumeSource = (): void => {
         const current = pause
         pause = undefined
@@ -142,15 +148,26 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         }
         startQueued()
       }
+      const onInnerEnding = (): void => {
+        ending += 1
+      }
       // As in `mergeMap`, the next value starts after the teardown of the one that has completed.
       const onInnerEnded = (): void => {
         // After an error or an unsubscription, `started` has lost its subscriber.
         if (!started.observed) return
+        ending -= 1
         active -= 1
         startQueued()
       }
-      const run = (value: T, index: number): Observable<ObservedValueOf<O>> =>
-        from(project(value, index)).pipe(finalize(onInnerEnded))
+      const run = (value: T, index: number): Observable<ObservedValueOf<O>> => {
+        const job = from(project(value, index))
+        // Teardowns run in the order in which they were added, so these two enclose the job's own.
+        return new Observable((subscriber) => {
+          subscriber.add(onInnerEnding)
+          job.subscribe(subscriber)
+          return onInnerEnded
+        })
+      }
       const onSourceComplete = (): void => {
         sourceCompleted = true
         startQueued()

@@ -230,3 +230,20 @@ it('a project that throws leaves no pause behind', () => {
   source.next(1)
   expect([errors, pauses]).toEqual([[FAILURE], 0])
 })
+
+it.each(['error', 'drop-newest', 'drop-oldest'] as const)('a completed job leaves its place to a value from its teardown: %s', (overflow) => {
+  const [source, first] = [new Subject<number>(), new Subject<never>()]
+  const log: unknown[] = []
+  const job = (value: number) => {
+    log.push(`start ${value}`)
+    const pull = () => {
+      if (value < 2) source.next(value + 1)
+      log.push(`end ${value}`)
+    }
+    return first.pipe(finalize(pull), concatMap(() => EMPTY))
+  }
+  source.pipe(boundedMergeMap(job, { bufSize: 0, overflow })).subscribe({ error: (error) => log.push(error) })
+  source.next(0)
+  first.complete()
+  expect(log).toEqual(['start 0', 'end 0', 'start 1', 'end 1', 'start 2', 'end 2'])
+})
