@@ -131,6 +131,20 @@ describe('a link that is reset every 2 s', () => {
     expect(outcomesOf(Array<number>(20).fill(15_000))).toEqual(Array(20).fill('delivered'))
   })
 
+  it.each([500_000, 10_000])('delivers a backlog of messages of %i bytes, of which two fit between resets', (size) => {
+    simulate({ peers: 2, connected: true, limits: { ttlMs: 600_000 } }, (world) => {
+      let arrived = 0
+      world.as(2, (node) => node.inbox.subscribe(() => arrived++))
+      world.inject(`bandwidth ${size / 5}`)
+      world.as(1, (node) => range(20).subscribe(() => node.outbox.next({ pid: 2, msg: new Uint8Array(size) })))
+      for (let round = 0; round < 12; round++) {
+        world.run(12_000)
+        world.inject('reset 1-2')
+      }
+      expect(arrived).toBe(20)
+    })
+  })
+
   it('waits for a receiver that is paused', () => {
     expect(outcomesOf([10], { isPaused: true })).toEqual(['delivered'])
   })

@@ -23,6 +23,13 @@ import { isGroupChannel } from '../../../common/model/channel.ts'
  */
 const CARRIED_BEHIND_BYTES_MAX = 64 * 1024
 
+/**
+ * A frame arrives whole or not at all, so on a slow path that keeps breaking, a full frame may never
+ * arrive although each of its entries would. Until a reconnected session makes progress, it resends
+ * in frames of this size, or of one entry.
+ */
+const RESENT_FRAME_BYTES_MAX = 4 * 1024
+
 /** The bytes that still fit into a frame. */
 interface FrameBudget {
   firstPartBytes: number
@@ -132,6 +139,8 @@ function nextBatch(
     budget.frameBytes -= sizeOf(entry)
     separateParts += countParts(entry)
     if (next.waiter !== undefined && !isOfGroup) urgent = true
+    if (endsResentFrame(session, link.tuning.frameBytesMax - budget.frameBytes))
+      budget.firstPartBytes = 0
   }
   if (entries.length === 0) return undefined
   // Entries are left over: an acknowledgement may free window or credit for them.
@@ -157,6 +166,12 @@ function nextBatch(
     urgent,
     acknowledges,
   }
+}
+
+function endsResentFrame(session: OutboundSession, frameBytes: number): boolean {
+  if (session.failingSinceMs === undefined) return false
+  const next = session.buffer.at(session.written)
+  return frameBytes + (next === undefined ? 0 : sizeOf(next)) > RESENT_FRAME_BYTES_MAX
 }
 
 /**
