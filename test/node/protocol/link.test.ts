@@ -144,6 +144,22 @@ describe('a link', () => {
     expect(types(step(link, { type: 'tick', lagMs: 2_000 }))).toEqual(['ping'])
   })
 
+  it('does not count its own stall towards the timeout of a session that keeps failing', () => {
+    const { link, sessions } = createOpenLink([1])
+    const session = sessions[0]!
+    send(link, session, 1)
+    session.failingSinceMs = nowMs
+    nowMs += 20_000
+    step(link, { type: 'tick', lagMs: 20_000 })
+    step(link, { type: 'closed', reason: 'lost' })
+    const unackedAfter = (ms: number) => {
+      nowMs += ms
+      step(link, { type: 'tick', lagMs: 0 })
+      return session.buffer.unacked
+    }
+    expect([unackedAfter(session.localNode.limits.peerTimeoutMs - 1), unackedAfter(1)]).toEqual([1, 0])
+  })
+
   it('offers a session that was no member again on the next connection', () => {
     const { link } = createOpenLink([1, 3])
     receive(link, refusal(1))

@@ -51,3 +51,18 @@ it.each([
   const { verdicts, reasons } = replayed({ beatMs: 33, waitMs: 200, count: 1 }, { beatMs: 33, waitMs, count: 1 })
   expect([verdicts, reasons]).toEqual([['failed'], [expect.stringMatching(reason)]])
 })
+
+it('gives each of several equal requests its own reply', () => {
+  const counter = (node: ClusterNode) => node.inbox.pipe(replyWith(node, (_, index) => index))
+  const asker = (node: ClusterNode) => {
+    const next = () => request(node, { pid: 2, msg: 'next' }).pipe(rx.map(({ msg }) => msg))
+    return rx.timer(100).pipe(rx.mergeMap(() => rx.forkJoin([next(), next(), next()])))
+  }
+  const protocol = (node: ClusterNode) => (node.pid === 1 ? asker(node) : counter(node))
+  const recording = simulate({ peers: 2, protocol, limits: { recordEvents: 1_000 } }, (world) => {
+    world.run(1_000)
+    return world.node(1).recording() as Recording
+  })
+  const { trace } = replayRecording(recording, asker)
+  expect(trace.filter(({ type }) => type === 'output')).toMatchObject([{ value: [0, 1, 2] }])
+})
