@@ -26,6 +26,7 @@ import { type OnDemand, isInproc, zmqOnDemand } from './transports/net/on-demand
 import { memoryTransport } from './transports/memory/memory-transport.ts'
 import { runtime } from '../common/runtime/runtime.ts'
 import { transportOf } from '../common/model/endpoint.ts'
+import { warnOfLoopbackName } from './loopback-name.ts'
 
 /** Node opens all files of the transport at once, and never again one that it could not open. */
 const DESCRIPTORS_TO_LOAD = 32
@@ -115,7 +116,8 @@ export async function createNode(
   try {
     checkTransport(ownConfig, chosen)
     node = openConfigured(ownConfig, environment, chosen, { admit, bindsFirst: true })
-    await firstValueFrom(node.bound())
+    const bound = await firstValueFrom(node.bound())
+    warnOfLoopbackName(node, ownConfig.bind, bound, (message) => environment.warn?.(message))
   } catch (error) {
     await node?.close()
     release?.()
