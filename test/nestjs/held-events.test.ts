@@ -2,9 +2,10 @@
 import 'reflect-metadata'
 import { Logger } from '@nestjs/common'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ClusterClient, ClusterServer } from '../../src/nestjs.ts'
-import { type AsyncWorld, type SimulationOptions, simulateAsync } from '../../src/testing.ts'
-import { upTo } from '../services/flow/cluster.ts'
+import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
+import { type AsyncWorld, type SimulationOptions, simulateAsync } from 'rx-cluster/testing'
+
+const upTo = (length: number) => Array.from({ length }, (_, index) => index)
 
 /** Node 1 emits. */
 function tools(world: AsyncWorld) {
