@@ -1,6 +1,7 @@
 /** An async handler may return an Observable of its replies. */
 import {
   type ClusterNode,
+  type Mailbox,
   type OutgoingEnvelope,
   defineRequest,
   defineStream,
@@ -36,3 +37,17 @@ export const data: Replies<{ id: number }> = node.inbox.pipe(
 )
 export const lists: Replies<number[]> = node.inbox.pipe(replyWith(node, async () => [1]))
 export const parsed: Replies<string> = node.inbox.pipe(replyWith(node, async () => JSON.parse('')))
+export function generic<T>(mailbox: Mailbox<unknown, T>, load: () => Promise<T>): Replies<T> {
+  return mailbox.inbox.pipe(replyWith(mailbox, load))
+}
+export const explicit: Replies<number> = node.inbox.pipe(
+  replyWith<unknown, Observable<number>>(node, () => of(1)),
+)
+export const resolved = node.inbox.pipe(replyWith(node, () => new Promise((resolve) => resolve(1))))
+export const delayed = node.inbox.pipe(
+  replyWith(node, ({ msg }) => new Promise((resolve) => setTimeout(() => resolve(msg), 1))),
+)
+export const lengths: Replies<number> = node.inbox.pipe(
+  replyWith(node, async ({ pid }) => of(pid)),
+)
+export const wrapped = <T>(load: () => Promise<T>): Replies<T> => node.inbox.pipe(replyWith(node, load))

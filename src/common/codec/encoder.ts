@@ -126,15 +126,17 @@ export class MessageEncoder {
         return this.#writer.bytes(bytes, bytes.length)
       }
       default:
-        // Objects leave their Observables out, so a nested one is an item of an array.
-        if (depth > 0 && this.#leavesOut(value)) return this.#value(undefined, depth)
         return this.#standIn(value, depth)
     }
   }
 
   #standIn(value: object, depth: number): void {
     const plain = this.#converts ? standIn(value) : new Refusal(value, '')
-    if (plain instanceof Refusal) throw new Failure(describeRefusal(plain, this.#converts))
+    if (plain instanceof Refusal) {
+      // Objects leave their Observables out, so a nested one is an item, or the result of a `toJSON`.
+      if (depth > 0 && this.#leavesOut(plain.value)) return this.#value(undefined, depth)
+      throw new Failure(describeRefusal(plain, this.#converts))
+    }
     try {
       this.#value(plain, depth)
     } catch (error) {
@@ -244,6 +246,7 @@ export class MessageEncoder {
     return (
       typeof value === 'object' &&
       this.#converts &&
+      !this.#isTrial &&
       !Array.isArray(value) &&
       isBareObservable(value)
     )

@@ -1,13 +1,5 @@
 /** Converts what a handler returns to an Observable of replies. */
-import {
-  type BehaviorSubject,
-  Observable,
-  type ObservableInput,
-  defer,
-  finalize,
-  from,
-  of,
-} from 'rxjs'
+import { Observable, type ObservableInput, defer, finalize, from, of } from 'rxjs'
 import { isMap } from '../base/built-ins.ts'
 import { isObject } from '../base/fields.ts'
 import { excuse } from '../runtime/awaited-calls.ts'
@@ -16,34 +8,13 @@ import { isBareObservable } from '../runtime/observable-fields.ts'
 /**
  * The type of the replies that a handler's result produces. A string, a byte array or a Map is a
  * single reply even though it is iterable, as is any value that is not an `ObservableInput`.
- * `undefined` produces no reply. A promise of an Observable produces that Observable's values,
- * unless it has a `toJSON` or fields of its own, and so is sent as data.
+ * `undefined` produces no reply.
  */
 export type ReplyOf<Result> = Exclude<
   Result extends string | ArrayBufferView | ReadonlyMap<unknown, unknown>
     ? Result
     : Result extends ObservableInput<infer Reply>
-      ? Result extends PromiseLike<unknown>
-        ? Reply extends Observable<infer Value>
-          ? {
-              [Key in keyof Reply]-?: Reply[Key] extends
-                ((...args: never) => unknown) | Observable<unknown>
-                ? Extract<Key, 'toJSON'>
-                : Key
-            }[Exclude<
-              keyof Reply,
-              // The named keys are those of `Receipts` and `RetainedMap`.
-              | keyof BehaviorSubject<unknown>
-              | 'msgId'
-              | 'values'
-              | 'rejected'
-              | 'unreached'
-              | symbol
-            >] extends never
-            ? Value
-            : Reply
-          : Reply
-        : Reply
+      ? Reply
       : Result,
   undefined | void
 >

@@ -10,14 +10,16 @@ import { unmarked } from './awaited-calls.ts'
 const RXJS_CLASS =
   /^((Connectable|Grouped|Hot|Cold)?Observable|(Anonymous|Async|Behavior|Replay|WebSocket)?Subject)$/
 
-const OBSERVABLE_FIELDS = ['source', 'operator', '_isScalar']
+/** In RxJS these hold objects, so a text or a number under such a name is the user's. */
+const PIPE_FIELDS = ['source', 'operator']
 /**
  * The fields of the subclasses in RxJS 6 and 7, each under a member that identifies the subclass. In
  * any other class, a name such as `closed` or `value` is the user's.
  */
 const SUBCLASS_FIELDS: Readonly<Record<string, readonly string[]>> = {
   observers: ['observers', 'currentObservers', 'closed', 'isStopped', 'hasError', 'thrownError'],
-  asObservable: ['_value', '_hasValue', '_isComplete'],
+  getValue: ['_value'],
+  _hasValue: ['_value', '_hasValue', '_isComplete'],
   hasCompleted: ['hasCompleted', 'hasNext', 'value'],
   _windowTime: ['_windowTime', '_infiniteTimeWindow', '_bufferSize'],
   _timestampProvider: ['_timestampProvider', '_buffer'],
@@ -40,7 +42,8 @@ export function userFieldsOf(observable: Observable<unknown>): [string, unknown]
   const inherited = Object.entries(SUBCLASS_FIELDS).flatMap(([member, names]) =>
     member in observable ? names : [],
   )
-  const inside = new Set([...OBSERVABLE_FIELDS, ...inherited])
+  const pipe = PIPE_FIELDS.filter((name) => typeof Reflect.get(observable, name) === 'object')
+  const inside = new Set(['_isScalar', ...pipe, ...inherited])
   return Object.entries(observable).filter(
     ([name, value]) => !inside.has(name) && value !== undefined && typeof value !== 'function',
   )

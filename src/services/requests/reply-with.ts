@@ -1,5 +1,5 @@
 /** The operator `replyWith`. */
-import { Observable, type OperatorFunction, takeWhile } from 'rxjs'
+import { type BehaviorSubject, Observable, type OperatorFunction, takeWhile } from 'rxjs'
 import {
   A_FUNCTION,
   A_SINK,
@@ -34,6 +34,32 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
   readonly transfer?: ((reply: Reply) => readonly ArrayBufferLike[]) | undefined
 }
 
+/**
+ * Answers each envelope with the values of the Observable that an async function returns. An
+ * Observable with a `toJSON` or with fields of its own is sent as data instead.
+ */
+export function replyWith<T, Result>(
+  // The mailbox selects this overload, because a constraint would change how handlers are inferred.
+  mailbox: Pick<Mailbox<unknown, ReplyOf<Awaited<Result>>>, 'outbox'> &
+    (unknown extends Result
+      ? unknown
+      : [Result] extends [PromiseLike<infer Source extends Observable<unknown>>]
+        ? {
+            [Key in keyof Source]-?: Source[Key] extends
+              ((...args: never) => unknown) | Observable<unknown>
+              ? Extract<Key, 'toJSON'>
+              : Key
+          }[Exclude<
+            keyof Source,
+            // The named keys are those of `Receipts` and `RetainedMap`.
+            keyof BehaviorSubject<unknown> | 'msgId' | 'values' | 'rejected' | 'unreached' | symbol
+          >] extends never
+          ? unknown
+          : never
+        : never),
+  project: (request: Envelope<T>, index: number) => Result,
+  options?: ReplyWithOptions<T, ReplyOf<Awaited<Result>>>,
+): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Awaited<Result>>>>
 /**
  * Replies to each request with the values that `project` returns, and emits the replies.
  *
@@ -79,6 +105,11 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  * @param options the sink for failed requests, and the buffers to transfer
  * @see {@link request} sends the requests.
  */
+export function replyWith<T, Result>(
+  mailbox: Pick<Mailbox<unknown, ReplyOf<Result>>, 'outbox'>,
+  project: (request: Envelope<T>, index: number) => Result,
+  options?: ReplyWithOptions<T, ReplyOf<Result>>,
+): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Result>>>
 export function replyWith<T, Result>(
   mailbox: Pick<Mailbox<unknown, ReplyOf<Result>>, 'outbox'>,
   project: (request: Envelope<T>, index: number) => Result,

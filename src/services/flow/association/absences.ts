@@ -19,6 +19,8 @@ export interface Absence {
   readonly wokenMs: number | undefined
   /** If either node may have stalled: the `StallClock.runningMs` of the loss. */
   readonly silentMs: number | undefined
+  /** `Absences.writes` at the loss. */
+  readonly writes: number
   /** Whether this node has been without any peer since, and has not caught up. */
   wasAlone: boolean
   /** The services that the process had offered. Only a node with retained topics notes them. */
@@ -28,6 +30,8 @@ export interface Absence {
 /** The lost processes that may still be running. */
 export class Absences {
   readonly all = new Map<Pid, Absence>()
+  /** Counts the retained writes of this node, except while it catches up and starts no call. */
+  writes = 0
   readonly #pid: Pid
   readonly #clock: StallClock
   readonly #associations: ReadonlySet<Association>
@@ -60,7 +64,14 @@ export class Absences {
       const wokenMs = this.#clock.awakeMs < LATE_MS ? this.#clock.wokenMs : undefined
       const isSilent = association.carrier.wasSilent || wokenMs !== undefined
       const silentMs = isSilent ? this.#clock.runningMs : undefined
-      const absence = { incarnation, wokenMs, silentMs, wasAlone: false, offers: undefined }
+      const absence = {
+        incarnation,
+        wokenMs,
+        silentMs,
+        writes: this.writes,
+        wasAlone: false,
+        offers: undefined,
+      }
       remember(this.all, pid, absence, ABSENT_MAX)
     }
     for (const other of this.#associations) if (other.pid !== this.#pid) return
@@ -68,14 +79,18 @@ export class Absences {
   }
 
   /** Returns undefined unless this node had lost that process. */
-  greetingFor(association: Association): Greeting | undefined {
+  greetingFor(
+    association: Association,
+    isInDoubt: (one: Association) => boolean,
+  ): Greeting | undefined {
     const absence = this.of(association)
     if (absence === undefined) return undefined
     // A node that has run for longer may have served the peer's keys meanwhile.
-    if (this.#clock.runningMs - (absence.wokenMs ?? -Infinity) < CATCH_UP_MS) return true
-    return [...this.#associations]
-      .filter(({ pid, carrier }) => pid !== this.#pid && pid !== association.pid && !carrier.isAway)
+    const hasWoken = this.#clock.runningMs - (absence.wokenMs ?? -Infinity) < CATCH_UP_MS
+    const company = [...this.#associations]
+      .filter((one) => !one.carrier.isAway && !(hasWoken && isInDoubt(one)))
       .map(({ pid }) => pid)
-      .join(' ')
+      .filter((pid) => pid !== this.#pid && pid !== association.pid)
+    return { company, wasFrozen: hasWoken && absence.writes === this.writes }
   }
 }

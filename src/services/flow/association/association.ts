@@ -74,11 +74,13 @@ export interface Loss {
   readonly lastOpened?: number
 }
 
-/**
- * What a node tells a peer that it had lost: true if it was frozen, or else the pids that it reaches.
- * They are separated by spaces, because a list might exceed `maxMessageValues`.
- */
-export type Greeting = true | string
+/** What a node tells a peer that it had lost. */
+export interface Greeting {
+  /** The other nodes that it reaches. */
+  readonly company: readonly Pid[]
+  /** Whether it has slept through the loss, and so has served none of the peer's keys. */
+  readonly wasFrozen: boolean
+}
 
 /** Streams, topics and the directory: each keeps its own state per association. */
 export interface Feature {

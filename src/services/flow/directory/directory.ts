@@ -23,7 +23,7 @@ import {
   recordsMaxOf,
 } from './record.ts'
 import type { Definition, Lookup } from './lookup.ts'
-import { contentOf } from './record-message.ts'
+import { contentOf, greetingOf } from './record-message.ts'
 
 const NOUNS: Readonly<Record<Kind, string>> = {
   listener: 'subscribed patterns',
@@ -170,12 +170,13 @@ export class Directory implements Feature, Emitter, OwnRecords {
 
   opened(association: Association): void {
     if (association.pid === this.#mesh.pid) return
-    const sender = new RecordSender(association, this, this.#mesh.absences.greetingFor(association))
+    const greeting = this.#mesh.absences.greetingFor(association, (one) => this.isInDoubt(one))
+    const sender = new RecordSender(association, this, greeting)
     this.#views.set(association, { sender, records: new Map(), state: 'loading', confirmed: 0 })
   }
 
   received(association: Association, message: Message): boolean {
-    const { 0: type, 1: number, 2: mustConfirm, 3: features, 4: greeting } = message.fields
+    const { 0: type, 1: number, 2: mustConfirm, 3: features } = message.fields
     const view = this.#views.get(association)
     if (view === undefined || !isCount(number)) return false
     if (type === MESSAGE.record) return this.#onRecord(association, view, number, message)
@@ -184,7 +185,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
       if (isCount(features)) association.features = features & this.features
       if (mustConfirm === true) association.send([MESSAGE.confirm, number])
       if (isLoading(view)) {
-        if (greeting === true || typeof greeting === 'string') association.greeting = greeting
+        association.greeting = greetingOf(message.fields.slice(4))
         const absence = this.#mesh.absences.of(association)
         this.#mesh.absences.all.delete(association.pid)
         this.#setState(view, 'shown')

@@ -1,4 +1,5 @@
 /** The message `record`, which associations and the bus share. */
+import type { Greeting } from '../association/association.ts'
 import { isCount } from '../../../common/base/fields.ts'
 import { LENGTH_BYTES, copyOf } from '../association/cells.ts'
 import { MESSAGE, type Message, type PacketWriter, isHeaders } from '../association/packet.ts'
@@ -24,4 +25,16 @@ export function contentOf({ fields, values: [value] }: Message): Content | undef
 /** The name of a service has a prefix. */
 function isText(value: unknown): value is string {
   return typeof value === 'string' && value.length <= 2 * TEXT_BYTES_MAX
+}
+
+/** Returns the last fields of a first `mark`. The company is a text, since a list may exceed `maxMessageValues`. */
+export function fieldsOfGreeting(greeting: Greeting | undefined): unknown[] {
+  if (greeting === undefined || (greeting.company.length === 0 && !greeting.wasFrozen)) return []
+  return [greeting.company.join(' '), greeting.wasFrozen]
+}
+
+/** The reverse of `fieldsOfGreeting`. */
+export function greetingOf([company, wasFrozen]: readonly unknown[]): Greeting | undefined {
+  if (typeof company !== 'string') return undefined
+  return { company: company.match(/\d+/g)?.map(Number) ?? [], wasFrozen: wasFrozen === true }
 }

@@ -2,7 +2,7 @@
 import type { Association, Greeting, OrderedWriter } from '../association/association.ts'
 import { MESSAGE, type PacketWriter } from '../association/packet.ts'
 import type { Content, Kind } from './record.ts'
-import { writeRecord } from './record-message.ts'
+import { fieldsOfGreeting, writeRecord } from './record-message.ts'
 
 /** The records that a node owns. */
 export interface OwnRecords {
@@ -93,7 +93,7 @@ export class RecordSender implements OrderedWriter {
       const mustConfirm = awaitsConfirmation || Math.max(0, this.#markedVersion) < this.required
       this.#markedVersion = firstUnsent - 1
       const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, this.#records.features]
-      packet.message(this.#greeting ? [...mark, this.#greeting] : mark)
+      packet.message([...mark, ...fieldsOfGreeting(this.#greeting)])
       this.#greeting = undefined
     }
     return isDone

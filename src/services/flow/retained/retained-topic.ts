@@ -173,6 +173,7 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
   ): void {
     const { name } = this
     const { mesh, publishers } = this.shared.flow
+    if (!this.shared.wakeUp.isCatchingUp) mesh.absences.writes++
     this.#followPublished(subject)
     const order = [this.shared.nextStamp(), this.#ownStamps.get(subject) ?? 0]
     // A node that retains nothing finds no topic without a name, and so emits no clearing.

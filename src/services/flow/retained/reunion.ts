@@ -12,14 +12,16 @@
  *                                                                       until all confirm
  *
  * The peer sees the offers from `offering` on, and its calls start at `served`. A further loss leads back
- * to `absent`. A peer that was frozen has written nothing, and catches up by itself: see `WakeUp`.
+ * to `absent`. A peer that was frozen has written nothing, and catches up by itself: see `WakeUp`. It
+ * waits only if it has already joined nodes that this one has lost.
  *
  * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and on a
  * slow link they would time out although the interim owner could answer them. And the first peer to
  * return may be a gateway without the map, whose calls would start before the values have come.
  */
-import { EMPTY, type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
-import { from, ignoreElements, merge, mergeMap, startWith, take, takeUntil, tap } from 'rxjs'
+import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
+import { from, ignoreElements, merge, mergeMap, race, startWith, take, takeUntil, tap } from 'rxjs'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
 import { CATCH_UP_MS, HIDE_MS, PAUSE_MS, STRAGGLER_MS } from '../tuning.ts'
@@ -84,18 +86,22 @@ export class Reunion {
 
   #catchUp(association: Association, { wasAlone }: Absence): Observable<unknown> {
     const { mesh, directory } = this.#shared.flow
-    const { greeting = '' } = association
-    if (greeting === true) return EMPTY
+    const { company: named = [], wasFrozen = false } = association.greeting ?? {}
+    // Only the named nodes: waiting for a dead one would prolong the time with two owners.
+    const company = mesh.isOnDemand ? [] : named
+    if (wasFrozen) {
+      this.#endFetch(association)
+      return this.#whenBack(company).pipe(takeUntil(this.#limits(association)))
+    }
     for (const other of [...mesh.absences.all.values(), ...this.#unfetched.values()])
       other.wasAlone = false
     if (wasAlone) this.#shared.wakeUp.beginAlone()
-    // Only the named nodes: waiting for a dead one would prolong the time with two owners.
-    const company = mesh.isOnDemand || greeting === '' ? [] : greeting.split(' ').map(Number)
-    const isBack = (pid: number): boolean =>
-      !mesh.absences.all.has(pid) &&
-      !this.#unfetched.has(mesh.peers.get(pid)?.association as Association)
-    const stragglers = this.#when(() => company.every(isBack)).pipe(
-      takeUntil(mesh.clock.after(STRAGGLER_MS)),
+    // A gateway has no values, and the nodes behind it may have restarted, and so have no reunion.
+    const behindGateway = defer(() => [...this.#topics.values()]).pipe(
+      filter(({ keepers }) => !keepers.has(association.pid)),
+      mergeMap((topic) =>
+        topic.fetchAll((pid) => company.includes(pid) && mesh.peers.get(pid)?.isAway === false),
+      ),
     )
     // Once the peers have confirmed the offers, they have stopped writing this node's keys.
     const offering = defer(() => {
@@ -103,10 +109,29 @@ export class Reunion {
       return directory.confirmed()
     })
     return concat(
-      merge(this.#fetch(association), stragglers),
+      merge(this.#fetch(association), this.#whenBack(company)),
+      behindGateway,
       this.#when(() => this.#fetching.size === 0),
       offering,
     ).pipe(takeUntil(this.#limits(association)))
+  }
+
+  /** Completes once those of these nodes that connect in time have answered. */
+  #whenBack(company: readonly Pid[]): Observable<unknown> {
+    const { pid: own, absences, clock, environment } = this.#shared.flow.mesh
+    const absent = (): Pid[] => company.filter((pid) => absences.all.has(pid))
+    const warn = (): void =>
+      environment.warn?.(
+        `after an outage, node ${own} has not reached all nodes of the other side within ` +
+          `${STRAGGLER_MS} ms (${absent().join(', ')}): it may overwrite their retained values`,
+      )
+    return concat(
+      race(
+        this.#when(() => absent().length === 0),
+        clock.after(STRAGGLER_MS).pipe(tap(warn)),
+      ),
+      this.#when(() => ![...this.#unfetched.keys()].some(({ pid }) => company.includes(pid))),
+    )
   }
 
   #fetch(association: Association): Observable<never> {

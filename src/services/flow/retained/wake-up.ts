@@ -18,6 +18,7 @@ import { CATCH_UP_MS } from '../tuning.ts'
 
 /** See `RetainedTopic`. */
 export interface Topic {
+  readonly keepers: ReadonlyMap<Pid, unknown>
   fetchAll(isAwaited: (pid: Pid) => boolean): Observable<never>
   refreshAll(): void
 }
@@ -43,6 +44,10 @@ export class WakeUp {
   get awaited(): readonly Pid[] {
     this.#flow.mesh.noticeStall()
     return this.#awaited
+  }
+
+  get isCatchingUp(): boolean {
+    return this.#known !== undefined
   }
 
   begin(lost: readonly Association[] = []): void {

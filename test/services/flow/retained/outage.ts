@@ -27,6 +27,8 @@ export interface Outage {
   bytesPerSecond?: number
   /** How long the nodes run between further freezes. */
   breaksMs?: number[]
+  /** Further faults, each at so many milliseconds into the outage. */
+  meanwhile?: [number, string][]
   limits?: SimulationOptions['limits']
   beside?: (node: rx.ClusterNode, pid: number) => void
 }
@@ -60,6 +62,8 @@ export async function runOutage(outage: Outage, seed = 1) {
       rx.publishOne(node, topics[key % maps.length]!, `${key}`, count)
       return of(count)
     }
+    // An instance that restarts must have loaded the counts.
+    await firstValueFrom(maps[0]!.whenComplete({ timeoutMs: 8_000 }))
     rx.handle(node, Add, add, { offer: true }).subscribe()
   }
   async function countUp(node: rx.ClusterNode, key: number) {
@@ -101,7 +105,12 @@ export async function runOutage(outage: Outage, seed = 1) {
     if (outage.isFrozen) for (const pid of out) world.pause(pid)
     else world.partition(rest, out)
     for (const pid of crashDuring) world.crash(pid)
-    await world.sleep(ms - 1_000)
+    const startMs = world.nowMs
+    for (const [atMs, fault] of outage.meanwhile ?? []) {
+      await world.sleep(startMs + atMs - world.nowMs)
+      world.inject(fault)
+    }
+    await world.sleep(startMs + ms - 1_000 - world.nowMs)
     const filling = 'x'.repeat((outage.bytes ?? 300_000) / 20)
     world.as(stay.at(-1)!, (node) =>
       upTo(20).forEach((at) => rx.publishOne(node, topics[0]!, `bulk-${at}`, filling)),

@@ -24,6 +24,34 @@ const ROWS: Record<string, Outage> = {
   '4 of 6 cut off for 30 s': { nodes: 6, out: [3, 4, 5, 6], ms: 30_000 },
   '2 of 4 that joinCluster has forgotten': { ...PAIR, ms: 45_000, network: 'joined' },
   'a gateway that is back first': { nodes: 5, out: [4, 5], hasGateway: true },
+  'a writer that stalls briefly during the outage': {
+    nodes: 2,
+    out: [2],
+    ms: 14_200,
+    meanwhile: [
+      [6_000, 'pause 1'],
+      [10_000, 'resume 1'],
+    ],
+  },
+  'a gateway that is frozen during the outage': {
+    ...PAIR,
+    hasGateway: true,
+    ms: 22_000,
+    meanwhile: [
+      [0, 'pause 1'],
+      [20_000, 'resume 1'],
+    ],
+  },
+  'a gateway whose servers restart meanwhile': {
+    nodes: 5,
+    out: [4, 5],
+    hasGateway: true,
+    ms: 40_000,
+    meanwhile: [
+      [1_000, 'crash 2; restart 2'],
+      [15_000, 'crash 3; restart 3'],
+    ],
+  },
   'two crashes before': { ...PAIR, nodes: 6, crashBefore: [5, 6] },
   'a crash meanwhile': { ...PAIR, nodes: 5, crashDuring: [5] },
   '1 Mbit/s': { ...PAIR, bytesPerSecond: 125_000 },
