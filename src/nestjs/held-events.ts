@@ -12,11 +12,13 @@ import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 import { runTask } from '../common/ports/environment.ts'
-import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
+import { OPERATIONS } from '../common/runtime/diagnostics.ts'
+import { ANY_CONTEXT, type Context, currentContext } from '../common/runtime/subscriber-context.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
 import type { RecordOwner } from '../services/flow/directory/record.ts'
 import type { Flow } from '../services/flow/flow.ts'
 import type { Call } from '../services/flow/streams/call.ts'
+import { withoutStack } from '../services/flow/streams/calls.ts'
 import type { Reach } from '../services/flow/topics/debts.ts'
 import { topicBufBytesOf } from '../services/flow/topics/topic-queue.ts'
 import type { EventWindow, Sending } from './event-window.ts'
@@ -64,7 +66,8 @@ interface Lane {
 export class HeldEvents {
   readonly #flow: Flow
   readonly #service: string
-  readonly #from: string
+  /** What follows the id in the JSON of each event. */
+  readonly #suffix: string
   readonly #window: EventWindow
   readonly #holder: Holder
   readonly #lanes = new Map<string, Lane>()
@@ -81,7 +84,7 @@ export class HeldEvents {
   constructor(flow: Flow, service: string, from: string, window: EventWindow, holder: Holder) {
     this.#flow = flow
     this.#service = service
-    this.#from = from
+    this.#suffix = `,"from":"${from}"}`
     this.#window = window
     this.#holder = holder
   }
@@ -99,8 +102,9 @@ export class HeldEvents {
       pattern,
       bytes: text.length + EVENT_BYTES,
       attempts,
-      context: contextForOneRun(),
-      call: callOf(`${text.slice(0, -1)},"id":${id},"from":"${this.#from}"}`, attempts),
+      // Only the span of a repeat needs the context of its `emit`.
+      context: OPERATIONS.request.hasSubscribers ? currentContext() : ANY_CONTEXT,
+      call: callOf(`${text.slice(0, -1)},"id":${id}${this.#suffix}`, attempts),
       meter,
       sender: { complete: () => this.#end(event), error: (error) => this.#onFailed(event, error) },
       emitter: undefined,
@@ -198,6 +202,11 @@ export class HeldEvents {
   /** Completes the emits of a lane, so that no sender and no close waits for a silent instance. */
   #keep(key: string, { awaited, kept }: Lane): void {
     for (const event of awaited.splice(0).sort(byId)) {
+      if (!this.#mayWait(event)) {
+        event.meter.wait(-1)
+        this.#end(event, mayHaveTaken(providerOf(event) as RecordOwner))
+        continue
+      }
       event.emitter?.complete()
       event.emitter = undefined
       if (this.#keptBytes < topicBufBytesOf(this.#flow.mesh.limits)) {
@@ -223,7 +232,8 @@ export class HeldEvents {
     if (emitter) return error === undefined ? emitter.complete() : emitter.error(error)
     this.#keptBytes -= bytes
     resent?.unsubscribe()
-    if (error !== undefined) this.#drop(messageOf(error))
+    if (isClusterError(error, 'NOT_SERVED')) this.#drop('it has ended, or has exceeded maxStallMs')
+    else if (error !== undefined) this.#drop(messageOf(error))
   }
 
   #drop(reason: string): void {
@@ -242,6 +252,11 @@ export class HeldEvents {
     }
     this.#dropped.clear()
   }
+}
+
+/** Returns the error of an event whose instance has not come back. */
+export function mayHaveTaken({ pid }: RecordOwner): Error {
+  return withoutStack('PEER_DOWN', `peer ${pid} was lost, and may have taken the event`)
 }
 
 function providerOf({ attempts }: Event): RecordOwner | undefined {

@@ -170,7 +170,8 @@ export class PatternCaller {
     const silent = mesh?.absences.silent ?? []
     if (silent.length === 0 || !canAnnounce(subject))
       return `no running service handles the pattern "${subject}", so its events are dropped${adviceFor(subject)}`
-    const mayHold = mesh?.isOnDemand === false && this.#options.timeoutMs === undefined
+    const mayHold =
+      mesh?.isOnDemand === false && !mesh.keepsDebts && this.#options.timeoutMs === undefined
     return (
       `the events of the pattern "${subject}" are dropped, and their service may be on a node that ` +
       `is silent (${silent.join(', ')})` +

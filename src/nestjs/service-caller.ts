@@ -18,7 +18,7 @@ import type { CallPolicy, History } from '../services/flow/streams/call-setup.ts
 import { withoutStack } from '../services/flow/streams/calls.ts'
 import { GRACE_MS } from '../services/flow/tuning.ts'
 import { EventWindow } from './event-window.ts'
-import { type Attempts, HeldEvents, type Holder } from './held-events.ts'
+import { type Attempts, HeldEvents, type Holder, mayHaveTaken } from './held-events.ts'
 import { LateRequests } from './late-requests.ts'
 import { usersOf } from './node-users.ts'
 import { PatternMeters } from './pattern-meters.ts'
@@ -191,10 +191,8 @@ export class ServiceCaller {
     const call: StartCall<unknown> = (subscriber, headers, fail) => {
       onTraced?.(fail)
       const only = attempts?.provider
-      if (only && this.#flow.debts?.reachOf(only) !== 'up') {
-        const problem = `peer ${only.pid} was lost, and may have taken the event`
-        return subscriber.error(withoutStack('PEER_DOWN', problem))
-      }
+      if (only && this.#flow.debts?.reachOf(only) !== 'up')
+        return subscriber.error(mayHaveTaken(only))
       const routed = only ? { target: only.pid, value } : request
       const policy: CallPolicy = {
         waitsIfBusy: true,

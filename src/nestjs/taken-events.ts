@@ -9,6 +9,7 @@ const IDS_MAX = 2 * IN_FLIGHT_MAX
 const SENDERS_MAX = 1_024
 
 interface Taken {
+  readonly from: string
   /** A ring of the latest ids. */
   readonly ids: number[]
   count: number
@@ -18,17 +19,22 @@ interface Taken {
 /** The latest events that a server has taken from each client with `maxStallMs`. */
 export class TakenEvents {
   readonly #senders = new Map<string, Taken>()
-  #lastSender: string | undefined
+  /** Most events come from the same sender as the last, which saves hashing its name. */
+  #last: Taken | undefined
 
   /** Notes an event. @returns false if it has come before */
   take({ id, from }: Packet): boolean {
     if (typeof id !== 'number' || typeof from !== 'string') return true
-    const taken = this.#senders.get(from) ?? { ids: [], count: 0, highest: 0 }
-    if (from !== this.#lastSender) remember(this.#senders, from, taken, SENDERS_MAX)
-    this.#lastSender = from
+    const taken = this.#last?.from === from ? this.#last : this.#turnTo(from)
     if (id <= taken.highest && taken.ids.includes(id)) return false
     taken.ids[taken.count++ % IDS_MAX] = id
     taken.highest = Math.max(taken.highest, id)
     return true
+  }
+
+  #turnTo(from: string): Taken {
+    this.#last = this.#senders.get(from) ?? { from, ids: [], count: 0, highest: 0 }
+    remember(this.#senders, from, this.#last, SENDERS_MAX)
+    return this.#last
   }
 }

@@ -22,7 +22,7 @@ export function gapWarnings(
     if (isKnown) return
     const problem =
       reason === 'lost'
-        ? `may have missed broadcasts from node ${pid}, which has died or was cut off:`
+        ? `may have missed broadcasts from node ${pid}, which has stalled, has died or was cut off:`
         : `have missed broadcasts from node ${pid}, whose queue was full: raise topicBufBytes there, or`
     const advice = 'pass a `missed` sink to createAdapter to handle such gaps'
     environment.warn?.(`the Socket.IO clients of node ${own} ${problem} ${advice}`)

@@ -13,10 +13,11 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import type { FlowChannel, FlowLink, MessageLimits } from '../../../common/ports/flow-port.ts'
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
-import { SETTLE_MS, SILENT_MS, TICK_MS } from '../tuning.ts'
+import { PING_MS, SETTLE_MS, SILENT_MS, TICK_MS } from '../tuning.ts'
 import type { Association, Carrier, Loss } from './association.ts'
 import { PACKET_BYTES } from './packet.ts'
 import { PathWatch } from './path-watch.ts'
+import type { StallClock } from './stall-clock.ts'
 
 const SILENT_SECONDS_MAX = SILENT_MS / TICK_MS
 /** What an envelope takes beside its part of a packet. */
@@ -28,6 +29,7 @@ const NO_BYTES = new Uint8Array()
 export interface PeerHost {
   readonly environment: Environment
   readonly limits: MessageLimits
+  readonly clock: StallClock
   nextEpoch(): number
   /** Returns whether the peer keeps its side connected, too. */
   isInUse(pid: Pid): boolean
@@ -69,6 +71,9 @@ export class FlowPeer implements Carrier {
   #silentSeconds = 0
   /** For how long it must still be up until its last silence is forgotten. */
   #unsettledMs = 0
+  /** In `StallClock.runningMs`: the last two ticks, and when the peer has last sent anything. */
+  #ticksMs: readonly [number, number] = [Infinity, Infinity]
+  #heardMs = Infinity
   /** From an idle link until its next attempt has a result. That time is no absence. */
   #isWaking = false
   #graceTimer: Unsubscribable | undefined
@@ -125,8 +130,10 @@ export class FlowPeer implements Carrier {
     ;[this.state, this.reason] = this.#stateOf(link)
     this.path.update(this.#idle?.state ?? this.state, link.state)
     this.isBusy = link.isUnresponsive
-    // A transport may close a silent connection just before the last second is counted.
-    if (this.isBusy || this.#silentSeconds >= SILENT_SECONDS_MAX - 1) this.noteSilence()
+    // A transport may close a silent connection before the link or the ticks have noticed.
+    const hasMissedPing =
+      this.isAway && this.#host.clock.runningMs - this.#heardMs > PING_MS + TICK_MS
+    if (this.isBusy || hasMissedPing) this.noteSilence()
     if (this.isAway) this.awaySinceMs ??= this.#host.environment.monotonicMs()
     else this.awaySinceMs = undefined
     this.#isWaking &&= this.state === 'connecting'
@@ -160,6 +167,12 @@ export class FlowPeer implements Carrier {
     const isExpected =
       this.#idle === undefined && link?.state !== 'away' && this.#host.isInUse(this.pid)
     this.#silentSeconds = wasHeard || !isExpected ? 0 : this.#silentSeconds + 1
+    const { runningMs } = this.#host.clock
+    const [earlierMs, lastMs] = this.#ticksMs
+    // After a late tick, what is read may have waited in its socket throughout the delay.
+    if (this.#silentSeconds === 0)
+      this.#heardMs = Math.min(runningMs, lastMs + TICK_MS, earlierMs + 2 * TICK_MS)
+    if (link !== undefined) this.#ticksMs = [lastMs, runningMs]
     if (wasSilent !== this.#silentSeconds >= SILENT_SECONDS_MAX) this.#host.changed(this.pid)
   }
 

@@ -3,7 +3,6 @@ import { Observable, Subscription, noop, switchMap } from 'rxjs'
 import { isCount } from '../../../common/base/fields.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Absence } from '../association/absences.ts'
 import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
 import type { Bytes } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
@@ -12,6 +11,7 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { RecordOwner } from '../directory/record.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
+import { LATE_MS } from '../tuning.ts'
 import { Backlog } from './backlog.ts'
 import type { Debts } from './debts.ts'
 import { copierOf } from './message-copies.ts'
@@ -62,6 +62,8 @@ export class Listeners implements Feature, Emitter {
   readonly #notices: Backlog
   /** The bytes of this node's own messages that were delivered. */
   #ownPosition = 0
+  /** The `StallClock.runningMs` after the last stall in which peers may have lost this node. */
+  #wokenMs = -Infinity
   /** The last subject that was found valid, which saves checking it again. */
   #lastSubject: string | undefined
 
@@ -83,7 +85,9 @@ export class Listeners implements Feature, Emitter {
       removed: ({ owner, name }) => void this.#published.get(owner)?.delete(name),
       loaded: (owner, absence) => {
         this.#onBack(owner)
-        this.#warnOfStall(owner, absence)
+        if (absence === undefined) this.#onMet(owner)
+        else if (absence.wokenMs !== undefined && owner.resumedRef === undefined)
+          this.#warnOfStall()
       },
     }
   }
@@ -162,6 +166,10 @@ export class Listeners implements Feature, Emitter {
     return type === MESSAGE.publish ? Infinity : (this.#backlogs.get(pid)?.sinceMs ?? Infinity)
   }
 
+  stalled(isLong: boolean): void {
+    if (isLong) this.#wokenMs = this.#mesh.clock.wokenMs
+  }
+
   lost(association: Association, loss: Loss): void {
     const { pid, incarnation } = association
     const published = this.#published.get(association) ?? []
@@ -172,10 +180,12 @@ export class Listeners implements Feature, Emitter {
     if (loss.lastOpened !== undefined) return
     if (loss.reason === 'peer-removed') this.#cutOff.delete(pid)
     else this.#cutOff.set(pid, incarnation)
-    const members = [...published].flatMap((name) => [...(this.#topics.get(name)?.listeners ?? [])])
+    const members = this.#membersOf(published)
+    const hasWoken = this.#hasWoken
     const tell = (some: readonly Member[]): void => {
       for (const { told } of some) told.add(pid)
       this.#reportLost(some, pid)
+      if (hasWoken && some.some(isUnaware)) this.#warnOfStall()
     }
     if (this.#debts === undefined) return tell(members)
     tell(members.filter(isFeed))
@@ -201,10 +211,25 @@ export class Listeners implements Feature, Emitter {
     }
   }
 
-  #warnOfStall({ resumedRef }: Association, absence: Absence | undefined): void {
-    if (absence?.wokenMs === undefined || resumedRef !== undefined) return
+  /** A publisher that has started during a stall of this node did not know its listeners. */
+  #onMet(owner: Association): void {
+    if (!this.#hasWoken) return
+    const members = this.#membersOf(this.#published.get(owner) ?? []).filter((one) => !isFeed(one))
+    if (this.#debts !== undefined) this.#reportLost(members, owner.pid)
+    if (members.some(isUnaware)) this.#warnOfStall()
+  }
+
+  get #hasWoken(): boolean {
+    return this.#mesh.clock.runningMs - this.#wokenMs < LATE_MS
+  }
+
+  #membersOf(topics: Iterable<string>): Member[] {
+    return [...topics].flatMap((name) => [...(this.#topics.get(name)?.listeners ?? [])])
+  }
+
+  #warnOfStall(): void {
     const unaware = [...this.#topics]
-      .filter(([, { listeners }]) => [...listeners].some(({ listener }) => listener.ignoresGaps))
+      .filter(([, { listeners }]) => [...listeners].some(isUnaware))
       .map(([name]) => name)
     this.#mesh.losses.warnOfStall(unaware, this.#mesh.isOnDemand)
   }
@@ -280,6 +305,10 @@ export class Listeners implements Feature, Emitter {
 /** The feed of a retained topic listens only for gaps, and gets its messages from the tap. */
 function isFeed({ listener }: Member): boolean {
   return listener.next === noop
+}
+
+function isUnaware({ listener }: Member): boolean {
+  return listener.ignoresGaps === true
 }
 
 /** Returns the steps that report a gap. All feeds learn of it in one step, and so fetch together. */

@@ -13,6 +13,8 @@ import { SentCells } from './sent-cells.ts'
 const TOPIC_BYTES_MAX = 8 * 2 ** 20
 /** All topics together may queue this many times as much. */
 export const TOPICS_SHARE = 8
+/** The memory of a `Run`, which exceeds that of a small message. */
+const RUN_BYTES = 48
 
 /** Returns the node's `topicBufBytes`, or its default. */
 export function topicBufBytesOf({ topicBufBytes, bufBytes }: Mesh['limits']): number {
@@ -46,6 +48,10 @@ export class TopicQueue implements OrderedWriter {
   readonly #retained: Pick<ReadonlySet<string>, 'has'>
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
+  /** The cells that had left before a loss, and go again before all others. Invariant: only beside a queued one. */
+  readonly #repeats = new CellQueue()
+  /** The topics that were in flight at a loss or are being replayed, until the peer confirms. */
+  readonly #topicsInDoubt = new Set<string>()
   /** One order for all topics, but a limit for each. */
   readonly #shares = new Map<string, Share>()
   readonly #runs = new RingQueue<Run>()
@@ -63,7 +69,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   get keptBytes(): number {
-    return this.#queue.bytes + this.sent.bytes
+    return this.#queue.bytes + this.#runs.length * RUN_BYTES + this.#repeats.bytes + this.sent.bytes
   }
 
   get queuedBytes(): number {
@@ -147,6 +153,7 @@ export class TopicQueue implements OrderedWriter {
   /** Notes that the peer's listeners have got this many cells. */
   confirm(count: number): void {
     this.sent.received = count
+    if (count >= this.#replayEnd) this.#topicsInDoubt.clear()
     this.#trim()
   }
 
@@ -156,12 +163,15 @@ export class TopicQueue implements OrderedWriter {
     const report = (cell: Bytes, hasLeft: boolean): void => {
       const fields = this.#mesh.codec.decode(cell) as string[]
       const isKept = keeps(topicIn(fields))
+      if (isKept && hasLeft) this.#topicsInDoubt.add(topicIn(fields))
       const outcome = hasLeft || isKept ? 'unknown' : 'not-delivered'
       if (fields.length > 2) this.#deadLetter({ reason, outcome, detail }, cell, isKept)
     }
-    // First, because a subscriber of dead letters may publish.
-    const queued = this.#drain()
-    for (const [topic, cell] of queued) if (keeps(topic)) this.#enqueue(topic, cell)
+    // What a replay has left over was reported at the first loss.
+    if (isDebt && this.sent.received < this.#replayEnd) return
+    // A debt is queued again before any report, because a subscriber of dead letters may publish.
+    const queued = isDebt ? [...this.#drain()] : this.#drain()
+    if (isDebt) for (const [topic, cell] of queued) if (keeps(topic)) this.#enqueue(topic, cell)
     // At an orderly close the channel still delivers what is in flight.
     for (const cell of reason === 'closed' ? [] : this.#inFlight()) report(cell, true)
     for (const [, cell] of queued) report(cell, false)
@@ -170,11 +180,18 @@ export class TopicQueue implements OrderedWriter {
 
   /** Goes on over a new association, with the first cell that the peer has not heard. */
   resume(association: Association, heard: number): void {
-    const repeated = this.sent.rewind(heard).map((cell) => [this.#topicOf(cell), cell] as const)
-    for (const [topic, cell] of [...repeated, ...this.#drain()])
-      if (!this.#retained.has(topic)) this.#enqueue(topic, cell)
+    const lacking = this.sent.rewind(heard)
+    while (this.#repeats.length > 0) lacking.push(this.#repeats.shift())
+    this.#topicsInDoubt.clear()
+    for (const cell of lacking) {
+      const topic = this.#topicOf(cell)
+      if (this.#retained.has(topic)) continue
+      this.#topicsInDoubt.add(topic)
+      this.#repeats.share(cell)
+    }
     // Late messages may undo newer ones of other publishers, so `missed` follows, with a count of 0.
-    for (const topic of this.#shares.keys()) {
+    for (const topic of this.#owedTopics) {
+      this.#topicsInDoubt.add(topic)
       this.#dropped.set(topic, this.#dropped.get(topic) ?? 0)
       this.#queueDropped(topic)
     }
@@ -186,7 +203,11 @@ export class TopicQueue implements OrderedWriter {
   }
 
   warnOfDiscarded(reason: string): void {
-    this.#mesh.losses.warnOfDiscarded(this.#association.pid, [...this.#shares.keys()], reason)
+    this.#mesh.losses.warnOfDiscarded(this.#association.pid, this.#owedTopics, reason)
+  }
+
+  get #owedTopics(): string[] {
+    return [...new Set([...this.#topicsInDoubt, ...this.#shares.keys()])]
   }
 
   /** A woken node serves a key once its peers have confirmed, so their writes must not lag behind. */
@@ -207,11 +228,13 @@ export class TopicQueue implements OrderedWriter {
     return topicIn(this.#mesh.codec.decode(cell) as unknown[])
   }
 
-  #drain(): (readonly [topic: string, cell: Bytes])[] {
-    return Array.from({ length: this.#queue.length }, () => [
-      (this.#runs.at(0) as Run).share.topic,
-      this.#dequeue({ count: 1, bytes: 0 }),
-    ])
+  *#drain(): Iterable<readonly [topic: string, cell: Bytes]> {
+    while (this.#repeats.length > 0) {
+      const cell = this.#repeats.shift()
+      yield [this.#topicOf(cell), cell]
+    }
+    while (this.#queue.length > 0)
+      yield [(this.#runs.at(0) as Run).share.topic, this.#dequeue({ count: 1, bytes: 0 })]
   }
 
   #bytesUpTo(position: number): number {
@@ -224,7 +247,10 @@ export class TopicQueue implements OrderedWriter {
     const before = packet.count
     do {
       const { count, bytes } = packet.room
-      const cells = this.#dequeue({ count, bytes: Math.min(bytes, this.#bytesUpTo(position)) })
+      const cells =
+        this.#repeats.length > 0
+          ? this.#repeats.shiftRun({ count, bytes })
+          : this.#dequeue({ count, bytes: Math.min(bytes, this.#bytesUpTo(position)) })
       packet.value(cells, cells.count)
     } while (this.#bytesUpTo(position) > 0 && !packet.isFull)
     this.sent.add(this.#association.window.sent, copyOf(packet.values), packet.count - before)

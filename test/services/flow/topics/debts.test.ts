@@ -176,6 +176,62 @@ it('when all silent peers together have too much, the one that was lost first ge
     4,
   ))
 
+it.each([1_000, 2_500])(
+  'a pause of %i ms at the publisher does not make a stall look like a crash',
+  (ms) => {
+    for (const afterMs of [0, 500, 1_700, 3_100]) {
+      run(({ world, hear, count, stall }) => {
+        const heard = hear(2)
+        count(80)
+        world.pause(2)
+        world.run(afterMs)
+        stall(1, ms, 25_000)
+        world.resume(2)
+        world.run(5_000)
+        expect(heard.values).toEqual(upTo(80))
+      })
+    }
+  },
+)
+
+it('a publisher that closes warns of a kept message that was only in flight', () =>
+  run(({ world, hear, count, send, warnings }) => {
+    hear(2)
+    count(1)
+    world.pause(2)
+    send(1)
+    world.run(15_000)
+    world.as(1, (node) => void node.close())
+    world.run(5_000)
+    expect(warnings).toEqual([
+      expect.stringMatching(/topic "news" that it kept for node 2: this node is closing/),
+    ])
+  }))
+
+it('a publisher that has started during the stall causes a gap', () =>
+  run(({ world, hear, count, stall }) => {
+    const heard = hear(2)
+    world.run(500)
+    world.pause(2)
+    count(5)
+    stall(2, 20_000)
+    expect(heard).toEqual({ values: [], gaps: [LOST] })
+  }))
+
+it('a second stall during a replay repeats neither a message nor a dead letter', () =>
+  run(({ on, world, hear, count, send, stall }) => {
+    const letters = on(1, (node) => node.deadLetters).values
+    const { values } = hear(2)
+    count(1)
+    const texts = upTo(100).map((at) => `${at}`.padEnd(50_000))
+    world.inject('bandwidth 1000000 1>2; pause 2')
+    for (const text of texts) send(text)
+    stall(2, 15_000, 2_500)
+    expect(values.length).toSatisfy((length: number) => length > 10 && length < 100)
+    stall(2, 15_000, 10_000)
+    expect([values.slice(1).map(Number), letters.length]).toEqual([upTo(100), 100])
+  }))
+
 it('a healthy peer costs no more memory than a packet', () =>
   run(({ world, hear, count, send }) => {
     hear(2)
@@ -237,6 +293,16 @@ describe('without maxStallMs', () => {
       count(70)
       stall(2, 15_000)
       expect([gaps, values.includes(69)]).toEqual([[LOST], false])
+    }, OFF))
+
+  it('it also warns if the publisher has ended meanwhile', () =>
+    run(({ on, world, count, stall, warnings }) => {
+      on(2, (node) => rx.listen(node, News))
+      count(100)
+      stall(2, 15_000, 0)
+      world.crash(1)
+      world.run(15_000)
+      expect(warnings).toEqual([expect.stringMatching(/node 2 stalled .* "news"/)])
     }, OFF))
 
   it('a partition causes no such warning', () =>
