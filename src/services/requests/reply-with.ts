@@ -35,32 +35,6 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
 }
 
 /**
- * Answers each envelope with the values of the Observable that an async function returns. An
- * Observable with a `toJSON` or with fields of its own is sent as data instead.
- */
-export function replyWith<T, Result>(
-  // The mailbox selects this overload, because a constraint would change how handlers are inferred.
-  mailbox: Pick<Mailbox<unknown, ReplyOf<Awaited<Result>>>, 'outbox'> &
-    (unknown extends Result
-      ? unknown
-      : [Result] extends [PromiseLike<infer Source extends Observable<unknown>>]
-        ? {
-            [Key in keyof Source]-?: Source[Key] extends
-              ((...args: never) => unknown) | Observable<unknown>
-              ? Extract<Key, 'toJSON'>
-              : Key
-          }[Exclude<
-            keyof Source,
-            // The named keys are those of `Receipts` and `RetainedMap`.
-            keyof BehaviorSubject<unknown> | 'msgId' | 'values' | 'rejected' | 'unreached' | symbol
-          >] extends never
-          ? unknown
-          : never
-        : never),
-  project: (request: Envelope<T>, index: number) => Result,
-  options?: ReplyWithOptions<T, ReplyOf<Awaited<Result>>>,
-): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Awaited<Result>>>>
-/**
  * Replies to each request with the values that `project` returns, and emits the replies.
  *
  * ```ts usage
@@ -104,6 +78,32 @@ export function replyWith<T, Result>(
  *   envelopes that are not requests. An async function may return an Observable too
  * @param options the sink for failed requests, and the buffers to transfer
  * @see {@link request} sends the requests.
+ */
+export function replyWith<T, Result>(
+  // The mailbox selects this overload, because a constraint would change how handlers are inferred.
+  mailbox: Pick<Mailbox<unknown, ReplyOf<Awaited<Result>>>, 'outbox'> &
+    (unknown extends Result
+      ? unknown
+      : [Result] extends [PromiseLike<infer Source extends Observable<unknown>>]
+        ? {
+            [Key in keyof Source]-?: Source[Key] extends
+              ((...args: never) => unknown) | Observable<unknown>
+              ? Extract<Key, 'toJSON'>
+              : Key
+          }[Exclude<
+            keyof Source,
+            // The named keys are those of `Receipts` and `RetainedMap`.
+            keyof BehaviorSubject<unknown> | 'msgId' | 'values' | 'rejected' | 'unreached' | symbol
+          >] extends never
+          ? unknown
+          : never
+        : never),
+  project: (request: Envelope<T>, index: number) => Result,
+  options?: ReplyWithOptions<T, ReplyOf<Awaited<Result>>>,
+): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Awaited<Result>>>>
+/**
+ * Answers each envelope with what `project` returns: one reply, or an Observable, a promise or an
+ * array of replies. `undefined` sends no reply. If `project` fails, the caller receives the error.
  */
 export function replyWith<T, Result>(
   mailbox: Pick<Mailbox<unknown, ReplyOf<Result>>, 'outbox'>,
