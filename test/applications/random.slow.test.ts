@@ -5,7 +5,8 @@ import { drawPlan } from '../scenarios/applications/plan.js'
 import { EVERYTHING, LASTING, PLANS, PLANTED } from '../scenarios/applications/planted.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
-const SEEDS = [2, ...Array.from({ length: 40 }, (_, index) => 21 + index)]
+/** In seeds 168 to 311, an outage ends when only one side has lost the other. */
+const SEEDS = [2, 168, 178, 234, 311, ...Array.from({ length: 40 }, (_, index) => 21 + index)]
 
 it.each(SEEDS)('the application of seed %i breaks no promise', async (seed) => {
   expect([...(await runPlan(drawPlan(seed))).symptoms.keys()]).toEqual([])

@@ -157,7 +157,7 @@ export class Association {
   resumedRef: number | undefined
   /** What the peer has said in its first `mark`. */
   greeting: Greeting | undefined
-  /** Whether the peer was lost, and gets no service until this node has caught up: see `Reunion`. */
+  /** Whether the peer was lost or silent, and its calls may not start yet: see `Reunion`. */
   isReturning = false
   controlBytes = 0
   /** Whether a writer has messages that the peer has asked it to hold back. */

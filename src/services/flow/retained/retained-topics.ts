@@ -105,7 +105,8 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.#reunion.opened(association)
   }
 
-  received(): boolean {
+  received(association: Association): boolean {
+    if (association.isReturning) this.#reunion.heard.next(association)
     return false
   }
 
@@ -122,6 +123,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   changed(pid: Pid): void {
     for (const topic of this.#topics.values()) topic.onPeerChanged(pid)
     this.wakeUp.changes.next()
+    this.#reunion.changed(pid)
   }
 
   *violations(): Iterable<string> {

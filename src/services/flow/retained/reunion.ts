@@ -24,7 +24,7 @@ import { from, ignoreElements, merge, mergeMap, race, startWith, take, takeUntil
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
-import { CATCH_UP_MS, HIDE_MS, PAUSE_MS, STRAGGLER_MS } from '../tuning.ts'
+import { CATCH_UP_MS, HIDE_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
 import type { Shared } from './shared.ts'
 import type { Topic } from './wake-up.ts'
 
@@ -34,6 +34,8 @@ export class Reunion {
   readonly #topics: ReadonlyMap<string, Topic>
   /** Emits when a condition of `#when` may have come true. */
   readonly #changes = new Subject<void>()
+  /** Emits for each message of a peer whose calls are held. */
+  readonly heard = new Subject<Association>()
   readonly #fetchesBegun = new Subject<void>()
   /** The peers from `greeting` until their own answer is in. */
   readonly #unfetched = new Map<Association, Absence>()
@@ -80,6 +82,36 @@ export class Reunion {
         providers.welcome(association)
         this.#endFetch(association)
       }),
+    )
+    this.#shared.life.add(steps.subscribe())
+  }
+
+  /**
+   * A silent peer may have lost this node first. Its old calls then arrive before that news, and would
+   * write from old values. So they wait until it confirms, unless it has stalled again.
+   */
+  changed(pid: Pid): void {
+    const { mesh, directory, providers } = this.#shared.flow
+    const { association, state, wasSilent } = mesh.peers.get(pid) ?? {}
+    if (association === undefined || this.#topics.size === 0) return
+    if (association.isReturning) return this.#changes.next()
+    if (state !== 'away' || !wasSilent) return
+    association.isReturning = true
+    const limit = this.heard.pipe(
+      filter((one) => one === association),
+      exhaustMap(() => mesh.clock.after(PING_MS)),
+    )
+    const steps = concat(
+      this.#when(() => !association.carrier.isAway),
+      defer(() => directory.confirmed()),
+    ).pipe(
+      takeUntil(
+        merge(
+          limit,
+          this.#when(() => association.isEnded),
+        ),
+      ),
+      finalize(() => providers.welcome(association)),
     )
     this.#shared.life.add(steps.subscribe())
   }
