@@ -4,19 +4,31 @@ import { ChurnSet } from '../common/base/churn-map.ts'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { RingQueue } from '../common/base/ring-queue.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
+import type { RecordOwner } from '../services/flow/directory/record.ts'
+import type { Call } from '../services/flow/streams/call.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 
 /** Half of the streams to one peer, which leaves room for calls. */
 export const IN_FLIGHT_MAX = 2_048
+/** What a waiting event is counted as, beside its text. */
+export const EVENT_BYTES = 512
 const PAUSE_MS = 100
+
+/** What the calls of one event share. */
+export interface Attempts {
+  /** The process that may have run it. No other gets it. */
+  provider: RecordOwner | undefined
+  latest: Call | undefined
+}
 
 /** An event on its way. Each operator around its call would cost a further subscription. */
 export interface Sending {
   readonly call: Observable<unknown>
   readonly meter: CallMeter
   readonly sender: Pick<Observer<never>, 'complete' | 'error'>
+  readonly attempts: Attempts | undefined
   /** Its call, or the pause before the next one. */
   attempt?: Unsubscribable
 }
@@ -32,22 +44,28 @@ export class EventWindow {
   }
 
   /** Subscribes to `call` in its turn, and ends as it does. */
-  send(call: Observable<unknown>, meter: CallMeter): Promise<void> {
-    return promiseOf({ subscribe: (sender) => this.add({ call, meter, sender }) })
+  send(call: Observable<unknown>, meter: CallMeter, attempts?: Attempts): Promise<void> {
+    return promiseOf({ subscribe: (sender) => this.add({ call, meter, sender, attempts }) })
   }
 
-  /** Cancels the events that `takes` returns true for, without telling their senders. */
-  withdraw(takes: (event: Sending) => boolean): void {
+  /** Cancels and returns the events that `takes` returns true for, without telling their senders. */
+  withdraw(takes: (event: Sending) => boolean): Sending[] {
+    const taken: Sending[] = []
     for (const event of this.#inFlight) {
       if (!takes(event)) continue
       this.#inFlight.delete(event)
       event.attempt?.unsubscribe()
+      taken.push(event)
     }
     for (const waiting of this.#waiting.drain()) {
-      if (takes(waiting[0])) waiting[0].meter.wait(-1)
-      else this.#waiting.push(waiting)
+      const [event] = waiting
+      if (takes(event)) {
+        event.meter.wait(-1)
+        taken.push(event)
+      } else this.#waiting.push(waiting)
     }
     this.#sendWaiting()
+    return taken
   }
 
   add(event: Sending): void {

@@ -1,52 +1,48 @@
 /**
- * With `maxStallMs`, events by pattern wait for an instance for as long as `Debts` keeps its messages.
+ * With `maxStallMs`, events wait for an instance for as long as `Debts` keeps its messages.
  *
  * Nothing is held before a loss. Then the events on their way are withdrawn together, because each would
  * time out at its own time, and later ones could pass it. An event that has left may have run, so it
  * is repeated only to the same process, which recognises it: see `TakenEvents`.
  */
-import { Logger } from '@nestjs/common'
 import { Subscription } from 'rxjs'
-import { countIn } from '../common/base/count-in.ts'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 import { runTask } from '../common/ports/environment.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
 import { OPERATIONS } from '../common/runtime/diagnostics.ts'
 import { ANY_CONTEXT, type Context, currentContext } from '../common/runtime/subscriber-context.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
 import type { RecordOwner } from '../services/flow/directory/record.ts'
-import type { Flow } from '../services/flow/flow.ts'
-import type { Call } from '../services/flow/streams/call.ts'
+import { type Flow, findFlow } from '../services/flow/flow.ts'
 import { withoutStack } from '../services/flow/streams/calls.ts'
 import type { Reach } from '../services/flow/topics/debts.ts'
 import { topicBufBytesOf } from '../services/flow/topics/topic-queue.ts'
-import type { EventWindow, Sending } from './event-window.ts'
-import type { RouteWatch } from './route-watch.ts'
+import { DroppedEvents } from './dropped-events.ts'
+import { type Attempts, EVENT_BYTES, type EventWindow, type Sending } from './event-window.ts'
+import { RouteWatch } from './route-watch.ts'
 
-/** What a held event is counted as, beside its text. */
-const EVENT_BYTES = 512
-/** Drops within this time share one line of the log. */
-const REPORT_MS = 1_000
-
-/** What the calls of one event share. */
-export interface Attempts {
-  /** The process that may have run it. No other gets it. */
-  provider: RecordOwner | undefined
-  latest: Call | undefined
-}
+/** Why an event beyond the bound is dropped. */
+export const NO_ROOM = { code: 'OVERLOADED', message: 'topicBufBytes is used up' }
 
 /** What held events need of their client. */
 export interface Holder {
   readonly watch: RouteWatch
+  /** Those of each service. */
+  readonly all: HeldEvents[]
+  readonly isDecoupled: boolean
   /** Makes a close wait for an event until the subscription ends. */
   readonly track: (sent: Subscription) => void
 }
 
 interface Event extends Sending {
   readonly id: number
-  readonly pattern: string
+  /** Undefined if any instance may take it. */
+  readonly pattern: string | undefined
   readonly bytes: number
+  readonly startMs: number
   readonly attempts: Attempts
   readonly context: Context
   /** Undefined once its `emit` has completed, from when on the event counts toward the bound. */
@@ -71,9 +67,7 @@ export class HeldEvents {
   readonly #window: EventWindow
   readonly #holder: Holder
   readonly #lanes = new Map<string, Lane>()
-  /** By reason, the dropped events that are not logged yet. */
-  readonly #dropped = new Map<string, number>()
-  #report = Subscription.EMPTY
+  readonly #dropped: DroppedEvents
   #lastId = 0
   #keptBytes = 0
   #isReviewDue = false
@@ -87,24 +81,42 @@ export class HeldEvents {
     this.#suffix = `,"from":"${from}"}`
     this.#window = window
     this.#holder = holder
+    holder.all.push(this)
+    this.#dropped = new DroppedEvents(flow, `the silent service "${service}"`)
   }
 
-  /** Resolves once an instance has taken the event, or once it waits for a silent one. */
+  /** The size of the events for which no sender waits. */
+  get keptBytes(): number {
+    return this.#keptBytes
+  }
+
+  /** Returns the JSON with which the next event would leave. */
+  numbered(text: string): string {
+    return `${text.slice(0, -1)},"id":${this.#lastId + 1}${this.#suffix}`
+  }
+
+  /**
+   * Resolves once an instance has taken the event, or once it waits for a silent one. The meter gets
+   * its final outcome.
+   */
   send(
-    { pattern, text }: { readonly pattern: string; readonly text: string },
+    { pattern, text }: Pick<Event, 'pattern'> & { readonly text: string },
     meter: CallMeter,
+    startMs: number,
     callOf: (text: string, attempts: Attempts) => Sending['call'],
   ): Promise<void> {
-    const id = ++this.#lastId
+    this.#holder.watch.follow()
+    const numbered = this.numbered(text)
     const attempts = { provider: undefined, latest: undefined }
     const event: Event = {
-      id,
+      id: ++this.#lastId,
       pattern,
       bytes: text.length + EVENT_BYTES,
+      startMs,
       attempts,
       // Only the span of a repeat needs the context of its `emit`.
       context: OPERATIONS.request.hasSubscribers ? currentContext() : ANY_CONTEXT,
-      call: callOf(`${text.slice(0, -1)},"id":${id}${this.#suffix}`, attempts),
+      call: callOf(numbered, attempts),
       meter,
       sender: { complete: () => this.#end(event), error: (error) => this.#onFailed(event, error) },
       emitter: undefined,
@@ -126,7 +138,7 @@ export class HeldEvents {
   close(error: unknown): void {
     for (const key of this.#lanes.keys())
       for (const event of this.#take(key)) this.#end(event, error)
-    this.#logDropped()
+    this.#dropped.log()
   }
 
   #isAbsent({ pattern }: Event): boolean {
@@ -141,7 +153,8 @@ export class HeldEvents {
 
   #mayWait(event: Event): boolean {
     const reach = this.#reachOf(event)
-    if (reach !== 'silent' || event.emitter === undefined) return reach !== 'gone'
+    const isReceipt = event.emitter !== undefined && !this.#holder.isDecoupled
+    if (reach !== 'silent' || !isReceipt) return reach !== 'gone'
     // Beside a healthy instance, `emit` is a receipt, and its caller may try again.
     return this.#holder.watch.reachOf(this.#service, event.pattern) !== 'up'
   }
@@ -214,7 +227,8 @@ export class HeldEvents {
         kept.push(event)
       } else {
         event.meter.wait(-1)
-        this.#drop('topicBufBytes is used up')
+        event.meter.fail(event.startMs, NO_ROOM)
+        this.#dropped.add(NO_ROOM.message)
       }
     }
     if (kept.length === 0) this.#lanes.delete(key)
@@ -228,30 +242,35 @@ export class HeldEvents {
     return events
   }
 
-  #end({ emitter, resent, bytes }: Event, error?: unknown): void {
+  #end({ emitter, resent, bytes, meter, startMs }: Event, error?: unknown): void {
+    if (error === undefined) meter.succeed(startMs)
+    else meter.fail(startMs, error)
     if (emitter) return error === undefined ? emitter.complete() : emitter.error(error)
     this.#keptBytes -= bytes
     resent?.unsubscribe()
-    if (isClusterError(error, 'NOT_SERVED')) this.#drop('it has ended, or has exceeded maxStallMs')
-    else if (error !== undefined) this.#drop(messageOf(error))
+    if (isClusterError(error, 'NOT_SERVED'))
+      this.#dropped.add('it has ended, or has exceeded maxStallMs')
+    else if (error !== undefined) this.#dropped.add(messageOf(error))
   }
+}
 
-  #drop(reason: string): void {
-    const { scheduler } = this.#flow.mesh.environment
-    if (this.#dropped.size === 0)
-      this.#report = scheduler.schedule(() => this.#logDropped(), REPORT_MS)
-    countIn(this.#dropped, reason, 1)
-  }
-
-  #logDropped(): void {
-    this.#report.unsubscribe()
-    for (const [reason, count] of this.#dropped) {
-      const events = count === 1 ? '1 event' : `${count} events`
-      const problem = `dropped ${events} for the silent service "${this.#service}"`
-      new Logger('ClusterClient').error(`${problem}: ${reason}`)
-    }
-    this.#dropped.clear()
-  }
+/** Returns undefined unless the node keeps the messages of a process that stalls. */
+export function holderOf(
+  node: ClusterNode,
+  isDecoupled: boolean,
+  track: Holder['track'],
+): Holder | undefined {
+  const flow = servicesOf(node)?.limits.maxStallMs ? findFlow(node) : undefined
+  if (flow?.debts === undefined) return undefined
+  const all: HeldEvents[] = []
+  const watch = new RouteWatch(node, {
+    flow,
+    onChanged: () => all.forEach((held) => held.changed()),
+    onEnded: (error) => all.forEach((held) => held.close(error)),
+  })
+  // The first event may come when its service is silent already.
+  watch.follow()
+  return { watch, all, isDecoupled, track }
 }
 
 /** Returns the error of an event whose instance has not come back. */

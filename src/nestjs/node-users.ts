@@ -1,5 +1,5 @@
 /** What must finish before `ClusterModule` closes a node. */
-import type { Subscription } from 'rxjs'
+import { type Observable, type Subscription, merge } from 'rxjs'
 import { ChurnSet } from '../common/base/churn-map.ts'
 import { promiseOf } from '../common/base/promise-of.ts'
 
@@ -9,20 +9,31 @@ interface NodeUsers {
   readonly servers: Set<{ close(): Promise<void> }>
   /** Emitted events that are on their way. Each subscription ends with its event. */
   readonly events: ChurnSet<Subscription>
+  /** Each completes when the queued events of a decoupled client have ended. */
+  readonly flushes: Set<Observable<unknown>>
 }
 
 const users = new WeakMap<object, NodeUsers>()
 
 /** Servers and clients are created outside the injector, so they register here. */
 export function usersOf(node: object): NodeUsers {
-  const found = users.get(node) ?? { senders: 0, servers: new Set(), events: new ChurnSet() }
+  const found = users.get(node) ?? {
+    senders: 0,
+    servers: new Set(),
+    events: new ChurnSet(),
+    flushes: new Set(),
+  }
   users.set(node, found)
   return found
 }
 
 /** Resolves once the events that are on their way now have ended. */
-export async function whenSent(events: Iterable<Subscription>): Promise<void> {
+export async function whenSent(
+  events: Iterable<Subscription>,
+  flushes: () => Iterable<Observable<unknown>>,
+): Promise<void> {
   const endOf = (event: Subscription): Promise<void> =>
     promiseOf({ subscribe: ({ complete }) => event.add(complete) })
   await Promise.all([...events].map(endOf))
+  await promiseOf(merge(...flushes()))
 }

@@ -53,7 +53,8 @@ export class OwnedNode {
     try {
       await this.store?.close()
     } finally {
-      await whenSent(usersOf(this.node).events)
+      const { events, flushes } = usersOf(this.node)
+      await whenSent(events, () => flushes)
       await this.node.close()
       if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true })
     }

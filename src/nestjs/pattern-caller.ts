@@ -5,7 +5,6 @@ import { Subscription, first, mergeMap, take, throwError, timeout } from 'rxjs'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
-import { servicesOf } from '../common/ports/node-services.ts'
 import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 import { type CallMeter, OTHER } from '../services/flow/call-meters.ts'
@@ -14,7 +13,16 @@ import type { Holder } from './held-events.ts'
 import { PatternMeters } from './pattern-meters.ts'
 import { RouteWatch } from './route-watch.ts'
 import { PATTERN_BYTES_MAX, type Route, type Routes, canAnnounce } from './routes.ts'
-import { type CallerOptions, type Outgoing, ServiceCaller, TIMEOUT_MS } from './service-caller.ts'
+import {
+  type CallerOptions,
+  EVENT,
+  type Kind,
+  type Outgoing,
+  ServiceCaller,
+  TIMEOUT_MS,
+  emptyResponse,
+  requestKindOf,
+} from './service-caller.ts'
 import type { Packet } from './service.ts'
 
 type Reply = (packet: WritePacket) => void
@@ -47,30 +55,19 @@ export class PatternCaller {
   constructor(
     options: CallerOptions,
     normalize: (pattern: ReadPacket['pattern']) => string,
-    track: Holder['track'],
+    holder: Holder | undefined,
   ) {
     this.#options = options
     this.#normalize = normalize
     this.#meters = new PatternMeters(options.node, 'caller', NO_SERVICE)
-    const flow = servicesOf(options.node)?.limits.maxStallMs ? findFlow(options.node) : undefined
-    if (flow?.debts === undefined || options.timeoutMs !== undefined) {
-      this.#watch = new RouteWatch(options.node)
-      return
-    }
-    this.#watch = new RouteWatch(options.node, {
-      flow,
-      onChanged: () => this.#callers.forEach(({ held }) => held?.changed()),
-      onEnded: (error) => this.#callers.forEach(({ held }) => held?.close(error)),
-    })
-    this.#holder = { watch: this.#watch, track }
-    // The first event may come when its service is silent already.
-    this.#watch.follow()
+    this.#holder = holder
+    this.#watch = holder?.watch ?? new RouteWatch(options.node)
   }
 
   /** Sends a request to one service, and waits for one if necessary. @returns cancels it */
   send(packet: ReadPacket, callback: Reply): () => void {
     const subject = this.#normalize(packet.pattern)
-    const body = bodyOf(subject, packet)
+    const body = bodyOf(subject, packet, requestKindOf(this.#options))
     const routes = this.#watch.current?.find(subject)
     if (routes?.length) return this.#sendTo(routes, subject, body, callback)
     const { timeoutMs = TIMEOUT_MS } = this.#options
@@ -95,16 +92,16 @@ export class PatternCaller {
   /** Sends an event to each matching handler. As on a broker, it does not wait for one to start. */
   emit(packet: ReadPacket): Promise<void> {
     const subject = this.#normalize(packet.pattern)
-    const body = bodyOf(subject, packet, true)
+    const body = bodyOf(subject, packet, EVENT)
     const routes = this.#watch.forEvents
     if (routes !== undefined) return this.#emitTo(routes.find(subject), subject, body)
     const emit = (all: Routes): Promise<void> => this.#emitTo(all.find(subject), subject, body)
     return promiseOf(this.#watch.changes.pipe(take(1), inSubscriberContext, mergeMap(emit)))
   }
 
-  /** The services that have not yet taken all their events. */
-  get awaited(): readonly string[] {
-    return [...this.#callers.values()].flatMap(({ awaited }) => awaited)
+  /** The callers of each service. */
+  get all(): readonly ServiceCaller[] {
+    return [...this.#callers.values()]
   }
 
   /** Fails the requests that wait or run. */
@@ -170,8 +167,9 @@ export class PatternCaller {
     const silent = mesh?.absences.silent ?? []
     if (silent.length === 0 || !canAnnounce(subject))
       return `no running service handles the pattern "${subject}", so its events are dropped${adviceFor(subject)}`
+    const { decoupled, timeoutMs } = this.#options
     const mayHold =
-      mesh?.isOnDemand === false && !mesh.keepsDebts && this.#options.timeoutMs === undefined
+      mesh?.isOnDemand === false && !mesh.keepsDebts && (decoupled || timeoutMs === undefined)
     return (
       `the events of the pattern "${subject}" are dropped, and their service may be on a node that ` +
       `is silent (${silent.join(', ')})` +
@@ -181,7 +179,10 @@ export class PatternCaller {
 
   #notServed(subject: string, timeoutMs: number): ClusterError {
     const problem = `no service offered the pattern "${subject}" within ${timeoutMs} ms`
-    const error = new ClusterError('NOT_SERVED', problem + adviceFor(subject))
+    const error = new ClusterError(
+      'NOT_SERVED',
+      emptyResponse(subject, problem + adviceFor(subject)),
+    )
     const meter = this.#meterOfUnserved('request', subject)
     meter.fail(meter.start() - timeoutMs, error)
     return error
@@ -215,12 +216,16 @@ export class PatternCaller {
  * Returns the JSON of a packet from its second field on, because the first differs by route. It is
  * written at once, so that a call that waits does not see later changes of its data.
  */
-function bodyOf(subject: string, { data, metadata }: ReadPacket, isEvent?: true): string {
+function bodyOf(
+  subject: string,
+  { data, metadata }: ReadPacket,
+  { isEvent, isDecoupled }: Kind,
+): string {
   if (data instanceof NatsRecord) {
     metadata = { ...metadata, ...firstValuesOf(data.headers ?? {}) }
     data = data.data
   }
-  const packet: Omit<Packet, 'pattern'> = { subject, data, metadata, isEvent }
+  const packet: Omit<Packet, 'pattern'> = { subject, data, metadata, isEvent, isDecoupled }
   return JSON.stringify(packet).slice(1)
 }
 

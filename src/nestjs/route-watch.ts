@@ -53,12 +53,12 @@ export class RouteWatch {
   }
 
   /** Returns whether only lost instances can have a pattern. */
-  isAbsent(service: string, pattern: string): boolean {
+  isAbsent(service: string, pattern: string | undefined): boolean {
     return this.hasAbsent && this.current?.ownersOf(service, pattern) === undefined
   }
 
   /** Returns the best reach among the instances that have a pattern. */
-  reachOf(service: string, pattern: string): Reach {
+  reachOf(service: string, pattern: string | undefined): Reach {
     const owners = [...(this.forEvents?.ownersOf(service, pattern)?.values() ?? [])]
     const reaches = new Set(owners.map((owner) => this.#keeping?.flow.debts?.reachOf(owner)))
     return REACHES.find((reach) => reaches.has(reach)) ?? 'gone'

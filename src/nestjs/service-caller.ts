@@ -16,9 +16,11 @@ import { oneOf, synced } from '../services/flow/one-of.ts'
 import { publish } from '../services/flow/publish.ts'
 import type { CallPolicy, History } from '../services/flow/streams/call-setup.ts'
 import { withoutStack } from '../services/flow/streams/calls.ts'
+import { notSent } from '../services/flow/streams/router.ts'
 import { GRACE_MS } from '../services/flow/tuning.ts'
-import { EventWindow } from './event-window.ts'
-import { type Attempts, HeldEvents, type Holder, mayHaveTaken } from './held-events.ts'
+import { DecoupledEvents } from './decoupled-events.ts'
+import { type Attempts, EventWindow } from './event-window.ts'
+import { HeldEvents, type Holder, mayHaveTaken } from './held-events.ts'
 import { LateRequests } from './late-requests.ts'
 import { usersOf } from './node-users.ts'
 import { PatternMeters } from './pattern-meters.ts'
@@ -27,14 +29,22 @@ import { type Packet, type Service, type Timing, callSetup, defineService } from
 
 /** The default of the option `timeoutMs`. */
 export const TIMEOUT_MS = 5_000
+/** A text takes no more bytes for each of its characters, with the header of MessagePack. */
+const BYTES_PER_CHARACTER = 4
 
 /** The options of a `ClusterClient` that apply to each service. */
 export interface CallerOptions {
   readonly node: ClusterNode
+  readonly decoupled?: boolean | undefined
   readonly fanOut?: boolean | undefined
   readonly timeoutMs?: number | undefined
   readonly graceMs?: number | undefined
 }
+
+/** The fields of a packet that say how to handle it. */
+export type Kind = Pick<Packet, 'isEvent' | 'isDecoupled'>
+/** The marks of an event. */
+export const EVENT: Kind = { isEvent: true }
 
 /** A request or an event that is ready to be sent. */
 export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
@@ -43,20 +53,21 @@ export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
   readonly subject: string | undefined
   /** The JSON of its `Packet`. */
   readonly text: string
-  /** Set for an event that may be held. */
-  readonly attempts?: Attempts
+  /** Set for an event that may be held, or is decoupled. */
+  readonly attempts?: Attempts | undefined
 }
 
 /** Balances requests and events over the instances of a service. */
 export class ServiceCaller {
-  /** Present for a client by pattern with `maxStallMs`. */
-  readonly held: HeldEvents | undefined
+  readonly #held: HeldEvents | undefined
+  readonly decoupled: DecoupledEvents | undefined
   readonly #options: CallerOptions
   readonly #name: string
   readonly #service: Service
   readonly #meters: PatternMeters
   readonly #target = oneOf()
   readonly #timing: Timing
+  readonly #eventTiming: Timing
   readonly #calls = new ChurnSet<(packet: WritePacket) => void>()
   readonly #late = new LateRequests()
   readonly #events = new EventWindow()
@@ -70,19 +81,33 @@ export class ServiceCaller {
     this.#service = defineService(service)
     this.#meters = new PatternMeters(node, 'caller', service)
     this.#timing = { timeoutMs, graceMs }
-    if (holder === undefined) return
-    const from = `${this.#flow.mesh.incarnation}-${++usersOf(node).senders}`
-    this.held = new HeldEvents(this.#flow, service, from, this.#events, holder)
+    this.#eventTiming = this.#timing
+    if (holder !== undefined) {
+      const from = `${this.#flow.mesh.incarnation}-${++usersOf(node).senders}`
+      this.#held = new HeldEvents(this.#flow, service, from, this.#events, holder)
+    }
+    if (options.decoupled !== true) return
+    this.decoupled = new DecoupledEvents(node, service, this.#events, this.#held)
+    // No sender can repeat such an event, so it outlasts a short timeout and a reset connection.
+    this.#eventTiming = {
+      timeoutMs: Math.max(timeoutMs, TIMEOUT_MS),
+      graceMs: Math.max(graceMs, GRACE_MS),
+    }
   }
 
   /** Sends a request. @returns cancels it */
   send(packet: ReadPacket, callback: (packet: WritePacket) => void): () => void {
-    return this.sendText(outgoingOf(packet), callback)
+    return this.sendText(outgoingOf(packet, requestKindOf(this.#options)), callback)
   }
 
-  /** Resolves once an instance has taken the event. */
+  /** Resolves once an instance has taken the event, or a decoupled one is queued. */
   emit(packet: ReadPacket): Promise<void> {
-    return this.emitText(outgoingOf(packet, true), false)
+    return this.emitText(outgoingOf(packet, EVENT), false)
+  }
+
+  /** The callers of each service. */
+  get all(): readonly ServiceCaller[] {
+    return [this]
   }
 
   /** The name of the service, if it has not yet taken all its events. */
@@ -93,7 +118,8 @@ export class ServiceCaller {
   /** Fails the running requests, and drops the held events. */
   close(err: ClusterError): void {
     for (const callback of this.#calls) callback({ err, isDisposed: true })
-    this.held?.close(err)
+    this.#held?.close(err)
+    this.decoupled?.close()
   }
 
   /** @param timeoutMs what is left of the timeout, if the request has already waited */
@@ -114,7 +140,7 @@ export class ServiceCaller {
     const onReply = (reply: WritePacket): void => {
       answeredMs ??= meter.nowMs()
       if (reply.err !== undefined) {
-        reply = { ...reply, err: this.#naming(reply.err, request) }
+        reply = { ...reply, err: this.#naming(reply.err, request, true) }
         failure = callerError(reply.err)
         failSpan?.(failure)
         this.#late.ended(text, history)
@@ -136,31 +162,49 @@ export class ServiceCaller {
   }
 
   /** @param fanOut whether the service wants the event at each instance */
-  async emitText(event: Outgoing, fanOut: boolean): Promise<void> {
+  emitText(event: Outgoing, fanOut: boolean): Promise<void> {
     const meter = this.#meters.of('event', event.pattern)
-    const startMs = meter.start()
-    try {
-      if (fanOut || this.#options.fanOut === true) await this.#fanOut(event.text)
-      else await this.#emitToOne(event, meter)
-    } catch (error) {
-      meter.fail(startMs, error)
-      throw this.#naming(error, event)
+    const isToAll = fanOut || this.#options.fanOut === true
+    const refusal = this.decoupled && this.#refusalOf(event)
+    if (refusal !== undefined) {
+      meter.fail(meter.start(), refusal)
+      return Promise.reject(this.#naming(refusal, event))
     }
-    meter.succeed(startMs)
+    const send = (startMs: number): Promise<void> =>
+      isToAll
+        ? counted(this.#fanOut(event.text), meter, startMs)
+        : this.#emitToOne(event, meter, startMs)
+    if (this.decoupled && !isToAll) return this.decoupled.add(event.text, meter, send)
+    return send(meter.start()).catch((error: unknown) => Promise.reject(this.#naming(error, event)))
   }
 
-  #emitToOne(event: Outgoing, meter: CallMeter): Promise<void> {
-    if (!this.held) return this.#events.send(this.#call(event, this.#timing, meter), meter)
+  #emitToOne(event: Outgoing, meter: CallMeter, startMs: number): Promise<void> {
     const { pattern, subject, avoids } = event
-    return this.held.send(event, meter, (text, attempts) =>
-      this.#call({ pattern, subject, text, avoids, attempts }, this.#timing, meter),
-    )
+    const callOf = (text: string, attempts: Attempts | undefined): Observable<string> =>
+      this.#call({ pattern, subject, text, avoids, attempts }, this.#eventTiming, meter)
+    if (this.#held) {
+      const routed = subject === undefined ? { pattern: undefined, text: event.text } : event
+      return this.#held.send(routed, meter, startMs, callOf)
+    }
+    const attempts = this.decoupled && { provider: undefined, latest: undefined }
+    return counted(this.#events.send(callOf(event.text, attempts), meter, attempts), meter, startMs)
+  }
+
+  /** Returns the error of an event that no instance could ever get. */
+  #refusalOf({ text }: Outgoing): ClusterError | undefined {
+    const { pid, codec, limits } = this.#flow.mesh
+    if (this.#flow.isEnded) return closedForGood(`node ${pid} was closed`)
+    if (text.length * BYTES_PER_CHARACTER <= limits.maxMessageBytes) return undefined
+    const cell = codec.tryEncode(this.#held?.numbered(text) ?? text, limits)
+    return 'reason' in cell ? notSent('an event', cell.reason, cell.detail) : undefined
   }
 
   /** The errors of a stream name only the service, which a caller by pattern does not know. */
-  #naming(error: unknown, { subject }: Outgoing): unknown {
+  #naming(error: unknown, { subject }: Outgoing, isRequest = false): unknown {
     if (subject === undefined || !isClusterError(error) || error.code === 'CLOSED') return error
-    const message = `the pattern "${subject}" of the service "${this.#name}": ${error.message}`
+    const problem = `the pattern "${subject}" of the service "${this.#name}": ${error.message}`
+    const isEmpty = isRequest && error.code === 'NOT_SERVED'
+    const message = isEmpty ? emptyResponse(subject, problem) : problem
     const { cause } = error
     return Object.assign(
       withoutStack(error.code, message),
@@ -181,7 +225,7 @@ export class ServiceCaller {
     history?: History,
     onTraced?: (fail: FailOperation | undefined) => void,
   ): Observable<string> {
-    const { node, timeoutMs } = this.#options
+    const { node, timeoutMs, decoupled = false } = this.#options
     const request = {
       target: this.#target,
       name: this.#service.stream.name,
@@ -199,7 +243,7 @@ export class ServiceCaller {
         // An instance that wakes without a connection would abort some events, and run later ones.
         providerGraceMs: attempts && Math.max(GRACE_MS, timing.graceMs),
         // A handler that blocks its event loop cannot accept its call, and may take any time.
-        outlastsTimeout: timeoutMs === undefined,
+        outlastsTimeout: timeoutMs === undefined || (decoupled && meter.kind === 'event'),
         isSheddable: timeoutMs !== undefined && meter.kind === 'request',
         isFailure: endsWithError,
         // A span ends in its own context.
@@ -228,8 +272,31 @@ export class ServiceCaller {
   }
 }
 
-function outgoingOf({ pattern: given, data, metadata }: ReadPacket, isEvent?: true): Outgoing {
+/** Returns the marks of a client's requests. */
+export function requestKindOf({ decoupled }: CallerOptions): Kind {
+  return { isDecoupled: decoupled || undefined }
+}
+
+/** Exception filters look for the words of Nest's NATS client, and cut them at the parenthesis. */
+export function emptyResponse(subject: string, problem: string): string {
+  return `Empty response. There are no subscribers listening to that message ("${subject}"): ${problem}`
+}
+
+async function counted(sent: Promise<void>, meter: CallMeter, startMs: number): Promise<void> {
+  try {
+    await sent
+  } catch (error) {
+    meter.fail(startMs, error)
+    throw error
+  }
+  meter.succeed(startMs)
+}
+
+function outgoingOf(
+  { pattern: given, data, metadata }: ReadPacket,
+  { isEvent, isDecoupled }: Kind,
+): Outgoing {
   const pattern = typeof given === 'string' ? given : JSON.stringify(given)
-  const text = JSON.stringify({ pattern, data, metadata, isEvent } satisfies Packet)
+  const text = JSON.stringify({ pattern, data, metadata, isEvent, isDecoupled } satisfies Packet)
   return { pattern, subject: undefined, text, avoids: undefined }
 }

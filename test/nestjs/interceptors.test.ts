@@ -32,6 +32,13 @@ class Orders {
     throw new Error('conflict')
   }
 
+  @MessagePattern('slow')
+  async slow(@Ctx() context: ClusterContext) {
+    context.getSignal().addEventListener('abort', () => steps.push('abort'))
+    started.next()
+    await firstValueFrom(timer(50))
+  }
+
   @MessagePattern('torn down')
   stream() {
     started.next()
@@ -39,16 +46,24 @@ class Orders {
   }
 }
 
-it.each(['commit', 'rollback', 'torn down'])('drains a cancelled call: %s', async (pattern) => {
+async function stepsOfCancelled(pattern: string, decoupled?: boolean) {
   const transport = memoryTransport({ microtask: queueMicrotask })
   const node = openNode({ peers: [{ pid: 1, endpoint: 'inproc://orders' }] }, 1, { transport })
   onTestFinished(() => node.close())
   const strategy = new ClusterServer({ node, service: 'orders' })
   const app = await start({ controllers: [Orders] }, { strategy })
-  const call = new ClusterClient({ node, service: 'orders' }).send(pattern, 0).subscribe()
+  const call = new ClusterClient({ node, service: 'orders', decoupled }).send(pattern, 0).subscribe()
   await firstValueFrom(started)
   call.unsubscribe()
   await app.close()
+  return steps.splice(0)
+}
+
+it('lets the interceptors of a decoupled call finish, on every version of Nest', async () => {
+  expect(await stepsOfCancelled('slow', true)).toEqual(['commit'])
+})
+
+it.each(['commit', 'rollback', 'torn down'])('drains a cancelled call: %s', async (pattern) => {
   const knowsPromises = 'getHandlerObservableNotifier' in contexts
-  expect(steps.splice(0)).toEqual([knowsPromises ? pattern : 'torn down'])
+  expect(await stepsOfCancelled(pattern)).toEqual([knowsPromises ? pattern : 'torn down'])
 })

@@ -1,0 +1,210 @@
+/** Stands in for a broker: takes an event from its sender, and answers for it from then on. */
+import {
+  type Observable,
+  Subscription,
+  defer,
+  finalize,
+  first,
+  interval,
+  startWith,
+  takeUntil,
+} from 'rxjs'
+import { ChurnSet } from '../common/base/churn-map.ts'
+import { promiseOf } from '../common/base/promise-of.ts'
+import { RingQueue } from '../common/base/ring-queue.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
+import { isClusterError } from '../common/model/cluster-error.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
+import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import type { CallMeter } from '../services/flow/call-meters.ts'
+import { type Flow, flowOf } from '../services/flow/flow.ts'
+import { withoutStack } from '../services/flow/streams/calls.ts'
+import { topicBufBytesOf } from '../services/flow/topics/topic-queue.ts'
+import { RESET_MS, RETURN_MS } from '../services/flow/tuning.ts'
+import { DroppedEvents } from './dropped-events.ts'
+import { EVENT_BYTES, type EventWindow, IN_FLIGHT_MAX, type Sending } from './event-window.ts'
+import { type HeldEvents, NO_ROOM } from './held-events.ts'
+import { usersOf } from './node-users.ts'
+import { defineService } from './service.ts'
+
+/** How often a slowed sender or a close looks at the instances: too short for anyone to notice. */
+const POLL_MS = 20
+const QUEUED = Promise.resolve()
+
+interface Event {
+  readonly bytes: number
+  readonly meter: CallMeter
+  readonly startMs: number
+  /** Delivers the event, and counts its outcome. */
+  readonly send: (startMs: number) => Promise<void>
+}
+
+/** The events of one decoupled client for one service. */
+export class DecoupledEvents {
+  readonly #node: ClusterNode
+  readonly #flow: Flow
+  readonly #service: string
+  readonly #providers: Observable<readonly Pid[]>
+  readonly #window: EventWindow
+  readonly #held: HeldEvents | undefined
+  readonly #dropped: DroppedEvents
+  readonly #pending = new ChurnSet<Event>()
+  /** The pending events whose `emit` waits for room. */
+  readonly #slowed = new RingQueue<readonly [Event, Context, complete: () => void]>()
+  /** The size of the other pending events. */
+  #bytes = 0
+  #polling = Subscription.EMPTY
+  /** Makes the close of the node wait. */
+  #work = Subscription.EMPTY
+  /** Open until each reachable peer has sent its offers, which a busy one does late. */
+  readonly #syncing: Subscription
+
+  constructor(node: ClusterNode, service: string, window: EventWindow, held?: HeldEvents) {
+    this.#node = node
+    this.#flow = flowOf('ClusterClient', node)
+    this.#service = service
+    const name = defineService(service).id.wire
+    this.#providers = this.#flow.calls.router.providers(name)
+    this.#syncing = this.#flow.directory
+      .synced({ kind: 'offer', name })
+      .pipe(takeUntil(node.closed))
+      .subscribe()
+    this.#window = window
+    this.#held = held
+    this.#dropped = new DroppedEvents(this.#flow, `the service "${service}"`)
+  }
+
+  /** Resolves once the event is queued or dropped. */
+  add(text: string, meter: CallMeter, send: Event['send']): Promise<void> {
+    const event = { bytes: text.length + EVENT_BYTES, meter, startMs: meter.start(), send }
+    const isDirect = this.#slowed.length === 0 && (this.#hasRoom || !this.#isAnswering)
+    this.#pending.add(event)
+    if (this.#work.closed) this.#holdNode()
+    if (!isDirect) return promiseOf({ subscribe: ({ complete }) => this.#slow(event, complete) })
+    this.#admit(event)
+    return QUEUED
+  }
+
+  /** Completes when the present events have ended. It drops those whose instances are lost. */
+  readonly flush: Observable<unknown> = defer(() => {
+    const events = new Set(this.#pending)
+    return interval(POLL_MS, this.#flow.mesh.environment.scheduler).pipe(
+      startWith(0),
+      first(() => {
+        this.#dropStranded()
+        return ![...this.#pending].some((event) => events.has(event))
+      }),
+      finalize(() => this.#dropped.log()),
+    )
+  })
+
+  close(): void {
+    if (this.#pending.size === 0) this.#work.unsubscribe()
+  }
+
+  /** The number of pending events whose `emit` has completed. */
+  get queued(): number {
+    return this.#pending.size - this.#slowed.length
+  }
+
+  get #bytesMax(): number {
+    return topicBufBytesOf(this.#flow.mesh.limits)
+  }
+
+  get #hasRoom(): boolean {
+    return this.queued < IN_FLIGHT_MAX && this.#bytes < this.#bytesMax
+  }
+
+  /** Undefined while this node cannot tell, because it has just started or woken. */
+  get #instances(): readonly Pid[] | undefined {
+    if (!this.#syncing.closed || this.#flow.mesh.clock.awakeMs < RETURN_MS) return undefined
+    let found: readonly Pid[] | undefined
+    this.#providers.subscribe((pids) => (found = pids)).unsubscribe()
+    return found
+  }
+
+  get #isAnswering(): boolean {
+    return !this.#flow.isEnded && (this.#instances?.some((pid) => this.#answers(pid)) ?? true)
+  }
+
+  #answers(pid: Pid): boolean {
+    const { peers, environment } = this.#flow.mesh
+    const peer = peers.get(pid)
+    if (peer === undefined || peer.isReachable || peer.state === 'idle') return true
+    return environment.monotonicMs() - (peer.awaySinceMs ?? 0) < RESET_MS
+  }
+
+  #slow(event: Event, complete: () => void): void {
+    event.meter.wait(1)
+    this.#slowed.push([event, contextForOneRun(), complete])
+    if (!this.#polling.closed) return
+    this.#polling = interval(POLL_MS, this.#flow.mesh.environment.scheduler).subscribe(() => {
+      if (this.#slowed.length === 0) this.#polling.unsubscribe()
+      else this.#admitSlowed(!this.#isAnswering)
+    })
+  }
+
+  #admitSlowed(takesAll: boolean): void {
+    for (;;) {
+      const next = takesAll || this.#hasRoom ? this.#slowed.shift() : undefined
+      if (next === undefined) return
+      const [event, context, complete] = next
+      event.meter.wait(-1)
+      context.runInAsyncScope(() => this.#admit(event))
+      complete()
+    }
+  }
+
+  #admit(event: Event): void {
+    const isFull = this.#bytes + (this.#held?.keptBytes ?? 0) >= this.#bytesMax
+    if (isFull && !this.#isAnswering) {
+      this.#pending.delete(event)
+      event.meter.fail(event.startMs, NO_ROOM)
+      return this.#dropped.add(`no instance is answering, and ${NO_ROOM.message}`)
+    }
+    this.#bytes += event.bytes
+    const end = (): void => {
+      this.#pending.delete(event)
+      this.#bytes -= event.bytes
+      this.#admitSlowed(false)
+    }
+    event.send(event.startMs).then(end, (error: unknown) => {
+      this.#dropped.add(reasonOf(error))
+      end()
+    })
+  }
+
+  /** An instance that is only busy is awaited until it counts as lost, which ends its offer. */
+  #dropStranded(): void {
+    const { peers } = this.#flow.mesh
+    const living = this.#instances?.filter((pid) => this.#answers(pid) || peers.get(pid)?.wasSilent)
+    if (living === undefined) return
+    const isStranded = ({ attempts }: Sending): boolean => {
+      const taker = attempts?.latest?.takenBy
+      if (taker === undefined) return living.length === 0
+      // One that drains has no offer, and still takes the events that it has received.
+      return !living.includes(taker.pid) && !this.#answers(taker.pid)
+    }
+    for (const { sender } of this.#window.withdraw(isStranded))
+      sender.error(withoutStack('CLOSED', 'the client has closed before an instance answered'))
+  }
+
+  #holdNode(): void {
+    const { flushes } = usersOf(this.#node)
+    const awaited = (): string[] =>
+      this.#pending.size > 0 ? [`its events for "${this.#service}" (${this.#pending.size})`] : []
+    const work = servicesOf(this.#node)?.work.add({ stage: 'writes', finish: this.flush, awaited })
+    this.#work = work ?? Subscription.EMPTY
+    flushes.add(this.flush)
+    this.#work.add(() => flushes.delete(this.flush))
+  }
+}
+
+/** The errors of a stream give advice that does not fit a Nest service. */
+function reasonOf(error: unknown): string {
+  if (isClusterError(error, 'NOT_SERVED')) return 'it has no reachable instance'
+  const doubt = isClusterError(error, 'PEER_DOWN') ? ' (the handler may have run)' : ''
+  return messageOf(error) + doubt
+}
