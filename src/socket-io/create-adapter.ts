@@ -1,8 +1,10 @@
 /** The function `createAdapter`. */
 import * as base from 'socket.io-adapter'
+import { isPromiseLike } from '../common/base/fields.ts'
 import { A_TEXT } from '../common/handlers/service-rules.ts'
 import type { Sink } from '../common/handlers/sink.ts'
 import {
+  A_BOOLEAN,
   A_SINK,
   checkArgument,
   checkOptions,
@@ -23,10 +25,15 @@ export interface AdapterOptions {
    * all namespaces. If omitted, each outage of a node causes a warning.
    */
   readonly missed?: Sink<Missed> | undefined
+  /**
+   * If true, this process has no clients, like one with the Redis emitter. It can broadcast and ask,
+   * but no server waits for its answers. Default: false.
+   */
+  readonly emitOnly?: boolean | undefined
 }
 
 const A_NODE = withMethods('a node', 'deliver', 'bound')
-const OPTIONS = { optional: { topic: A_TEXT, missed: A_SINK } }
+const OPTIONS = { optional: { topic: A_TEXT, missed: A_SINK, emitOnly: A_BOOLEAN } }
 
 /**
  * Returns a Socket.IO adapter that reaches the servers on all nodes of a cluster.
@@ -36,27 +43,43 @@ const OPTIONS = { optional: { topic: A_TEXT, missed: A_SINK } }
  * Broadcasts arrive at most once, and in their sender's order. Closing the server does not close
  * the node.
  *
+ * @param node a node, or the promise of one. Local clients work at once, and up to 32 MiB of messages
+ *   wait for the promise. If it rejects, its error becomes an unhandled rejection
  * @throws ClusterError `TRANSPORT_UNAVAILABLE` if `socket.io-adapter` is too old, and
  *   `INVALID_ARGUMENT` if an option is invalid
  */
 export function createAdapter(
-  node: ClusterNode,
+  node: ClusterNode | PromiseLike<ClusterNode>,
   options: AdapterOptions = {},
 ): (namespace: unknown) => base.Adapter {
-  checkArgument('createAdapter', 'node', node, A_NODE)
+  if (!isPromiseLike(node)) checkArgument('createAdapter', 'node', node, A_NODE)
   checkOptions('createAdapter', options, OPTIONS)
   // A peer range would make npm refuse the whole package in a project with an older Socket.IO.
   // Version 2.5.3 has the base class, but not the types of its messages.
-  if (base.ClusterAdapterWithHeartbeat === undefined || base.MessageType === undefined) {
+  if (base.ClusterAdapter === undefined || base.MessageType === undefined) {
     throw new ClusterError(
       'TRANSPORT_UNAVAILABLE',
       'rx-cluster/socket.io needs socket.io-adapter 2.5.4 or later, and the installed version ' +
         'lacks the base class for cluster adapters: run npm install socket.io@4 socket.io-adapter@2',
     )
   }
-  const hub = new Hub(node, options.topic ?? 'socket.io', options.missed)
+  const hub = new Hub(options.topic ?? 'socket.io', options.missed)
+  if (isPromiseLike(node)) void connectLater(hub, node)
+  else hub.connect(node)
   // Socket.IO calls this with `new`, which an arrow function refuses.
   return function adapterOf(namespace) {
-    return new NamespaceAdapter(namespace, hub)
+    return new NamespaceAdapter(namespace, hub, options.emitOnly === true)
+  }
+}
+
+/** Waiting for the promise handles its rejection, so this throws again: a lone server would look well. */
+async function connectLater(hub: Hub, joining: PromiseLike<ClusterNode>): Promise<void> {
+  try {
+    const node = await joining
+    checkArgument('createAdapter', 'node', node, A_NODE)
+    hub.connect(node)
+  } catch (error) {
+    hub.fail(error)
+    throw error
   }
 }

@@ -1,208 +1,254 @@
-/**
- * Carries the messages of all namespaces over one topic.
- *
- * Listeners for each namespace would save traffic. But a dynamic namespace opens with its first
- * client, and would miss broadcasts until the other nodes know its listener. The hub hears
- * everything, so it can also tell a new adapter at once which other servers have its namespace.
- */
-import {
-  NEVER,
-  Subject,
-  Subscription,
-  merge,
-  noop,
-  pairwise,
-  switchMap,
-  catchError,
-  EMPTY,
-  filter,
-  tap,
-} from 'rxjs'
+/** Serves the adapters of all namespaces, from before their node has joined until after it has closed. */
+import { Observable, Subscription, timer } from 'rxjs'
 import * as base from 'socket.io-adapter'
+import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { type Sink, emitTo } from '../common/handlers/sink.ts'
-import type { Link } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
+import { type Environment, runTask } from '../common/ports/environment.ts'
 import { ErrorReports } from '../common/ports/error-reports.ts'
+import { servicesOf } from '../common/ports/node-services.ts'
+import { defaultScheduler, systemEnvironment } from '../common/runtime/system.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import type { TopicDefinition } from '../services/flow/definitions.ts'
-import { flowOf } from '../services/flow/flow.ts'
-import { synced } from '../services/flow/one-of.ts'
-import { listen, publish, publishOne } from '../services/flow/publish.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
 import { gapWarnings } from './gap-warnings.ts'
-import { type Message, type Packed, isPacked, pack, unpack } from './packing.ts'
+import { KnownServers } from './known-servers.ts'
+import { type Message, type Packed, isResponse, pack, unpack } from './packing.ts'
+import { type Outcome, type Question, Request } from './request.ts'
+import { type Outgoing, QUEUE_MIB_MAX, SendQueue } from './send-queue.ts'
+import { EMITTER_UID, type Name, Wire, type WireHost } from './wire.ts'
 
 /** The adapter of a namespace, as the hub sees it. */
 export interface Member {
   readonly namespace: string
   readonly id: base.ServerId
-  /** Tells the other servers that it exists. */
-  announce(): void
-  onMessage(message: base.ClusterMessage): void
-  close(): void
+  receive(message: base.ClusterMessage): void
 }
 
-/** The subject of all messages but responses, whose subject is the pid of the requester. */
-const ALL = 'all'
-/** The base class does not count a sender with this uid as a server that answers. */
-export const EMITTER_UID = 'emitter'
+/** How long a request waits to learn of the running servers, as a call does for the first offers. */
+const SEARCH_MS = 1_000
 
-/** Listens while it has a member. */
-export class Hub {
-  readonly #node: ClusterNode
-  readonly #topic: TopicDefinition<typeof isPacked>
-  readonly #missed: Sink<Missed>
-  readonly #reports: ErrorReports
+/** Listens while it has a member or a request. */
+export class Hub implements WireHost {
+  readonly servers: KnownServers = new KnownServers((uid, isLost) => {
+    for (const request of this.#requests.values()) request.excuse(uid, isLost)
+  })
+  readonly #topic: string
+  readonly #reports = new ErrorReports({ warn: (text) => this.#environment.warn?.(text) })
   /** By namespace, the adapters here. One hub may serve several servers. */
   readonly #members = new Map<string, Set<Member>>()
-  /** By namespace and uid, the nodes of the adapters that have been heard. */
-  readonly #heard = new Map<string, Map<base.ServerId, Pid>>()
+  readonly #requests = new Map<string, Request>()
+  readonly #queue = new SendQueue()
+  #missed: Sink<Missed> | undefined
+  #wire: Wire | undefined
+  /** Why new requests reach no other server, for good. */
+  #end: string | undefined
   #listening = Subscription.EMPTY
+  #onRequestEnded: (() => void) | undefined
+  #lastRequest = 0
   /** Whether an adapter of this node has had a message from another one of this node. */
   #hasNeighbour = false
 
-  constructor(node: ClusterNode, name: string, missed: Sink<Missed> | undefined) {
-    const { environment } = flowOf('createAdapter', node).mesh
-    this.#node = node
-    this.#topic = { kind: 'topic', name, value: isPacked }
-    this.#missed = missed ?? gapWarnings(node.pid, environment)
-    this.#reports = new ErrorReports(environment)
+  constructor(topic: string, missed: Sink<Missed> | undefined) {
+    this.#topic = topic
+    this.#missed = missed
+  }
+
+  connect(node: ClusterNode): void {
+    const wire = (this.#wire = new Wire(node, this.#topic, this))
+    this.#missed ??= gapWarnings(node.pid, this.#environment)
+    for (const name of this.names()) wire.announce(name)
+    this.#updateListening()
+    this.onFound()
+  }
+
+  /** No node will come. */
+  fail(error: unknown): void {
+    this.#end = `the node has failed to join: ${messageOf(error)}`
+    this.warn(`this Socket.IO server reaches only its own clients, because ${this.#end}`)
+    this.#flush(() => true)
   }
 
   add(member: Member): void {
-    const { namespace: nsp } = member
+    const { namespace: nsp, id } = member
     this.#members.set(nsp, (this.#members.get(nsp) ?? new Set<Member>()).add(member))
-    this.#tell(member, base.MessageType.HEARTBEAT)
-    member.announce()
-    if (this.#listening.closed) this.#listening = this.#listen()
+    this.#wire?.announce([nsp, id])
+    this.#updateListening()
   }
 
   delete(member: Member): void {
-    // It will get no more answers, so its requests must not wait for any.
-    this.#tell(member, base.MessageType.ADAPTER_CLOSE)
-    const members = this.#members.get(member.namespace)
+    const { namespace: nsp, id: uid } = member
+    const members = this.#members.get(nsp)
     members?.delete(member)
-    if (members?.size === 0) this.#members.delete(member.namespace)
-    if (this.#members.size > 0) return
-    this.#listening.unsubscribe()
-    this.#heard.clear()
+    if (members?.size === 0) this.#members.delete(nsp)
+    this.send({ type: base.MessageType.ADAPTER_CLOSE, uid, nsp })
+    this.#updateListening()
   }
 
-  /** The base class swallows errors, so they are reported here. @param to the uid of a requester */
-  send(message: Message, to?: base.ServerId): void {
-    const { nsp, type } = message
-    const pid = to === undefined ? undefined : this.#heard.get(nsp)?.get(to)
-    try {
-      publishOne(this.#node, this.#topic, `${pid ?? ALL}`, pack(message))
-    } catch (error) {
-      // Only a closed node refuses these, and the other nodes have seen it leave.
-      if (type === base.MessageType.HEARTBEAT || type === base.MessageType.ADAPTER_CLOSE) return
-      const problem = `a Socket.IO message was not sent to the other nodes: ${messageOf(error)}`
-      this.#reports.warnOnce(problem, problem)
-    }
+  send(message: Message): void {
+    const packed = this.#pack(message)
+    if (packed !== undefined) this.#sendInOrder({ packed })
   }
 
-  #listen(): Subscription {
-    const node = this.#node
-    const greet = (): void => this.#greet()
-    // A sink that throws must not end the listener.
-    const gaps = new Subject<Missed>()
-    const life = gaps.subscribe((gap) => this.#onGap(gap))
-    const messages = merge(
-      // The second listener gets the gaps of the whole topic.
-      listen(node, this.#topic, `${node.pid}`, { missed: noop }),
-      listen(node, this.#topic, ALL, { ready: greet, missed: gaps }),
-      // Other nodes report the loss of this one only while it counts as a publisher.
-      NEVER.pipe(publish(node, this.#topic, ALL)),
+  respond(response: base.ClusterResponse, to: base.ServerId): void {
+    const packed = this.#pack(response)
+    if (packed !== undefined) this.#wire?.send(packed, this.servers.pidOf(response.nsp, to))
+  }
+
+  async ask(question: Question, messageFor: (requestId: string) => Message): Promise<Outcome> {
+    const id = `${question.uid}-${++this.#lastRequest}`
+    const request = new Request(question)
+    this.#requests.set(id, request)
+    request.life.add(() => {
+      this.#requests.delete(id)
+      this.#onRequestEnded?.()
+    })
+    this.#updateListening()
+    if (this.#end !== undefined) this.#answerLocally(request, this.#end)
+    const packed = this.#pack(messageFor(id))
+    if (packed === undefined) request.sentTo(this.servers.beside(question.nsp, question.uid))
+    else this.#sendInOrder({ packed, request })
+    if (!request.isSent) this.#limitWait(request)
+    await promiseOf({ subscribe: ({ complete }) => request.life.add(complete) })
+    const { outcome } = request
+    if (outcome.error === undefined || this.#wire?.node.isClosing !== true) return outcome
+    // A rejection would end the process in the middle of its shutdown.
+    this.warn('a Socket.IO request lacks the answers that had not come when its node closed')
+    return { isPartial: true }
+  }
+
+  /** Gives each warning once. */
+  warn(message: string): void {
+    this.#reports.warnOnce(message, message)
+  }
+
+  names(): Name[] {
+    return [...this.#members].flatMap(([nsp, members]) =>
+      [...members].map(({ id }): Name => [nsp, id]),
     )
-    const returns = node.links.pipe(
-      tap((links) => this.#forget((pid) => isGone(node, links, pid))),
-      pairwise(),
-      filter(([before, links]) =>
-        [...links.keys()].some((pid) => isUp(links, pid) && !isUp(before, pid)),
-      ),
-      switchMap(() => synced(node).pipe(catchError(() => EMPTY))),
-    )
-    life.add(returns.subscribe(greet))
-    life.add(
-      messages.subscribe({
-        next: ({ pid, msg }) => this.#receive(pid, msg),
-        complete: () => this.#all().forEach((member) => member.close()),
-      }),
-    )
-    return life
   }
 
-  /** Gives a member a message in the name of each adapter of its namespace. */
-  #tell(member: Member, type: base.MessageType.HEARTBEAT | base.MessageType.ADAPTER_CLOSE): void {
-    const { namespace: nsp } = member
-    for (const uid of this.#heard.get(nsp)?.keys() ?? []) member.onMessage({ type, uid, nsp })
-  }
-
-  #all(): Member[] {
-    return [...this.#members.values()].flatMap((members) => [...members])
-  }
-
-  /** Asks all adapters to announce themselves. This node hears that too. */
-  #greet(): void {
-    if (this.#node.isClosing) return
-    this.send({ type: base.MessageType.INITIAL_HEARTBEAT, uid: EMITTER_UID, nsp: '' })
-  }
-
-  #receive(pid: Pid, packed: Packed): void {
+  onMessage(pid: Pid, packed: Packed): void {
     const [nsp, uid, type] = packed
-    if (type === base.MessageType.INITIAL_HEARTBEAT)
-      return this.#all().forEach((one) => one.announce())
-    if (type === base.MessageType.ADAPTER_CLOSE) return this.#remove(nsp, uid)
-    if (uid !== EMITTER_UID && this.#heard.get(nsp)?.has(uid) !== true) {
-      this.#heard.set(nsp, (this.#heard.get(nsp) ?? new Map()).set(uid, pid))
+    if (isResponse(type)) {
+      const response = this.#requests.size > 0 && (unpack(packed) as base.ClusterResponse)
+      if (response) this.#requests.get(response.data.requestId)?.receive(response)
+      return
     }
     for (const member of this.#members.get(nsp) ?? []) {
       if (member.id === uid) continue
-      this.#hasNeighbour ||= pid === this.#node.pid && uid !== EMITTER_UID
-      member.onMessage(unpack(packed))
+      this.#hasNeighbour ||= pid === this.#wire?.node.pid && uid !== EMITTER_UID
+      member.receive(unpack(packed) as base.ClusterMessage)
     }
   }
 
-  #onGap(gap: Missed): void {
-    // The end of a replay: no adapter's message is missing.
-    if (gap.count === 0) return emitTo(this.#missed, gap)
-    if (gap.reason === 'lost') {
-      // Messages that waited here until after the link was down have made the node known again.
-      this.#forget((pid) => pid === gap.pid)
-      this.#greet()
-    } else {
-      // An adapter's last message may be in the gap. The living ones return with their heartbeats.
-      for (const pids of this.#heard.values())
-        for (const [uid, pid] of pids) if (pid === gap.pid) pids.delete(uid)
-    }
+  onGap(gap: Missed): void {
     // An adapter gives its own clients their broadcasts without the topic.
-    if (gap.pid !== this.#node.pid || this.#hasNeighbour) emitTo(this.#missed, gap)
+    const isOwn = gap.pid === this.#wire?.node.pid && !this.#hasNeighbour
+    if (this.#members.size > 0 && !isOwn) emitTo(this.#missed, gap)
   }
 
-  /** A request that waits for a dead node then ends at once, and not at its timeout. */
-  #forget(isLost: (pid: Pid) => boolean): void {
-    for (const [nsp, pids] of this.#heard) {
-      for (const [uid, pid] of pids) if (isLost(pid)) this.#remove(nsp, uid)
+  onFound(): void {
+    this.#flush((first) => this.#mayLeave(first))
+  }
+
+  /** A process that asks often, and has no member, need not search for the servers each time. */
+  onHeartbeat(): void {
+    this.#updateListening()
+  }
+
+  onClosed(): void {
+    const error = new Error((this.#end ??= this.#closed))
+    for (const request of this.#requests.values()) request.fail(error)
+    this.#flush(() => true)
+  }
+
+  onUnsent(reason: string): void {
+    this.warn(`a Socket.IO message was not sent to the other nodes: ${reason}`)
+  }
+
+  get #environment(): Environment {
+    return this.#wire?.flow.mesh.environment ?? systemEnvironment
+  }
+
+  get #closed(): string {
+    return `node ${this.#wire?.node.pid} is closed: close it after the last request`
+  }
+
+  /** The base class swallows errors, so they are reported here. */
+  #pack(message: Message): Packed | undefined {
+    try {
+      return pack(message)
+    } catch (error) {
+      return void this.onUnsent(messageOf(error))
     }
   }
 
-  #remove(nsp: string, uid: base.ServerId): void {
-    const pids = this.#heard.get(nsp)
-    pids?.delete(uid)
-    if (pids?.size === 0) this.#heard.delete(nsp)
-    for (const member of this.#members.get(nsp) ?? []) {
-      member.onMessage({ type: base.MessageType.ADAPTER_CLOSE, uid, nsp })
-    }
+  #mayLeave({ request }: Outgoing): boolean {
+    if (this.#wire === undefined) return this.#end !== undefined
+    return request === undefined || request.isSent || this.#wire.knows(request.question.nsp)
   }
-}
 
-function isUp(links: ReadonlyMap<Pid, Link>, pid: Pid): boolean {
-  return links.get(pid)?.state === 'up'
-}
+  #sendInOrder(outgoing: Outgoing): void {
+    if (this.#queue.isEmpty && this.#mayLeave(outgoing)) return this.#sendNow(outgoing)
+    if (this.#queue.isFull) {
+      this.onUnsent(`${QUEUE_MIB_MAX} MiB are already waiting for the node to join`)
+      return outgoing.request?.sentTo([])
+    }
+    this.#queue.push(outgoing)
+    if (this.#queue.isFull) this.#wire?.endSearch()
+  }
 
-/** An unresponsive node may still answer. A request without its sockets would be wrong in silence. */
-function isGone(node: ClusterNode, links: ReadonlyMap<Pid, Link>, pid: Pid): boolean {
-  return pid !== node.pid && (links.get(pid)?.state ?? 'down') === 'down'
+  #flush(mayLeave: (first: Outgoing) => boolean): void {
+    for (const outgoing of this.#queue.take(mayLeave)) this.#sendNow(outgoing)
+  }
+
+  #sendNow({ packed, request }: Outgoing): void {
+    request?.sentTo(this.servers.beside(request.question.nsp, request.question.uid))
+    // Other requests carry an event, which counts even if nobody waits for the answers.
+    const isNeedless = request?.life.closed && packed[2] === base.MessageType.FETCH_SOCKETS
+    if (!isNeedless) this.#wire?.send(packed)
+  }
+
+  #limitWait(request: Request): void {
+    const waitMs = Math.min(SEARCH_MS, request.question.timeoutMs / 2)
+    const endsSearch = waitMs === SEARCH_MS && this.#wire !== undefined
+    const giveUp = (): void => {
+      if (request.isSent) return
+      if (this.#wire === undefined) this.#answerLocally(request, 'the node is still joining')
+      else if (endsSearch) this.#wire.endSearch()
+      else this.#flush((first) => !request.isSent || this.#mayLeave(first))
+    }
+    if (waitMs > 0) request.life.add(timer(waitMs, defaultScheduler).subscribe(giveUp))
+    else giveUp()
+  }
+
+  #answerLocally(request: Request, reason: string): void {
+    this.warn(`a Socket.IO request was answered by this server alone, because ${reason}`)
+    request.sentTo([])
+  }
+
+  #updateListening(): void {
+    const wire = this.#wire
+    if (this.#end !== undefined || wire === undefined) return
+    if (wire.flow.isEnded) return void (this.#end = this.#closed)
+    if (this.#members.size + this.#requests.size === 0) return this.#listening.unsubscribe()
+    if (!this.#listening.closed) return
+    this.#listening = wire.listen()
+    const awaited = (): string[] =>
+      this.#requests.size > 0 ? [`its Socket.IO requests (${this.#requests.size})`] : []
+    this.#listening.add(
+      servicesOf(wire.node)?.work.add({ stage: 'writes', finish: this.#finish, awaited }),
+    )
+  }
+
+  /** What the close of the node waits for. */
+  readonly #finish = new Observable<never>((subscriber) => {
+    this.#end = this.#closed
+    if (this.#requests.size === 0) return subscriber.complete()
+    this.#onRequestEnded = () => {
+      // The code behind the `await` of the last request may still broadcast.
+      if (this.#requests.size === 0) runTask(this.#environment, () => subscriber.complete())
+    }
+  })
 }

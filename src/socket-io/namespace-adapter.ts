@@ -1,15 +1,19 @@
-/** The adapter of one namespace. Socket.IO's base class has the protocol, and the hub carries it. */
+/** The adapter of one namespace. Socket.IO's base class answers the others, and the hub asks them. */
+import { noop } from 'rxjs'
 import type { Namespace } from 'socket.io'
 import * as base from 'socket.io-adapter'
-import { invalidArgument } from '../common/model/check-arguments.ts'
-import { EMITTER_UID, type Hub, type Member } from './hub.ts'
+import type { Hub, Member } from './hub.ts'
 import type { Message } from './packing.ts'
+import type { Outcome, Question } from './request.ts'
+import { EMITTER_UID } from './wire.ts'
 
 type Options = base.BroadcastOptions
 
+/** That of Socket.IO's own adapters. */
+const TIMEOUT_MS = 5_000
 const DONE = Promise.resolve()
 /** This module must load with any version, so that `createAdapter` can explain what is missing. */
-const Base = base.ClusterAdapterWithHeartbeat ?? Object
+const Base = base.ClusterAdapter ?? Object
 
 /**
  * The base class applies a broadcast or a change of rooms to its own sockets only after a promise,
@@ -17,19 +21,24 @@ const Base = base.ClusterAdapterWithHeartbeat ?? Object
  */
 export class NamespaceAdapter extends Base implements Member {
   readonly #hub: Hub
-  #isClosed = false
+  readonly #emitOnly: boolean
+  /** An emitter and a closed server still send, but nobody must wait for them. */
+  #isMember: boolean
 
-  constructor(namespace: unknown, hub: Hub) {
-    // oxlint-disable-next-line no-underscore-dangle -- Socket.IO names `_opts`
-    if ((namespace as Namespace).server._opts?.connectionStateRecovery) {
-      throw invalidArgument('createAdapter', [
-        'connectionStateRecovery is not supported, because no node keeps past broadcasts: ' +
-          'remove that option of the server',
-      ])
-    }
-    super(namespace, {})
+  constructor(namespace: unknown, hub: Hub, emitOnly: boolean) {
+    super(namespace)
     this.#hub = hub
-    hub.add(this)
+    this.#emitOnly = emitOnly
+    this.#isMember = !emitOnly
+    if (this.#isMember) hub.add(this)
+    // oxlint-disable-next-line no-underscore-dangle -- Socket.IO names `_opts`
+    if (!(namespace as Namespace).server._opts?.connectionStateRecovery) return
+    // This private method would give each broadcast of another server an empty last argument.
+    Object.assign(this, { addOffsetIfNecessary: noop })
+    hub.warn(
+      'the Socket.IO option connectionStateRecovery recovers nothing, because no node keeps past ' +
+        'broadcasts, and with it every socket.emit goes to all nodes: remove that option',
+    )
   }
 
   get namespace(): string {
@@ -40,18 +49,97 @@ export class NamespaceAdapter extends Base implements Member {
     return this.uid
   }
 
-  /** The hub announces the adapter, because older versions of Socket.IO do not call this. */
-  override init(): void {}
-
-  announce(): void {
-    this.publish({ type: base.MessageType.HEARTBEAT })
+  receive(message: base.ClusterMessage): void {
+    this.onMessage(message)
   }
 
   override close(): void {
-    if (this.#isClosed) return
-    super.close()
-    this.#isClosed = true
-    this.#hub.delete(this)
+    if (this.#isMember) this.#hub.delete(this)
+    this.#isMember = false
+  }
+
+  override serverCount(): Promise<number> {
+    return Promise.resolve(1 + this.#hub.servers.beside(this.namespace, this.uid).length)
+  }
+
+  override addAll(id: base.SocketId, rooms: Set<base.Room>): Promise<void> | void {
+    if (this.#emitOnly)
+      this.#hub.warn(
+        'a Socket.IO server with emitOnly has a client, which no other server can reach: remove that option',
+      )
+    return super.addAll(id, rooms)
+  }
+
+  override sockets(rooms: Set<base.Room>): Promise<Set<base.SocketId>> {
+    this.#hub.warn(
+      'allSockets() of Socket.IO lists only the sockets of this server: use fetchSockets(), which ' +
+        'covers all servers, or local.fetchSockets()',
+    )
+    return super.sockets(rooms)
+  }
+
+  override async fetchSockets(options: Options): Promise<unknown[]> {
+    const own = base.Adapter.prototype.fetchSockets.call(this, options)
+    if (options.flags?.local === true) return own
+    const others: unknown[][] = []
+    const { error } = await this.#ask(
+      base.MessageType.FETCH_SOCKETS,
+      { opts: encoded(options) },
+      options.flags?.timeout || TIMEOUT_MS,
+      ({ data }) => 'sockets' in data && others.push(data.sockets),
+    )
+    if (error !== undefined) throw error
+    return [await own, ...others].flat()
+  }
+
+  override async serverSideEmit(packet: unknown[]): Promise<void> {
+    const ack = packet.at(-1)
+    if (typeof ack !== 'function') return super.serverSideEmit(packet)
+    const replies: unknown[] = []
+    const { error = null } = await this.#ask(
+      base.MessageType.SERVER_SIDE_EMIT,
+      { packet: packet.slice(0, -1) },
+      TIMEOUT_MS,
+      ({ data }) => replies.push(Reflect.get(data, 'packet')),
+    )
+    ack(error, replies)
+  }
+
+  /**
+   * Socket.IO expects a count of clients from each server that is known now, although a first request
+   * finds more. So the first count covers all clients. Without it, Socket.IO reports a timeout.
+   */
+  override broadcastWithAck(
+    packet: unknown,
+    options: Options,
+    onCount: (clients: number) => void,
+    ack: (reply: unknown) => void,
+  ): void {
+    const { local = false, timeout = 0 } = options.flags ?? {}
+    let clients = 0
+    const onResponse = ({ data }: base.ClusterResponse): void => {
+      if ('clientCount' in data) clients += data.clientCount
+      else ack(Reflect.get(data, 'packet'))
+    }
+    const asked = local
+      ? undefined
+      : this.#ask(
+          base.MessageType.BROADCAST,
+          { opts: encoded(options), packet },
+          timeout,
+          onResponse,
+        )
+    base.Adapter.prototype.broadcastWithAck.call(
+      this,
+      packet,
+      options,
+      (own) => (clients += own),
+      ack,
+    )
+    void Promise.all([asked, this.serverCount()]).then(([outcome, servers]) => {
+      if (outcome?.isPartial === true) return
+      for (let index = 0; index < servers; index++) onCount(index === 0 ? clients : 0)
+    })
   }
 
   override broadcast(packet: unknown, options: Options): Promise<void> {
@@ -79,32 +167,39 @@ export class NamespaceAdapter extends Base implements Member {
   }
 
   protected doPublish(message: base.ClusterMessage): Promise<base.Offset> {
-    this.#send(message)
+    this.#hub.send({ ...message, uid: this.#sender })
     return Promise.resolve('')
   }
 
   protected doPublishResponse(uid: base.ServerId, response: base.ClusterResponse): Promise<void> {
-    this.#send(response, uid)
+    this.#hub.respond({ ...response, uid: this.#sender }, uid)
     return DONE
   }
 
-  #share(
-    type: base.MessageType,
-    { rooms, except = new Set(), flags }: Options,
-    data: object,
-  ): void {
-    if (flags?.local === true) return
-    const opts = { rooms: [...rooms], except: [...except], flags }
-    this.#send({
-      uid: this.uid,
-      nsp: this.namespace,
-      type,
-      data: { opts, ...data },
-    } as base.ClusterMessage)
+  get #sender(): base.ServerId {
+    return this.#isMember ? this.uid : EMITTER_UID
   }
 
-  /** A handler of `disconnect` may still broadcast after `close`, but nobody must wait for it. */
-  #send(message: Message, to?: base.ServerId): void {
-    this.#hub.send(this.#isClosed ? { ...message, uid: EMITTER_UID } : message, to)
+  #share(type: base.MessageType, options: Options, data: object): void {
+    if (options.flags?.local === true) return
+    this.#hub.send(this.#message(type, { opts: encoded(options), ...data }))
   }
+
+  #ask(
+    type: base.MessageType,
+    data: object,
+    timeoutMs: number,
+    onResponse: Question['onResponse'],
+  ): Promise<Outcome> {
+    const question = { nsp: this.namespace, uid: this.uid, timeoutMs, onResponse }
+    return this.#hub.ask(question, (requestId) => this.#message(type, { ...data, requestId }))
+  }
+
+  #message(type: base.MessageType, data: object): Message {
+    return { uid: this.#sender, nsp: this.namespace, type, data } as Message
+  }
+}
+
+function encoded({ rooms, except = new Set(), flags }: Options): object {
+  return { rooms: [...rooms], except: [...except], flags }
 }

@@ -1,4 +1,5 @@
 /** Socket.IO gives its clients JSON and binary parts, so the clients of other nodes get the same. */
+import * as base from 'socket.io-adapter'
 import type { ClusterMessage, ClusterResponse, MessageType, ServerId } from 'socket.io-adapter'
 
 /** What the adapters of a namespace send each other. */
@@ -24,6 +25,16 @@ export function isPacked(value: unknown): value is Packed {
   return hasTexts && typeof type === 'number' && Array.isArray(parts)
 }
 
+/** Returns whether a message of this type answers a request. */
+export function isResponse(type: MessageType): boolean {
+  return (
+    type === base.MessageType.FETCH_SOCKETS_RESPONSE ||
+    type === base.MessageType.SERVER_SIDE_EMIT_RESPONSE ||
+    type === base.MessageType.BROADCAST_CLIENT_COUNT ||
+    type === base.MessageType.BROADCAST_ACK
+  )
+}
+
 /** @throws if JSON cannot hold the message */
 export function pack(message: Message): Packed {
   const parts: Uint8Array[] = []
@@ -32,13 +43,13 @@ export function pack(message: Message): Packed {
 }
 
 /** Returns a message of its own for each call, because the base class changes it. */
-export function unpack([nsp, uid, type, json, parts]: Packed): ClusterMessage {
+export function unpack([nsp, uid, type, json, parts]: Packed): Message {
   const revive = (_key: string, value: { [PART]?: number } | null): unknown => {
     const part = typeof value?.[PART] === 'number' ? parts[value[PART]] : undefined
     return part === undefined ? value : Buffer.from(part)
   }
   const data: unknown = JSON.parse(json, parts.length > 0 ? revive : undefined)
-  return { nsp, uid, type, data } as ClusterMessage
+  return { nsp, uid, type, data } as Message
 }
 
 /** Moves the binary values to `parts`, and copies only the objects that hold one. */

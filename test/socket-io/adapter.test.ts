@@ -13,9 +13,9 @@ let nodes: ClusterNode[]
 let servers: Server[]
 let warnings: string[]
 
-async function serve(pid: number, options?: AdapterOptions) {
+async function serve(pid: number, options?: AdapterOptions, joined?: Promise<unknown>, settings?: object) {
   const http = createServer()
-  const io = new Server(http, { adapter: createAdapter(nodes[pid]!, options) })
+  const io = new Server(http, { ...settings, adapter: createAdapter(joined?.then(() => nodes[pid]!) ?? nodes[pid]!, options) })
   servers.push(io)
   await once(http.listen(0, '127.0.0.1'), 'listening')
   return Object.assign(io, { port: (http.address() as AddressInfo).port })
@@ -46,11 +46,9 @@ afterEach(async () => {
 
 const ownWarnings = () => warnings.filter((one) => one.includes('Socket.IO'))
 
-it('refuses a wrong node, a wrong option, and connectionStateRecovery', () => {
+it('refuses a wrong node and a wrong option', () => {
   expect(() => createAdapter({} as never)).toThrow(/createAdapter.*node: expected a node/s)
   expect(() => createAdapter(nodes[0]!, { mised() {} } as never)).toThrow(/mised.*missed/)
-  const adapter = createAdapter(nodes[0]!)
-  expect(() => new Server({ adapter, connectionStateRecovery: {} })).toThrow('connectionStateRecovery is not supported')
 })
 
 it('gives its own clients a broadcast before a later emit or disconnect', async () => {
@@ -127,8 +125,9 @@ it('serves its own clients after the node has closed, and warns that it reaches 
   const client = await connect(closed.port)
   await nodes[0]!.close()
   await knowEachOther(other)
-  expect(await closed.fetchSockets()).toHaveLength(1)
   expect(ownWarnings()).toEqual([])
+  for (const _ of [1, 2]) expect(await closed.fetchSockets()).toHaveLength(1)
+  expect(warnings.splice(0)).toEqual([expect.stringContaining('answered by this server alone, because node 0 is closed')])
   closed.emit('news')
   await next(client, 'news')
   expect(ownWarnings()).toEqual([expect.stringContaining('node 0 is closed')])
@@ -142,4 +141,56 @@ it('still broadcasts after the server has closed, but no request waits for it', 
   closed.emit('left')
   await next(client, 'left')
   expect(await countsOf([other])).toEqual([1])
+})
+
+it('serves its own clients during the join, and sends their messages afterwards, in order', async () => {
+  let join!: () => void
+  const [early, other] = [await serve(0, {}, new Promise<void>((resolve) => (join = resolve))), await serve(1)]
+  const [near, far] = [await connect(early.port), await connect(other.port)]
+  const bytes = Buffer.from([1])
+  early.emit('first', bytes)
+  await next(near, 'first')
+  bytes[0] = 2
+  expect(await early.local.fetchSockets()).toHaveLength(1)
+  near.on('ask', (reply) => reply('near'))
+  far.on('ask', (reply) => reply('far'))
+  const replies = early.timeout(30_000).emitWithAck('ask')
+  early.emit('last')
+  join()
+  expect((await replies).toSorted()).toEqual(['far', 'near'])
+  await eventually(() => expect(far.heard).toEqual([['first', Buffer.from([1])], ['ask', expect.any(Function)], ['last']]))
+  expect(await early.local.timeout(30_000).emitWithAck('ask')).toEqual(['near'])
+  expect(ownWarnings()).toEqual([])
+})
+
+it('lists the room for a handler of disconnect, during the close of the server and of its node', async () => {
+  const [leaving, staying] = [await serve(0), await serve(1)]
+  leaving.on('connection', (socket) =>
+    socket.on('disconnect', async () => leaving.emit('members', (await leaving.fetchSockets()).length)),
+  )
+  const [, client] = [await connect(leaving.port), await connect(staying.port)]
+  await knowEachOther(leaving, staying)
+  await Promise.all([leaving.close(), nodes[0]!.close()])
+  await eventually(() => expect(client.heard).toEqual([['members', 1]]))
+  expect(ownWarnings()).toEqual([])
+})
+
+it('asks the other servers after the server has closed', async () => {
+  const [closed, other] = [await serve(0), await serve(1)]
+  const client = await connect(other.port)
+  await closed.close()
+  expect((await closed.fetchSockets()).map(({ id }) => id)).toEqual([client.id])
+  expect(await countsOf([other])).toEqual([1])
+})
+
+it('warns once of allSockets, of connectionStateRecovery, and of a client of an emitter', async () => {
+  const recovering = await serve(0, {}, undefined, { connectionStateRecovery: {} })
+  const emitter = await serve(1, { emitOnly: true })
+  recovering.of('/a')
+  const [client] = [await connect(recovering.port), await connect(emitter.port)]
+  emitter.emit('news', 1)
+  expect(await next(client, 'news')).toEqual([1])
+  for (const _ of [1, 2]) expect(await recovering.allSockets()).toEqual(new Set([client.id]))
+  const texts = [/recovers nothing.*every socket.emit goes to all nodes/, /emitOnly has a client/, /allSockets.*use fetchSockets/]
+  expect(ownWarnings()).toEqual(texts.map((text) => expect.stringMatching(text)))
 })

@@ -1,0 +1,72 @@
+/** Which adapters a request must wait for. */
+import type { ServerId } from 'socket.io-adapter'
+import type { Pid } from '../common/model/pid.ts'
+
+/** An adapter whose goodbye was in a gap is forgotten once it has missed two heartbeats. */
+const SILENT_BEATS_MAX = 2
+
+interface Known {
+  readonly pid: Pid
+  silentBeats: number
+  /** Whether its hub reads rosters. That of an older release needs a heartbeat of each adapter. */
+  readsRosters: boolean
+}
+
+/** The adapters that a hub has heard, by namespace. */
+export class KnownServers {
+  readonly #namespaces = new Map<string, Map<ServerId, Known>>()
+  readonly #onRemoved: (uid: ServerId, isLost: boolean) => void
+
+  constructor(onRemoved: (uid: ServerId, isLost: boolean) => void) {
+    this.#onRemoved = onRemoved
+  }
+
+  get allReadRosters(): boolean {
+    for (const servers of this.#namespaces.values())
+      for (const { readsRosters } of servers.values()) if (!readsRosters) return false
+    return true
+  }
+
+  /** Returns the adapters of a namespace, except the one that asks. */
+  beside(nsp: string, uid: ServerId): ServerId[] {
+    return [...(this.#namespaces.get(nsp)?.keys() ?? [])].filter((other) => other !== uid)
+  }
+
+  pidOf(nsp: string, uid: ServerId): Pid | undefined {
+    return this.#namespaces.get(nsp)?.get(uid)?.pid
+  }
+
+  /** Returns whether a node that sends no roster has announced a namespace. */
+  hasOlder(nsp: string, pid: Pid): boolean {
+    const servers = [...(this.#namespaces.get(nsp)?.values() ?? [])]
+    return servers.some((one) => one.pid === pid && !one.readsRosters)
+  }
+
+  heard(nsp: string, uid: ServerId, pid: Pid, readsRosters: boolean): void {
+    const servers = this.#namespaces.get(nsp) ?? new Map<ServerId, Known>()
+    const known = servers.get(uid)
+    if (known === undefined) {
+      this.#namespaces.set(nsp, servers.set(uid, { pid, silentBeats: 0, readsRosters }))
+      return
+    }
+    known.silentBeats = 0
+    known.readsRosters ||= readsRosters
+  }
+
+  /** Counting, unlike a clock, does not blame the others for a stall of this process. */
+  beat(): void {
+    this.forget((known) => ++known.silentBeats > SILENT_BEATS_MAX)
+  }
+
+  forget(isLost: (known: Known) => boolean): void {
+    for (const [nsp, servers] of this.#namespaces)
+      for (const [uid, known] of servers) if (isLost(known)) this.remove(nsp, uid, true)
+  }
+
+  remove(nsp: string, uid: ServerId, isLost: boolean): void {
+    const servers = this.#namespaces.get(nsp)
+    servers?.delete(uid)
+    if (servers?.size === 0) this.#namespaces.delete(nsp)
+    this.#onRemoved(uid, isLost)
+  }
+}

@@ -1,0 +1,50 @@
+/** Keeps messages in order while the node joins, or while a first request waits for the servers. */
+import { RingQueue } from '../common/base/ring-queue.ts'
+import type { Packed } from './packing.ts'
+import type { Request } from './request.ts'
+
+/** What Redis keeps for a subscriber by default. */
+export const QUEUE_MIB_MAX = 32
+/** What an entry is counted as, beside its data. */
+const ENTRY_BYTES = 256
+
+/** A message, and the request that it asks. */
+export interface Outgoing {
+  readonly packed: Packed
+  readonly request?: Request | undefined
+}
+
+/** The messages that wait. */
+export class SendQueue {
+  readonly #entries = new RingQueue<Outgoing>()
+  #bytes = 0
+
+  get isEmpty(): boolean {
+    return this.#entries.length === 0
+  }
+
+  get isFull(): boolean {
+    return this.#bytes >= QUEUE_MIB_MAX * 2 ** 20
+  }
+
+  push({ packed, request }: Outgoing): void {
+    const [nsp, uid, type, json, parts] = packed
+    // The sender may reuse its buffers.
+    const copies = parts.map((part) => part.slice())
+    this.#entries.push({ packed: [nsp, uid, type, json, copies], request })
+    this.#bytes += sizeOf(packed)
+  }
+
+  /** Removes and yields entries from the front, for as long as they may leave. */
+  *take(mayLeave: (first: Outgoing) => boolean): Iterable<Outgoing> {
+    for (let first = this.#entries.at(0); first && mayLeave(first); first = this.#entries.at(0)) {
+      this.#entries.shift()
+      this.#bytes -= sizeOf(first.packed)
+      yield first
+    }
+  }
+}
+
+function sizeOf([, , , json, parts]: Packed): number {
+  return parts.reduce((sum, { length }) => sum + length, ENTRY_BYTES + json.length)
+}

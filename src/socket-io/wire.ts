@@ -1,0 +1,218 @@
+/**
+ * Carries the messages of all namespaces over one topic.
+ *
+ * Listeners for each namespace would save traffic. But a dynamic namespace opens with its first
+ * client, and would miss broadcasts until the other nodes know its listener. The wire hears
+ * everything, so it also knows at once which other servers have a new adapter's namespace.
+ */
+import { EMPTY, NEVER, Subject, type Subscription, catchError, filter, interval } from 'rxjs'
+import { merge, noop, pairwise, switchMap, tap } from 'rxjs'
+import * as base from 'socket.io-adapter'
+import { messageOf } from '../common/base/thrown-text.ts'
+import type { Link } from '../common/model/peer.ts'
+import type { Pid } from '../common/model/pid.ts'
+import { runTask } from '../common/ports/environment.ts'
+import type { ClusterNode } from '../node/cluster-node.ts'
+import type { TopicDefinition } from '../services/flow/definitions.ts'
+import { type Flow, flowOf } from '../services/flow/flow.ts'
+import { synced } from '../services/flow/one-of.ts'
+import { listen, publish, publishOne } from '../services/flow/publish.ts'
+import type { Missed } from '../services/flow/topics/topic-carrier.ts'
+import type { KnownServers } from './known-servers.ts'
+import { type Packed, isPacked } from './packing.ts'
+
+/** The subject of all messages but responses, whose subject is the pid of the requester. */
+const ALL = 'all'
+/** A sender with this uid does not count as a server that answers. */
+export const EMITTER_UID = 'emitter'
+/** That of Socket.IO's own adapters, on which older releases rely. */
+const HEARTBEAT_MS = 5_000
+/** Keeps a part of a roster at a few kilobytes, below any usual `maxMessageBytes`. */
+const ROSTER_LENGTH = 64
+
+/** The namespace and the uid of an adapter. */
+export type Name = readonly [nsp: string, uid: base.ServerId]
+
+/** The data of a heartbeat or a greeting. Older releases send null, and ignore it. */
+interface Roster {
+  readonly names?: readonly Name[]
+  readonly isLast?: boolean
+}
+
+/** The hub, as its wire sees it. */
+export interface WireHost {
+  readonly servers: KnownServers
+  names(): Name[]
+  onMessage(pid: Pid, packed: Packed): void
+  onGap(gap: Missed): void
+  /** The result of `knows` may have changed. */
+  onFound(): void
+  onHeartbeat(): void
+  onClosed(): void
+  onUnsent(reason: string): void
+}
+
+/** A hub's use of its node. */
+export class Wire {
+  readonly node: ClusterNode
+  readonly flow: Flow
+  readonly #topic: TopicDefinition<typeof isPacked>
+  readonly #host: WireHost
+  /** From the start of listening, until the running servers are presumed to have answered. */
+  #search: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
+
+  constructor(node: ClusterNode, name: string, host: WireHost) {
+    this.flow = flowOf('createAdapter', node)
+    this.node = node
+    this.#topic = { kind: 'topic', name, value: isPacked }
+    this.#host = host
+  }
+
+  /** Returns whether the running servers of a namespace are known. */
+  knows(nsp: string): boolean {
+    if (this.#search === undefined) return true
+    const { isReady, answered } = this.#search
+    const nodes = this.flow.publishers.listenersOf(this.#topic.name, ALL)
+    return (
+      isReady &&
+      nodes.every(({ pid }) => answered.has(pid) || this.#host.servers.hasOlder(nsp, pid))
+    )
+  }
+
+  endSearch(): void {
+    this.#search = undefined
+    this.#host.onFound()
+  }
+
+  send(packed: Packed, to?: Pid): void {
+    try {
+      publishOne(this.node, this.#topic, `${to ?? ALL}`, packed)
+    } catch (error) {
+      const type = packed[2]
+      // Only a closed node refuses these, and the other nodes have seen it leave.
+      if (type === base.MessageType.HEARTBEAT || type === base.MessageType.ADAPTER_CLOSE) return
+      this.#host.onUnsent(messageOf(error))
+    }
+  }
+
+  /** Tells the other servers that an adapter exists. */
+  announce([nsp, uid]: Name, roster: Roster = {}): void {
+    this.send([nsp, uid, base.MessageType.HEARTBEAT, JSON.stringify(roster), []])
+  }
+
+  listen(): Subscription {
+    const { node } = this
+    const { servers } = this.#host
+    const search = (this.#search = {
+      isReady: false as boolean,
+      isDue: false,
+      answered: new Set<Pid>(),
+    })
+    const ready = (): void => {
+      search.isReady = true
+      this.#greet()
+    }
+    // A sink that throws must not end the listener.
+    const gaps = new Subject<Missed>()
+    const life = gaps.subscribe((gap) => this.#onGap(gap))
+    const messages = merge(
+      // The second listener gets the gaps of the whole topic.
+      listen(node, this.#topic, `${node.pid}`, { missed: noop }),
+      listen(node, this.#topic, ALL, { ready, missed: gaps }),
+      // Other nodes report the loss of this one only while it counts as a publisher.
+      NEVER.pipe(publish(node, this.#topic, ALL)),
+    )
+    const returns = node.links.pipe(
+      // A request that waits for a dead node then ends at once, and not at its timeout.
+      tap((links) => servers.forget(({ pid }) => isGone(node, links, pid))),
+      pairwise(),
+      filter(([before, links]) =>
+        [...links.keys()].some((pid) => isUp(links, pid) && !isUp(before, pid)),
+      ),
+      switchMap(() => synced(node).pipe(catchError(() => EMPTY))),
+    )
+    const beats = interval(HEARTBEAT_MS, this.flow.mesh.environment.scheduler)
+    life.add(returns.subscribe(() => this.#greet()))
+    life.add(beats.subscribe((index) => this.#beat(index)))
+    life.add(
+      messages.subscribe({
+        next: ({ pid, msg }) => this.#receive(pid, msg),
+        complete: () => {
+          this.#host.onClosed()
+          life.unsubscribe()
+        },
+      }),
+    )
+    life.add(() => servers.forget(() => true))
+    // One silent peer delays `ready`, while the others could answer.
+    this.#greet()
+    return life
+  }
+
+  /** Asks all hubs for their rosters. This node hears that too. */
+  #greet(): void {
+    if (!this.flow.isEnded)
+      this.send(['', EMITTER_UID, base.MessageType.INITIAL_HEARTBEAT, '{}', []])
+  }
+
+  #beat(index: number): void {
+    // A start-up that blocks its thread may have read no answer before the first beat.
+    if (index === 1) this.endSearch()
+    this.#host.servers.beat()
+    this.#sendRoster(!this.#host.servers.allReadRosters)
+    this.#host.onHeartbeat()
+  }
+
+  #sendRoster(isAlsoForOlder: boolean): void {
+    const rest = this.#host.names()
+    if (isAlsoForOlder) for (const name of rest) this.announce(name)
+    do {
+      const names = rest.splice(-ROSTER_LENGTH)
+      this.announce(['', EMITTER_UID], { names, isLast: rest.length === 0 })
+    } while (rest.length > 0)
+  }
+
+  #receive(pid: Pid, packed: Packed): void {
+    const [nsp, uid, type, json] = packed
+    const { servers } = this.#host
+    if (type === base.MessageType.INITIAL_HEARTBEAT) return this.#sendRoster(json === 'null')
+    if (type === base.MessageType.ADAPTER_CLOSE) return servers.remove(nsp, uid, false)
+    const isHeartbeat = type === base.MessageType.HEARTBEAT
+    if (uid !== EMITTER_UID) servers.heard(nsp, uid, pid, isHeartbeat && json !== 'null')
+    if (isHeartbeat) this.#onRoster(pid, (JSON.parse(json) as Roster | null) ?? {})
+    else this.#host.onMessage(pid, packed)
+  }
+
+  #onRoster(pid: Pid, { names = [], isLast = false }: Roster): void {
+    for (const [nsp, uid] of names) this.#host.servers.heard(nsp, uid, pid, true)
+    const search = this.#search
+    if (isLast) search?.answered.add(pid)
+    if (search === undefined || search.isDue) return
+    search.isDue = true
+    // The roster of a second hub on that node follows in the same task.
+    runTask(this.flow.mesh.environment, () => {
+      search.isDue = false
+      if (this.knows('')) this.endSearch()
+      else this.#host.onFound()
+    })
+  }
+
+  #onGap(gap: Missed): void {
+    // A count of 0 ends a replay, in which no adapter's message is missing.
+    if (gap.reason === 'lost' && gap.count !== 0) {
+      // Messages that waited here until after the link was down have made the node known again.
+      this.#host.servers.forget(({ pid }) => pid === gap.pid)
+      this.#greet()
+    }
+    this.#host.onGap(gap)
+  }
+}
+
+function isUp(links: ReadonlyMap<Pid, Link>, pid: Pid): boolean {
+  return links.get(pid)?.state === 'up'
+}
+
+/** An unresponsive node may still answer. A request without its sockets would be wrong in silence. */
+function isGone(node: ClusterNode, links: ReadonlyMap<Pid, Link>, pid: Pid): boolean {
+  return pid !== node.pid && (links.get(pid)?.state ?? 'down') === 'down'
+}

@@ -1,0 +1,110 @@
+/** How long requests wait, and for whom, in virtual time. */
+import { defineTopic, listen, publishOne } from 'rx-cluster'
+import { type AdapterOptions, createAdapter } from 'rx-cluster/socket.io'
+import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
+import { Server } from 'socket.io'
+import { MessageType } from 'socket.io-adapter'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { flowOf } from '../../src/services/flow/flow.ts'
+import { isPacked } from '../../src/socket-io/packing.ts'
+
+function tools(world: AsyncWorld) {
+  const warnings: string[] = []
+  const warn = (text: unknown) => void (`${text}`.includes('Socket.IO') && warnings.push(`${text}`))
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation(warn)
+  onTestFinished(() => spy.mockRestore())
+  const serve = (pid: number, options?: AdapterOptions, joined?: Promise<unknown>) =>
+    world.as(pid, (node) => {
+      Object.assign(flowOf('test', node).mesh.environment, { warn })
+      const io = new Server({ adapter: createAdapter(joined?.then(() => node) ?? node, options) })
+      io.on('who', (reply) => reply(pid))
+      return io
+    })
+  async function timed<T>(work: () => Promise<T>) {
+    const startMs = Date.now()
+    return [await world.as(1, work), Date.now() - startMs] as const
+  }
+  const who = (io: Server) => timed(async () => (await io.serverSideEmitWithAck('who')).toSorted())
+  return { world, warnings, serve, timed, who }
+}
+
+const run = (body: (all: ReturnType<typeof tools>) => Promise<void>, limits = {}) =>
+  simulateAsync({ peers: 3, connected: true, limits }, (world) => body(tools(world)))
+const SOON = expect.toSatisfy((ms: number) => ms < 100)
+const Topic = defineTopic({ name: 'socket.io', value: isPacked })
+
+it.each([{}, { emitOnly: true }])('a first request finds the running servers, with %o', (options) =>
+  run(async ({ world, serve, who }) => {
+    for (const pid of [2, 3]) serve(pid)
+    await world.sleep(500)
+    expect(await who(serve(1, options))).toEqual([[2, 3], SOON])
+  }),
+)
+
+it('beside a frozen node, it waits for half its timeout or a second, and only once', () =>
+  run(async ({ world, serve, timed, who }) => {
+    for (const pid of [2, 3]) serve(pid)
+    await world.sleep(500)
+    world.pause(3)
+    const io = serve(1)
+    expect(await timed(() => io.local.fetchSockets())).toEqual([[], 0])
+    expect(await timed(() => io.timeout(400).fetchSockets())).toEqual([[], expect.closeTo(200, -2)])
+    expect([await who(io), await who(io)]).toEqual([[[2], expect.closeTo(1_000, -2)], [[2], SOON]])
+  }))
+
+it('bounds what waits for a join, and says so', () =>
+  run(async ({ warnings, serve, who }) => {
+    const io = serve(1, {}, new Promise(() => {}))
+    expect(await who(io)).toEqual([[], 1_000])
+    for (let count = 0; count < 32; count++) io.serverSideEmit('large', new Uint8Array(2 ** 20))
+    expect(warnings.splice(0)).toEqual([expect.stringContaining('the node is still joining')])
+    expect(await who(io)).toEqual([[], 0])
+    expect(warnings).toEqual([expect.stringContaining('32 MiB are already waiting')])
+  }))
+
+it('no request waits for an emitter, also after it has asked', () =>
+  run(async ({ world, serve, who }) => {
+    const [io, , emitter] = [serve(1), serve(2), serve(3, { emitOnly: true })]
+    await world.as(3, () => emitter.fetchSockets())
+    world.pause(3)
+    expect(await who(io)).toEqual([[2], SOON])
+  }))
+
+it('a request fails for a frozen server, but not during the close of its node', () =>
+  run(
+    async ({ world, warnings, serve, who }) => {
+      const [io] = [serve(1), serve(2), serve(3)]
+      await who(io)
+      world.pause(3)
+      await expect(who(io)).rejects.toThrow('timeout reached: missing 1 responses')
+      const [answer] = await Promise.all([who(io), world.as(1, (node) => node.close())])
+      expect([answer, warnings]).toEqual([[[2], 500], [expect.stringContaining('lacks the answers')]])
+    },
+    { closeTimeoutMs: 500 },
+  ))
+
+it('a request does not wait for a server that closes meanwhile', () =>
+  run(async ({ serve, timed, who }) => {
+    const [io, other] = [serve(1), serve(2)]
+    await who(io)
+    const answers = timed(() => Promise.all([io.fetchSockets(), io.timeout(5_000).emitWithAck('ask')]))
+    void other.sockets.adapter.close()
+    expect(await answers).toEqual([[[], []], SOON])
+  }))
+
+it('namespaces share their heartbeats, except beside a node that reads no roster', () =>
+  run(async ({ world, serve }) => {
+    const servers = [serve(1), serve(2)]
+    for (const io of servers) for (let index = 1; index < 100; index++) io.of(`/${index}`)
+    const heard: unknown[] = []
+    world.as(3, (node) => listen(node, Topic).subscribe(({ pid }) => pid === 1 && heard.push(pid)))
+    const state = async (afterMs: number) => {
+      await world.sleep(afterMs)
+      heard.length = 0
+      await world.sleep(5_000)
+      return [heard.length, await servers[0]!.of('/7').adapter.serverCount()]
+    }
+    expect(await state(31_000)).toEqual([2, 2])
+    world.as(3, (node) => publishOne(node, Topic, 'all', ['/7', 'older', MessageType.HEARTBEAT, 'null', []]))
+    expect([await state(0), await state(10_000)]).toEqual([[102, 3], [2, 2]])
+  }))
