@@ -5,7 +5,7 @@ import { Program } from './program.js'
 /**
  * Starts a server that saves nothing, and ends with `close` or with this process.
  *
- * @returns {Promise<{ port: number, close: () => void }>}
+ * @returns {Promise<{ port: number, pid: number, close: () => void }>}
  */
 export async function startRedis() {
   const port = await freePort()
@@ -13,5 +13,5 @@ export async function startRedis() {
   const settings = ['--save', '', '--client-output-buffer-limit', 'pubsub 0 0 0']
   const program = new Program(['redis-server', '--bind', '127.0.0.1', '--port', `${port}`, ...settings])
   await program.until(() => program.out.includes('Ready to accept connections') || undefined)
-  return { port, close: () => void program.child.kill('SIGKILL') }
+  return { port, pid: Number(program.child.pid), close: () => void program.child.kill('SIGKILL') }
 }

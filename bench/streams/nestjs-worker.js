@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import { library as rx, requireOfBuild } from '../runner/adapters.js'
 import { messageOf } from '../runner/contenders.js'
 import { serve } from '../runner/worker-pool.js'
+import { paced } from './deployment.js'
 
 const HOST = '127.0.0.1'
 
@@ -37,16 +38,15 @@ function controllerOf(load) {
 }
 
 /** @type {(load: (name: string) => any, end: any) => Promise<[Function, Function, object]>} */
-async function transportOf(load, { name, pid, ports, tls, broker }) {
+async function transportOf(load, { name, pid, port, config, options, broker }) {
   const nest = load('@nestjs/microservices')
-  if (name === 'nest') return [nest.ServerTCP, nest.ClientTCP, { host: HOST, port: ports[0] }]
+  if (name === 'nest') return [nest.ServerTCP, nest.ClientTCP, { host: HOST, port }]
   if (name === 'nest redis') return [nest.ServerRedis, nest.ClientRedis, { host: HOST, port: broker.port }]
   if (name === 'nest nats') return [nest.ServerNats, nest.ClientNats, { servers: [broker.url], queue: 'bench' }]
   const { ClusterClient, ClusterServer } = load('./nestjs.js')
-  const peers = ports.map((port, at) => ({ pid: at, endpoint: `${tls ? 'tls' : 'tcp'}://${HOST}:${port}` }))
-  const node = await rx.createNode({ peers, tls }, pid)
-  const isByPattern = name === 'by pattern' && pid > 0
-  return [ClusterServer, ClusterClient, isByPattern ? { node } : { node, service: 'bench' }]
+  const node = await rx.createNode(config, pid, options)
+  const byPattern = pid > 0 && { 'by pattern': { node }, decoupled: { node, decoupled: true } }[name]
+  return [ClusterServer, ClusterClient, byPattern || { node, service: 'bench' }]
 }
 
 serve(
@@ -61,12 +61,13 @@ serve(
       const settings = { strategy: new Server(options), logger: ['error'] }
       await (await load('@nestjs/core').NestFactory.createMicroservice(module, settings)).listen()
     },
-    load: async ({ method, pattern, count, concurrency, values }) => {
+    load: async ({ method, pattern, count, concurrency, values, isPaced }) => {
       const before = received
+      const call = () => client[method](pattern, messageOf(values)).forEach(() => received++)
       const caller = async () => {
-        while (count-- > 0) await client[method](pattern, messageOf(values)).forEach(() => received++)
+        while (count-- > 0) await call()
       }
-      await Promise.all(Array.from({ length: concurrency }, caller))
+      await (isPaced ? paced(count, call) : Promise.all(Array.from({ length: concurrency }, caller)))
       return received - before
     },
     handle: async (count) => {
@@ -76,7 +77,6 @@ serve(
       awaited = undefined
       return handled
     },
-    cpu: () => process.cpuUsage().user + process.cpuUsage().system,
   },
   () => received,
 )

@@ -1,19 +1,15 @@
 /** One Nest application and its client in two processes, over rx-cluster and over Nest's own transports. */
 import { timed } from '../runner/slices.js'
 import { absence } from '../runner/contenders.js'
-import { alternate, median, ratio, table } from '../runner/contest.js'
-import { WorkerPool, nowMs } from '../runner/worker-pool.js'
+import { WorkerPool } from '../runner/worker-pool.js'
 import { startNats } from '../../harness/nats.js'
 import { startRedis } from '../../harness/redis.js'
-import { freePorts } from '../../harness/ports.js'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { nodeCertificates } from '../../harness/certificates.js'
+import { freePort } from '../../harness/ports.js'
+import { OPTIONS, PER_SECOND, clusterOf, contest, linesOf } from './deployment.js'
 
 const WORKER = new URL('./nestjs-worker.js', import.meta.url)
-/** The contenders, with the titles of their columns. */
-const TITLES = { 'rx-cluster': 'by name', 'by pattern': 'by pattern', nest: 'TCP', 'nest redis': 'Redis', 'nest nats': 'NATS' }
+/** The contenders, with the titles of their columns. `decoupled` is the manual's recipe, with `maxStallMs`. */
+const TITLES = { 'rx-cluster': 'by name', 'by pattern': 'by pattern', decoupled: 'decoupled', nest: 'TCP', 'nest redis': 'Redis', 'nest nats': 'NATS' }
 const NAMES = Object.keys(TITLES)
 // The server must not disconnect a subscriber that lags behind as a slow consumer.
 const BROKERS = { 'nest redis': startRedis, 'nest nats': () => startNats('max_pending: 1GB\n') }
@@ -22,15 +18,20 @@ const CASES = {
   '1 request': { method: 'send', pattern: 'echo', concurrency: 1, share: 1 / 5, values: 1 },
   '64 requests': { method: 'send', pattern: 'echo', concurrency: 64, share: 1, values: 1 },
   streams: { method: 'send', pattern: 'ticks', concurrency: 2, share: 1 / 200, values: 1_000 },
+  '1 event': { method: 'emit', pattern: 'note', concurrency: 1, share: 1 / 5, values: 1 },
   '64 events': { method: 'emit', pattern: 'note', concurrency: 64, share: 1, values: 1 },
+}
+/** `pacedShare` replaces `share` after the warm-up. */
+const MODERATE = {
+  [`requests, ${PER_SECOND}/s`]: { ...CASES['1 request'], pacedShare: 1 / 60 },
+  [`events, ${PER_SECOND}/s`]: { ...CASES['1 event'], pacedShare: 1 / 60 },
 }
 
 export const about = 'a NestJS application, beside the TCP, Redis and NATS transports of NestJS'
 
 export const options = {
   calls: { default: 30_000, min: 200, about: 'concurrent requests, or events, of one run' },
-  runs: { default: 5, about: 'runs of each transport, after a warm-up' },
-  tls: { default: false, about: 'rx-cluster over mutual TLS; the others stay unencrypted' },
+  ...OPTIONS,
 }
 
 /** @type {(settings: { calls: number, runs: number, tls: boolean }, log: Function) => Promise<object>} */
@@ -38,22 +39,12 @@ export function run({ calls, runs, tls }, log) {
   const present = NAMES.filter((name) => absence(name) === undefined)
   return withEnds(present, tls, async (ends) => {
     const cases = {}
-    for (const [title, { share, ...rest }] of Object.entries(CASES)) {
-      const measure = (name) =>
-        measureOnce(ends[name], { count: Math.ceil(calls * share), ...rest })
-      for (const name of present) await measure(name)
-      const draw = ({ rate }) => `${title} ${Math.round(rate)}/s`
-      const { reached } = await alternate(present, { runs, measure, draw, log })
-      const all = (name, key) => reached[name]?.map((one) => one[key]) ?? []
-      const versus = (name, key) => ratio(all('rx-cluster', key), all(name, key))
-      cases[title] = {
-        rates: Object.fromEntries(present.map((name) => [name, Math.round(median(all(name, 'rate')))])),
-        vsTcp: versus('nest', 'rate'),
-        vsRedis: versus('nest redis', 'rate'),
-        vsNats: versus('nest nats', 'rate'),
-        cpuVsTcp: versus('nest', 'cpu'),
-        cpuByPattern: ratio(all('by pattern', 'cpu'), all('rx-cluster', 'cpu')),
+    for (const [title, { share, pacedShare, ...rest }] of Object.entries({ ...CASES, ...MODERATE })) {
+      const load = (/** @type {any} */ pair, /** @type {boolean} */ isWarmUp) => {
+        const isPaced = pacedShare !== undefined && !isWarmUp
+        return loadOnce(pair, { ...rest, isPaced, count: Math.ceil(calls * (isPaced ? pacedShare : share)) })
       }
+      cases[title] = await contest(ends, load, { title, runs, log })
     }
     const absent = NAMES.filter((name) => !present.includes(name)).map((name) => [name, absence(name)])
     return { name: 'nestjs', cases, absent: Object.fromEntries(absent) }
@@ -66,7 +57,7 @@ export const figures = Object.fromEntries(Object.keys(CASES).map((title) => [tit
 export function rigs({ tls }) {
   const loadsOf = (ends) =>
     Object.entries(CASES).map(([title, load]) => {
-      const rate = timed((count) => measureOnce(ends, { count, ...load }), 4)
+      const rate = timed((count) => loadOnce(ends, { count, ...load }), 4)
       return [title, async (ms) => ({ [title]: load.values * (await rate(ms)) })]
     })
   const open = (use) => withEnds(['rx-cluster'], tls, (ends) => use(Object.fromEntries(loadsOf(ends['rx-cluster']))))
@@ -76,48 +67,33 @@ export function rigs({ tls }) {
 /** @type {<T>(names: string[], isTls: boolean, use: (ends: any) => Promise<T>) => Promise<T>} */
 async function withEnds(names, isTls, use) {
   const pool = new WorkerPool()
-  const folder = mkdtempSync(join(tmpdir(), 'rx-cluster-bench-'))
   const brokers = []
   try {
-    const tls = isTls ? await nodeCertificates(folder, 'default', [0, 1]) : undefined
     const ends = {}
     for (const name of names) {
-      const ports = await freePorts(2)
+      const cluster = await clusterOf(2, isTls, name === 'decoupled' ? { maxStallMs: 300_000 } : {})
+      const port = await freePort()
       const broker = await BROKERS[name]?.()
       brokers.push(broker)
-      ends[name] = ports.map(() => pool.start(WORKER))
-      await Promise.all(ends[name].map((end, pid) => end.call('open', { name, pid, ports, tls, broker })))
+      const [server, client] = [pool.start(WORKER), pool.start(WORKER)]
+      await Promise.all([server, client].map((end, pid) => end.call('open', { ...cluster, name, pid, port, broker })))
+      ends[name] = { server, client, pids: [server.child.pid, client.child.pid].concat(broker?.pid ?? []) }
     }
     return await use(ends)
   } finally {
     await pool.terminate()
     for (const broker of brokers) broker?.close()
-    rmSync(folder, { recursive: true })
   }
 }
 
 /** @type {(result: Record<string, any>) => string[]} */
-export function lines({ cases, absent }) {
-  const rowsOf = (cellsOf) =>
-    Object.fromEntries(Object.entries(cases).map(([title, one]) => [title, cellsOf(one).map((cell) => cell ?? '-')]))
-  const rates = rowsOf((one) => NAMES.map((name) => one.rates[name]))
-  const ratios = rowsOf((one) => [one.vsTcp, one.vsRedis, one.vsNats, one.cpuVsTcp, one.cpuByPattern])
-  return [
-    ...table(NAMES.map((name) => `${TITLES[name]}/s`), rates, {}),
-    '',
-    ...table(['rate / TCP', 'rate / Redis', 'rate / NATS', 'CPU / TCP', 'pattern CPU'], ratios, {}),
-    '  The ratios are those of a client by name. The last is the CPU time by pattern / by name.',
-    ...Object.entries(absent).map(([name, reason]) => `  ${TITLES[name]} is absent, ${reason}`),
-  ]
-}
+export const lines = (result) => linesOf(TITLES, result)
 
-/** @type {(ends: any[], load: any) => Promise<{ rate: number, cpu: number }>} */
-async function measureOnce([server, client], load) {
-  const cpu = async () => (await server.call('cpu')) + (await client.call('cpu'))
-  const [before, startMs] = [await cpu(), nowMs()]
+/** Returns the number of replies or events. @type {(ends: any, load: any) => Promise<number>} */
+async function loadOnce({ server, client }, load) {
   const replies = await client.call('load', load)
   // An event counts once its handler has run, because `emit` to a broker waits for no handler.
   const values = load.method === 'emit' ? await server.call('handle', load.count) : replies
   if (values !== load.count * load.values) throw new Error(`only ${values} values arrived`)
-  return { rate: (1_000 * values) / (nowMs() - startMs), cpu: (await cpu()) - before }
+  return values
 }

@@ -6,10 +6,9 @@ import { setImmediate } from 'node:timers/promises'
 import { library as rx, requireOfBuild } from '../runner/adapters.js'
 import { messageOf } from '../runner/contenders.js'
 import { serve } from '../runner/worker-pool.js'
+import { paced } from './deployment.js'
 
 const HOST = '127.0.0.1'
-/** The broadcasts of one task. The sender then waits until the other server has had them. */
-const BURST = 1_000
 
 let io
 let received = 0
@@ -17,14 +16,11 @@ let received = 0
 let awaited
 
 /** @type {(end: any) => Promise<Function>} */
-async function adapterOf({ pid, ports, tls, redisPort }) {
-  if (redisPort === undefined) {
-    const peers = ports.map((port, at) => ({ pid: at, endpoint: `${tls ? 'tls' : 'tcp'}://${HOST}:${port}` }))
-    return requireOfBuild('./socket.io.js').createAdapter(await rx.createNode({ peers, tls }, pid))
-  }
+async function adapterOf({ pid, config, options, redis }) {
+  if (redis === undefined) return requireOfBuild('./socket.io.js').createAdapter(await rx.createNode(config, pid, options))
   const load = createRequire(import.meta.url)
   const { Redis } = load('ioredis')
-  return load('@socket.io/redis-adapter').createAdapter(new Redis(redisPort, HOST), new Redis(redisPort, HOST))
+  return load('@socket.io/redis-adapter').createAdapter(new Redis(redis.port, HOST), new Redis(redis.port, HOST))
 }
 
 serve(
@@ -40,16 +36,19 @@ serve(
       socket.on('news', () => ++received === awaited?.count && awaited.resolve())
       await once(socket, 'connect')
     },
-    findClient: async () => {
-      while ((await io.fetchSockets()).length === 0) await setImmediate()
+    findClients: async (count) => {
+      while ((await io.fetchSockets()).length < count) await setImmediate()
     },
-    broadcast: async (count) => {
+    broadcast: async ({ count, burst, isPaced }) => {
+      if (isPaced) return paced(count, () => io.emit('news', messageOf(received++)))
       for (let sent = 1; sent <= count; sent++) {
         io.emit('news', messageOf(received++))
-        if (sent % BURST === 0) await io.fetchSockets()
+        // The sender waits until the other servers have had a burst.
+        if (sent % burst === 0) await io.fetchSockets()
       }
     },
-    fetch: async (count) => {
+    fetch: async ({ count, isPaced }) => {
+      if (isPaced) return paced(count, () => io.fetchSockets())
       while (count-- > 0) received += (await io.fetchSockets()).length
     },
     hear: async (count) => {

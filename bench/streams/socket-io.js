@@ -1,77 +1,59 @@
-/** Two Socket.IO servers and a client of the second, over rx-cluster and over Redis. */
-import { nodeCertificates } from '../../harness/certificates.js'
-import { freePorts } from '../../harness/ports.js'
+/** Socket.IO servers, of which the first sends and each other has a client, over rx-cluster and over Redis. */
 import { startRedis } from '../../harness/redis.js'
-import { tempFolder } from '../../harness/temp-folder.js'
 import { absence } from '../runner/contenders.js'
-import { alternate, medians, ratio, table } from '../runner/contest.js'
-import { WorkerPool, nowMs } from '../runner/worker-pool.js'
+import { WorkerPool } from '../runner/worker-pool.js'
+import { OPTIONS, PER_SECOND, clusterOf, contest, linesOf } from './deployment.js'
 
 const WORKER = new URL('./socket-io-worker.js', import.meta.url)
-const NAMES = ['rx-cluster', 'redis adapter']
-/** `share` is the part of `--broadcasts` that a case makes. */
+const TITLES = { 'rx-cluster': 'rx-cluster', 'redis adapter': 'Redis' }
+/** Those of the manual's recipe. */
+const LIMITS = { maxStallMs: 300_000, topicBufBytes: 32 * 2 ** 20 }
+/** `share` is the part of `--broadcasts` that a case makes, and `pacedShare` replaces it after the warm-up. */
 const CASES = {
-  broadcasts: {
-    share: 1,
-    load: ({ sender, client }, count) => Promise.all([sender.call('broadcast', count), client.call('hear', count)]),
-  },
-  fetchSockets: { share: 1 / 10, load: ({ sender }, count) => sender.call('fetch', count) },
+  broadcasts: { command: 'broadcast', servers: 2, share: 1, burst: 1_000 },
+  fetchSockets: { command: 'fetch', servers: 2, share: 1 / 4 },
+  [`fetchSockets, ${PER_SECOND}/s`]: { command: 'fetch', servers: 2, share: 1 / 4, pacedShare: 1 / 40 },
+  [`4 servers, ${PER_SECOND}/s`]: { command: 'broadcast', servers: 4, share: 1 / 8, pacedShare: 1 / 40, burst: 1 },
 }
 
 export const about = 'the adapter for Socket.IO, beside its Redis adapter'
 
-export const options = {
-  broadcasts: { default: 20_000, min: 10, about: 'broadcasts of one run' },
-  runs: { default: 5, about: 'runs of each adapter, after a warm-up' },
-  tls: { default: false, about: 'rx-cluster over mutual TLS; Redis stays unencrypted' },
-}
+export const options = { broadcasts: { default: 20_000, min: 10, about: 'broadcasts of one run' }, ...OPTIONS }
 
 /** @type {(settings: { broadcasts: number, runs: number, tls: boolean }, log: Function) => Promise<object>} */
 export async function run({ broadcasts, runs, tls }, log) {
-  const pool = new WorkerPool()
-  const redis = absence('redis adapter') === undefined ? await startRedis() : undefined
-  try {
-    const certificates = tls ? await nodeCertificates(tempFolder(), 'default', [0, 1]) : undefined
-    const ends = { 'rx-cluster': await open(pool, { ports: await freePorts(2), tls: certificates }) }
-    if (redis !== undefined) ends['redis adapter'] = await open(pool, { redisPort: redis.port })
-    const result = { name: 'socket-io', cases: {}, absent: {} }
-    for (const [title, { share, load }] of Object.entries(CASES)) {
-      const count = Math.ceil(broadcasts * share)
-      const measure = async (name) => {
-        const startMs = nowMs()
-        await load(ends[name], count)
-        return (1_000 * count) / (nowMs() - startMs)
-      }
-      for (const name of Object.keys(ends)) await measure(name)
-      const draw = (rate) => `${title} ${Math.round(rate)}/s`
-      const { reached, absent } = await alternate(NAMES, { runs, measure, draw, log })
-      result.cases[title] = { rates: medians(reached), vsRedis: ratio(...NAMES.map((name) => reached[name])) }
-      result.absent = absent
+  const reason = absence('redis adapter')
+  const cases = {}
+  for (const [title, { command, servers, share, pacedShare, burst }] of Object.entries(CASES)) {
+    const load = async ({ sender, clients }, /** @type {boolean} */ isWarmUp) => {
+      const isPaced = pacedShare !== undefined && !isWarmUp
+      const count = Math.ceil(broadcasts * (isPaced ? pacedShare : share))
+      await sender.call(command, { count, burst, isPaced })
+      if (command === 'broadcast') await clients.call('hear', count * (servers - 1))
+      return count
     }
-    return result
-  } finally {
-    pool.terminate()
-    redis?.close()
+    const pool = new WorkerPool()
+    const redis = reason === undefined ? await startRedis() : undefined
+    try {
+      const ends = { 'rx-cluster': await open(pool, servers, await clusterOf(servers, tls, LIMITS)) }
+      if (redis !== undefined) ends['redis adapter'] = await open(pool, servers, { redis })
+      cases[title] = await contest(ends, load, { title, runs, log })
+    } finally {
+      pool.terminate()
+      redis?.close()
+    }
   }
+  return { name: 'socket-io', cases, absent: reason === undefined ? {} : { 'redis adapter': reason } }
 }
 
-/** @type {(pool: WorkerPool, settings: object) => Promise<{ sender: any, client: any }>} */
-async function open(pool, settings) {
-  const [sender, receiver, client] = [0, 1, 2].map(() => pool.start(WORKER))
-  const ports = await Promise.all([sender, receiver].map((end, pid) => end.call('listen', { ...settings, pid })))
-  await client.call('connect', ports[1])
-  await sender.call('findClient')
-  return { sender, client }
+/** The clients are no part of a deployment, so `pids` lacks them. @type {(pool: WorkerPool, count: number, settings: any) => Promise<any>} */
+async function open(pool, count, settings) {
+  const [clients, ...servers] = Array.from({ length: count + 1 }, () => pool.start(WORKER))
+  const ports = await Promise.all(servers.map((end, pid) => end.call('listen', { ...settings, pid })))
+  for (const port of ports.slice(1)) await clients.call('connect', port)
+  await servers[0].call('findClients', count - 1)
+  return { sender: servers[0], clients, pids: servers.map(({ child }) => child.pid).concat(settings.redis?.pid ?? []) }
 }
 
 /** @type {(result: Record<string, any>) => string[]} */
-export function lines({ cases, absent }) {
-  const rows = Object.entries(cases).map(([title, { rates, vsRedis }]) => [
-    title,
-    [...NAMES.map((name) => rates[name]), vsRedis].map((cell) => cell ?? '-'),
-  ])
-  return [
-    ...table(['rx-cluster/s', 'Redis/s', 'rate ratio'], Object.fromEntries(rows), {}),
-    ...Object.values(absent).map((reason) => `  Redis is absent, ${reason}`),
-  ]
-}
+export const lines = (result) => linesOf(TITLES, result)

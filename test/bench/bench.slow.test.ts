@@ -33,17 +33,17 @@ describe('npm run bench', () => {
     expect(result).toMatchObject({ serial: rate, pipelined: rate, large: rate })
   })
 
-  it('nestjs: measures both kinds of client, and names each broker that it skips', async () => {
+  it('nestjs: measures each kind of client, and names each broker that it skips', async () => {
     const { cases, absent } = (await bench('nestjs', '--calls', '200', '--runs', '1')) as Record<string, Record<string, { rates: object }>>
     const measured = Object.keys(cases!['64 events']!.rates)
-    expect(measured.slice(0, 3)).toEqual(['rx-cluster', 'by pattern', 'nest'])
-    expect([...measured.slice(3), ...Object.keys(absent!)].toSorted()).toEqual(['nest nats', 'nest redis'])
+    expect(measured.slice(0, 4)).toEqual(['rx-cluster', 'by pattern', 'decoupled', 'nest'])
+    expect([...measured.slice(4), ...Object.keys(absent!)].toSorted()).toEqual(['nest nats', 'nest redis'])
   }, 180_000)
 
   it('socket-io: measures broadcasts and requests', async () => {
     const measured = { rates: { 'rx-cluster': aNumber } }
     const { cases } = await bench('socket-io', '--broadcasts', '10', '--runs', '1')
-    expect(cases).toMatchObject({ broadcasts: measured, fetchSockets: measured })
+    expect(cases).toMatchObject({ broadcasts: measured, fetchSockets: measured, '4 servers, 200/s': measured })
   }, 180_000)
 
   it('start: measures the import, and then the first node', async () => {
