@@ -15,6 +15,7 @@ import { RingQueue } from '../common/base/ring-queue.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 import type { Pid } from '../common/model/pid.ts'
+import { runTask } from '../common/ports/environment.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
 import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
@@ -31,7 +32,8 @@ import { defineService } from './service.ts'
 
 /** How often a slowed sender or a close looks at the instances: too short for anyone to notice. */
 const POLL_MS = 20
-const QUEUED = Promise.resolve()
+/** As many as the confirmations that a node reads in one turn of the event loop: see `Pace`. */
+const EVENTS_PER_TURN = 64
 
 interface Event {
   readonly bytes: number
@@ -55,6 +57,8 @@ export class DecoupledEvents {
   readonly #slowed = new RingQueue<readonly [Event, Context, complete: () => void]>()
   /** The size of the other pending events. */
   #bytes = 0
+  #count = 0
+  #turn = Promise.resolve()
   #polling = Subscription.EMPTY
   /** Makes the close of the node wait. */
   #work = Subscription.EMPTY
@@ -84,7 +88,9 @@ export class DecoupledEvents {
     if (this.#work.closed) this.#holdNode()
     if (!isDirect) return promiseOf({ subscribe: ({ complete }) => this.#slow(event, complete) })
     this.#admit(event)
-    return QUEUED
+    // A loop that awaits its events must let them leave, and their confirmations arrive.
+    if (++this.#count % EVENTS_PER_TURN === 0) this.#turn = this.#nextTurn()
+    return this.#turn
   }
 
   /** Completes when the present events have ended. It drops those whose instances are lost. */
@@ -134,6 +140,12 @@ export class DecoupledEvents {
     const peer = peers.get(pid)
     if (peer === undefined || peer.isReachable || peer.state === 'idle') return true
     return environment.monotonicMs() - (peer.awaySinceMs ?? 0) < RESET_MS
+  }
+
+  #nextTurn(): Promise<void> {
+    return promiseOf({
+      subscribe: ({ complete }) => runTask(this.#flow.mesh.environment, complete),
+    })
   }
 
   #slow(event: Event, complete: () => void): void {

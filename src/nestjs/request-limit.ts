@@ -2,7 +2,7 @@
 import { Subject } from 'rxjs'
 import type { Envelope } from '../common/model/envelope.ts'
 import type { HandlerLimit } from '../services/flow/streams/service.ts'
-import { PING, parsePacket } from './service.ts'
+import { BATCH, PING, parsePacket } from './service.ts'
 
 /** Slots would not do: their queue is at the callers, where events would wait behind requests. */
 export class RequestLimit implements HandlerLimit {
@@ -15,7 +15,9 @@ export class RequestLimit implements HandlerLimit {
 
   appliesTo({ msg }: Envelope): boolean {
     const packet = parsePacket(msg)
-    return packet !== undefined && packet.isEvent !== true && packet.pattern !== PING
+    return (
+      packet !== undefined && packet.isEvent !== true && ![PING, BATCH].includes(packet.pattern)
+    )
   }
 
   readonly hasRoom = (): boolean => this.#free > 0

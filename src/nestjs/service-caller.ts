@@ -19,6 +19,7 @@ import { withoutStack } from '../services/flow/streams/calls.ts'
 import { notSent } from '../services/flow/streams/router.ts'
 import { GRACE_MS } from '../services/flow/tuning.ts'
 import { DecoupledEvents } from './decoupled-events.ts'
+import { type CallOf, EventBatches } from './event-batches.ts'
 import { type Attempts, EventWindow } from './event-window.ts'
 import { HeldEvents, type Holder, mayHaveTaken } from './held-events.ts'
 import { LateRequests } from './late-requests.ts'
@@ -71,6 +72,7 @@ export class ServiceCaller {
   readonly #calls = new ChurnSet<(packet: WritePacket) => void>()
   readonly #late = new LateRequests()
   readonly #events = new EventWindow()
+  readonly #batches: EventBatches | undefined
   #usedFlow: Flow | undefined
   #synced: Promise<void> | undefined
 
@@ -88,6 +90,7 @@ export class ServiceCaller {
     }
     if (options.decoupled !== true) return
     this.decoupled = new DecoupledEvents(node, service, this.#events, this.#held)
+    this.#batches = new EventBatches(this.#flow.mesh.environment)
     // No sender can repeat such an event, so it outlasts a short timeout and a reset connection.
     this.#eventTiming = {
       timeoutMs: Math.max(timeoutMs, TIMEOUT_MS),
@@ -180,13 +183,20 @@ export class ServiceCaller {
 
   #emitToOne(event: Outgoing, meter: CallMeter, startMs: number): Promise<void> {
     const { pattern, subject, avoids } = event
-    const callOf = (text: string, attempts: Attempts | undefined): Observable<string> =>
+    if (!this.#held && !this.decoupled)
+      return counted(
+        this.#events.send(this.#call(event, this.#timing, meter), meter),
+        meter,
+        startMs,
+      )
+    const own: CallOf = (text, attempts) =>
       this.#call({ pattern, subject, text, avoids, attempts }, this.#eventTiming, meter)
+    const callOf = this.#batches?.sharing(pattern, own) ?? own
     if (this.#held) {
       const routed = subject === undefined ? { pattern: undefined, text: event.text } : event
       return this.#held.send(routed, meter, startMs, callOf)
     }
-    const attempts = this.decoupled && { provider: undefined, latest: undefined }
+    const attempts = { provider: undefined, latest: undefined }
     return counted(this.#events.send(callOf(event.text, attempts), meter, attempts), meter, startMs)
   }
 

@@ -1,9 +1,10 @@
 /** A decoupled client, in virtual time. */
 import 'reflect-metadata'
 import { Logger } from '@nestjs/common'
+import { defineStream, serve as serveStream } from 'rx-cluster'
 import { ClusterClient, type ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
 import { type AsyncWorld, type SimulationOptions, simulateAsync } from 'rx-cluster/testing'
-import { NEVER, type Observable, interval, lastValueFrom, tap, timer } from 'rxjs'
+import { EMPTY, NEVER, type Observable, interval, lastValueFrom, of, tap, timer } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const upTo = (length: number) => Array.from({ length }, (_, index) => index)
@@ -135,6 +136,52 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
       await timed(() => node.close())
       await expect(emit(1)).rejects.toMatchObject({ code: 'CLOSED' })
     }))
+})
+
+describe('in a flood', () => {
+  const run = runWith({})
+  const callsOf = ({ node }: ReturnType<typeof tools>) => node.stats().flow!.streamsObserved
+
+  it('events share their calls, and run once and in order although their confirmations are lost', () =>
+    run(KEY, async (all) => {
+      const { world, serve, emit, counts } = all
+      const { heard } = await serve(2)
+      await emit(600)
+      await world.sleep(20)
+      world.inject('cut 2>1')
+      await emit(160)
+      await world.sleep(20)
+      expect([callsOf(all), heard.length]).toEqual([10, 760])
+      world.pause(2)
+      await world.sleep(15_000)
+      const other = await serve(3)
+      world.inject('heal; resume 2')
+      await world.sleep(10_000)
+      expect([heard, other.heard, counts()]).toMatchObject([upTo(760), [], { succeeded: 760, failed: 0, running: 0 }])
+    }))
+
+  it('events go singly if their batch is too large', () =>
+    run({ maxMessageBytes: 1_024 }, async ({ world, serve, emit }) => {
+      const { heard } = await serve(2)
+      for (const count of [600, 160]) await Promise.all([emit(count), world.sleep(50)])
+      expect(heard).toEqual(upTo(760))
+    }))
+
+  it.each(['always', 'after the probe'])('events go singly to an instance that refuses batches %s', (when) =>
+    runWith({ service: 'mail' })({}, async ({ world, emit }) => {
+      const heard: number[] = []
+      const isText = (value: unknown) => typeof value === 'string'
+      const older = (text: string) => {
+        const { isEvent, data } = JSON.parse(text)
+        if (isEvent) heard.push(data)
+        return isEvent || (when !== 'always' && data.length === 0) ? EMPTY : of('[{"err":"no handler"}]')
+      }
+      const stream = defineStream({ name: 'nestjs/mail', request: isText, value: isText })
+      world.as(2, (node) => serveStream(node, stream, ({ msg }) => older(msg)).subscribe())
+      for (const count of [600, when === 'always' ? 161 : 160]) await Promise.all([emit(count), world.sleep(50)])
+      expect(heard).toEqual(upTo(when === 'always' ? 761 : 760))
+    }),
+  )
 })
 
 it('a new client waits for the offer of a service that is busy', () =>

@@ -1,0 +1,141 @@
+/**
+ * A call costs more than a small event, so in a flood several events share one. An instance starts a
+ * whole batch at once, so only a pattern whose handlers have proved to be quick is batched.
+ */
+import { Observable, type Subscriber, Subscription, isEmpty } from 'rxjs'
+import { invalidRequest } from '../common/handlers/reply-error.ts'
+import type { Envelope } from '../common/model/envelope.ts'
+import { isClusterError } from '../common/model/cluster-error.ts'
+import type { Environment } from '../common/ports/environment.ts'
+import { OPERATIONS } from '../common/runtime/diagnostics.ts'
+import type { Attempts } from './event-window.ts'
+import { BATCH, type Packet, parsePacket } from './service.ts'
+
+/** Half of the handlers that an instance starts in one slice of time. */
+const EVENTS_MAX = 16
+/** Beside a longer text, the call is the smaller cost. */
+const LENGTH_MAX = 2_048
+/** A flood is this many confirmations within `FLOOD_MS`, which leaves a handler under 1 ms. */
+const FLOOD_EVENTS = 256
+const FLOOD_MS = 100
+/** How long a flood counts, so that the next of a series need not begin with single calls. */
+const PROOF_MS = 5_000
+/** How long no batch is tried after one was refused, as by an older release during a deploy. */
+const REFUSED_MS = 60_000
+
+/** Returns the call of one packet. */
+export type CallOf = (text: string, attempts: Attempts) => Observable<unknown>
+
+interface Member {
+  readonly text: string
+  readonly attempts: Attempts
+  readonly callOf: CallOf
+  readonly subscriber: Subscriber<unknown>
+}
+
+/** Joins consecutive events of one pattern. Such events are held and withdrawn together too. */
+export class EventBatches {
+  readonly #environment: Environment
+  #members: Member[] = []
+  /** The pattern of the latest events, and how many of them were confirmed since when. */
+  #run = { pattern: '', count: 0, sinceMs: 0, floodEndMs: 0 }
+  #refusedMs = -Infinity
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+  }
+
+  /** Returns a `CallOf` whose calls may be shared. */
+  sharing(pattern: string, callOf: CallOf): CallOf {
+    return (text, attempts) =>
+      new Observable((subscriber) => this.#add(pattern, { text, attempts, callOf, subscriber }))
+  }
+
+  #add(pattern: string, member: Member): void {
+    const environment = this.#environment
+    const nowMs = environment.monotonicMs()
+    if (pattern !== this.#run.pattern)
+      this.#run = { pattern, count: 0, sinceMs: nowMs, floodEndMs: 0 }
+    const fits = member.attempts.provider === undefined && member.text.length <= LENGTH_MAX
+    // A traced event needs a span of its own.
+    const isShared = fits && nowMs < this.#run.floodEndMs && !OPERATIONS.request.hasSubscribers
+    if (!isShared || this.#members.length === EVENTS_MAX) this.#flush()
+    if (!isShared) return this.#send([member])
+    if (this.#members.push(member) > 1) return
+    if (environment.atTaskEnd) environment.atTaskEnd(this.#flush)
+    else environment.microtask(this.#flush)
+  }
+
+  readonly #flush = (): void => {
+    const members = this.#members.filter(({ subscriber }) => !subscriber.closed)
+    this.#members = []
+    if (members.length > 0) this.#send(members)
+  }
+
+  #send(members: readonly Member[]): void {
+    const { text, attempts, callOf, subscriber } = members[0] as Member
+    const isBatch = members.length > 1
+    const run = this.#run
+    const call = new Subscription()
+    const sendEach = (): void => {
+      call.unsubscribe()
+      this.#onRefused()
+      for (const member of members) this.#send([member])
+    }
+    subscriber.add(call)
+    const sent = callOf(isBatch ? batchOf(members) : text, attempts).subscribe({
+      // An older release answers that it has no such handler.
+      next: () => isBatch && sendEach(),
+      error: (error: unknown) => {
+        if (isBatch && isClusterError(error, 'NOT_DELIVERED')) return sendEach()
+        for (const member of members) member.subscriber.error(error)
+      },
+      complete: () => {
+        for (const member of members) member.subscriber.complete()
+        run.count += members.length
+        if (run === this.#run && run.count >= FLOOD_EVENTS) this.#checkFlood(callOf)
+      },
+    })
+    if (!sent.closed) for (const member of members) member.attempts.latest = attempts.latest
+    call.add(sent)
+  }
+
+  #checkFlood(callOf: CallOf): void {
+    const run = this.#run
+    const nowMs = this.#environment.monotonicMs()
+    const isFlood = nowMs - run.sinceMs < FLOOD_MS && nowMs - this.#refusedMs > REFUSED_MS
+    run.count = 0
+    run.sinceMs = nowMs
+    if (!isFlood || OPERATIONS.request.hasSubscribers) return
+    const extend = (): void => void (run.floodEndMs = this.#environment.monotonicMs() + PROOF_MS)
+    if (nowMs < run.floodEndMs) return extend()
+    // An empty batch goes first, because later events would pass those of a refused one.
+    callOf(batchOf([]), { provider: undefined, latest: undefined })
+      .pipe(isEmpty())
+      .subscribe({
+        next: (isTaken) => (isTaken ? extend() : this.#onRefused()),
+        error: () => this.#onRefused(),
+      })
+  }
+
+  #onRefused(): void {
+    this.#refusedMs = this.#environment.monotonicMs()
+    this.#run.floodEndMs = 0
+  }
+}
+
+/** An event at its server. */
+export type Arrival = readonly [Envelope, Packet]
+
+/** Returns the events of a batch, as if each had come by itself. */
+export function eventsOf(request: Envelope, texts: unknown): Arrival[] {
+  return [texts].flat().map((msg) => {
+    const packet = parsePacket(msg)
+    if (packet?.isEvent !== true) throw invalidRequest(['expected a list of events'])
+    return [{ ...request, msg }, packet]
+  })
+}
+
+function batchOf(members: readonly Member[]): string {
+  return JSON.stringify({ pattern: BATCH, data: members.map(({ text }) => text) } satisfies Packet)
+}
