@@ -4,7 +4,7 @@ import { defineConfig } from 'vitest/config'
 import { bindImports } from './test/bind-imports.ts'
 import { LongestFirst } from './test/longest-first.ts'
 import { resultsReporter } from './test/results-reporter.ts'
-import { SHARED, TOOLS } from './test/suites.ts'
+import { SHARED, TAGGED, TOOLS } from './test/suites.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url))
 
@@ -29,9 +29,11 @@ export default defineConfig({
     ],
   },
   test: {
+    tags: [{ name: 'slow', description: 'A long case of a quick file, which runs in the slow suite.' }],
     projects: [
       // To load the library once per file took a fifth of the time. Tests restore what they replace.
-      project({ name: 'quick', include: [ALL], exclude: [ISOLATED, SLOW], setupFiles, isolate: false }),
+      project({ name: 'quick', include: [ALL], exclude: [ISOLATED, SLOW], tagsFilter: ['!slow'], setupFiles, isolate: false }),
+      project({ name: 'tagged', include: TAGGED, tagsFilter: ['slow'], setupFiles, isolate: false }),
       project({ name: 'isolated', include: [ISOLATED], setupFiles }),
       project({ name: 'slow', include: [SLOW], exclude: [...SHARED, ...TOOLS] }),
       project({ name: 'shared', include: SHARED, exclude: TOOLS, setupFiles, isolate: false }),

@@ -33,7 +33,7 @@ function stageOf(name) {
   const [user = 0, system = 0, seconds = 0] = times.map(Number)
   const { passed, failed, steps = [], rerun = command } = resultsOf(name)
   // A lint error or a file that cannot be loaded fails no test, and neither does a stage that ran none.
-  const isBroken = status !== '0' || (name !== 'install' && passed + steps.length === 0)
+  const isBroken = status !== '0' || (!['install', 'lint'].includes(name) && passed + steps.length === 0)
   return { name, passed, failed: Math.max(failed, Number(isBroken)), cpu: user + system, seconds, steps, rerun }
 }
 

@@ -1,4 +1,13 @@
 /** Which slow files share processes, and which test the tests. Any other has a process of its own. */
+import { readFileSync, readdirSync } from 'node:fs'
+import { sep } from 'node:path'
+
+/** The quick files that have cases for the slow suite. */
+export const TAGGED = readdirSync(new URL('.', import.meta.url), { recursive: true, encoding: 'utf8' })
+  .map((path) => path.replaceAll(sep, '/'))
+  .filter((path) => /(?<!\.slow|\.isolated)\.test\.ts$/.test(path))
+  .filter((path) => /\btags:[\s[]*['"]slow/.test(readFileSync(new URL(path, import.meta.url), 'utf8')))
+  .map((path) => `test/${path}`)
 
 const slow = (paths: readonly string[]): string[] => paths.map((path) => `test/${path}.slow.test.ts`)
 

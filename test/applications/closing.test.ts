@@ -81,7 +81,7 @@ describe('a draining handler', () => {
     expect(warnings).toBe('')
   })
 
-  it.each([rx.oneOf(), 4])('gets its withLock aborted at half time, and no other job', (target) =>
+  it.each([rx.oneOf(), 4])('gets its withLock aborted at half time, and no other job', { tags: 'slow' }, (target) =>
     run(async ({ world, as, close }) => {
       const abortedMs: Record<string, number> = {}
       const job =
@@ -146,7 +146,7 @@ describe.each(Object.entries(RUNNERS))('a job of %s', (name, runner) => {
     },
   )
 
-  it('is named by a slow close, which gives up on it after closeTimeoutMs', async () => {
+  it('is named by a slow close, which gives up on it after closeTimeoutMs', { tags: 'slow' }, async () => {
     const warnings = await warningsOf(async ({ world, as, close, leader }) => {
       as(leader, (node, store) =>
         runner(node, store, () => sleep(60_000)).subscribe({ error: () => {} }),
@@ -242,7 +242,7 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
       expect((await as(1, (_, store) => first(store.get('key'))))?.value).toBe(2)
     }))
 
-  it.each(['member', 'client'])('does not wait for the writes of a cut-off %s', (role) =>
+  it.each(['member', 'client'])('does not wait for the writes of a cut-off %s', { tags: 'slow' }, (role) =>
     run(async ({ world, as, close, leader }) => {
       const follower = (leader % 3) + 1
       const pid = role === 'client' ? 4 : follower
@@ -264,7 +264,7 @@ it('a slow close names the writes that it waits for', async () => {
 })
 
 it.each([['node'], ['replica'], ['replica', 'node']] as const)(
-  "the close of a %s finishes the replica's commands",
+  "the close of a %s finishes the replica's commands", { tags: 'slow' },
   (...parts) =>
     run(async ({ world, as }) => {
       const options = () => ({
@@ -295,7 +295,7 @@ it('a stream with takeUntil(node.closing) completes before its withLock could fa
     expect(await ended).toBe('done')
   }))
 
-it('a durable change can still be answered, and a steady writer does not delay the close', () =>
+it('a durable change can still be answered, and a steady writer does not delay the close', { tags: 'slow' }, () =>
   run(async ({ world, as, close }) => {
     const answers: unknown[] = []
     as(1, (node) => {
@@ -327,7 +327,7 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
       error: () => undefined,
     })
 
-  it.each([2, 4])('releases the other leases and locks of node %i beside a stuck job', (pid) =>
+  it.each([2, 4])('releases the other leases and locks of node %i beside a stuck job', { tags: 'slow' }, (pid) =>
     run(async ({ world, as, close, keys }) => {
       as(pid, (_, store) => {
         holdPresence(store)
@@ -527,7 +527,7 @@ describe('a closing leader', () => {
   const statusAt = ({ as }: Parts, pid: number) => as(pid, (_, { replica }) => replica.status.value)
 
   it.each([[0], [0, 1], [0, 2]])(
-    'hands over after its job, past other closing nodes (%#)',
+    'hands over after its job, past other closing nodes (%#)', { tags: 'slow' },
     (...offsets) =>
       run(async (parts) => {
         const { world, close, leader } = parts

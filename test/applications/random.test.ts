@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { drawPlan } from '../scenarios/applications/plan.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
-it.each([11, 16])('the application of seed %i breaks no promise', async (seed) => {
+it.each([11, 16])('the application of seed %i breaks no promise', { tags: 'slow' }, async (seed) => {
   const { history, symptoms } = await runPlan(drawPlan(seed))
   expect([...symptoms.keys()]).toEqual([])
   expect(history.calls.length).toBeGreaterThan(10)

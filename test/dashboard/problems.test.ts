@@ -36,7 +36,7 @@ const calling =
       ),
     )
 
-it.each([false, true])('names a failing handler until it recovers; payloads: %s', (payloads) => {
+it.each([false, true])('names a failing handler until it recovers; payloads: %s', { tags: 'slow' }, (payloads) => {
   watched((on, after, watch, world) => {
     let wire = ''
     world.trace.subscribe((event) => {

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 import { copyFolders } from '../../faults/power-cut/copy-folders.js'
 import { tempFolder } from '../../harness/temp-folder.js'
 
-it('a copy has the snapshot and the log of one moment, although both are replaced meanwhile', async () => {
+it('a copy has the snapshot and the log of one moment, although both are replaced meanwhile', { tags: 'slow' }, async () => {
   const root = tempFolder()
   const at = (name: string) => join(root, 'replica', name)
   mkdirSync(at(''))

@@ -23,11 +23,11 @@ const PROJECT = {
   'package.json': '{ "type": "module" }',
   '.ci/install-programs': '',
   // The real `npm ci` would empty the linked `node_modules`.
-  'bin/npm': '#!/bin/sh\n[ "$1" = ci ] || exec node_modules/.bin/vitest run --project quick',
+  'bin/npm': '#!/bin/sh\n[ "$1" != test ] || exec node_modules/.bin/vitest run --project quick',
   'checks/upgrade.js': 'console.log(JSON.stringify({ passed: 1, failed: 0 }))',
   'slow.test.js': "it('passes', () => {})",
   'vitest.config.js': `import { resultsReporter } from '${join(ROOT, 'test/results-reporter.ts')}'
-    const projects = ['quick', 'slow', 'shared'].map((name) => ({ test: { name, globals: true, include: [name + '.test.js'] } }))
+    const projects = ['quick', 'slow', 'shared', 'tagged'].map((name) => ({ test: { name, globals: true, include: [name + '.test.js'] } }))
     export default { test: { projects, reporters: [resultsReporter(process.env.TEST_RESULTS)] } }`,
 }
 const RERUN = 'To run what has failed again: '

@@ -86,7 +86,7 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
         expect([heard, logged]).toEqual([upTo(101), []])
       }))
 
-    it.each([[[2]], [[2, 3]]])('hold up a close only until a frozen instance of %o is lost', (pids) =>
+    it.each([[[2]], [[2, 3]]])('hold up a close only until a frozen instance of %o is lost', { tags: 'slow' }, (pids) =>
       run(key, async ({ world, client, logged, serve, timed, emit, counts }) => {
         for (const pid of pids) await serve(pid)
         await emit(2)
@@ -142,7 +142,7 @@ describe('in a flood', () => {
   const run = runWith({})
   const callsOf = ({ node }: ReturnType<typeof tools>) => node.stats().flow!.streamsObserved
 
-  it('events share their calls, and run once and in order although their confirmations are lost', () =>
+  it('events share their calls, and run once and in order although their confirmations are lost', { tags: 'slow' }, () =>
     run(KEY, async (all) => {
       const { world, serve, emit, counts } = all
       const { heard } = await serve(2)
@@ -167,7 +167,7 @@ describe('in a flood', () => {
       expect(heard).toEqual(upTo(760))
     }))
 
-  it.each(['always', 'after the probe'])('events go singly to an instance that refuses batches %s', (when) =>
+  it.each(['always', 'after the probe'])('events go singly to an instance that refuses batches %s', { tags: 'slow' }, (when) =>
     runWith({ service: 'mail' })({}, async ({ world, emit }) => {
       const heard: number[] = []
       const isText = (value: unknown) => typeof value === 'string'

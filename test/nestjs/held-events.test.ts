@@ -81,7 +81,7 @@ it('an event whose confirmation is lost runs once', () =>
     expect([heard, ends]).toEqual([[0, 1, 2], { complete: 3, failed: 0 }])
   }))
 
-it('the first events of a client wait too, and a close waits while they are sent again', () =>
+it('the first events of a client wait too, and a close waits while they are sent again', { tags: 'slow' }, () =>
   run(async ({ world, serve, emit, close }) => {
     const heard = await serve(2)
     world.pause(2)

@@ -218,7 +218,7 @@ it('ends an event whose last handler stops, while the service stays', async () =
 it.each([
   ['keeps its waiting events if another instance lacks', {}, [0, 1, 2]],
   ['hands its waiting events to an instance that has', { added: () => {} }, [0]],
-])('a closing instance %s their pattern', async (_, events, kept) => {
+])('a closing instance %s their pattern', { tags: 'slow' }, async (_, events, kept) => {
   const [heard, gate] = [[] as number[], new ReplaySubject<void>()]
   const added = (index: number) => (heard.push(index), firstValueFrom(gate))
   const closing = await serve(1, 'a', { events: { added } }, { maxConcurrentEvents: 1, gracePeriod: 50_000 })

@@ -159,7 +159,7 @@ describe('boundedMergeMap', () => {
     expect([thrown.error, emitted.error, source.observed]).toEqual([FAILURE, FAILURE, false])
   })
 
-  it('does not overflow the stack if a long queue runs synchronously', () => {
+  it('does not overflow the stack if a long queue runs synchronously', { tags: 'slow' }, () => {
     const source = new Subject<number>()
     const first = new Subject<number>()
     let emitted = 0

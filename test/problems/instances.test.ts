@@ -52,7 +52,7 @@ it('shows a split for as long as it lasts, also while DNS fails', () => {
   })
 })
 
-it('shows one blocked pair, which only the other members list', () => {
+it('shows one blocked pair, which only the other members list', { tags: 'slow' }, () => {
   deploy((deployment) => {
     const [one, two, three] = deployment.joinAll([1, 2, 3], { main })
     const after = watch(deployment)
@@ -91,7 +91,7 @@ it('misses a listed stranger that stays silent, but no retired seed and no close
   })
 })
 
-it('raises no alarm in a rollout whose old hosts vanish and stay listed, or for a job that moves on', () => {
+it('raises no alarm in a rollout whose old hosts vanish and stay listed, or for a job that moves on', { tags: 'slow' }, () => {
   deploy((deployment) => {
     const withShortJob = (node: ClusterNode) => {
       main(node)

@@ -22,7 +22,7 @@ it.each<[string, (deployment: Deployment, peer: Replica) => unknown]>([
   ['vanishes', (deployment) => deployment.partition([1])],
   ['comes back without using topics', (deployment, peer) => (deployment.kill(peer), deployment.join(2, { pid: 2 }))],
   ['is joined by one that uses no topics', (deployment) => deployment.join(3)],
-])('does not count a peer that %s', (_, change) => {
+])('does not count a peer that %s', { tags: 'slow' }, (_, change) => {
   deploy((deployment, world) => {
     deployment.listed = [1, 2]
     const [one, two] = [1, 2].map((pid) => deployment.join(pid, { main, pid })) as [Replica, Replica]

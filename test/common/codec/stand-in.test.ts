@@ -157,7 +157,7 @@ describe('is refused, with its path, its class and what to do', () => {
   })
 })
 
-it('every value that needs no conversion keeps its bytes', () => {
+it('every value that needs no conversion keeps its bytes', { tags: 'slow' }, () => {
   const values = fc.anything({ withDate: true, withNullPrototype: true, stringUnit: 'grapheme' })
   const isPlain = (value: unknown) => !JSON.stringify(value ?? 0).includes('__proto__')
   fc.assert(
@@ -187,7 +187,7 @@ it.each<[string, unknown]>([
   expect(() => bytesOf(strict, { source })).toThrow('msg.source: cannot carry')
 })
 
-it.each([0, 15, 65_535])('an object with Observables counts only its %i other keys', (length) => {
+it.each([0, 15, 65_535])('an object with Observables counts only its %i other keys', { tags: 'slow' }, (length) => {
   const codec = messagePack({ maxMessageValues: Infinity, converts: true })
   const others = Object.fromEntries(Array.from({ length }, (_, at) => [`k${at}`, at]))
   const { memory, start, end, values } = codec.encode([{ first: state, ...others, last: state }], 7)

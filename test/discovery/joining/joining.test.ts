@@ -173,7 +173,7 @@ describe('leaving', () => {
       expect(pods.close(first, second)).toBeLessThan(100)
     }))
 
-  it('leaves no peers or delay behind after many replacements', () =>
+  it('leaves no peers or delay behind after many replacements', { tags: 'slow' }, () =>
     deploy((pods, world) => {
       const [{ node }] = pods.joinAll([1], { main: serves })
       for (let host = 2; host <= 30; host++) {
@@ -294,7 +294,7 @@ describe('pids', () => {
       expect(pods.join(3).tookMs).toBeLessThan(200)
     }))
 
-  it('refuses a replica on a chosen pid, and serves its locks from permanent members', () =>
+  it('refuses a replica on a chosen pid, and serves its locks from permanent members', { tags: 'slow' }, () =>
     deploy((pods, world) => {
       const group = { group: 'locks', members: [1, 2, 3] }
       pods.listed = [1, 2, 3]

@@ -193,7 +193,7 @@ describe('a hostile file', () => {
     expect(issues({ ...LIST_CONFIG, constructor: 1, toString: 2 })).toHaveLength(2)
   })
 
-  it('may be nested to any depth, and have any number of keys', () => {
+  it('may be nested to any depth, and have any number of keys', { tags: 'slow' }, () => {
     const deep = JSON.parse(`${'['.repeat(100_000)}${']'.repeat(100_000)}`) as unknown
     expect(issues({ peers: deep })).toEqual([
       'peers[0]: expected an object { pid, endpoint, bind?, publicKey? }, got an array of length 1',

@@ -537,7 +537,7 @@ describe('with faults on the wire', () => {
     )
   })
 
-  it('every entry is accounted for when receivers restart and senders are removed', () => {
+  it('every entry is accounted for when receivers restart and senders are removed', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.nat(), faults, fc.boolean(), actions(true), (seed, wire, resend, all) => {
         const limits = { windowBytes: 2_000, resendOnRestart: resend }

@@ -122,7 +122,7 @@ describe('a reply that a request waits for', () => {
     expect(two.stats()).toMatchObject({ delivered: 101, inFlight: 0 })
   })
 
-  it('belongs to the application at once, which may transfer it: what is pending stays whole', () => {
+  it('belongs to the application at once, which may transfer it: what is pending stays whole', { tags: 'slow' }, () => {
     const [one, two] = world.cluster(2) as [ClusterNode, ClusterNode]
     const received = collect(one.inbox)
     const forwarded = collect(two.inbox)

@@ -113,7 +113,7 @@ describe('propose', () => {
     })
   })
 
-  it('errors with PROPOSAL_UNKNOWN where the command was sent before the end', async () => {
+  it('errors with PROPOSAL_UNKNOWN where the command was sent before the end', { tags: 'slow' }, async () => {
     const disk = newDisk(7)
     const replica = await openOne({ storage: memoryStorage(disk) })
     await outcomeOf(replica.propose(1))
@@ -145,7 +145,7 @@ describe('read', () => {
     expect(() => replica.read(() => 0, { mode: 'lease' })).toThrow(/maxClockDrift/)
   })
 
-  it('waits for a leader, unless it is local, and ends with the replica', async () => {
+  it('waits for a leader, unless it is local, and ends with the replica', { tags: 'slow' }, async () => {
     const replica = await openOne({ members: [1, 2] })
     const outcome = outcomeOf(replica.read(() => 0))
     expect(await outcomeOf(replica.read(({ value }) => value, { mode: 'local' }))).toBe(0)

@@ -47,7 +47,7 @@ const until = (holds: () => unknown) => vi.waitUntil(holds, { timeout: 30_000, i
 
 describe('an async job', () => {
   it.each(['subscriber', 'store', 'node'])(
-    'keeps its lock to its end when its %s leaves',
+    'keeps its lock to its end when its %s leaves', { tags: 'slow' },
     async (who) => {
       let hasBegun = false
       const job = client.singleton(

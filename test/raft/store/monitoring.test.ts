@@ -81,7 +81,7 @@ it.each([
       group.call(1, (store) => store.put('a', 1))
     },
   ],
-])('says without a leader that calls wait until %s', (text, prepare) => {
+])('says without a leader that calls wait until %s', { tags: 'slow' }, (text, prepare) => {
   withGroup({}, (group) => {
     const { leader } = group
     const [own, other] = group.members.filter((pid) => pid !== leader) as [number, number]

@@ -8,7 +8,7 @@ import { withGroup } from './simulated-group.ts'
 
 afterEach(() => void vi.restoreAllMocks())
 
-it('keeps a lease of 60 ms beside long ones', () => {
+it('keeps a lease of 60 ms beside long ones', { tags: 'slow' }, () => {
   withGroup({}, (group) => {
     const leases = leasesOf(group, 100, 1, (at) => (at % 10 === 9 ? 60 : 1_000))
     group.world.run(3_000)
@@ -29,7 +29,7 @@ it("says how many of a client's requests are waiting", () => {
   })
 })
 
-it('renews no lease after its release, at whichever moment that comes', () => {
+it('renews no lease after its release, at whichever moment that comes', { tags: 'slow' }, () => {
   withGroup({}, (group) => {
     group.world.inject('delay 10ms')
     const holdFor = (ms: number) => group.stores.get(CLIENT)!.lease(900).pipe(takeUntil(timer(ms)))

@@ -89,7 +89,7 @@ it('names the member that keeps a connected majority from electing', () => {
   })
 })
 
-it('counts restarts, failed calls and failed jobs, and lists them until they are over', () => {
+it('counts restarts, failed calls and failed jobs, and lists them until they are over', { tags: 'slow' }, () => {
   withGroup({ store: { maxStoreBytes: 1_000 } }, (group) => {
     const { world, leader } = group
     const away = (leader % 3) + 1

@@ -229,7 +229,7 @@ it('a node without retained topics withdraws nothing after an outage', () =>
   }))
 
 it.each([15_000, 40_000])(
-  'on a bus, a node that was cut off for %i ms serves with what it has missed',
+  'on a bus, a node that was cut off for %i ms serves with what it has missed', { tags: 'slow' },
   (ms) =>
     onBus((on, world) => {
       const [, map] = [1, 2, 3].map((pid) => follow(on, world, pid))

@@ -25,7 +25,7 @@ describe('checks see', () => {
         },
       },
     ],
-  ])('%s', async (_, scenario) => {
+  ])('%s', { tags: 'slow' }, async (_, scenario) => {
     const { failure } = await search({ ...scenario, checks: noOutputs })
     expect(failure?.marbles).toContain('output 1')
   })
@@ -111,7 +111,7 @@ describe('fakeFaults', () => {
     return Object.keys(coverage).filter((key) => /ping (failed|lost|delayed)$/.test(key))
   }
 
-  it('are only those that the scenario and the fake allow', async () => {
+  it('are only those that the scenario and the fake allow', { tags: 'slow' }, async () => {
     expect(await fatesOf({})).toEqual([])
     expect(await fatesOf({ fakeFaults: ['lose'] })).toEqual(['db.ping lost'])
     expect(await fatesOf({ fakeFaults: true })).toEqual(['api.ping delayed', 'db.ping delayed', 'db.ping failed', 'db.ping lost'])
@@ -124,7 +124,7 @@ describe('fakeFaults', () => {
     expect(trace.map(({ type }) => type).slice(0, 5)).toEqual(['fault', 'crashed', 'fault', 'started', 'call'])
   })
 
-  it('draw the calls that follow the output which an assertion needs', async () => {
+  it('draw the calls that follow the output which an assertion needs', { tags: 'slow' }, async () => {
     const protocol: Scenario['protocol'] = (_, { output }) => (output(1), db.ping())
     const checks: Scenario['checks'] = (world) => {
       let hasOutput = false
@@ -135,7 +135,7 @@ describe('fakeFaults', () => {
     expect(failure!.marbles).toContain('db.ping()')
   })
 
-  it('leave polling out of a diagram', async () => {
+  it('leave polling out of a diagram', { tags: 'slow' }, async () => {
     const checks: Scenario['checks'] = (world) => world.sleep(800).then(() => assert.fail())
     const { failure } = await search({ ...polling, checks })
     expect(failure!.marbles).toContain('… calls that only repeat are not all drawn')

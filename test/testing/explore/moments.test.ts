@@ -84,14 +84,14 @@ describe('a crash just after a save', () => {
       ),
   })
 
-  it.each(['power-off', 'crash'] as const)('is a %s, which a plan replays', async (kind) => {
+  it.each(['power-off', 'crash'] as const)('is a %s, which a plan replays', { tags: 'slow' }, async (kind) => {
     const scenario = claims({ kinds: [kind], everyMs: 1e9 })
     const { failure } = await search(scenario, 100)
     expect(failure?.violation.detail).toBe('torn')
     expect(() => replay(renderPlan(failure!.plan), scenario)).toThrow('torn')
   })
 
-  it('is left out if the scenario allows no crash', async () => {
+  it('is left out if the scenario allows no crash', { tags: 'slow' }, async () => {
     expect((await search(claims(false), 40)).coverage['restart']).toBe(0)
   })
 })

@@ -37,7 +37,7 @@ describe('a failure that needs a periodic timer', () => {
     [300, 3_902],
     [150, 3_151],
     [70, 2_801],
-  ])('of %i ms is moved to one of its first rounds, from %i ms', (everyMs, atMs) => {
+  ])('of %i ms is moved to one of its first rounds, from %i ms', { tags: 'slow' }, (everyMs, atMs) => {
     const scenario = leases(everyMs)
     const plan = parsePlan(`seed 1; peers 2; until 9000; ${atMs} crash 1`)
     const { violation } = runPlan(scenario, plan, { keepTrace: true })

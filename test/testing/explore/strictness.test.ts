@@ -110,7 +110,7 @@ describe('a check that throws', () => {
       )
     })
 
-  it('while a failure is shrunk loses neither the failure nor its seed', async () => {
+  it('while a failure is shrunk loses neither the failure nor its seed', { tags: 'slow' }, async () => {
     const scenario = { ...works, checks: stateful }
     const { failure } = await explore({ scenario, shrink: { runs: 60 }, progress: false })
     expect(failure).toMatchObject({ violation: { check: 'is fast' } })

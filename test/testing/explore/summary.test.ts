@@ -62,7 +62,7 @@ describe('the report', () => {
   it.each([
     [rx.interval(100), undefined],
     [rx.NEVER, 'ticks never answered'],
-  ])('takes any value of an endless stream for an answer', async (source, check) => {
+  ])('takes any value of an endless stream for an answer', { tags: 'slow' }, async (source, check) => {
     const protocol: Scenario['protocol'] = (node) => (node.pid === 2 ? serve(node, Ticks, () => source) : observe(node, 2, Ticks, null))
     expect((await search({ ...BASE, commands: undefined, strict: true, protocol }, 10)).failure?.violation.check).toBe(check)
   })
@@ -164,7 +164,7 @@ describe('a failure', () => {
   it.each([
     ['refusal', 'refusal'],
     [new Map(), 'cannot send to 1: not-encodable'],
-  ])('shows what happened instead of an answer: %s', async (msg, shown) => {
+  ])('shows what happened instead of an answer: %s', { tags: 'slow' }, async (msg, shown) => {
     const { failure } = await search({
       ...BASE,
       protocol: (node, _local, commands) => {

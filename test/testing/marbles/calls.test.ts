@@ -27,7 +27,7 @@ const PRELUDE = [
 
 afterAll(() => removeBlocks(PATH))
 
-it('every box shows a call that tsc accepts', { timeout: 60_000 }, () => {
+it('every box shows a call that tsc accepts', { tags: 'slow', timeout: 60_000 }, () => {
   const operators = picturedTests().filter(({ call }) => call.name !== 'cluster')
   const calls = [...new Set(operators.map(callTextOf))]
   expect(calls.length).toBeGreaterThan(40)

@@ -51,7 +51,7 @@ function reference(stream: Buffer, maxPartBytes: number) {
   return { frames, violation: undefined }
 }
 
-it('returns the frames that were sent, and large parts in memory of their own', () => {
+it('returns the frames that were sent, and large parts in memory of their own', { tags: 'slow' }, () => {
   const size = fc.oneof(fc.nat(20), fc.constantFrom(32_767, 32_768, 131_071, 131_072, 699_000))
   const part = fc.tuple(fc.nat(250), size).map(([at, length]) => PATTERN.subarray(at, at + length))
   const sent = fc.array(fc.option(fc.array(part, { minLength: 1, maxLength: 3 })), { maxLength: 6 })

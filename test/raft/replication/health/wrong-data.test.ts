@@ -104,7 +104,7 @@ it('a leader that has committed ahead of its disk recovers by itself', () => {
   })
 })
 
-it.each([1, 2, 3, 4, 5, 6])('a write succeeds soon after a stall of all disks (%i)', (seed) => {
+it.each([1, 2, 3, 4, 5, 6])('a write succeeds soon after a stall of all disks (%i)', { tags: 'slow' }, (seed) => {
   simGroup({ seed }, (group, world) => {
     group.add(1, 'a')
     world.inject('disk 1 stall; disk 2 stall; disk 3 stall')

@@ -178,7 +178,7 @@ it('a closed replica neither removes its members, nor protects them from an answ
 it.each([
   ['during its farewell', 0],
   ['later', 20_000],
-])('a removed peer that the group adds again %s is a peer again', (_, waitMs) =>
+])('a removed peer that the group adds again %s is a peer again', { tags: 'slow' }, (_, waitMs) =>
   scene(({ world, groups: [group], nodes, holders, warnings }) => {
     change(group, { remove: [4] })
     world.run(200)

@@ -153,7 +153,7 @@ describe('change', () => {
     expect(first.status.value.voters).toEqual([1, 2])
   })
 
-  it('fails where the new replica does not answer, and refuses another change meanwhile', async () => {
+  it('fails where the new replica does not answer, and refuses another change meanwhile', { tags: 'slow' }, async () => {
     const group = new Group()
     const [first, second] = (await group.start([1, 2])) as [Counter, Counter]
     await add(first, 1)

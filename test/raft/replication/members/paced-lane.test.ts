@@ -108,7 +108,7 @@ describe('a transfer', () => {
     }
   })
 
-  it.each(LINKS)('at %i kB/s and %i ms follows the link to any other speed and length', (speed, trip) => {
+  it.each(LINKS)('at %i kB/s and %i ms follows the link to any other speed and length', { tags: 'slow' }, (speed, trip) => {
     for (const [bytesPerMs, roundTripMs] of LINKS as [number, number][]) {
       const link = new Link(speed, trip).measured().send('endless', 1e9).run(5_000)
       Object.assign(link, { bytesPerMs, roundTripMs }).run(40_000).posts.length = 0

@@ -7,7 +7,7 @@ import { compactedError } from '../../../../src/raft/store/client/store-access.t
 import { seededRandom } from '../../../../src/common/base/seeded-random.ts'
 
 it.each([1, 2, 3, 4, 5])(
-  'each gets its changes, or an error of its own (seed %i)',
+  'each gets its changes, or an error of its own (seed %i)', { tags: 'slow' },
   async (seed) => {
     const random = seededRandom(seed)
     const below = (count: number) => Math.floor(random() * count)

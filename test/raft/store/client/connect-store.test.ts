@@ -101,7 +101,7 @@ describe('connectStore', () => {
     })
   })
 
-  it('lists a store that does not fit into one message, at one revision', () => {
+  it('lists a store that does not fit into one message, at one revision', { tags: 'slow' }, () => {
     run(({ world, store, replicaOf, record }) => {
       const large = 'x'.repeat(100_000)
       const key = (at: number): string => `k${`${at}`.padStart(3, '0')}`

@@ -165,7 +165,7 @@ describe.each([1, 5])('waitMs at node %i', (pid) => {
     }),
   )
 
-  it('does not limit the job, and takes a lock that is released in time', () =>
+  it('does not limit the job, and takes a lock that is released in time', { tags: 'slow' }, () =>
     withGroup({}, (group) => {
       const holder = hold(group)
       const job = group.record(pid, (store) =>
@@ -193,7 +193,7 @@ describe.each([1, 5])('waitMs at node %i', (pid) => {
   it.each([
     [0, 5_000],
     [300, 1_300],
-  ])('of %i ends after %i ms without a majority, and the lock stays free', (waitMs, endMs) =>
+  ])('of %i ends after %i ms without a majority, and the lock stays free', { tags: 'slow' }, (waitMs, endMs) =>
     withGroup({}, (group) => {
       group.world.partition(
         [pid],
@@ -211,7 +211,7 @@ describe.each([1, 5])('waitMs at node %i', (pid) => {
   )
 })
 
-it.each([2, 5])('a lock is free for every node once the withLock of node %i has ended', (pid) =>
+it.each([2, 5])('a lock is free for every node once the withLock of node %i has ended', { tags: 'slow' }, (pid) =>
   withGroup({}, (group) => {
     group.world.inject('delay 1..20ms')
     const trier = group.leader

@@ -34,7 +34,7 @@ describe.each(Object.entries(WRITERS))('the writes of a %s', (_, writerOf) => {
     }))
 })
 
-it('10,000 writes to one key take a few round trips, and each gets its own revision', () =>
+it('10,000 writes to one key take a few round trips, and each gets its own revision', { tags: 'slow' }, () =>
   withGroup({ unchecked: true }, (group) => {
     const startMs = group.world.nowMs
     const writes = group.record(5, (store) =>
@@ -90,7 +90,7 @@ it.each([
   }),
 )
 
-it('writes with a short ttlMs that wait long for their key all succeed', () =>
+it('writes with a short ttlMs that wait long for their key all succeed', { tags: 'slow' }, () =>
   withGroup({}, (group) => {
     group.world.inject('delay 40ms')
     const value = new Uint8Array(200_000)
@@ -104,7 +104,7 @@ it('writes with a short ttlMs that wait long for their key all succeed', () =>
 describe('update with ttlMs', () => {
   const count = (store: Store) => store.update('n', (n = 0) => Number(n) + 1, { ttlMs: 2_000 })
 
-  it('counts in windows that end, however steady the traffic is', () =>
+  it('counts in windows that end, however steady the traffic is', { tags: 'slow' }, () =>
     withGroup({}, (group) => {
       const counts = group.record(5, (store) => interval(100).pipe(mergeMap(() => count(store))))
       group.world.run(10_000)

@@ -9,7 +9,7 @@ import { StoreState } from '../../../../src/raft/store/state/store-state.ts'
 const begin = (floor: number) => ({ type: 'restore-begin', floor, ttlMs: 1_000 }) as const
 
 it.each([1, 2, 3, 4, 5])(
-  'matches a map, also at a replica that loads snapshots: seed %i',
+  'matches a map, also at a replica that loads snapshots: seed %i', { tags: 'slow' },
   (seed) => {
     const random = seededRandom(seed)
     const below = (limit: number) => Math.floor(random() * limit)

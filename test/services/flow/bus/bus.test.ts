@@ -210,7 +210,7 @@ it('probes a provider twice a second, only while a call without grace is open', 
     expect([probes(), patient.end]).toEqual([0, 'open'])
   }))
 
-it('tells listeners of the first messages that did not fit while they were being found', () =>
+it('tells listeners of the first messages that did not fit while they were being found', { tags: 'slow' }, () =>
   onBus((on) => {
     const listeners = [1, 2].map((pid) => {
       const gaps: rx.Missed[] = []

@@ -45,7 +45,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
     cluster((on, world) => body(tools(on, world)), { peers: 2, limits })
   }
 
-  it.each(['>', 'sku.499'])('a map of %s gets what a full queue has dropped, and the limit holds', (pattern) =>
+  it.each(['>', 'sku.499'])('a map of %s gets what a full queue has dropped, and the limit holds', { tags: 'slow' }, (pattern) =>
     script(({ follow, sync, runScript, warnings, letters }) => {
       const live = follow(pattern)
       sync()
@@ -68,7 +68,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
   it.each([
     ['dropped', COUNT, 50_000],
     ['queued', COUNT, 5_000_000],
-  ])('a peer that is frozen causes a warning that counts the %s messages', (_, count, topicBufBytes) =>
+  ])('a peer that is frozen causes a warning that counts the %s messages', { tags: 'slow' }, (_, count, topicBufBytes) =>
     script(
       ({ world, follow, sync, runScript, warnings }) => {
         follow()

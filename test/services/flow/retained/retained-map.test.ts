@@ -191,7 +191,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
     kind === 'on a bus' ? (withBus(), { limits: { connect: 'lazy', idleMs: 400 } as const }) : {}
 
   it.each([600, 5_600, 30_000])(
-    'a map is complete only with the values of a node that is blocked for %i ms',
+    'a map is complete only with the values of a node that is blocked for %i ms', { tags: 'slow' },
     (ms) =>
       lots(
         ({ on, world, set, open }) => {
@@ -244,7 +244,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
       options(),
     ))
 
-  it('clearings make room for values, also through a deploy', () =>
+  it('clearings make room for values, also through a deploy', { tags: 'slow' }, () =>
     lots(
       ({ world, set, open, churn, metric }) => {
         for (const pid of world.pids) open(pid)
@@ -299,7 +299,7 @@ describe('a listener that a loaded pattern covers', () => {
     }))
 })
 
-it('a node that comes or goes causes one exchange with each peer, and a new one a count, however many patterns there are', () =>
+it('a node that comes or goes causes one exchange with each peer, and a new one a count, however many patterns there are', { tags: 'slow' }, () =>
   lots(({ on, world, Topic, set }) => {
     const asked = vi.fn()
     const { request } = FETCH
@@ -329,7 +329,7 @@ describe('a new node among ten', () => {
     Number(/^rx_cluster_stream_values_received_total\S* (\d+)/m.exec(rx.metricsText(world.node(10)))?.[1]) / COUNT
 
   it.each(['all is quiet', 'values change', 'the first keepers have little', 'its source is frozen'])(
-    'fetches about one copy if %s',
+    'fetches about one copy if %s', { tags: 'slow' },
     (kind) =>
       lots(
         ({ world, set, open }) => {
@@ -454,7 +454,7 @@ describe('the limits', () => {
       { retainBytes: 4_096 },
     ))
 
-  it('a crash costs no value, neither on the other nodes nor on one that joins a topic full of clearings', () =>
+  it('a crash costs no value, neither on the other nodes nor on one that joins a topic full of clearings', { tags: 'slow' }, () =>
     lots(
       ({ world, set, open, churn, metric }) => {
         const maps = [1, 2, 3].map((pid) => open(pid))
@@ -507,7 +507,7 @@ it.each([
   [false, 1, 2],
   [true, 2, 0],
 ])(
-  'if a node with a slow clock waits for a map: %s, value %i stays, with %i warnings',
+  'if a node with a slow clock waits for a map: %s, value %i stays, with %i warnings', { tags: 'slow' },
   async (waits, value, count) => {
     const warnings = collectWarnings()
     const Topic = rx.defineTopic({ name: 'lots', value: z.number(), retain: 1 })

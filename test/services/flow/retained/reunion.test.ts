@@ -32,7 +32,7 @@ it('two nodes that were cut off together undo no update', async () => {
   expect(result.delayMs).toBeLessThanOrEqual(500)
 })
 
-it('a server does not wait for its only peer, which is busy again and again', async () => {
+it('a server does not wait for its only peer, which is busy again and again', { tags: 'slow' }, async () => {
   const result = await runOutage({ nodes: 2, out: [2], isFrozen: true, breaksMs: [20, 40, 30] })
   expect(result).toMatchObject({ undone: 0, failed: 0, unoffered: 0, delayMs: 0 })
 })
@@ -52,7 +52,7 @@ it("a peer's stall withdraws no offer", () =>
     { peers: 2 },
   ))
 
-it('a long fetch hides a service for 5 s, and one that the other side has too for 30 s', () => {
+it('a long fetch hides a service for 5 s, and one that the other side has too for 30 s', { tags: 'slow' }, () => {
   const warnings = collectWarnings()
   cluster(
     (on, world) => {

@@ -41,7 +41,7 @@ it.each([
   ['alone', [3], {}],
   ['alone, without waiting', [3], { minPeers: 0 }],
   ['beside another, before its questions have timed out', [3, 4], {}],
-])('an instance that starts behind a partition %s names the others from its first update', (_, side, options) =>
+])('an instance that starts behind a partition %s names the others from its first update', { tags: 'slow' }, (_, side, options) =>
   deploy((deployment, world) => {
     deployment.joinAll([1, 2]).forEach(follow)
     deployment.partition([1, 2], side)

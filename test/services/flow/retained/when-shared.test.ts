@@ -70,7 +70,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
       }
     }))
 
-  it('waits for a thousand writes with few streams, although most were dropped', () =>
+  it('waits for a thousand writes with few streams, although most were dropped', { tags: 'slow' }, () =>
     run(
       ({ on, world, follow, write, begin }) => {
         follow(2)

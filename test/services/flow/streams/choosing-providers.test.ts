@@ -110,7 +110,7 @@ it('an offer that is replaced during an outage of the bus stays known', () => {
 describe('long streams', () => {
   describe('that open every 3000 ms and last 60000 ms', () => itAvoidsEachFault(3_000, 60_000))
 
-  it.each(['end', 'go on'])('avoid a provider that breaks after ten minutes, while its old streams %s', (old) =>
+  it.each(['end', 'go on'])('avoid a provider that breaks after ten minutes, while its old streams %s', { tags: 'slow' }, (old) =>
     cluster(
       (on, world) => {
         const broke = new Subject<void>()
@@ -127,7 +127,7 @@ describe('long streams', () => {
     ),
   )
 
-  it('avoid two providers that break together, and again after they have recovered', () =>
+  it('avoid two providers that break together, and again after they have recovered', { tags: 'slow' }, () =>
     cluster(
       (on, world) => {
         let isBroken = true

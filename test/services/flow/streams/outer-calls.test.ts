@@ -41,7 +41,7 @@ describe('a gateway whose handler makes three calls', () => {
     ['without overload', 3.4, {}],
     ['with shed: false', 7, { shed: false }],
     ['without its signal', 7, { passesSignal: false }],
-  ])('keeps the order of all calls %s', (_, perSecond, options) => {
+  ])('keeps the order of all calls %s', { tags: 'slow' }, (_, perSecond, options) => {
     allowWarnings(/handler/)
     expect(startsOf(perSecond, options).isInOrder).toBe(true)
   })

@@ -60,7 +60,7 @@ describe('a burst', () => {
 it.each([
   ['the option', (node: rx.ClusterNode) => rx.request(node, rx.oneOf(), Work, 400, { timeoutMs: 2_000, retry: 5 })],
   ['the operator', (node: rx.ClusterNode) => rx.request(node, rx.oneOf(), Work, 400, { timeoutMs: 2_000 }).pipe(retry(5))],
-])('retries by %s do not outlast an overload', (_, call) =>
+])('retries by %s do not outlast an overload', { tags: 'slow' }, (_, call) =>
   cluster(
     (on, world) => {
       pool(on, [1, 2], 2)
@@ -155,7 +155,7 @@ it('a stream with shed: false is never shed', () =>
 
 describe.each([1.2, 10])('at %d times the capacity', (load) => {
   const Page = rx.defineRequest({ name: 'page', request: Work.request, reply: Work.reply })
-  it.each(['an RxJS timeout', 'a gateway', 'a gateway with signal'])('callers behind %s get four fifths of it', (kind) =>
+  it.each(['an RxJS timeout', 'a gateway', 'a gateway with signal'])('callers behind %s get four fifths of it', { tags: 'slow' }, (kind) =>
     cluster((on, world) => {
       pool(on, [3], 2)
       const inner = (node: rx.ClusterNode, signal?: AbortSignal) => rx.request(node, rx.oneOf(), Work, 100, { signal }).pipe(map(() => 1))

@@ -238,7 +238,7 @@ describe('oneOf', () => {
   it.each([
     ['slow', timer(100)],
     ['failing', throwError(() => new Error('x'))],
-  ])('avoids a %s provider', (_, bad) =>
+  ])('avoids a %s provider', { tags: 'slow' }, (_, bad) =>
     cluster((on) => {
       const calls = [0, 0, 0, 0]
       for (const pid of [1, 2, 3])

@@ -108,7 +108,7 @@ describe('subscribers of a presence', () => {
   it.each([
     ['many', 100, 100],
     ['one', 1, 5_000],
-  ])('get the state, joins and leaves over many turns, if there are %s', (_, count, entries) => {
+  ])('get the state, joins and leaves over many turns, if there are %s', { tags: 'slow' }, (_, count, entries) => {
     const { one, two, run, spend } = setUp()
     const value = (given: unknown): given is number => (spend(0.1), typeof given === 'number')
     const watch = () => upTo(count).map(() => see(rx.presence(one, { ...Online, value })))
@@ -157,7 +157,7 @@ describe('subscribers of a presence', () => {
     expect(seen.values.at(-1)).toMatchObject({ changes: [{ type: 'leave', value: 0 }] })
   })
 
-  it.each(upTo(5))('end with the same view if they come, go and lag (seed %i)', (seed) => {
+  it.each(upTo(5))('end with the same view if they come, go and lag (seed %i)', { tags: 'slow' }, (seed) => {
     const { one, run, spend } = setUp()
     const random = seededRandom(seed)
     const pick = <T>(items: T[]) => items[Math.floor(random() * items.length)]!

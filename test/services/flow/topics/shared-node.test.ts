@@ -78,7 +78,7 @@ it('listeners with one pattern count once, and the last keeps it', () =>
     { limits: { maxDirectoryEntries: 3 } },
   ))
 
-it('maxDirectoryEntries can be raised', () =>
+it('maxDirectoryEntries can be raised', { tags: 'slow' }, () =>
   cluster(
     (on) => {
       const enter = (node: rx.ClusterNode, key: number) =>

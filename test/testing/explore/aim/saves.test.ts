@@ -23,7 +23,7 @@ const scenario: Scenario = {
     ),
 }
 
-it.each([false, true])('reach the second half of it, in rounds: %s', (inRounds) => {
+it.each([false, true])('reach the second half of it, in rounds: %s', { tags: 'slow' }, (inRounds) => {
   const lastCrashMs = (seed: number) => {
     const aims: TimedFault[] = []
     runPlan(scenario, generatePlan(scenario, seed), { aims })

@@ -279,7 +279,7 @@ describe('awaitLinks', () => {
     })
   })
 
-  it('with the option connected is not delayed by loss, which begins afterwards', () => {
+  it('with the option connected is not delayed by loss, which begins afterwards', { tags: 'slow' }, () => {
     for (let seed = 1; seed <= 20; seed++) {
       simulate({ peers: 5, seed, connected: true, conditions: { drop: 0.3 } }, (world) => {
         expect(world.nowMs).toBeLessThan(100)
