@@ -11,6 +11,7 @@ import type { Channel, Mailbox } from './mailbox.ts'
 import type { RunningWork } from './running-work.ts'
 import type { Tallies } from './tallies.ts'
 import type { TapPoint } from './tap.ts'
+import { isObject } from '../base/fields.ts'
 
 /** Open streams per dashboard. A dashboard gets no broadcasts, and its streams are not recorded. */
 export type Watchers = Map<Pid, number>
@@ -97,6 +98,15 @@ export function mailboxOfGroup<M extends object>(mailbox: M): M {
 export function servicesOf(mailbox: object): NodeServices | undefined {
   const hasChannels = (mailbox as Partial<Mailbox>).channel !== undefined
   return SERVICES.get(mailbox) ?? (hasChannels ? servicesOfParts(mailbox) : undefined)
+}
+
+/** Returns the end of a message about a value without services, if it is a node all the same. */
+export function otherCopyAdvice(value: unknown): string {
+  if (!isObject(value) || typeof value['askMembers'] !== 'function') return ''
+  return (
+    ': this node comes from another copy of rx-cluster, so install only one, and mark it as ' +
+    'external in your bundler (serverExternalPackages in Next.js)'
+  )
 }
 
 /** Returns the services of the node that any mailbox passes parts of, for reports. */

@@ -10,7 +10,7 @@ import type { Bus } from '../../common/ports/bus.ts'
 import { runTask } from '../../common/ports/environment.ts'
 import { ErrorReports } from '../../common/ports/error-reports.ts'
 import type { Channel } from '../../common/ports/mailbox.ts'
-import { servicesOf } from '../../common/ports/node-services.ts'
+import { otherCopyAdvice, servicesOf } from '../../common/ports/node-services.ts'
 import type { RunningWork } from '../../common/ports/running-work.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
 import { busFabric } from './bus/bus-fabric.ts'
@@ -33,6 +33,7 @@ const A_NODE: Rule = {
   expected: 'a node',
   accepts: (value) =>
     typeof value === 'object' && value !== null && servicesOf(value) !== undefined,
+  advice: otherCopyAdvice,
 }
 
 /** What a flow needs of its node. */

@@ -14,7 +14,7 @@ import {
 import type { Envelope, OutgoingEnvelope } from '../../common/model/envelope.ts'
 import type { HandlerContext } from '../../common/ports/flow-port.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
-import { servicesOf } from '../../common/ports/node-services.ts'
+import { otherCopyAdvice, servicesOf } from '../../common/ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
 import type { RejectedMessage } from '../../operators/decode-message.ts'
 import { HandlerRun, type HandlerSetup } from './handler-run.ts'
@@ -177,8 +177,10 @@ export function handle<Request extends AnySchema, Reply extends AnySchema>(
   const raw = rawMailboxOf(mailbox)
   if (options.offer === true) {
     checkArgument('handle', 'definition.name', definition.name, A_TEXT)
-    if (servicesOf(raw) === undefined)
-      throw invalidArgument('handle', ['offer: this option requires the mailbox to be a node'])
+    if (servicesOf(raw) === undefined) {
+      const problem = 'offer: this option requires the mailbox to be a node'
+      throw invalidArgument('handle', [problem + otherCopyAdvice(raw)])
+    }
   }
   // The types cannot follow that what `project` returns contains its replies.
   const setup = { ...options, mailbox: raw, definition, project } as unknown as HandlerSetup

@@ -36,7 +36,7 @@ import { definedReply } from './defined-reply.ts'
 import { type Flow, channelOf, findFlow } from '../flow/flow.ts'
 import { ATTEMPTS_MAX } from '../flow/streams/call-setup.ts'
 import { serviceId } from '../flow/streams/service-id.ts'
-import { servicesOf } from '../../common/ports/node-services.ts'
+import { otherCopyAdvice, servicesOf } from '../../common/ports/node-services.ts'
 import { serviceRequest } from './service-request.ts'
 import { A_TEXT, SOME_HEADERS, isOneOf } from '../../common/handlers/service-rules.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
@@ -255,8 +255,10 @@ function sendToService(
   options: DefinedRequestOptions,
   meter: CallMeter | undefined,
 ): Observable<Envelope> {
-  if (flow === undefined)
-    throw invalidArgument('request', ['mailbox: must be a node for a request to oneOf()'])
+  if (flow === undefined) {
+    const problem = 'mailbox: must be a node for a request to oneOf()'
+    throw invalidArgument('request', [problem + otherCopyAdvice(mailbox)])
+  }
   const { headers, timeoutMs = TIMEOUT_MS, idempotent = false } = options
   const isPid = typeof target === 'number'
   const { retry = 0 } = options

@@ -145,7 +145,8 @@ export class Providers implements Feature {
       if (offer && others[0]?.service.offer === true) {
         const problem =
           `${quoteService(id)} is already served on node ${this.#mesh.pid}: ` +
-          'subscribe only once'
+          'subscribe only once, and if a dev server has reloaded this module, close the former ' +
+          'node and open a new one'
         throw invalidArgument(id.kind === 'request' ? 'handle' : 'serve', [problem])
       }
       const { environment, pace } = this.#mesh
