@@ -39,6 +39,8 @@ const FOR_TOOLS = {
 
 /** Tells by its own file name whether an application has bundled the library. */
 const LIBRARY_FOLDER = 'testing/library-folder'
+/** Has the dynamic imports of the core, which would make tsx rewrite all of it. */
+const LAZY_MODULES = 'node/lazy-modules'
 
 /**
  * @param {string} root the folder of the repository
@@ -79,6 +81,11 @@ export async function bundle(root, entries) {
       chunkFileNames: ({ moduleIds }) => `${requiredFolders(moduleIds)[0] ?? 'chunks'}/[name].js`,
       codeSplitting: {
         groups: [
+          {
+            name: posix.basename(LAZY_MODULES),
+            test: (id) => id === fileOf(LAZY_MODULES),
+            priority: 1,
+          },
           {
             name(id, graph) {
               core ??= staticImportsOf(fileOf('index'), graph)

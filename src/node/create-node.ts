@@ -27,6 +27,7 @@ import { memoryTransport } from './transports/memory/memory-transport.ts'
 import { runtime } from '../common/runtime/runtime.ts'
 import { transportOf } from '../common/model/endpoint.ts'
 import { warnOfLoopbackName } from './loopback-name.ts'
+import { loadNatsConnections, loadTlsTransport, loadZmqTransport } from './lazy-modules.ts'
 
 /** Node opens all files of the transport at once, and never again one that it could not open. */
 const DESCRIPTORS_TO_LOAD = 32
@@ -155,7 +156,7 @@ export async function loadTransport(config: NodeConfig, options: NodeOptions): P
     case 'nats': {
       const access = natsAccessOf(config, process.env)
       requireServers(access)
-      const { leaseNats } = await import('./transports/nats/shared-connections.ts')
+      const { leaseNats } = await loadNatsConnections()
       return leaseNats(access, warn)
     }
   }
@@ -169,9 +170,9 @@ function requireDescriptorsToLoad(): void {
   }
 }
 
-function importTls(): Promise<typeof import('./transports/tls/tls-transport.ts')> {
+function importTls(): ReturnType<typeof loadTlsTransport> {
   requireDescriptorsToLoad()
-  return import('./transports/tls/tls-transport.ts')
+  return loadTlsTransport()
 }
 
 async function importZeromq(): Promise<Transport> {
@@ -184,11 +185,12 @@ async function importZeromq(): Promise<Transport> {
   }
   requireDescriptorsToLoad()
   try {
-    const { zmqTransport } = await import('./transports/zmq/zmq-transport.ts')
+    const { zmqTransport } = await loadZmqTransport()
     return zmqTransport()
   } catch (cause) {
     const { platform, arch } = process
-    const bundled = 'if this program is bundled, mark zeromq as external'
+    const bundled =
+      'if this program is bundled, mark zeromq as external, and ship its folder zeromq/build'
     const advice =
       `${bundled}; with pnpm, add zeromq as a direct dependency; ` +
       `otherwise install zeromq again on this platform`

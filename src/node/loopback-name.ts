@@ -2,6 +2,7 @@
 import { concatMap, distinct, filter, map, mergeMap, take, takeUntil } from 'rxjs'
 import { isLoopback, parseHostEndpoint } from '../common/model/endpoint.ts'
 import type { ClusterNode } from './cluster-node.ts'
+import { loadNetAddress } from './lazy-modules.ts'
 
 /**
  * Warns once, as soon as such a node has a peer on another machine.
@@ -35,7 +36,7 @@ export function warnOfLoopbackName(
 }
 
 async function isOtherMachine(host: string): Promise<boolean> {
-  const { listenAddressOf } = await import('./transports/net/net-address.ts')
+  const { listenAddressOf } = await loadNetAddress()
   // A name that does not resolve is none of this machine's, and its link reports the error.
   return listenAddressOf({ scheme: 'tcp', host, port: 0 }).then(
     (address) => 'host' in address && !address.host.startsWith('127.'),

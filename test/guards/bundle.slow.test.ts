@@ -70,6 +70,10 @@ describe('the bundle', () => {
     expect(loaded.filter((url) => /\.node$|zeromq|@nats-io|^node:tls$/.test(url))).toEqual([])
   })
 
+  it('has no dynamic import in the core, which tsx would rewrite at every start', () => {
+    expect(read('dist/chunks/core.js').match(/\bimport\(.*/g)).toBeNull()
+  })
+
   it('loads the addon with the ZeroMQ transport', () => {
     const loaded = loadedBy('dist/transports/zmq/zmq-transport.js')
     expect(loaded.filter((path) => path.endsWith('.node'))).toHaveLength(1)

@@ -18,7 +18,7 @@ import { callHandler } from '../net/call-handler.ts'
 import { type KeyKind, endedHandshake, handshakeFailure } from './handshake-failure.ts'
 import { netAddressOf } from '../net/net-address.ts'
 import { failureOf } from '../net/socket-end.ts'
-import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'
+import { type SystemError, toSystemError } from '../net/system-error.ts'
 import { readFrames } from './read-frames.ts'
 import { monitorEvents } from './monitor-events.ts'
 
@@ -41,8 +41,6 @@ export class ZmqConnection implements Connection {
   #closeError: SystemError | undefined
   readonly #keys: KeyKind
   #tcpConnected = false
-  /** Whether the attempt to connect has failed, for a reason that libzmq does not tell. */
-  #wasUnanswered = false
   #probe: Socket | undefined
   readonly #turn: DialTurn
   #handshakeTimer: NodeJS.Timeout | undefined
@@ -82,13 +80,12 @@ export class ZmqConnection implements Connection {
   close(lingerMs: number): void {
     this.#probe?.destroy()
     this.#closeWith('closed', lingerMs)
-    this.#wasUnanswered = false
   }
 
   /** Runs the connection, and calls the handler's `closed` once the socket is released. */
   async #run(options: ConnectOptions): Promise<void> {
     try {
-      const address = await this.#readyAddress()
+      const address = await this.#readyAddress(options)
       if (this.#closeReason === undefined) await this.#dial(address, options)
     } catch (error) {
       const failure = toSystemError(error)
@@ -101,9 +98,14 @@ export class ZmqConnection implements Connection {
   }
 
   /** Returns the address once its socket may be opened. */
-  async #readyAddress(): Promise<Endpoint> {
+  async #readyAddress(options: ConnectOptions): Promise<Endpoint> {
     try {
-      return await this.#turn.wait(parseAddress(this.#endpoint, 'connect'), this.#keys !== 'none')
+      const endpoint = parseAddress(this.#endpoint, 'connect')
+      const address = await this.#turn.wait(endpoint, this.#keys !== 'none')
+      // A link only tries again, and a hardened node dials with a plain socket anyway.
+      if (options.to === undefined && options.hardening === undefined)
+        await this.#probePort(address)
+      return address
     } finally {
       // The connection is no longer pending: its socket is opened in this same task, or never.
       this.#sockets.pendingConnections--
@@ -114,8 +116,6 @@ export class ZmqConnection implements Connection {
     if (options.hardening === undefined) {
       const dealer = this.#sockets.createDealer(options, isIpv6(address))
       await this.#runDealer(dealer, formatAddress(address))
-      // A link only tries again, but the search for members must tell a closed port from silence.
-      if (this.#wasUnanswered && options.to === undefined) await this.#findCause(address)
       return
     }
     const { relay, failure } = dialRelay(address, options, this.#sockets.tuning, {
@@ -140,16 +140,19 @@ export class ZmqConnection implements Connection {
   }
 
   /**
-   * Finds out with a plain socket why connecting has failed. libzmq reports a refused connection,
-   * an unreachable host and a timeout alike.
+   * Closes this connection unless a plain socket finds the port open. The search for members asks
+   * many closed ports, and must tell them from silent ones. libzmq reports both alike, and on
+   * Windows it takes 2 s for each closed port.
    */
-  async #findCause(address: Endpoint): Promise<void> {
-    if (!('host' in address)) return
+  async #probePort(address: Endpoint): Promise<void> {
+    if (!('host' in address) || this.#closeReason !== undefined) return
     const probe = (this.#probe = connect(netAddressOf(address)))
     probe.setTimeout(this.#sockets.tuning.connectMs, () => probe.destroy())
     const failure = await failureOf(probe)
     probe.destroy()
-    this.#closeError = failure ?? systemError('EAGAIN', `${this.#endpoint} has begun to listen`)
+    if (failure === undefined || this.#closeReason !== undefined) return
+    this.#closeError = failure
+    this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }
 
   async #runDealer(dealer: Dealer, address: string): Promise<void> {
@@ -244,7 +247,6 @@ export class ZmqConnection implements Connection {
   }
 
   #onEndedHandshake(): void {
-    this.#wasUnanswered = !this.#tcpConnected
     if (this.#tcpConnected) this.#failWith(endedHandshake(this.#endpoint, this.#keys))
     else this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }

@@ -1,0 +1,26 @@
+/**
+ * The modules that a node loads only if it needs them. This file stays apart in the bundle, because
+ * at every start tsx rewrites each file that has a dynamic import, which is slow for a large one.
+ */
+
+/** Loads the connections to NATS servers. */
+export function loadNatsConnections(): Promise<
+  typeof import('./transports/nats/shared-connections.ts')
+> {
+  return import('./transports/nats/shared-connections.ts')
+}
+
+/** Loads the TLS transport. */
+export function loadTlsTransport(): Promise<typeof import('./transports/tls/tls-transport.ts')> {
+  return import('./transports/tls/tls-transport.ts')
+}
+
+/** Loads the ZeroMQ transport and its addon. */
+export function loadZmqTransport(): Promise<typeof import('./transports/zmq/zmq-transport.ts')> {
+  return import('./transports/zmq/zmq-transport.ts')
+}
+
+/** Loads the look-up of addresses. */
+export function loadNetAddress(): Promise<typeof import('./transports/net/net-address.ts')> {
+  return import('./transports/net/net-address.ts')
+}
