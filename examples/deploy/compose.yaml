@@ -17,6 +17,8 @@ services:
       # A running cluster must keep its name: instances with different names never meet.
       CLUSTER_NAME: orders.${COMPOSE_PROJECT_NAME}
       CLUSTER_DNS: orders
+      # A running cluster must keep its scheme: write tcp if it runs on ZeroMQ.
+      CLUSTER_SCHEME: tls
       RX_CLUSTER_SECRET_FILE: /run/secrets/cluster
     secrets: [cluster]
     scale: 3

@@ -4,7 +4,8 @@
 //   pm2 scale orders 6
 //   pm2 reload orders
 //
-// To span machines, replace CLUSTER_HOST by CLUSTER_DNS and RX_CLUSTER_SECRET_FILE.
+// To span machines, replace CLUSTER_HOST by CLUSTER_DNS, CLUSTER_SCHEME: 'tls' and
+// RX_CLUSTER_SECRET_FILE.
 // prometheus.yaml has the ports of their metrics.
 module.exports = {
   apps: [

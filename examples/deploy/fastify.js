@@ -30,9 +30,11 @@ for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => onSignal(
 const { CLUSTER_DNS: dns, CLUSTER_HOST: host, CLUSTER_PORT = 7200, HOST, PORT = 8080 } = process.env
 // Instances with different names never meet, so a running cluster must keep its name.
 const { CLUSTER_NAME: cluster = 'orders' } = process.env
+// Between machines, set it to tls, and set RX_CLUSTER_SECRET. A running cluster keeps its scheme.
+const { CLUSTER_SCHEME: scheme } = process.env
 const { CLUSTER_SEEDS, METRICS_PORT = 9464, STORE_MEMBERS } = process.env
 const seeds = CLUSTER_SEEDS?.split(',')
-const node = await joinCluster({ cluster, dns, seeds, host, port: Number(CLUSTER_PORT) })
+const node = await joinCluster({ cluster, scheme, dns, seeds, host, port: Number(CLUSTER_PORT) })
 serveDashboard(node, { name: 'orders' }).subscribe()
 // Discards broadcasts, which would otherwise back up at their senders.
 node.inbox.subscribe()

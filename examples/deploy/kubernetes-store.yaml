@@ -4,7 +4,7 @@
 #   rx-cluster keygen --shared --out cluster.secret
 #   kubectl create secret generic orders-cluster --from-file=cluster.secret
 #   kubectl apply -f kubernetes-store.yaml -f kubernetes.yaml
-#   kubectl exec store-0 -- sh -c 'exec node_modules/.bin/rx-cluster store status join:$CLUSTER_NAME@$POD_IP --wait'
+#   kubectl exec store-0 -- sh -c 'exec node_modules/.bin/rx-cluster store status join+tls:$CLUSTER_NAME@$POD_IP --wait'
 #
 # The Dockerfile builds the image.
 apiVersion: v1
@@ -14,7 +14,8 @@ metadata:
 data:
   # The replicas and the pods of kubernetes.yaml read these when they start.
   STORE_MEMBERS: '1,2,3'
-  CLUSTER_SEEDS: tcp://store-0.store:7200,tcp://store-1.store:7200,tcp://store-2.store:7200
+  # Their scheme is the CLUSTER_SCHEME of kubernetes.yaml: write tcp:// if that runs on ZeroMQ.
+  CLUSTER_SEEDS: tls://store-0.store:7200,tls://store-1.store:7200,tls://store-2.store:7200
 ---
 apiVersion: v1
 kind: Service

@@ -61,6 +61,8 @@ spec:
             # address. A running cluster must keep its name: pods with different names never meet.
             - { name: CLUSTER_NAME, value: 'orders.$(POD_NAMESPACE)' }
             - { name: CLUSTER_DNS, value: 'orders.$(POD_NAMESPACE).svc.cluster.local' }
+            # A running cluster must keep its scheme: write tcp if it runs on ZeroMQ.
+            - { name: CLUSTER_SCHEME, value: tls }
             - name: RX_CLUSTER_SECRET
               valueFrom: { secretKeyRef: { name: orders-cluster, key: cluster.secret } }
           ports:

@@ -43,9 +43,9 @@ server.listen(Number(PORT), HOST)
 /** Joins the cluster of `express.js` or `fastify.js`, with the same variables. */
 function join() {
   const { CLUSTER_NAME: cluster = 'orders', CLUSTER_DNS: dns, CLUSTER_HOST: host } = process.env
-  const { CLUSTER_SEEDS, CLUSTER_PORT = 7200 } = process.env
+  const { CLUSTER_SCHEME: scheme, CLUSTER_SEEDS, CLUSTER_PORT = 7200 } = process.env
   const seeds = CLUSTER_SEEDS?.split(',')
-  return joinCluster({ cluster, dns, seeds, host, port: Number(CLUSTER_PORT), pid })
+  return joinCluster({ cluster, scheme, dns, seeds, host, port: Number(CLUSTER_PORT), pid })
 }
 
 /** @param {number} exitCode */

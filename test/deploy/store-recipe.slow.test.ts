@@ -60,6 +60,7 @@ it('bootstraps, serves the instances of kubernetes.yaml, rolls, and holds a pod 
   const [client] = orders.find(({ kind }) => kind === 'Deployment').spec.template.spec.containers
   const variableOf = ({ env }: { env: { name: string }[] }, wanted: string) => env.find(({ name }) => name === wanted)
   expect(variableOf(client, 'CLUSTER_NAME')).toEqual(variableOf(container, 'CLUSTER_NAME'))
+  expect(variableOf(client, 'CLUSTER_SCHEME')).toMatchObject({ value: shared.CLUSTER_SEEDS.split(':')[0] })
   expect(variableOf(client, 'RX_CLUSTER_SECRET')).toMatchObject({ valueFrom: { secretKeyRef: { name: volumes[0].secret.secretName } } })
   expect([client.envFrom, container.envFrom]).toEqual([
     [{ configMapRef: { name: map.metadata.name, optional: true } }],
@@ -93,7 +94,7 @@ it('bootstraps, serves the instances of kubernetes.yaml, rolls, and holds a pod 
     commandHere(
       'store',
       ...words.split(' '),
-      `join:orders.shop@${network}5:${port}`,
+      `join+tls:orders.shop@${network}5:${port}`,
       ...args,
       '--secret',
       secret,

@@ -25,7 +25,9 @@ import { LOOPBACK } from './pids.ts'
  * ```ts no-run
  * import { joinCluster } from 'rx-cluster'
  *
- * const node = await joinCluster({ cluster: 'chat', dns: process.env['CLUSTER_DNS'] })
+ * // Between machines, set CLUSTER_DNS and RX_CLUSTER_SECRET. One machine needs neither.
+ * const dns = process.env['CLUSTER_DNS']
+ * const node = await joinCluster({ cluster: 'chat', dns, scheme: dns ? 'tls' : undefined })
  * process.once('SIGTERM', () => void node.close())
  * ```
  *
