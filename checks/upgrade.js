@@ -146,6 +146,7 @@ From ${FLOW_RELEASE} on, this runs on ZeroMQ, TLS and NATS, and every pair of re
 requests, refusals, streams, topics, presence and NestJS calls. No process may report a malformed
 packet or message. From ${JOIN_RELEASE}, a cluster of joinCluster is also replaced and rolled back, over
 ZeroMQ and over TLS with the secret. No call may fail, and its job may never run twice.
+Its instances also exchange envelopes with headers and transferred bytes.
 From ${RETAIN_RELEASE}, the replicas also share a retained topic, whose history must outlive them all.
 From ${MAP_RELEASE}, each also follows a retainedMap, which must be complete and show every clearing.
 

@@ -1,10 +1,17 @@
 /** A small object to another process and back, one at a time: rx-cluster, zeromq.js, NATS. */
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
 import { KEYED, absence, worldOf, withNatsServer } from '../runner/contenders.js'
-import { ends } from './latency-ends.js'
 import { withPair } from './pair.js'
 
 export const about = 'a small object there and back, one in flight'
+
+/** The contenders, with their names in `echo-ends.js`. */
+const ENDS = {
+  'rx-cluster': 'rx-cluster outbox',
+  'rx-cluster request': 'rx-cluster',
+  'raw zeromq': 'raw zeromq',
+  'nats.js request': 'nats.js',
+}
 
 /** Each run is as many turns. */
 const SLICES = 10
@@ -18,7 +25,7 @@ export const options = {
 
 /** @returns both percentiles of every contender, and ratios to zeromq.js */
 export async function run({ exchanges, runs, keys, hardened }, log) {
-  const names = keys ? KEYED : Object.keys(ends)
+  const names = keys ? KEYED : Object.keys(ENDS)
   const keyed = await worldOf(keys, hardened)
   const { reached, absent } = await withNatsServer((world) =>
     withPairs(names, { ...world, ...keyed }, async (ends) => {
@@ -59,7 +66,7 @@ export function rigs() {
   const rig = (contender, p50, p99) => ({
     name: '',
     open: (use) =>
-      withPair('latency', contender, {}, ({ near }) => {
+      withPair('echo', ENDS[contender], {}, ({ near }) => {
         const load = async (ms) => {
           const measured = await near.call('pingPong', 10 * ms)
           return { [p50]: measured.p50, [p99]: measured.p99 }
@@ -93,7 +100,7 @@ export function lines(result) {
 function withPairs([name, ...rest], world, work, open = {}) {
   if (name === undefined) return work(open)
   if (absence(name) !== undefined) return withPairs(rest, world, work, open)
-  return withPair('latency', name, world, ({ near }) =>
+  return withPair('echo', ENDS[name], world, ({ near }) =>
     withPairs(rest, world, work, { ...open, [name]: near }),
   )
 }

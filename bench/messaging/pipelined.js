@@ -1,11 +1,12 @@
 /** Requests and replies with many in flight: rx-cluster, Moleculer, NATS, NestJS, a bare socket. */
 import { timed } from '../runner/slices.js'
 import { goalLine, alternate, medians, ratio, table } from '../runner/contest.js'
-import { ends } from './pipelined-ends.js'
 import { withNatsServer } from '../runner/contenders.js'
 import { withPair } from './pair.js'
 
 export const about = 'requests and replies, 64 in flight'
+
+const CONTENDERS = ['rx-cluster', 'moleculer', 'nats.js', 'nest', 'node net']
 
 export const options = {
   requests: { default: 100_000, about: 'requests per run, after a warm-up of a fifth as many' },
@@ -17,7 +18,7 @@ export const options = {
 export async function run({ requests, inFlight, runs }, log) {
   const { reached, absent } = await withNatsServer((world) => {
     const measure = (name) => perSecond(name, world, requests, inFlight)
-    return alternate(Object.keys(ends), {
+    return alternate(CONTENDERS, {
       runs,
       measure,
       log,
@@ -47,7 +48,7 @@ export const figures = { perSecond: 'higher' }
 /** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
 export function rigs({ inFlight }) {
   const open = (use) =>
-    withPair('pipelined', 'rx-cluster', {}, ({ near }) => {
+    withPair('echo', 'rx-cluster', {}, ({ near }) => {
       const rate = timed((count) => near.call('requestAll', count, inFlight), 1_000)
       return use({ '': async (ms) => ({ perSecond: await rate(ms) }) })
     })
@@ -67,7 +68,7 @@ export function lines({ perSecond: reached, vsFastest, vsNet, vsNest, absent }) 
 
 /** One run of one contender. */
 function perSecond(name, world, requests, inFlight) {
-  return withPair('pipelined', name, world, async ({ near }) => {
+  return withPair('echo', name, world, async ({ near }) => {
     await near.call('requestAll', Math.ceil(requests / 5), inFlight)
     const startMs = performance.now()
     await near.call('requestAll', requests, inFlight)

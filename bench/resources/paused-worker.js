@@ -1,5 +1,5 @@
 // The sender, the node that pauses, or the nodes that only reply. Started with --expose-gc.
-import { library, pauseNode, pausingMergeMap, rxjs } from '../runner/adapters.js'
+import { library, rxjs } from '../runner/adapters.js'
 import { nowMs, serve } from '../runner/worker-pool.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -32,7 +32,7 @@ let ended = Promise.resolve()
 let received = 0
 let last = -1
 let disorder = 0
-let resume = () => undefined
+let paused = rxjs.Subscription.EMPTY
 const isOpen$ = new BehaviorSubject(true)
 
 serve(
@@ -79,9 +79,10 @@ serve(
         concat(isOpen$.pipe(filter(Boolean), take(1), ignoreElements()), of(msg))
       const messages$ = isBounded
         ? envelopes$.pipe(
-            pausingMergeMap(node, waitUntilOpen, {
+            library.boundedMergeMap(waitUntilOpen, {
               bufSize: WORK_QUEUED_MAX,
               concurrency: CONCURRENCY,
+              overflow: { pause: node },
             }),
           )
         : envelopes$.pipe(map(({ msg }) => msg))
@@ -95,12 +96,12 @@ serve(
     /** Pauses the node, or blocks the work of `boundedMergeMap`, which then pauses the node. */
     pause: ({ isBounded }) => {
       if (isBounded) isOpen$.next(false)
-      else resume = pauseNode(nodes[0])
+      else paused = nodes[0].pause()
     },
 
     resume: () => {
       isOpen$.next(true)
-      resume()
+      paused.unsubscribe()
     },
 
     /** Sends at full speed, until `stop`. */

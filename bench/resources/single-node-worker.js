@@ -1,5 +1,5 @@
 // One node in a process of its own, whose memory is measured. Started with --expose-gc.
-import { library, removePeer, rxjs } from '../runner/adapters.js'
+import { library, rxjs } from '../runner/adapters.js'
 import { serve } from '../runner/worker-pool.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -92,10 +92,10 @@ serve(
         const peer = peers[index % peers.length]
         node.addPeer(peer)
         if (index % KEEP_EVERY === 0) kept.push(peer)
-        else removePeer(node, peer.pid)
+        else node.removePeer(peer.pid)
         if (kept.length === KEPT_MAX || index === rounds - 1) {
           await firstValueFrom(node.ready(kept.filter((peer) => reachable.includes(peer)).length))
-          for (const { pid } of kept.splice(0)) removePeer(node, pid)
+          for (const { pid } of kept.splice(0)) node.removePeer(pid)
         }
         changed++
         if (index % PER_TURN === PER_TURN - 1) await new Promise((resolve) => setImmediate(resolve))
@@ -108,7 +108,7 @@ serve(
       node.addPeer(peer)
       await firstValueFrom(node.ready(1))
       await firstValueFrom(node.deliver({ pid: peer.pid, msg: 'hello' }))
-      removePeer(node, peer.pid)
+      node.removePeer(peer.pid)
     },
   },
   () => ({ links: upLinks(), cameUp, changed }),

@@ -29,12 +29,14 @@ class Instance {
     return this.program.until(() => this.reported(field)[0])
   }
 
-  /** Waits until each of the pids has answered a call and has been heard anew. */
+  /** Waits until each of the pids has answered a call and been heard anew, and each peer has sent an envelope. */
   exchangeWith(/** @type {unknown[]} */ pids) {
     const fromLine = this.program.lines.length
-    const hasAll = (/** @type {string} */ field) =>
-      pids.every((pid) => this.reported(field, fromLine).includes(pid))
-    return this.program.until(() => (hasAll('answeredBy') && hasAll('heard')) || undefined)
+    const peers = pids.filter((pid) => pid !== this.reported('pid')[0])
+    const hasAll = (/** @type {string} */ field, expected = pids) =>
+      expected.every((pid) => this.reported(field, fromLine).includes(pid))
+    const isDone = () => hasAll('answeredBy') && hasAll('heard') && hasAll('envelopeFrom', peers)
+    return this.program.until(() => isDone() || undefined)
   }
 
   async close() {

@@ -1,13 +1,15 @@
 // @ts-check
 /**
  * An instance of `joinCluster`, of any build. It offers and calls a service, publishes and listens,
- * and queues for a job. It reports as JSON lines, and closes when its input ends.
+ * exchanges plain envelopes, and queues for a job. It reports as JSON lines, and closes when its
+ * input ends.
  */
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { Observable, firstValueFrom, interval } from 'rxjs'
+import { isDeepStrictEqual } from 'node:util'
+import { Observable, firstValueFrom, interval, takeUntil } from 'rxjs'
 
 const { build, options } = JSON.parse(process.argv[2] ?? '')
 /** @type {typeof import('rx-cluster')} */
@@ -18,6 +20,9 @@ const isNumber = (value) => typeof value === 'number'
 const Double = rx.defineRequest({ name: 'double', request: isNumber, reply: isNumber })
 const Beats = rx.defineTopic({ name: 'beats', value: isNumber })
 
+const HEADERS = { topic: 'news' }
+const largeBytes = () => new Uint8Array(100_000).fill(7)
+
 const node = await rx.joinCluster(options)
 // Builds before 0.5.0 report the frames that cross their request for a new handshake.
 const isExcused = (/** @type {string} */ detail) =>
@@ -27,6 +32,21 @@ node.events.subscribe((event) => {
 })
 process.on('warning', ({ message }) => /malformed|schema/.test(message) && report({ problem: message }))
 rx.handle(node, Double, ({ msg }) => sleep(5, 2 * msg), { offer: true }).subscribe()
+node.inbox.subscribe(({ pid, msg, headers }) => {
+  if (!(msg instanceof Uint8Array)) return
+  const isIntact = Buffer.compare(msg, largeBytes()) === 0 && isDeepStrictEqual({ ...headers }, HEADERS)
+  report(isIntact ? { envelopeFrom: pid } : { problem: `an envelope of ${pid} has changed` })
+})
+interval(200)
+  .pipe(takeUntil(node.closing))
+  .subscribe(() => {
+    for (const pid of node.peers.value.keys()) {
+      const msg = largeBytes()
+      node.outbox.next({ pid, msg, headers: HEADERS, transfer: [msg.buffer] })
+    }
+  })
+// An envelope to an instance that is leaving may be lost.
+node.deadLetters.subscribe()
 rx.listen(node, Beats).subscribe(({ pid }) => report({ heard: pid }))
 interval(100).pipe(rx.publish(node, Beats, 'beat')).subscribe()
 // The monotonic clock is that of the machine, so the times of all processes can be compared.

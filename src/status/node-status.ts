@@ -1,9 +1,8 @@
 /** The status of a node. It travels to dashboards, so later releases may only add optional fields. */
-import type { CertificateStats } from '../common/model/stats.ts'
+import type { CallStats, CertificateStats, DeadLetterCount } from '../common/model/stats.ts'
 import type { DeadReason, Outcome } from '../common/model/dead-letter.ts'
 import type { LinkState, Peer } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
-import type { CallStats, DeadLetterCount } from '../common/model/stats.ts'
 import type { LookUpFailure, MissingMember } from '../common/ports/instance-view.ts'
 import type { JobReport } from '../common/ports/job-subscribers.ts'
 import type { TallyReport } from '../common/ports/tallies.ts'

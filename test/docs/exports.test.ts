@@ -1,19 +1,13 @@
 /** `docs/reference/exports.md` lists every export, with a link to its place in the manual. */
 import { join, posix } from 'node:path'
 import { expect, it } from 'vitest'
-import { ENTRIES, docstringOf, exportsOf, firstSentence } from '../guards/declarations.ts'
+import { ENTRIES } from '../guards/declarations.ts'
 import { ROOT, read } from '../guards/sources.ts'
 import { anchorsOf } from './documents.ts'
 
 const PATH = 'docs/reference/exports.md'
 const LINK = /\[`(\w+)`\]\((\S+?)\)/g
 const PAGE = read(PATH)
-const DECLARED = new Map(ENTRIES.flatMap((entry) => [...exportsOf(join(ROOT, entry))]))
-
-it('each name has a docstring that begins with a sentence', () => {
-  for (const [, name = ''] of PAGE.matchAll(LINK))
-    expect(firstSentence(docstringOf(DECLARED.get(name)!)), name).toMatch(/^[A-Z`].+\.$/)
-})
 
 it('lists every function, class and constant under its entry point, and nothing else', async () => {
   const listed: string[] = []

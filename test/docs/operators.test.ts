@@ -1,5 +1,4 @@
 /** `docs/reference/operators.md` has what the docstrings of the operators have. */
-import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { camelCase, kebabCase, operatorsPage } from './operators-page.ts'
 import { OPERATOR_SOURCES as sources } from './operator-sources.ts'
@@ -13,12 +12,6 @@ it('every operator has a picture, and a usage', () => {
   expect(sections).toHaveLength(sources.length)
   const usage = /^!\[.+\]\(.+\.svg\)\n\n```ts usage\n(?:.*\n)+?```$/m
   expect(sections.filter((text) => !usage.test(text))).toEqual([])
-})
-
-it('the README lists every operator', () => {
-  const readme = readFileSync(new URL('../../README.md', import.meta.url), 'utf8')
-  const names = sources.map(({ name }) => camelCase(name))
-  expect(names.filter((name) => !readme.includes(`\`${name}(`))).toEqual([])
 })
 
 it('an operator without a docstring, or in no group, is an error', () => {

@@ -71,9 +71,3 @@ export function docstringOf({ name, path }: { name: string; path: string }): str
   const [, text = ''] = new RegExp(declared).exec(readFileSync(path, 'utf8')) ?? []
   return text.replaceAll(/^ \* ?/gm, '').trim()
 }
-
-/** Returns the first sentence of a docstring, in one line. */
-export function firstSentence(docstring: string): string {
-  const [paragraph = ''] = docstring.split(/\n[\n@]/)
-  return paragraph.replaceAll('\n', ' ').replace(/(?<=\.) .*/, '').replace(/:$/, '.')
-}

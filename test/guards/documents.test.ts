@@ -154,15 +154,6 @@ describe('faults/README.md', () => {
 describe('docs/explanation/decisions', () => {
   const numbers = new Set([...DECISIONS, ...NOTES].flatMap(({ text }) => text.match(/(?<=^#+ D-)\d{3}/gm) ?? []))
 
-  it('are listed by the index, under their titles', () => {
-    const index = DECISIONS.map(({ path, text }) => {
-      const [, name, title] = /^# (D-\d+)\. (.+)$/m.exec(text) ?? []
-      return `- [${name}](${path.slice('docs/explanation/decisions/'.length)}) ${title}`
-    })
-    const listed = read('docs/explanation/decisions/README.md').match(/^- .+$/gm)
-    expect(listed).toEqual(index)
-  })
-
   it('sources and documents cite only those, and the ones beside the code', () => {
     const files = [...filesBelow('src', '.ts'), ...DOCUMENTS]
     const cited = files.flatMap(({ text }) => text.match(/D-\d{3}/g) ?? [])

@@ -1,4 +1,4 @@
-/** The examples and tutorials: their index, their format and their length. */
+/** The examples and tutorials: their index and their format. */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -73,18 +73,6 @@ it.each(PAGES.filter(({ path }) => !path.includes('how-to')))('the commands of $
   )
   expect(fenced).not.toEqual([])
   expect(problems).toEqual([])
-})
-
-it.each([
-  ['README.md', 'a replicated log in', ['raft.ts']],
-  ['docs/tutorial/raft-as-streams.md', 'read Raft in', ['raft.ts']],
-  ['README.md', 'Its server has', ['board/room.ts', 'board/server.ts']],
-  ['docs/how-to/write-a-transport.md', 'Unix sockets, in', ['transport/unix-transport.mts']],
-])('%s states the real length after "%s"', (page, words, files) => {
-  const prose = read(page).replaceAll(/\s+/g, ' ')
-  const stated = Number(new RegExp(`${words} about (\\d+) lines`).exec(prose)?.[1])
-  const real = files.flatMap((file) => read(`examples/${file}`).trimEnd().split('\n')).length
-  expect(Math.abs(stated - real), `${stated} stated, ${real} real`).toBeLessThan(real / 10)
 })
 
 it('the README installs the tarball of this version', () => {

@@ -2,6 +2,7 @@
  * Finds how an object of another realm (`node:vm`, jest) is encoded: as a map, an array, bytes or
  * a date.
  */
+import { isObject } from '../base/fields.ts'
 
 /** The kinds of objects that a message may contain. */
 export type ObjectKind = 'map' | 'array' | 'bytes' | 'date'
@@ -82,10 +83,6 @@ function constructorName(prototype: unknown): unknown {
   if (!isObject(prototype) || !hasOwn(prototype, 'constructor')) return undefined
   const { constructor } = prototype
   return typeof constructor === 'function' ? constructor.name : undefined
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === 'object' && value !== null
 }
 
 function hasOwn(value: object, key: string): boolean {

@@ -5,6 +5,7 @@
  * them, with CURVE, and learns less about the reason.
  */
 import type { KeyPair } from './keys.ts'
+import { systemError } from '../base/system-error.ts'
 
 /** A binding's own keys, and the keys that it admits. */
 export interface BindingSecurity {
@@ -35,25 +36,28 @@ export type KeyRefusal = Error & { readonly code: 'EACCES' | 'EPIPE' | 'EPROTO' 
 /** The binding does not admit the key of the connection. */
 export function keyNotAdmitted(endpoint: string, isDerived = false): KeyRefusal {
   // The handshake has come this far, so the secret is right.
-  if (isDerived) return refusal('EACCES', `${endpoint} does not have this node among its peers`)
-  return refusal('EACCES', `${endpoint} refused the public key of this node`)
+  if (isDerived) return systemError('EACCES', `${endpoint} does not have this node among its peers`)
+  return systemError('EACCES', `${endpoint} refused the public key of this node`)
 }
 
 /** The binding has no keys, and the connection has. */
 export function hasNoKeys(endpoint: string): KeyRefusal {
-  return refusal('EPROTO', `${endpoint} does not use keys, but this node does`)
+  return systemError('EPROTO', `${endpoint} does not use keys, but this node does`)
 }
 
 /** The binding has keys, and the connection has none. */
 export function requiresKeys(endpoint: string): KeyRefusal {
-  return refusal('EPROTO', `${endpoint} requires keys, but this node has none`)
+  return systemError('EPROTO', `${endpoint} requires keys, but this node has none`)
 }
 
 /** The binding has another key pair than the connection expects. */
 export function hasAnotherKey(endpoint: string, isDerived = false): KeyRefusal {
   if (isDerived)
-    return refusal('EPIPE', `${endpoint} has a different cluster secret or cluster name`)
-  return refusal('EPIPE', `${endpoint} has a different public key than the one configured for it`)
+    return systemError('EPIPE', `${endpoint} has a different cluster secret or cluster name`)
+  return systemError(
+    'EPIPE',
+    `${endpoint} has a different public key than the one configured for it`,
+  )
 }
 
 /** Returns why a binding and a connection refuse each other; undefined where they do not. */
@@ -80,8 +84,4 @@ export function isAdmitted(binding: BindingSecurity, publicKey: Uint8Array): boo
 
 function isSameKey(one: Uint8Array, other: Uint8Array): boolean {
   return one.length === other.length && one.every((byte, at) => byte === other[at])
-}
-
-function refusal(code: KeyRefusal['code'], message: string): KeyRefusal {
-  return Object.assign(new Error(message), { code })
 }

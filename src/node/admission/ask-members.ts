@@ -25,7 +25,7 @@ import type { SpareConnection } from '../links/borrowed-connection.ts'
 import { LinkConnection } from '../links/link-connection.ts'
 import type { LinkDriver } from '../links/link-driver.ts'
 import { LinkPool } from '../links/link-pool.ts'
-import { systemError } from '../transports/net/system-error.ts'
+import { systemError } from '../../common/base/system-error.ts'
 import { provesPids } from '../../common/model/endpoint.ts'
 
 /** A question that is not answered fails after this. Counted, so that a local stall is no silence. */

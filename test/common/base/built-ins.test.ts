@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import * as builtIns from '../../../src/common/base/built-ins.ts'
 import { copyData } from '../../../src/raft/replication/state/copy-data.ts'
 import { decodeState, encodeState } from '../../../src/raft/replication/state/state-bytes.ts'
-import { toSystemError } from '../../../src/node/transports/net/system-error.ts'
+import { toSystemError } from '../../../src/common/base/system-error.ts'
 
 describe.each([
   ['this realm', runInThisContext],

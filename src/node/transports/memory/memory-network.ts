@@ -8,6 +8,7 @@ import {
 } from '../../../common/model/endpoint.ts'
 import type { BindingSecurity } from '../../../common/ports/connection-security.ts'
 import type { MemoryPipe, PipeEnd } from './memory-pipe.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 
 /** Dynamic ports, as of RFC 6335. */
 const FIRST_FREE_PORT = 49_152
@@ -77,10 +78,10 @@ export class MemoryNetwork {
     const requested = parseEndpoint(text)
     const error = endpointError(text, 'bind')
     if (requested === undefined || error !== undefined) {
-      return bindError('EINVAL', `${text}: expected ${error?.expected}, got ${error?.got}`)
+      return systemError('EINVAL', `${text}: expected ${error?.expected}, got ${error?.got}`)
     }
     const endpoint = this.#withPort(requested)
-    if (this.#isTaken(endpoint)) return bindError('EADDRINUSE', `${text} is in use`)
+    if (this.#isTaken(endpoint)) return systemError('EADDRINUSE', `${text} is in use`)
     this.#bound.set(bound, endpoint)
     return formatEndpoint(endpoint)
   }
@@ -149,10 +150,6 @@ export class MemoryNetwork {
       if (!this.#isTaken(endpoint)) return endpoint
     }
   }
-}
-
-function bindError(code: string, message: string): BindError {
-  return Object.assign(new Error(message), { code })
 }
 
 /** Returns whether a connection to `target` reaches `bound`. A bound `*` takes every host. */

@@ -12,7 +12,7 @@ import type {
   Frame,
 } from '../../../common/ports/transport.ts'
 import { callHandler } from '../net/call-handler.ts'
-import { systemError, toSystemError } from '../net/system-error.ts'
+import { systemError, toSystemError } from '../../../common/base/system-error.ts'
 import { TOO_MANY_SUBSCRIPTIONS } from './broker.ts'
 import type { Circuit } from './circuit.ts'
 import { PACKET, PAYLOAD_BYTES_MIN, decodePacket } from './packets.ts'

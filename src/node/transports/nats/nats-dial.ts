@@ -7,7 +7,7 @@ import type {
 } from '../../../common/ports/transport.ts'
 import { callHandler } from '../net/call-handler.ts'
 import type { Slots } from '../net/slots.ts'
-import { systemError, toSystemError } from '../net/system-error.ts'
+import { systemError, toSystemError } from '../../../common/base/system-error.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 import type { Circuit, CircuitHandler } from './circuit.ts'
 import { listenerOf } from './subjects.ts'

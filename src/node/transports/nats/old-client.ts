@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { channel } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import type { NatsConnection } from '@nats-io/transport-node'
-import { systemError } from '../net/system-error.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 import { destroySocket, protocolOf, wrapDial } from './client-socket.ts'
 
 const NEW_SOCKETS = channel('net.client.socket')

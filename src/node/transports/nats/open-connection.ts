@@ -9,7 +9,7 @@ import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { type NatsAccess, hostOfServer, usesTls } from '../../../common/model/nats.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { withoutBrackets } from '../net/address.ts'
-import { toSystemError } from '../net/system-error.ts'
+import { toSystemError } from '../../../common/base/system-error.ts'
 import { destroySocket } from './client-socket.ts'
 import { isOldPackage, withoutLeakedSockets } from './old-client.ts'
 

@@ -6,7 +6,7 @@ import { type Pid, isPid } from '../../../common/model/pid.ts'
 import { tokenOf } from '../../../common/ports/bus.ts'
 import type { TransportOptions } from '../../../common/ports/transport.ts'
 import { parseAddress } from '../net/address.ts'
-import { systemError } from '../net/system-error.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 
 /** A node of a cluster. */
 export type Self = NonNullable<TransportOptions['self']>

@@ -11,7 +11,7 @@ import {
   parseEndpoint,
   transportOf,
 } from '../../../common/model/endpoint.ts'
-import { systemError } from './system-error.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 
 /**
  * Parses an endpoint that a socket can use.

@@ -2,7 +2,7 @@
 import { access } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'
-import { type SystemError, systemError } from './system-error.ts'
+import { type SystemError, systemError } from '../../../common/base/system-error.ts'
 import { withoutBrackets } from './address.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 

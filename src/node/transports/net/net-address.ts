@@ -4,7 +4,7 @@ import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
-import { systemError } from './system-error.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 import { withoutBrackets } from './address.ts'
 
 /** Where a socket of `node:net` listens or connects. */

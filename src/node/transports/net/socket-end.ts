@@ -1,6 +1,6 @@
 /** How the sockets of `node:net` end. */
 import type { Socket } from 'node:net'
-import { type SystemError, systemError } from './system-error.ts'
+import { type SystemError, systemError } from '../../../common/base/system-error.ts'
 
 /** Resolves when a socket closes, with or without an error. */
 export function closeOf(socket: Socket): Promise<void> {

@@ -8,7 +8,7 @@ import { expiryWarning } from '../../../common/model/certificate-expiry.ts'
 import type { CertificateStats } from '../../../common/model/stats.ts'
 import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
-import { toSystemError } from '../net/system-error.ts'
+import { toSystemError } from '../../../common/base/system-error.ts'
 import { wallMs } from './handshake.ts'
 
 /** Polls, because file events miss the swapped links of a Kubernetes Secret and network disks. */

@@ -1,7 +1,7 @@
 /** What the bindings and connections of one TLS transport share. */
 import type { Endpoint, EndpointUse } from '../../../common/model/endpoint.ts'
 import { parseAddress } from '../net/address.ts'
-import { systemError } from '../net/system-error.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 import type { Authenticator } from './authenticator.ts'
 
 /** The times of a transport, in milliseconds. */

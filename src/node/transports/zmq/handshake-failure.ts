@@ -5,7 +5,7 @@ import {
   keyNotAdmitted,
   requiresKeys,
 } from '../../../common/ports/connection-security.ts'
-import { type SystemError, systemError } from '../net/system-error.ts'
+import { type SystemError, systemError } from '../../../common/base/system-error.ts'
 
 /** An event after which a handshake will not succeed. */
 export type HandshakeFailure = Extract<Event, { readonly type: `handshake:error:${string}` }>

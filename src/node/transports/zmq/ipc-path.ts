@@ -2,7 +2,7 @@
 import { connect } from 'node:net'
 import { stat } from 'node:fs/promises'
 import { statSync, unlinkSync } from 'node:fs'
-import { systemError } from '../net/system-error.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 
 /**
  * Checks that a socket may be bound at `path`.

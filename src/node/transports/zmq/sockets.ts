@@ -8,7 +8,7 @@ import type {
   ConnectionSecurity,
 } from '../../../common/ports/connection-security.ts'
 import { encodeZ85 } from '../../../common/base/z85.ts'
-import { systemError } from '../net/system-error.ts'
+import { systemError } from '../../../common/base/system-error.ts'
 import { RESERVED_DESCRIPTORS } from '../net/descriptors.ts'
 import { requireDescriptors } from '../../../common/runtime/free-descriptors.ts'
 import { HandshakeSlots } from '../net/handshake-slots.ts'

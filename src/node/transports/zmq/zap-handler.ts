@@ -8,7 +8,7 @@ import type { Router } from 'zeromq'
 import { type BindingSecurity, isAdmitted } from '../../../common/ports/connection-security.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { nextIteration, readFrames } from './read-frames.ts'
-import { systemError, toSystemError } from '../net/system-error.ts'
+import { systemError, toSystemError } from '../../../common/base/system-error.ts'
 import { bindRouter } from './bind-router.ts'
 
 /** Where libzmq looks for the handler of a context. */

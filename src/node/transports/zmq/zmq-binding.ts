@@ -15,7 +15,7 @@ import { RouterSocket } from './router-socket.ts'
 import type { Sockets } from './sockets.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { explainBindError } from '../net/bind-error.ts'
-import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'
+import { type SystemError, systemError, toSystemError } from '../../../common/base/system-error.ts'
 import { claimPath, requireFreePath } from './ipc-path.ts'
 import { AcceptedConnection } from './hardened/accepted-connection.ts'
 

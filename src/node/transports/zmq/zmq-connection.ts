@@ -18,7 +18,7 @@ import { callHandler } from '../net/call-handler.ts'
 import { type KeyKind, endedHandshake, handshakeFailure } from './handshake-failure.ts'
 import { netAddressOf } from '../net/net-address.ts'
 import { failureOf } from '../net/socket-end.ts'
-import { type SystemError, toSystemError } from '../net/system-error.ts'
+import { type SystemError, toSystemError } from '../../../common/base/system-error.ts'
 import { readFrames } from './read-frames.ts'
 import { monitorEvents } from './monitor-events.ts'
 

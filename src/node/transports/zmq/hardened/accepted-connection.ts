@@ -12,7 +12,7 @@ import { TickTimer } from '../../net/tick-timer.ts'
 import { HANDSHAKE_TICKS, INITIAL_WINDOW_BYTES, WasteBudget } from '../../net/connection-limits.ts'
 import { nextIteration, readFrames } from '../read-frames.ts'
 import { runtime } from '../../../../common/runtime/runtime.ts'
-import { toSystemError } from '../../net/system-error.ts'
+import { toSystemError } from '../../../../common/base/system-error.ts'
 
 /** What all connections of an acceptor share. */
 export interface AcceptedParts {

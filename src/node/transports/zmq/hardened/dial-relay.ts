@@ -7,7 +7,7 @@ import { RESERVED_DESCRIPTORS } from '../../net/descriptors.ts'
 import { type ZmqTuning, partOverheadBytes } from '../sockets.ts'
 import { netAddressOf } from '../../net/net-address.ts'
 import { failureOf } from '../../net/socket-end.ts'
-import type { SystemError } from '../../net/system-error.ts'
+import type { SystemError } from '../../../../common/base/system-error.ts'
 import { requireDescriptors } from '../../../../common/runtime/free-descriptors.ts'
 import { runtime } from '../../../../common/runtime/runtime.ts'
 

@@ -1,5 +1,5 @@
 /** Errors with a `code` for programs and a message for people. */
-import { isError } from '../../../common/base/built-ins.ts'
+import { isError } from './built-ins.ts'
 
 /** An error with the code of a system error, such as `EADDRINUSE`. */
 export interface SystemError extends Error {
@@ -7,7 +7,10 @@ export interface SystemError extends Error {
 }
 
 /** Creates an error with a code. */
-export function systemError(code: string, message: string): SystemError {
+export function systemError<Code extends string>(
+  code: Code,
+  message: string,
+): Error & { readonly code: Code } {
   return Object.assign(new Error(message), { code })
 }
 

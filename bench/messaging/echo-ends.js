@@ -1,34 +1,79 @@
 /**
- * Both ends of every contender of the pipelined benchmark. One end keeps a number of requests in
- * flight; the other replies with the object that it decoded. The requester matches each reply to
- * its request and checks the sequence number.
+ * Both ends of every contender of the latency and pipelined benchmarks. One end sends requests, and
+ * checks the sequence numbers of the replies. The other replies with the object that it decoded.
  */
-import { messageOf, openMoleculer, openNats, openRxCluster } from '../runner/contenders.js'
+import { messageOf, openDealer, openMoleculer, openNats, openRouter, openRxCluster } from '../runner/contenders.js'
 import { connectFramed, listenFramed } from './framed.js'
 import { freePorts } from '../../harness/ports.js'
 import { promisify } from 'node:util'
 
 export const ends = {
   /**
+   * From an outbox to an inbox, and back the same way. Both directions are checked, acknowledged,
+   * and delivered once and in order.
+   */
+  'rx-cluster outbox': {
+    far: async (world) => {
+      const { node, ...rest } = await openRxCluster(2, world)
+      node.inbox.subscribe(({ pid, msg }) => node.outbox.next({ pid, msg }))
+      return rest
+    },
+    near: async (world) => {
+      const { node, ...rest } = await openRxCluster(1, world)
+      let onReply
+      node.inbox.subscribe(({ msg }) => onReply(msg))
+      const send = (msg) =>
+        new Promise((resolve) => {
+          onReply = resolve
+          node.outbox.next({ pid: 2, msg })
+        })
+      return { ...rest, pingPong: pingPong(send) }
+    },
+  },
+
+  /**
+   * zeromq.js without a library: JSON, async iterators at both ends. Nothing is acknowledged; a
+   * lost message would block the run.
+   */
+  'raw zeromq': {
+    far: async (world) => {
+      const { socket, ...rest } = await openRouter({}, world)
+      void (async () => {
+        for await (const [from, body] of socket)
+          await socket.send([from, JSON.stringify(JSON.parse(body.toString()))])
+      })()
+      return rest
+    },
+    near: async (world) => {
+      const { socket, ...rest } = await openDealer({}, world)
+      const replies = socket[Symbol.asyncIterator]()
+      const send = async (message) => {
+        await socket.send(JSON.stringify(message))
+        const { value } = await replies.next()
+        return JSON.parse(value[0].toString())
+      }
+      return { ...rest, pingPong: pingPong(send) }
+    },
+  },
+
+  /**
    * `request` with a timeout, and `replyWith`. Requests and replies are acknowledged, and delivered
    * once and in order.
    */
   'rx-cluster': {
-    far: async () => {
-      const { node, ...rest } = await openRxCluster(2)
+    far: async (world) => {
+      const { node, ...rest } = await openRxCluster(2, world)
       const { replyWith } = (await import('../runner/adapters.js')).library
       node.inbox.pipe(replyWith(node, ({ msg }) => [msg])).subscribe()
       return rest
     },
-    near: async () => {
-      const { node, ...rest } = await openRxCluster(1)
+    near: async (world) => {
+      const { node, ...rest } = await openRxCluster(1, world)
       const { library, rxjs } = await import('../runner/adapters.js')
       const { request } = library
       const { firstValueFrom } = rxjs
-      const requestAll = inParallel(
-        async (msg) => (await firstValueFrom(request(node, { pid: 2, msg }))).msg,
-      )
-      return { ...rest, requestAll }
+      const send = async (msg) => (await firstValueFrom(request(node, { pid: 2, msg }))).msg
+      return { ...rest, pingPong: pingPong(send), requestAll: inParallel(send) }
     },
   },
 
@@ -63,10 +108,9 @@ export const ends = {
     },
     near: async (world) => {
       const { connection, close } = await openNats(world)
-      const requestAll = inParallel(async (message) =>
-        (await connection.request('bench', JSON.stringify(message))).json(),
-      )
-      return { requestAll, close }
+      const send = async (message) =>
+        (await connection.request('bench', JSON.stringify(message))).json()
+      return { pingPong: pingPong(send), requestAll: inParallel(send), close }
     },
   },
 
@@ -123,6 +167,24 @@ export const ends = {
       return { connect, requestAll, close: () => socket.close() }
     },
   },
+}
+
+/**
+ * Sends requests one after the other and checks the replies. @returns percentiles in microseconds
+ */
+function pingPong(send) {
+  return async (exchanges) => {
+    const times = new Float64Array(exchanges)
+    for (let sequence = 0; sequence < exchanges; sequence++) {
+      const startMs = performance.now()
+      const reply = await send(messageOf(sequence))
+      times[sequence] = (performance.now() - startMs) * 1_000
+      check(sequence, reply)
+    }
+    times.sort()
+    const percentile = (percent) => times[Math.floor((exchanges * percent) / 100)]
+    return { p50: percentile(50), p99: percentile(99) }
+  }
 }
 
 /** Runs `inFlight` requesters in parallel; each sends its next request after the reply. */
