@@ -85,7 +85,7 @@ export class ZmqConnection implements Connection {
   /** Runs the connection, and calls the handler's `closed` once the socket is released. */
   async #run(options: ConnectOptions): Promise<void> {
     try {
-      const address = await this.#readyAddress(options)
+      const address = await this.#readyAddress()
       if (this.#closeReason === undefined) await this.#dial(address, options)
     } catch (error) {
       const failure = toSystemError(error)
@@ -98,14 +98,9 @@ export class ZmqConnection implements Connection {
   }
 
   /** Returns the address once its socket may be opened. */
-  async #readyAddress(options: ConnectOptions): Promise<Endpoint> {
+  async #readyAddress(): Promise<Endpoint> {
     try {
-      const endpoint = parseAddress(this.#endpoint, 'connect')
-      const address = await this.#turn.wait(endpoint, this.#keys !== 'none')
-      // A link only tries again, and a hardened node dials with a plain socket anyway.
-      if (options.to === undefined && options.hardening === undefined)
-        await this.#probePort(address)
-      return address
+      return await this.#turn.wait(parseAddress(this.#endpoint, 'connect'), this.#keys !== 'none')
     } finally {
       // The connection is no longer pending: its socket is opened in this same task, or never.
       this.#sockets.pendingConnections--
@@ -115,7 +110,9 @@ export class ZmqConnection implements Connection {
   async #dial(address: Endpoint, options: ConnectOptions): Promise<void> {
     if (options.hardening === undefined) {
       const dealer = this.#sockets.createDealer(options, isIpv6(address))
-      await this.#runDealer(dealer, formatAddress(address))
+      // A link needs no probe, because it only tries again.
+      const probed = options.to === undefined ? address : undefined
+      await this.#runDealer(dealer, formatAddress(address), probed)
       return
     }
     const { relay, failure } = dialRelay(address, options, this.#sockets.tuning, {
@@ -145,7 +142,7 @@ export class ZmqConnection implements Connection {
    * Windows it takes 2 s for each closed port.
    */
   async #probePort(address: Endpoint): Promise<void> {
-    if (!('host' in address) || this.#closeReason !== undefined) return
+    if (!('host' in address)) return
     const probe = (this.#probe = connect(netAddressOf(address)))
     probe.setTimeout(this.#sockets.tuning.connectMs, () => probe.destroy())
     const failure = await failureOf(probe)
@@ -155,13 +152,14 @@ export class ZmqConnection implements Connection {
     this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }
 
-  async #runDealer(dealer: Dealer, address: string): Promise<void> {
+  async #runDealer(dealer: Dealer, address: string, probed?: Endpoint): Promise<void> {
     this.#dealer = dealer
     try {
       const released = monitorEvents(this.#sockets.monitorOf(dealer), (event) =>
         this.#onMonitorEvent(event),
       )
-      this.#connectDealer(dealer, address)
+      if (probed !== undefined) await this.#probePort(probed)
+      if (this.#closeReason === undefined) this.#connectDealer(dealer, address)
       await released
     } finally {
       runtime.clearTimeout(this.#handshakeTimer)

@@ -24,9 +24,9 @@ async function bind(tuning: ZmqTransportOptions = {}): Promise<TestBinding> {
   return tracked(await bindTo(zmqTransport(tuning), ANY_PORT, { ...LIMITS, security, hardening }))
 }
 
-/** Connects without hardening, as the node of another machine may. */
+/** Connects without hardening, as a link from another machine may. */
 async function dial({ endpoint }: TestBinding) {
-  const options = { ...LIMITS, security: { keys: MEMBER, serverKey } }
+  const options = { ...LIMITS, to: 1, security: { keys: MEMBER, serverKey } }
   return tracked(await dialTo(zmqTransport(), endpoint, options))
 }
 
