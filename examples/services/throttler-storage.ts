@@ -1,6 +1,6 @@
 import { type ThrottlerStorage, ThrottlerStorageService } from '@nestjs/throttler'
 import { type ClusterNode, defineRequest, handle, oneOf, request } from 'rx-cluster'
-import { finalize, firstValueFrom } from 'rxjs'
+import { catchError, finalize, firstValueFrom, map } from 'rxjs'
 import { z } from 'zod'
 
 const Increment = defineRequest({
@@ -17,7 +17,8 @@ const Increment = defineRequest({
 
 /**
  * Returns a storage for `@nestjs/throttler`. The owner of each key counts with Nest's own storage,
- * so the limits mean what they do in one process. Call this once per node:
+ * so the limits mean what they do in one process. If the owner does not answer within `timeoutMs`,
+ * this node counts the hit itself. Call this once per node:
  *
  *     ThrottlerModule.forRootAsync({
  *       inject: [CLUSTER_NODE],
@@ -27,18 +28,21 @@ const Increment = defineRequest({
  *       }),
  *     })
  */
-export function throttlerStorage(node: ClusterNode): ThrottlerStorage {
+export function throttlerStorage(node: ClusterNode, timeoutMs = 250): ThrottlerStorage {
   const own = new ThrottlerStorageService()
   handle(node, Increment, ({ msg }) => own.increment(...msg), { offer: true })
     .pipe(finalize(() => own.onApplicationShutdown()))
     .subscribe()
   return {
-    async increment(...hit) {
+    increment(...hit) {
       const [key] = hit
       // If the owner is lost, `idempotent` takes the hit to the next one, whose count starts anew.
-      const reply = request(node, oneOf({ key }), Increment, hit, { idempotent: true })
-      const { msg: record } = await firstValueFrom(reply)
-      return record
+      const reply = request(node, oneOf({ key }), Increment, hit, { idempotent: true, timeoutMs })
+      const record = reply.pipe(
+        map(({ msg }) => msg),
+        catchError(() => own.increment(...hit)),
+      )
+      return firstValueFrom(record)
     },
   }
 }

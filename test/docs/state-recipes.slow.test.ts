@@ -143,3 +143,33 @@ it.each(['is behind a partition', 'cannot read the values'])('an instance that %
     expect(runs).toBe(1)
   })
 })
+
+const { orderEvents } = await recipeOf('shared-state', 'orderEvents')
+
+it('each step of a saga runs once, although an instance shuts down in the middle', async () => {
+  const logged = vi.spyOn(console, 'error').mockImplementation(() => {})
+  onTestFinished(() => logged.mockRestore())
+  const buses = new Map<number, { emit(event: object): void; stop(): Promise<void> }>()
+  const steps = ['placed', 'paid', 'shipped']
+  const done: string[] = []
+  function protocol(node: ClusterNode): void {
+    const bus = orderEvents(node, async ({ type, orderId }: { type: string; orderId: string }) => {
+      await sleep(50)
+      done.push(`${orderId} ${type}`)
+      if (type !== 'shipped') bus.emit({ type: steps[steps.indexOf(type) + 1], orderId })
+    })
+    buses.set(node.pid, bus)
+  }
+  const orderIds = Array.from({ length: 60 }, (_, at) => `${at}`)
+  await simulateAsync({ peers: 3, connected: true, protocol }, async (world) => {
+    await world.sleep(1_000)
+    for (const orderId of orderIds) {
+      world.as(3, () => buses.get(3)!.emit({ type: 'placed', orderId }))
+      await world.sleep(3)
+    }
+    await world.as(3, (node) => buses.get(3)!.stop().then(() => node.close()))
+    await world.sleep(1_000)
+  })
+  expect(logged.mock.calls).toEqual([])
+  expect(done.toSorted()).toEqual(orderIds.flatMap((id) => steps.map((step) => `${id} ${step}`)).toSorted())
+})

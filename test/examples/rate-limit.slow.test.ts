@@ -4,18 +4,19 @@ import { Controller, Get } from '@nestjs/common'
 import { APP_GUARD, NestFactory } from '@nestjs/core'
 import { ThrottlerGuard, ThrottlerModule } from '@nestjs/throttler'
 import { firstValueFrom } from 'rxjs'
-import { expect, it, onTestFinished } from 'vitest'
-import { countHits, isAllowed } from '../../examples/services/rate-limit.ts'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { type IsAllowed, rateLimit } from '../../examples/services/rate-limit.ts'
 import { throttlerStorage } from '../../examples/services/throttler-storage.ts'
 import { type ClusterNode, synced } from '../../src/index.ts'
 import { CLUSTER_NODE, ClusterModule } from '../../src/nestjs.ts'
 import { simulateAsync } from '../../src/testing.ts'
 
 it('admits exactly the limit of a burst at once, per key and window, and outlives each owner', async () => {
-  const protocol = (node: ClusterNode) => void countHits(node, 10_000)
+  const limits = new Map<number, IsAllowed>()
+  const protocol = (node: ClusterNode) => void limits.set(node.pid, rateLimit(node, 10_000))
   await simulateAsync({ peers: 3, connected: true, protocol }, async (world) => {
     async function admitted(key: string, pids: number[], count = 30) {
-      const hits = Array.from({ length: count }, (_, at) => world.as(pids[at % pids.length]!, (node) => isAllowed(node, key, 5)))
+      const hits = Array.from({ length: count }, (_, at) => world.as(pids[at % pids.length]!, (node) => limits.get(node.pid)!(key, 5)))
       return (await Promise.all(hits)).filter(Boolean).length
     }
     await world.sleep(1_000)
@@ -27,8 +28,38 @@ it('admits exactly the limit of a burst at once, per key and window, and outlive
     expect(await admitted('ann', [1, 2, 3])).toBe(5)
 
     world.crash(3)
+    await world.sleep(6_000)
     const users = ['cy', 'di', 'ed', 'flo', 'gus', 'hal']
     expect(await Promise.all(users.map((user) => admitted(user, [1, 2])))).toEqual(users.map(() => 5))
+  })
+})
+
+describe.each<[string, (node: ClusterNode) => IsAllowed]>([
+  ['rateLimit', (node) => rateLimit(node, 10_000)],
+  [
+    'throttlerStorage',
+    (node) => {
+      const storage = throttlerStorage(node)
+      return async (key, limit) => !(await storage.increment(key, 10_000, limit, 10_000, 'default')).isBlocked
+    },
+  ],
+])('%s', (_, open) => {
+  it.each(['crash', 'pause'] as const)('answers within 300 ms after a %s of the owner, and still limits', async (fault) => {
+    const limits = new Map<number, IsAllowed>()
+    const protocol = (node: ClusterNode) => void limits.set(node.pid, open(node))
+    await simulateAsync({ peers: 3, connected: true, protocol }, async (world) => {
+      await world.sleep(1_000)
+      world[fault](3)
+      const waitsMs: number[] = []
+      for (let user = 0; user < 60; user++) {
+        const startMs = world.nowMs
+        const hits = Array.from({ length: 8 }, () => world.as(1, () => limits.get(1)!(`user-${user}`, 5)))
+        expect((await Promise.all(hits)).filter(Boolean)).toHaveLength(5)
+        waitsMs.push(world.nowMs - startMs)
+        await world.sleep(250)
+      }
+      expect(Math.max(...waitsMs)).toBeCloseTo(250, -1)
+    })
   })
 })
 
@@ -45,7 +76,7 @@ it('three instances of a NestJS application share one limit', async () => {
   async function start(pid: number) {
     const throttler = ThrottlerModule.forRootAsync({
       inject: [CLUSTER_NODE],
-      useFactory: (node: ClusterNode) => ({ throttlers: [{ ttl: 600_000, limit: 5 }], storage: throttlerStorage(node) }),
+      useFactory: (node: ClusterNode) => ({ throttlers: [{ ttl: 600_000, limit: 5 }], storage: throttlerStorage(node, 60_000) }),
     })
     const module = {
       // oxlint-disable-next-line typescript/no-extraneous-class
