@@ -1,8 +1,17 @@
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type IncomingMessage, type ServerResponse, createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { joinCluster, publishOne, retainedMap } from 'rx-cluster'
-import { type Observable, firstValueFrom, fromEvent, merge, startWith, takeUntil } from 'rxjs'
+import {
+  type Observable,
+  ReplaySubject,
+  firstValueFrom,
+  fromEvent,
+  merge,
+  startWith,
+  takeUntil,
+} from 'rxjs'
 import { Chat, Line, Prices, Visit, priceFeed, visitsOf } from './room.ts'
 
 const page = readFileSync(new URL('page.html', import.meta.url))
@@ -21,12 +30,14 @@ await Promise.all(histories.map((history) => firstValueFrom(history.whenComplete
 priceFeed(node).subscribe()
 
 const UNREAD_BYTES_MAX = 256 * 1024
+const stopping = new ReplaySubject<void>()
 
 function sendEvents(response: ServerResponse, events: Observable<unknown>): void {
+  response.setHeader('connection', 'close')
   response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   response.write('retry: 300\n\n')
 
-  const ended = merge(fromEvent(response, 'close'), node.closing)
+  const ended = merge(fromEvent(response, 'close'), stopping)
   events.pipe(takeUntil(ended)).subscribe({
     next: (event) => {
       if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
@@ -70,7 +81,10 @@ const server = createServer((request, response) => {
 server.listen(Number(process.argv[2] ?? process.env['PORT'] ?? 8080), '127.0.0.1')
 
 process.once('SIGTERM', async () => {
-  server.close().closeAllConnections()
+  stopping.next()
+  // Running requests need the node, and get a second to finish.
+  setTimeout(() => server.closeAllConnections(), 1_000)
+  await once(server.close(), 'close')
   await node.close()
   process.exit()
 })

@@ -438,7 +438,9 @@ function paddedName(cluster: string): string {
 
 /** Returns the warning for a closed node, whose `deadLetters` and `events` have completed. */
 function lateEnvelope(pid: Pid): string {
-  const advice = 'end the streams that feed its outbox, with takeUntil(node.closing)'
+  const advice =
+    'end the streams that feed its outbox, with takeUntil(node.closing), ' +
+    'or with takeUntil(node.closed) if they read its inbox'
   return `node ${pid} is closed, and can no longer send envelopes: ${advice}`
 }
 

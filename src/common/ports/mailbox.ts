@@ -41,7 +41,8 @@ export interface Mailbox<In = unknown, Out = unknown> {
   readonly links: Observable<Links> & { readonly value: Links }
   /**
    * Emits once and completes when the node has closed. A later subscriber is notified immediately.
-   * Use `takeUntil(mailbox.closed)` to end a protocol with timers. The inbox completes by itself.
+   * Use `takeUntil(mailbox.closed)` to end a protocol that reads the inbox and has timers, so that
+   * it misses no envelope. A stream that only starts work ends earlier, at the node's `closing`.
    */
   readonly closed: Observable<void>
   /**
