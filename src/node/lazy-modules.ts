@@ -2,6 +2,7 @@
  * The modules that a node loads only if it needs them. This file stays apart in the bundle, because
  * at every start tsx rewrites each file that has a dynamic import, which is slow for a large one.
  */
+import type { Transport } from '../common/ports/transport.ts'
 
 /** Loads the connections to NATS servers. */
 export function loadNatsConnections(): Promise<
@@ -16,7 +17,7 @@ export function loadTlsTransport(): Promise<typeof import('./transports/tls/tls-
 }
 
 /** Loads the ZeroMQ transport and its addon. */
-export function loadZmqTransport(): Promise<typeof import('./transports/zmq/zmq-transport.ts')> {
+export function loadZmqTransport(): Promise<{ zmqTransport(): Transport }> {
   return import('./transports/zmq/zmq-transport.ts')
 }
 

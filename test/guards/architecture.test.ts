@@ -100,8 +100,8 @@ describe('the guard of the layers', () => {
 
   it('reports the ZeroMQ transport anywhere but in one import()', () => {
     const path = './transports/zmq/zmq-transport.ts'
-    expect(problemsOf('src/node/create-node.ts', `await import('${path}')`)).toEqual([])
-    expect(problemsOf('src/node/create-node.ts', `import '${path}'`)).toHaveLength(1)
+    expect(problemsOf('src/node/lazy-modules.ts', `await import('${path}')`)).toEqual([])
+    expect(problemsOf('src/node/lazy-modules.ts', `import '${path}'`)).toHaveLength(1)
     expect(problemsOf('src/node/open-node.ts', `await import('${path}')`)).toHaveLength(1)
     expect(problemsOf('src/cli/up.ts', `import type { A } from '../node/${path}'`)).toHaveLength(1)
   })

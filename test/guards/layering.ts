@@ -115,7 +115,7 @@ const ENTRY_FILES = new Set([
 ])
 /** The folder of the native addon, and the one file that imports it, at run time. */
 const ADDON_LAYER = 'node/transports/zmq'
-const ADDON_IMPORTER = 'src/node/create-node.ts'
+const ADDON_IMPORTER = 'src/node/lazy-modules.ts'
 /** The one file that imports a user's module, whose name is known only at run time. */
 const SCENARIO_IMPORTER = 'src/testing/explore/load-scenario.ts'
 /** Folders without any runtime dependency. */
