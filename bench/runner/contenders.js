@@ -170,7 +170,7 @@ export const KEYED = ['rx-cluster', 'raw zeromq']
 
 /** Runs `use` with the URL of a NATS server, or with an empty object if it is not installed. */
 export async function withNatsServer(use, settings = '') {
-  if (absence('nats.js') !== undefined) return use({})
+  if (absence('nats.js request') !== undefined) return use({})
   // The server must not disconnect a subscriber that lags behind as a slow consumer.
   const server = await startNats(`max_pending: 1GB\n${settings}`)
   try {
