@@ -170,7 +170,7 @@ describe('an envelope for the outbox of a closed node', () => {
       ['while it closes', 'closed'],
     ])
     expect(warn.mock.calls.map(([message, type]) => `${type}: ${message}`)).toEqual([
-      expect.stringMatching(/^ClusterWarning: node 1 is closed, .* takeUntil\(node\.closing\)$/),
+      expect.stringMatching(/^ClusterWarning: node 1 is closed, .* takeUntil\(node\.closing\), or with takeUntil\(node\.closed\) if they read its inbox$/),
     ])
     expect(node.stats()).toMatchObject({ sent: 3, dead: 3 })
   })
