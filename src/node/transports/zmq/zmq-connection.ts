@@ -18,7 +18,7 @@ import { callHandler } from '../net/call-handler.ts'
 import { type KeyKind, endedHandshake, handshakeFailure } from './handshake-failure.ts'
 import { netAddressOf } from '../net/net-address.ts'
 import { failureOf } from '../net/socket-end.ts'
-import { type SystemError, systemError, toSystemError } from '../net/system-error.ts'
+import { type SystemError, toSystemError } from '../../../common/base/system-error.ts'
 import { readFrames } from './read-frames.ts'
 import { monitorEvents } from './monitor-events.ts'
 
@@ -41,8 +41,6 @@ export class ZmqConnection implements Connection {
   #closeError: SystemError | undefined
   readonly #keys: KeyKind
   #tcpConnected = false
-  /** Whether the attempt to connect has failed, for a reason that libzmq does not tell. */
-  #wasUnanswered = false
   #probe: Socket | undefined
   readonly #turn: DialTurn
   #handshakeTimer: NodeJS.Timeout | undefined
@@ -82,7 +80,6 @@ export class ZmqConnection implements Connection {
   close(lingerMs: number): void {
     this.#probe?.destroy()
     this.#closeWith('closed', lingerMs)
-    this.#wasUnanswered = false
   }
 
   /** Runs the connection, and calls the handler's `closed` once the socket is released. */
@@ -113,9 +110,9 @@ export class ZmqConnection implements Connection {
   async #dial(address: Endpoint, options: ConnectOptions): Promise<void> {
     if (options.hardening === undefined) {
       const dealer = this.#sockets.createDealer(options, isIpv6(address))
-      await this.#runDealer(dealer, formatAddress(address))
-      // A link only tries again, but the search for members must tell a closed port from silence.
-      if (this.#wasUnanswered && options.to === undefined) await this.#findCause(address)
+      // A link needs no probe, because it only tries again.
+      const probed = options.to === undefined ? address : undefined
+      await this.#runDealer(dealer, formatAddress(address), probed)
       return
     }
     const { relay, failure } = dialRelay(address, options, this.#sockets.tuning, {
@@ -140,25 +137,29 @@ export class ZmqConnection implements Connection {
   }
 
   /**
-   * Finds out with a plain socket why connecting has failed. libzmq reports a refused connection,
-   * an unreachable host and a timeout alike.
+   * Closes this connection unless a plain socket finds the port open. The search for members asks
+   * many closed ports, and must tell them from silent ones. libzmq reports both alike, and on
+   * Windows it takes 2 s for each closed port.
    */
-  async #findCause(address: Endpoint): Promise<void> {
+  async #probePort(address: Endpoint): Promise<void> {
     if (!('host' in address)) return
     const probe = (this.#probe = connect(netAddressOf(address)))
     probe.setTimeout(this.#sockets.tuning.connectMs, () => probe.destroy())
     const failure = await failureOf(probe)
     probe.destroy()
-    this.#closeError = failure ?? systemError('EAGAIN', `${this.#endpoint} has begun to listen`)
+    if (failure === undefined || this.#closeReason !== undefined) return
+    this.#closeError = failure
+    this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }
 
-  async #runDealer(dealer: Dealer, address: string): Promise<void> {
+  async #runDealer(dealer: Dealer, address: string, probed?: Endpoint): Promise<void> {
     this.#dealer = dealer
     try {
       const released = monitorEvents(this.#sockets.monitorOf(dealer), (event) =>
         this.#onMonitorEvent(event),
       )
-      this.#connectDealer(dealer, address)
+      if (probed !== undefined) await this.#probePort(probed)
+      if (this.#closeReason === undefined) this.#connectDealer(dealer, address)
       await released
     } finally {
       runtime.clearTimeout(this.#handshakeTimer)
@@ -244,7 +245,6 @@ export class ZmqConnection implements Connection {
   }
 
   #onEndedHandshake(): void {
-    this.#wasUnanswered = !this.#tcpConnected
     if (this.#tcpConnected) this.#failWith(endedHandshake(this.#endpoint, this.#keys))
     else this.#closeWith(`no answer from ${this.#endpoint}`, 0)
   }
