@@ -36,7 +36,7 @@ export interface DurableLog<T> {
    * Adds entries at the end; after a power failure, the log has all of them or none. An empty array
    * writes nothing, but waits for earlier changes.
    *
-   * @param entries each is anything that a message can hold, up to 1 MB as JSON
+   * @param entries each is anything that a durable state can hold, up to 1 MB as JSON
    * @throws ClusterError `INVALID_ARGUMENT` for any other entry, leaving the log unchanged
    */
   append(entries: readonly T[]): Observable<number>

@@ -23,7 +23,7 @@ export interface DurableState<T> {
    * this before sending an answer that depends on `value` but does not change it. `initial` is not
    * on the disk until it has been saved.
    *
-   * @param value anything that a message can hold, up to 1 MB as JSON
+   * @param value anything that a message carries unchanged (no class instance), up to 1 MB as JSON
    * @throws ClusterError `INVALID_ARGUMENT` for any other value, leaving the state unchanged;
    *   `CLOSED` if the subscription to `durableState` has ended
    */

@@ -32,6 +32,8 @@ export function* rememberRun(scenario: Scenario, seed: number): Runs<(when: stri
         'Create counters, caches, locks and fakes inside the protocol, or with ' +
           'fake(name, create). Import every module before the search.',
       ...suspectPackages.advice(),
+      'A package may also keep a queue in its module, as Bluebird does: see the table in ' +
+        'docs/reference/async-simulation.md#packages.',
     ]
     throw new ClusterError('NONDETERMINISTIC', lines.join('\n'))
   }

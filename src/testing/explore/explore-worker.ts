@@ -13,6 +13,9 @@ let loading: Promise<Scenario> | undefined
 /** Repeats the first seed of this thread, which has its own copy of every module. */
 let repeat: ((when: string) => Runs<void>) | undefined
 
+// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin
+const log = (line: string): void => parentPort?.postMessage(line)
+
 async function runSeeds({ firstSeed, seeds }: SeedRange): Promise<WorkerReply> {
   let scenarioLoaded = false
   try {
@@ -20,10 +23,10 @@ async function runSeeds({ firstSeed, seeds }: SeedRange): Promise<WorkerReply> {
     loading ??= loadScenario(new URL(String(workerData)))
     const scenario = await loading
     scenarioLoaded = true
-    if (seeds === 0 && repeat) await finish(repeat(AFTER_THE_SEARCH))
+    if (seeds === 0 && repeat) await finish(repeat(AFTER_THE_SEARCH), log)
     if (seeds > 0 && scenario.async === true)
-      repeat ??= await finish(rememberRun(scenario, firstSeed))
-    return { results: await finish(trySeeds(scenario, firstSeed, seeds)) }
+      repeat ??= await finish(rememberRun(scenario, firstSeed), log)
+    return { results: await finish(trySeeds(scenario, firstSeed, seeds), log) }
   } catch (error) {
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
     const { message, cause } = isError(error) ? error : new Error(String(error))

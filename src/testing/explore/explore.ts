@@ -17,7 +17,7 @@ import {
 import { A_SIGNAL } from '../../common/handlers/call-signal.ts'
 import { A_SEED } from '../simulation/check-options.ts'
 import { AFTER_THE_SEARCH, rememberRun, repeatHint, textOf } from './check-repeatable.ts'
-import { finish } from './runs.ts'
+import { type Log, finish } from './runs.ts'
 import { checkScenario } from './check-scenario.ts'
 import { isRecord } from '../../node/config/strict-object.ts'
 import { libraryModule } from '../library-folder.ts'
@@ -53,9 +53,9 @@ export interface ExploreOptions<Explored = Scenario> {
   /** How much work to spend on shrinking. With `false`, the failure is returned as it was found. */
   readonly shrink?: ShrinkOptions | false | undefined
   /**
-   * Receives a progress line every five seconds, and the lines of the report at the end. By default
-   * they go to stderr. `false` disables them, and makes the report's warnings and hints a process
-   * warning.
+   * Receives a progress line every five seconds, one for each run that has taken 20 s, and the lines
+   * of the report at the end. By default they go to stderr. `false` disables them, and makes the
+   * report's warnings and hints a process warning.
    */
   readonly progress?: (((line: string) => void) | false) | undefined
   /**
@@ -184,9 +184,10 @@ async function search(options: ExploreOptions): Promise<Exploration> {
     checkOptions('explore: shrink', options.shrink, { optional: SHRINK_RULES })
   const scenario = await loadScenario(options.scenario)
   checkScenario('explore', scenario)
+  const log = logOf(options)
   const repeat =
-    scenario.async === true ? await finish(rememberRun(scenario, firstSeed)) : undefined
-  if (repeat) await finish(repeat('on a second run'))
+    scenario.async === true ? await finish(rememberRun(scenario, firstSeed), log) : undefined
+  if (repeat) await finish(repeat('on a second run'), log)
   const reporter = new ProgressReporter(seeds, options)
   const startMs = performance.now()
   const untilMs = startMs + (options.seconds ?? Infinity) * 1_000
@@ -201,7 +202,7 @@ async function search(options: ExploreOptions): Promise<Exploration> {
   const results =
     workerResults ?? (await runInThisThread(scenario, range, reporter, signal, remember))
   const seconds = (performance.now() - startMs) / 1_000
-  if (repeat && workerResults === undefined) await finish(repeat(AFTER_THE_SEARCH))
+  if (repeat && workerResults === undefined) await finish(repeat(AFTER_THE_SEARCH), log)
   const { failedSeed, ...counts } = results
   const coverage = coverageOf(counts.coverage)
   const isRepeated = !repeat && results.seeds > 1 && failedSeed === undefined
@@ -225,11 +226,11 @@ async function search(options: ExploreOptions): Promise<Exploration> {
     checkFaultsMet(counts.coverage)
     const absence = absenceOf(scenario, report, counts.coverage)
     if (absence === undefined) return aliased(summary, EXPLORATION_NAMES)
-    const failure = await finish(missedFailure(scenario, firstSeed, absence))
+    const failure = await finish(missedFailure(scenario, firstSeed, absence), log)
     return aliased({ ...summary, failure }, EXPLORATION_NAMES)
   }
   if (options.shrink !== false) reporter.log(`explore: seed ${failedSeed} failed; shrinking it`)
-  const failure = await finish(failureAt(scenario, failedSeed, options.shrink, reporter))
+  const failure = await finish(failureAt(scenario, failedSeed, options.shrink, reporter), log)
   return aliased({ ...summary, failure }, EXPLORATION_NAMES)
 }
 
@@ -269,7 +270,7 @@ async function runInWorkers(
     )
     return undefined
   }
-  const pool = new WorkerPool(worker, scenario, workers)
+  const pool = new WorkerPool(worker, scenario, workers, reporter.log)
   let results = NO_RESULTS
   const interval = setInterval(() => {
     const slow = pool.slowRanges(SLOW_RANGE_MS)
@@ -312,7 +313,7 @@ async function runInThisThread(
     const onTrace = results.seeds === 0 ? onFirstTrace : undefined
     results = mergeResults(
       results,
-      await finish(trySeeds(scenario, firstSeed + results.seeds, count, onTrace)),
+      await finish(trySeeds(scenario, firstSeed + results.seeds, count, onTrace), reporter.log),
     )
     reporter.update(results)
     // Yield between chunks: a test runner pings its threads.
@@ -320,6 +321,11 @@ async function runInThisThread(
     if (performance.now() >= untilMs) break
   }
   return results
+}
+
+function logOf({ progress }: ExploreOptions): Log {
+  const toStderr = (line: string): void => void process.stderr.write(`${line}\n`)
+  return progress === false ? () => undefined : (progress ?? toStderr)
 }
 
 /** Reports progress, at most every `PROGRESS_MS`. */
@@ -330,11 +336,10 @@ class ProgressReporter {
   readonly #startMs = performance.now()
   #lastUpdateMs = this.#startMs
 
-  constructor(seeds: number, { progress, signal }: ExploreOptions) {
+  constructor(seeds: number, options: ExploreOptions) {
     this.#seeds = seeds
-    this.#signal = signal
-    const toStderr = (line: string): void => void process.stderr.write(`${line}\n`)
-    this.log = progress === false ? () => undefined : (progress ?? toStderr)
+    this.#signal = options.signal
+    this.log = logOf(options)
   }
 
   nowMs(): number {

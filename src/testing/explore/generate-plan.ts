@@ -18,16 +18,16 @@ const UNIFORM_MS_MAX = 80
 const EXPONENTIAL_MS_MAX = 30
 
 /**
- * Draws the delay of every path: undefined (1 ms) for half of the seeds, none, or different for
+ * Draws the delay of every path: undefined (1 ms) for half of the seeds, or different for
  * each frame, from a few milliseconds to tens. Where all frames take 1 ms, many protocols are
  * vulnerable for 1 ms only; where they take long, little happens between two faults.
+ * Without any delay, a correct protocol that always answers at once would stop time.
  */
 function baseDelay(random: Random): Delay | undefined {
   const choice = random()
   // Short times are as likely as long ones.
   const upTo = (maxMs: number): number => Math.ceil(maxMs ** random())
   if (choice < 0.5) return undefined
-  if (choice < 0.55) return { kind: 'fixed', ms: 0 }
   if (choice < 0.85) return { kind: 'uniform', fromMs: 0, toMs: upTo(UNIFORM_MS_MAX) }
   return { kind: 'exponential', meanMs: upTo(EXPONENTIAL_MS_MAX) }
 }

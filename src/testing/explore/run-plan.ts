@@ -25,7 +25,8 @@ import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
 import { CommandBus, copyCommands } from './command-bus.ts'
 import { aimAtCalls } from './aim/call-adversary.ts'
-import type { Runs } from './runs.ts'
+import { type Runs, running } from './runs.ts'
+import { StuckRun } from './stuck-run.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
 import type { ExploreWarning } from '../simulation/census/counts.ts'
@@ -95,6 +96,8 @@ export function* planRun(
   const commandBus = new CommandBus((pid) => options.coverage?.commanded(pid))
   const { aims, hiddenOutputs, isReplay = false } = options
   const inTime = ({ atMs }: { readonly atMs: number }): boolean => atMs <= plan.untilMs
+  const { log } = running
+  const aimedPlan = (): Plan => (aims ? { ...plan, faults: [...plan.faults, ...aims] } : plan)
   let endMs = plan.untilMs
   /** Sets up what a protocol may meet as it starts. */
   const equip = (world: SimWorld): FaultInjector => {
@@ -115,7 +118,10 @@ export function* planRun(
   /** @returns the result of `checks` */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world, plan)
+    const stuck = log && new StuckRun(world, aimedPlan, log)
+    world.onEvent = () => stuck?.step()
     world.wholeTrace.subscribe((event) => {
+      stuck?.step(event)
       events++
       if (event.type === 'fault' && !isLostToIsolation(event)) faults++
       if (options.keepTrace === true) trace.push(event)
@@ -185,12 +191,11 @@ export function* planRun(
     if (!(error instanceof SimulationError)) throw error
     failed = error
   }
-  if (aims !== undefined) plan = { ...plan, faults: [...plan.faults, ...aims] }
   const { violation, cause } = failed ?? {}
   const isComplete = simulated?.traceChecks.isComplete === true
   const mistake = violation && simulated?.census.mistakes.get(violation.check)
   return {
-    plan,
+    plan: aimedPlan(),
     violation,
     trace,
     events,

@@ -3,6 +3,7 @@ import { NO_RESULTS, type SeedResults, mergeResults } from './try-seeds.ts'
 import { ClusterError, type ErrorCode } from '../../common/model/cluster-error.ts'
 import { Worker } from 'node:worker_threads'
 import { isUnknownExtension } from './load-scenario.ts'
+import type { Log } from './runs.ts'
 
 /** The seeds `firstSeed` to `firstSeed + seeds - 1`. A worker's last range is empty. */
 export interface SeedRange {
@@ -17,7 +18,7 @@ export interface ChunkedSeedRange extends SeedRange {
   readonly untilMs: number
 }
 
-/** The answer of a worker to a `SeedRange`. */
+/** The answer of a worker to a `SeedRange`. Before it, the worker may send lines of progress. */
 export type WorkerReply =
   | { readonly results: SeedResults }
   | {
@@ -37,9 +38,11 @@ export class WorkerPool {
   readonly #running = new Map<Worker, SeedRange & { readonly startedMs: number }>()
 
   /** @param file the module of a worker */
-  constructor(file: URL, scenario: URL, size: number) {
+  constructor(file: URL, scenario: URL, size: number, log: Log) {
     const options = { workerData: scenario.href }
     this.#workers = Array.from({ length: size }, () => new Worker(file, options))
+    for (const worker of this.#workers)
+      worker.on('message', (line: unknown) => typeof line === 'string' && log(line))
   }
 
   /**
@@ -91,7 +94,8 @@ function runOnWorker(worker: Worker, range: SeedRange): Promise<SeedResults> {
     const removeListeners = (): void => {
       worker.off('message', onReply).off('error', onError).off('exit', onExit)
     }
-    const onReply = (reply: WorkerReply): void => {
+    const onReply = (reply: WorkerReply | string): void => {
+      if (typeof reply === 'string') return
       removeListeners()
       if ('results' in reply) resolve(reply.results)
       else {

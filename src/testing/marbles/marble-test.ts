@@ -106,3 +106,6 @@ export class MarbleTestError extends ClusterError {
 }
 
 nameErrors(MarbleTestError, 'MarbleTestError')
+
+/** The tests whose expected output is being replaced, and so must not end their run. */
+export const REWRITTEN: WeakSet<MarbleTest> = new WeakSet()

@@ -4,7 +4,13 @@ import { LONG_IDLE_FRAMES, shortestTime } from './drawing.ts'
 import { parseMarbleTests } from './parse.ts'
 import { columnFor, renderPart } from './render.ts'
 import { runMarbleTest } from './run.ts'
-import { A_MARBLE_TEST, type LocatedMarbleTest, MarbleTestError, tickMsOf } from './marble-test.ts'
+import {
+  A_MARBLE_TEST,
+  type LocatedMarbleTest,
+  MarbleTestError,
+  REWRITTEN,
+  tickMsOf,
+} from './marble-test.ts'
 import {
   A_BOOLEAN,
   A_STRING,
@@ -151,6 +157,7 @@ export function rewriteMarbleTests(
   checkFile('rewriteMarbleTests', text, path, commands)
   const lines = text.split(LINE_END)
   for (const located of parseMarbleTests(text, path).toReversed()) {
+    REWRITTEN.add(located.test)
     const { actual, aligned } = compareMarbleTest(text, located, commands)
     const { callLine, separatorLine, lastLine } = located.range
     const indent = /^\s*/.exec(lines[callLine - 1] as string)?.[0]

@@ -1,7 +1,12 @@
 /** The probe of a replayed node: emits its envelopes as trace events. */
 import type { DeadReason, Outcome } from '../../common/model/dead-letter.ts'
-import { type Envelope, type MsgId, type ReplyError } from '../../common/model/envelope.ts'
-import { optionalFields, toReplyError } from '../../common/model/envelope.ts'
+import {
+  type Envelope,
+  type MsgId,
+  type ReplyError,
+  toReplyError,
+} from '../../common/model/envelope.ts'
+import { receivedEvent, sentEvent } from '../simulation/cluster/envelope-events.ts'
 import type { NodeEvent } from '../../common/model/node-event.ts'
 import type { NodeTraceEvent } from '../../node/recording/trace-event.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -31,19 +36,12 @@ export class ReplayProbe implements Probe {
 
   sent(
     to: Pid,
-    { msgId, re, headers }: SentHeader,
+    header: SentHeader,
     decode: () => Pick<Envelope, 'msg' | 'error'>,
     _bytes: unknown,
     channel?: string,
   ): void {
-    const { msg, error } = decode()
-    const event = { ...this.#eventFields(), type: 'sent', to, msgId } as const
-    this.#emit({
-      ...event,
-      ...optionalFields({ re, headers, error }),
-      ...channelField(channel),
-      msg,
-    })
+    this.#emit(sentEvent(this.#eventFields(), to, header, decode(), channel))
   }
 
   dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome, channel?: string): void {
@@ -59,15 +57,13 @@ export class ReplayProbe implements Probe {
   }
 
   received(envelope: Envelope, bytes: () => Uint8Array, channel?: string): void {
-    const { pid: from, incarnation, msgId, re } = envelope
     const borrowed = bytes()
     // Decoded again, because the protocol may change the content of the envelope.
     const body = this.#codec.decode(borrowed, 0, borrowed.length)
     const isError = envelope.error !== undefined
     const error = isError ? toReplyError(body as ReplyError) : undefined
     const headers = envelope.headers === undefined ? undefined : { ...envelope.headers }
-    const event = { ...this.#eventFields(), type: 'received', from, incarnation, msgId } as const
-    const optional = optionalFields({ re, headers, error })
-    this.#emit({ ...event, ...optional, ...channelField(channel), msg: isError ? undefined : body })
+    const copy = { ...envelope, headers, error, msg: isError ? undefined : body }
+    this.#emit(receivedEvent(this.#eventFields(), copy, channel))
   }
 }

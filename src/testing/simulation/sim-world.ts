@@ -11,6 +11,7 @@ import { Checks } from './checks/checks.ts'
 import { ExpectedLanes } from './checks/expected-lanes.ts'
 import { ExpectedObservables, SILENCE_MS } from './checks/expected-observables.ts'
 import { type FailedExpectation, PendingExpectations } from './checks/pending-expectations.ts'
+import { Runaway } from './checks/runaway.ts'
 import { RunHints } from './census/run-hints.ts'
 import { Inputs } from './inputs.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
@@ -47,7 +48,7 @@ import { seededRandom } from '../../common/base/seeded-random.ts'
 import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
 import { withTestPlace } from './census/test-place.ts'
 import { Census } from './census/census.ts'
-import { callSiteOf, placeIn } from './time/call-site.ts'
+import { callSiteOf, harmlessly, placeIn } from './time/call-site.ts'
 import { Replacements } from './time/replacements.ts'
 import { TraceChecks } from './checks/trace-checks.ts'
 
@@ -91,6 +92,10 @@ export class SimWorld implements World {
   readonly happened = new Map<string, boolean>()
   /** Set if this run is one of many in a search. */
   search: Search | undefined
+  /** Called after each event. */
+  onEvent: (() => void) | undefined
+  /** Called while the run may never end. It throws if its verdict is certain. */
+  onRunaway: (() => void) | undefined = () => this.#expectations.failEarly()
   /** The nodes that `start` leaves to a fault `late-start`. */
   latePids: readonly Pid[]
   readonly time: VirtualTime
@@ -99,6 +104,8 @@ export class SimWorld implements World {
   readonly #initialConditions: Conditions
   #failure: { readonly error: unknown } | undefined
   readonly #livelock = new LivelockDetector()
+  readonly #runaway = new Runaway()
+  #events = 0
   readonly #options: SimulationOptions
   readonly #faults: readonly TimedFault[]
   readonly #expectations = new PendingExpectations(this)
@@ -428,6 +435,11 @@ export class SimWorld implements World {
     this.#failure ??= { error }
   }
 
+  /** Runs work that is no part of the simulation, and so may use timers and I/O. */
+  outside(work: () => void): void {
+    harmlessly(work)
+  }
+
   /** Fails a check. */
   violate(check: string, detail: string, cause?: unknown): void {
     this.#checks.fail(check, detail, cause)
@@ -452,6 +464,7 @@ export class SimWorld implements World {
     const failed = this.#expectations.evaluate()
     if (failed?.isShort() === true && this.search === undefined) this.shortLane = failed
     else if (failed !== undefined) throw failed.error()
+    else this.onRunaway = undefined
     this.cluster.audit()
   }
 
@@ -561,10 +574,16 @@ export class SimWorld implements World {
     if (this.#failure !== undefined) throw this.#failure.error
     this.#checks.evaluate()
     const violation = this.#checks.violation
-    if (violation === undefined) return
+    if (violation === undefined) return this.#watchWork()
     const { atMs, check, detail } = violation
     if (this.#trace.observed) this.#trace.next({ atMs, type: 'violated', check, detail })
     throw new SimulationError(violation, this.seed, this.#checks.cause)
+  }
+
+  #watchWork(): void {
+    this.onEvent?.()
+    if (this.#runaway.isAt(++this.#events + this.hints.envelopes.sent, this.nowMs))
+      this.onRunaway?.()
   }
 
   #audit(): void {

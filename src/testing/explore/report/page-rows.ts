@@ -1,5 +1,6 @@
 /** The rows of a failure's page: each step, save and violation, with the words that describe it. */
 import type { Pid } from '../../../common/model/pid.ts'
+import { isRecord } from '../../../node/config/strict-object.ts'
 import { fateOf } from '../../simulation/envelopes/message-name.ts'
 import type { Violation } from '../../simulation/world.ts'
 import type { TracedEnvelope } from './envelopes.ts'
@@ -186,10 +187,6 @@ function compact(json: unknown): string {
   return `{${Object.entries(json)
     .map(([key, value]) => `${key}:${compact(value)}`)
     .join(' ')}}`
-}
-
-function isRecord(json: unknown): json is Readonly<Record<string, unknown>> {
-  return typeof json === 'object' && json !== null && !Array.isArray(json)
 }
 
 /** Writes a time with at most one decimal place. */

@@ -31,7 +31,6 @@ export interface TimeScale {
   readonly ticks: readonly AxisTick[]
   /** The frames with a tick. */
   readonly minorTicks: readonly number[]
-  readonly lastFrame: number
   /** The duration of a frame in milliseconds. */
   readonly tickMs: number
   readonly width: number
@@ -122,7 +121,7 @@ export function timeScale(
   })
   const ticks = ticksFor(shown, breaks, step, x, tickMs)
   const minorTicks = step < TICK_DISTANCE_MIN ? ticks.map(({ frame }) => frame) : shown
-  return { x, breaks, ticks, minorTicks, lastFrame, tickMs, width: x(lastFrame) }
+  return { x, breaks, ticks, minorTicks, tickMs, width: x(lastFrame) }
 }
 
 /** Returns a width with room for the duration between the labels of both ends. */

@@ -186,6 +186,10 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     super.inject(fault)
   }
 
+  override outside(work: () => void): void {
+    this.tasks.as('outside', () => super.outside(work))
+  }
+
   protected override checkEvent(): void {
     const { tasks } = this
     if (this.#mayBlock && tasks.isPending) {

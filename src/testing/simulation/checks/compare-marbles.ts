@@ -21,6 +21,33 @@ export function isDrawn(
   return actual.length === marks.length && actual.every(isSame)
 }
 
+/** Returns whether a mark is missing, misplaced or one too many, whatever comes from `nowFrame` on. */
+export function hasDiverged(
+  { marks }: MarbleDrawing,
+  actual: readonly Pick<ActualMark, 'frame' | 'kind'>[],
+  nowFrame: number,
+): boolean {
+  if ((marks[actual.length]?.frame ?? Infinity) < nowFrame) return true
+  return actual.some(({ frame, kind }, at) => marks[at]?.frame !== frame || marks[at].kind !== kind)
+}
+
+/** Renders both drawings if they can no longer match. An object may still change, so it counts as right. */
+export function earlyDifferenceOf(
+  drawing: MarbleDrawing,
+  actual: readonly ActualMark[],
+  legend: Legend,
+  nowFrame: number,
+): string | undefined {
+  const isWrong = (found: ActualMark, at: number): boolean => {
+    if (found.kind !== 'next' || Object(found.value) === found.value) return false
+    // A test may define the value of a letter later.
+    const value: unknown = Reflect.get(legend.values, (drawing.marks[at] as Letter).letter)
+    return value !== undefined && !matches(found.value, value)
+  }
+  if (!hasDiverged(drawing, actual, nowFrame) && !actual.some(isWrong)) return undefined
+  return differenceOf(drawing, actual, { ...legend, stoppedFrame: nowFrame })
+}
+
 /** Renders both drawings. A value that a matcher accepts is drawn with that matcher's letter. */
 export function differenceOf(
   drawing: MarbleDrawing,

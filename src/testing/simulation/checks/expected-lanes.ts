@@ -12,7 +12,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { truncate } from '../../../common/base/describe-value.ts'
 import { type Rule, checkArgument } from '../../../common/model/check-arguments.ts'
-import { differenceOf, isDrawn } from './compare-marbles.ts'
+import { differenceOf, earlyDifferenceOf, isDrawn } from './compare-marbles.ts'
 import { inspect } from 'node:util'
 import { SOME_VALUES, lettersOf } from './marble-difference.ts'
 import type { ExpectationHost, PendingExpectations } from './pending-expectations.ts'
@@ -113,7 +113,11 @@ export class ExpectedLanes {
           return void this.#noteLater(lane, events.slice(0, own), handedOverMs ?? this.#host.nowMs)
         }
         const { length } = lettersOf(drawing.marks)
-        this.#pending.add(expectation, untilMs, evaluate, () => count < length)
+        this.#pending.add(expectation, untilMs, {
+          evaluate,
+          evaluateEarly: () => this.#compareEarly(lane, events),
+          isShort: () => count < length,
+        })
       },
     }
     return this.#pending.announce(expectation, queryName(query))
@@ -128,6 +132,13 @@ export class ExpectedLanes {
     const difference = differenceOf(drawing, actual, legend)
     if (query.kind !== 'output' || drawing.marks.at(-1)?.kind !== 'complete') return difference
     return `${difference} the outputs have no |: to expect a completion, use expectObservable\n `
+  }
+
+  #compareEarly(lane: ExpectedLane, events: readonly TraceEvent[]): string | undefined {
+    const { drawing, values, fromMs } = lane
+    const inTime = this.#marksOf(lane, events).filter(({ frame }) => frame < drawing.frames)
+    const nowFrame = frameAt(this.#host.nowMs, fromMs, this.#frameMs)
+    return earlyDifferenceOf(drawing, inTime, { values, frameMs: this.#frameMs }, nowFrame)
   }
 
   #noteLater(lane: ExpectedLane, events: readonly TraceEvent[], endMs: number): void {

@@ -13,8 +13,9 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { DrawingError, type MarbleDrawing, parseDrawing } from '../../marbles/drawing.ts'
 import { frameAt } from '../../marbles/trace-lanes.ts'
 import type { ExpectationHost, PendingExpectations } from './pending-expectations.ts'
-import { differenceOf, isDrawn } from './compare-marbles.ts'
-import { type ActualMark, SOME_VALUES, valueOf } from './marble-difference.ts'
+import { differenceOf, earlyDifferenceOf, isDrawn } from './compare-marbles.ts'
+import { STOPPED } from './runaway.ts'
+import { type ActualMark, EXTRA_MARKS_MAX, SOME_VALUES, valueOf } from './marble-difference.ts'
 import type {
   ColdObservable,
   Expectations,
@@ -99,13 +100,16 @@ export class ExpectedObservables {
         const isOpen = until === Infinity && drawing.marks.every(({ kind }) => kind === 'next')
         const frames = Math.max(drawing.frames, from + 1, until === Infinity ? 0 : until + 1)
         const untilMs = fromMs + frames * this.#frameMs + (isOpen ? SILENCE_MS : 0)
-        this.#pending.add(expectation, untilMs, () => {
+        const legend = { values, error, frameMs: this.#frameMs, endless: ENDLESS }
+        const evaluate = (): string | undefined => {
           stop()
-          const legend = { values, error, frameMs: this.#frameMs, endless: ENDLESS }
           return isDrawn(drawing, actual, legend)
             ? undefined
             : differenceOf(drawing, actual, legend)
-        })
+        }
+        const evaluateEarly = (): string | undefined =>
+          earlyDifferenceOf(drawing, actual, legend, frameAt(host.nowMs, fromMs, this.#frameMs))
+        this.#pending.add(expectation, untilMs, { evaluate, evaluateEarly })
       },
     }
     return this.#pending.announce(expectation, name)
@@ -124,12 +128,23 @@ export class ExpectedObservables {
         const frames = Math.max(0, ...expected.flat().filter(Number.isFinite)) + 1
         const isOpen = expected.length === 0 || expected.some(([, until]) => until === Infinity)
         const untilMs = fromMs + frames * this.#frameMs + (isOpen ? SILENCE_MS : 0)
-        // First, because the end of `expectObservable` unsubscribes.
-        this.#pending.addFirst(expectation, untilMs, () => {
+        /** Compares what has happened before a frame. */
+        const compare = (endFrame: number, shown: number): string | undefined => {
           const actual = log.map((one) => [frameOf(one.subscribedMs), frameOf(one.unsubscribedMs)])
-          if (isDeepStrictEqual(actual, expected)) return undefined
-          return `expected ${renderSpans(expected)}, but got ${renderSpans(actual)}`
-        })
+          const isSame = isDeepStrictEqual(
+            spansBefore(actual, endFrame),
+            spansBefore(expected, endFrame),
+          )
+          if (isSame && actual.length <= expected.length) return undefined
+          return `expected ${renderSpans(expected)}, but got ${renderSpans(actual.slice(0, shown))}`
+        }
+        const evaluateEarly = (): string | undefined => {
+          const difference = compare(frameOf(this.#host.nowMs), expected.length + EXTRA_MARKS_MAX)
+          return difference && `${difference}; ${STOPPED}`
+        }
+        const evaluate = (): string | undefined => compare(Infinity, Infinity)
+        // First, because the end of `expectObservable` unsubscribes.
+        this.#pending.addFirst(expectation, untilMs, { evaluate, evaluateEarly })
       },
     }
     return this.#pending.announce(expectation, call)
@@ -187,6 +202,11 @@ export class ExpectedObservables {
 const A_PID_FIRST: Rule = {
   expected: 'the pid of the node that subscribes, as in expectObservable(1, (node) => source)',
   accepts: (value) => typeof value === 'number',
+}
+
+function spansBefore(spans: readonly (readonly number[])[], endFrame: number): number[][] {
+  const past = spans.map((span) => span.filter((frame) => frame < endFrame))
+  return past.filter(({ length }) => length > 0)
 }
 
 function renderSpans(spans: readonly (readonly number[])[]): string {

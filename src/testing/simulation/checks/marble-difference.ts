@@ -8,6 +8,7 @@ import type { MarbleDefinition } from '../../marbles/marble-test.ts'
 import { renderDefinition } from '../../marbles/render.ts'
 import type { LaneMark } from '../../marbles/trace-lanes.ts'
 import { notationOf } from '../../marbles/values.ts'
+import { STOPPED } from './runaway.ts'
 
 /** Something that has happened, with its frame. */
 export type ActualMark =
@@ -21,13 +22,15 @@ export interface Legend {
   readonly frameMs: number
   /** The advice for a source that has more values than are shown. */
   readonly endless?: string
+  /** Set if the run was stopped before its end. */
+  readonly stoppedFrame?: number
 }
 
 /** Accepts the values of marbles. */
 export const SOME_VALUES: Rule = anyOf(AN_OBJECT, { expected: 'an array', accepts: Array.isArray })
 
 /** An endless source is shown up to this many marks beyond the expected ones. */
-const EXTRA_MARKS_MAX = 5
+export const EXTRA_MARKS_MAX = 5
 
 /** Returns what a letter stands for: its value, or else itself. */
 export function valueOf(letter: string, values: object): unknown {
@@ -38,10 +41,12 @@ export function valueOf(letter: string, values: object): unknown {
 export function renderDifference(
   drawing: MarbleDrawing,
   all: readonly ActualMark[],
-  { values, error, frameMs, endless }: Legend,
+  { values, error, frameMs, endless, stoppedFrame }: Legend,
 ): string {
   const later = all.filter(({ frame }) => frame >= drawing.frames).length
-  const actual = all.slice(0, all.length - Math.max(0, later - EXTRA_MARKS_MAX))
+  const isStopped = stoppedFrame !== undefined
+  const extra = isStopped ? all.length - drawing.marks.length : later
+  const actual = all.slice(0, all.length - Math.max(0, extra - EXTRA_MARKS_MAX))
   const ownLetters = lettersOf(drawing.marks).map((one) => [one, one] as const)
   const labels = assignLabels(
     [...new Map<string, unknown>([...ownLetters, ...Object.entries(values)])],
@@ -52,7 +57,8 @@ export function renderDifference(
     return { frame: mark.frame, kind: 'next', letter: labels.of(mark.value) }
   })
   const expected = renderDrawing(drawing, undefined, frameMs)
-  const received = renderOrList({ marks, frames: drawing.frames }, frameMs)
+  const frames = Math.min(drawing.frames, stoppedFrame ?? Infinity)
+  const received = renderOrList({ marks, frames }, frameMs)
   const errors = [
     ...(error === undefined ? [] : [`# = ${describeError(error)} (expected)`]),
     ...actual.flatMap((mark) =>
@@ -66,7 +72,10 @@ export function renderDifference(
     ...errors,
     ...(expected === received && errors.length === 0 ? [SAME_TEXT] : []),
     ...(actual.length < all.length && endless !== undefined ? [endless] : []),
-    ...(drawing.marks.some(isEnd) && !all.some(isEnd) && later === 0 ? [UNFINISHED] : []),
+    ...(drawing.marks.some(isEnd) && !all.some(isEnd) && later === 0 && !isStopped
+      ? [UNFINISHED]
+      : []),
+    ...(isStopped ? [STOPPED] : []),
   ]
   return ['', ...lines.map((line) => `  ${line}`), ' '].join('\n')
 }
@@ -122,7 +131,7 @@ export function lettersOf(marks: readonly MarbleMark[]): readonly string[] {
 }
 
 /** Renders a drawing; one that is too dense becomes a list. */
-function renderOrList(drawing: MarbleDrawing, frameMs: number): string {
+export function renderOrList(drawing: MarbleDrawing, frameMs: number): string {
   try {
     return renderDrawing(drawing, undefined, frameMs)
   } catch {

@@ -26,14 +26,19 @@ interface Announced {
 /** Returns what is wrong, if anything. */
 type Evaluate = () => string | undefined
 
-interface Pending {
+interface Verdicts {
+  readonly evaluate: Evaluate
+  /** Before the end: returns only what no later event can mend. */
+  readonly evaluateEarly: Evaluate
+  /** Returns whether fewer values have come than are drawn. */
+  readonly isShort?: () => boolean
+}
+
+interface Pending extends Verdicts {
   readonly name: string
   readonly untilMs: number
   /** Its stack begins where `toBe` was called. */
   readonly callSite: { readonly stack: string }
-  readonly evaluate: Evaluate
-  /** Returns whether fewer values have come than are drawn. */
-  readonly isShort?: () => boolean
 }
 
 /** A failed expectation. If values are missing, its error shows those that come until it is made. */
@@ -67,12 +72,20 @@ export class PendingExpectations {
     return expectation
   }
 
-  add(expectation: Announced, untilMs: number, evaluate: Evaluate, isShort = NEVER_SHORT): void {
-    this.#pending.push({ ...this.#complete(expectation, untilMs, evaluate), isShort })
+  add(expectation: Announced, untilMs: number, verdicts: Verdicts): void {
+    this.#pending.push(this.#complete(expectation, untilMs, verdicts))
   }
 
-  addFirst(expectation: Announced, untilMs: number, evaluate: Evaluate): void {
-    this.#pending.unshift(this.#complete(expectation, untilMs, evaluate))
+  addFirst(expectation: Announced, untilMs: number, verdicts: Verdicts): void {
+    this.#pending.unshift(this.#complete(expectation, untilMs, verdicts))
+  }
+
+  /** @throws SimulationError for the first that can no longer hold */
+  failEarly(): void {
+    for (const one of this.#pending) {
+      const detail = one.evaluateEarly()
+      if (detail !== undefined) throw this.#errorOf(one, this.#host.nowMs, detail)
+    }
   }
 
   /** An expectation of a node that does not exist would always hold. */
@@ -92,26 +105,27 @@ export class PendingExpectations {
         'this expectation is incomplete: call toBe(marbles) on it, or remove it',
       ])
     }
-    const { nowMs: atMs, seed, census } = this.#host
+    const { nowMs: atMs, census } = this.#host
     const early = this.#pending.find(({ untilMs }) => toMicros(untilMs - atMs) > 0)
     if (early !== undefined)
       census.hint(early.name, 'the run ended before its marbles', 'Call it before the body returns')
     const failed = this.#pending.find(({ evaluate }) => evaluate() !== undefined)
     if (failed === undefined) return undefined
-    const { name, callSite, evaluate, isShort = NEVER_SHORT } = failed
-    const error = (): SimulationError => {
-      const made = new SimulationError({ atMs, check: name, detail: evaluate() as string }, seed)
-      const frames = callSite.stack.split('\n').slice(1).join('\n')
-      made.stack = `${String(made)}\n${frames}`
-      return made
-    }
-    return { isShort, error }
+    const { evaluate, isShort = NEVER_SHORT } = failed
+    return { isShort, error: () => this.#errorOf(failed, atMs, evaluate() as string) }
   }
 
-  #complete(expectation: Announced, untilMs: number, evaluate: Evaluate): Pending {
+  #errorOf({ name, callSite }: Pending, atMs: number, detail: string): SimulationError {
+    const error = new SimulationError({ atMs, check: name, detail }, this.#host.seed)
+    const frames = callSite.stack.split('\n').slice(1).join('\n')
+    error.stack = `${String(error)}\n${frames}`
+    return error
+  }
+
+  #complete(expectation: Announced, untilMs: number, verdicts: Verdicts): Pending {
     this.#unset.delete(expectation)
     const callSite = { stack: '' }
     Error.captureStackTrace(callSite, expectation.toBe)
-    return { name: this.#names.get(expectation) as string, untilMs, callSite, evaluate }
+    return { name: this.#names.get(expectation) as string, untilMs, callSite, ...verdicts }
   }
 }

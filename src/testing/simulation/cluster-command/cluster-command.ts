@@ -90,6 +90,7 @@ function runClusterTest(
     for (const action of actionsOf(test, pids, { world, recorder })) {
       world.schedule(fromMs + action.frame * tickMs, action.work)
     }
+    world.onRunaway = () => recorder.failEarly(test, fromMs, frames, world.nowMs)
     world.run(frames * tickMs)
     subscription.unsubscribe()
     world.network.tap = undefined

@@ -5,12 +5,22 @@ import { type Labels, assignLabels, assignTwice } from '../../marbles/labels.ts'
 import { describeFrame } from './describe-frame.ts'
 import type { ClusterCall, LaneSelection } from './cluster-call.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
-import type { MarbleLane, MarblePart, MarbleTest } from '../../marbles/marble-test.ts'
-import type { MarbleMark } from '../../marbles/drawing.ts'
+import {
+  type MarbleLane,
+  type MarblePart,
+  type MarbleTest,
+  REWRITTEN,
+  marbleProblem,
+} from '../../marbles/marble-test.ts'
+import { type MarbleMark, renderDrawing } from '../../marbles/drawing.ts'
 import { BROADCAST, type Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import { decodeFrame } from '../../../node/protocol/wire/decode-frame.ts'
 import { LiteralNotation, valueOf } from '../../marbles/values.ts'
+import { renderDefinition } from '../../marbles/render.ts'
+import { hasDiverged } from '../checks/compare-marbles.ts'
+import { EXTRA_MARKS_MAX, renderOrList } from '../checks/marble-difference.ts'
+import { STOPPED } from '../checks/runaway.ts'
 
 interface SentFrame {
   readonly atMs: number
@@ -60,18 +70,7 @@ export class LaneRecorder {
    * @param frames the length of the lanes
    */
   toPart(test: MarbleTest, fromMs: number, frames: number): MarblePart {
-    const { tickMs, pids, lanes: selections } = this.#call
-    const at = (atMs: number): number => frameAt(atMs, fromMs, tickMs)
-    const lanes = pids.flatMap((pid) => {
-      const nodeSelections = selections.filter((selection) => (selection.pid ?? pid) === pid)
-      return nodeSelections.map(({ kind, channel }) => {
-        const marks = this.#marks(kind, pid, channel, at)
-        return {
-          name: `${kind}${pid}${channel === undefined ? '' : `.${channel}`}`,
-          marks: marks.filter(({ frame }) => isWithin(frame, frames)),
-        }
-      })
-    })
+    const lanes = this.#lanes(fromMs, frames)
     const labelledValues = labelledValuesOf(test)
     return assignTwice(test.expected.definitions, (previous) => {
       const labels = assignLabels(labelledValues, previous)
@@ -80,6 +79,43 @@ export class LaneRecorder {
         return { name, drawing }
       })
       return { lanes: marbleLanes, definitions: labels.assigned, failures: [] }
+    })
+  }
+
+  /** Throws if a lane can no longer match, or if no drawing could show it. */
+  failEarly(test: MarbleTest, fromMs: number, frames: number, nowMs: number): void {
+    const { tickMs } = this.#call
+    const nowFrame = Math.min(frames, frameAt(nowMs, fromMs, tickMs))
+    for (const { name, marks } of this.#lanes(fromMs, frames)) {
+      const drawn = test.expected.lanes.find((lane) => lane.name === name)?.drawing
+      const isWrong = drawn && !REWRITTEN.has(test) && hasDiverged(drawn, marks, nowFrame)
+      if (!isWrong && isDrawable(marks)) continue
+      const labels = assignLabels(labelledValuesOf(test), test.expected.definitions)
+      const first = marks.slice(0, (drawn?.marks.length ?? 0) + EXTRA_MARKS_MAX)
+      const actual = { marks: first.map((mark) => markOf(mark, labels)), frames: nowFrame }
+      const more = first.length < marks.length ? ` and ${marks.length - first.length} more` : ''
+      const lines = [
+        `${name}: ${STOPPED}`,
+        ...(drawn ? [`expected ${renderOrList(drawn, tickMs)}`] : []),
+        `actual   ${renderOrList(actual, tickMs)}${more}`,
+        ...labels.assigned.map(renderDefinition),
+      ]
+      throw marbleProblem(lines.join('\n  '))
+    }
+  }
+
+  #lanes(fromMs: number, frames: number): { name: string; marks: LaneMark<LabelRequest>[] }[] {
+    const { tickMs, pids, lanes: selections } = this.#call
+    const at = (atMs: number): number => frameAt(atMs, fromMs, tickMs)
+    return pids.flatMap((pid) => {
+      const nodeSelections = selections.filter((selection) => (selection.pid ?? pid) === pid)
+      return nodeSelections.map(({ kind, channel }) => {
+        const marks = this.#marks(kind, pid, channel, at)
+        return {
+          name: `${kind}${pid}${channel === undefined ? '' : `.${channel}`}`,
+          marks: marks.filter(({ frame }) => isWithin(frame, frames)),
+        }
+      })
     })
   }
 
@@ -135,6 +171,16 @@ function labelledValuesOf({
   )
   const others = [...new Set(letters)].filter((one) => defined.every(([letter]) => letter !== one))
   return [...defined, ...others.map((one) => [one, { pid: BROADCAST, msg: one }] as const)]
+}
+
+function isDrawable(marks: readonly LaneMark<unknown>[]): boolean {
+  try {
+    renderDrawing({ marks: marks.map((mark) => ({ ...mark, letter: 'a' })), frames: 0 })
+    return true
+  } catch {
+    // Its only error says that the marks are too dense.
+    return false
+  }
 }
 
 function isWithin(frame: number, frames: number): boolean {

@@ -2,7 +2,7 @@
 import type { DeadReason, Outcome } from '../../../common/model/dead-letter.ts'
 import type { Envelope, Incarnation, MsgId } from '../../../common/model/envelope.ts'
 import type { NodeEvent } from '../../../common/model/node-event.ts'
-import { optionalFields } from '../../../common/model/envelope.ts'
+import { receivedEvent, sentEvent } from './envelope-events.ts'
 import type { DeliveryCheck } from '../checks/delivery-check.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Probe, SentHeader } from '../../../common/ports/probe.ts'
@@ -44,23 +44,17 @@ export class SimProbe implements Probe {
 
   sent(
     to: Pid,
-    { msgId, re, headers }: SentHeader,
+    header: SentHeader,
     decode: () => Pick<Envelope, 'msg' | 'error'>,
     _bytes: unknown,
     channel?: string,
   ): void {
     this.changedSinceAudit = true
-    this.#sink.envelopes.isSent = true
-    this.#deliveryCheck.on(channel).sent(this.incarnation, to, msgId)
+    this.#sink.envelopes.sent++
+    this.#deliveryCheck.on(channel).sent(this.incarnation, to, header.msgId)
     if (!this.#sink.traced) return
-    const event = { atMs: this.#clock.nowMs, pid: this.#pid, type: 'sent', to, msgId } as const
-    const { msg, error } = decode()
-    this.#sink.trace({
-      ...event,
-      ...optionalFields({ re, headers, error }),
-      ...channelField(channel),
-      msg,
-    })
+    const origin = { atMs: this.#clock.nowMs, pid: this.#pid }
+    this.#sink.trace(sentEvent(origin, to, header, decode(), channel))
   }
 
   dead(to: Pid, msgId: MsgId, reason: DeadReason, outcome: Outcome, channel?: string): void {
@@ -101,10 +95,7 @@ export class SimProbe implements Probe {
   /** Traces an envelope that has passed the faults on envelopes, which come after `received`. */
   admitted(envelope: Envelope, channel: string | undefined): void {
     if (!this.#sink.traced) return
-    const { pid: from, incarnation, msgId, msg } = envelope
-    const { nowMs: atMs } = this.#clock
-    const event = { atMs, pid: this.#pid, type: 'received', from, incarnation, msgId } as const
-    this.#sink.trace({ ...event, ...optionalFields(envelope), ...channelField(channel), msg })
+    this.#sink.trace(receivedEvent({ atMs: this.#clock.nowMs, pid: this.#pid }, envelope, channel))
   }
 
   event(event: NodeEvent): void {

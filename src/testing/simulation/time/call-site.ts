@@ -85,11 +85,24 @@ export function isBuiltin(line: string): boolean {
   return line.includes('<anonymous>)')
 }
 
+let isOutside = false
+
+/** Runs work all of whose calls count as harmless. */
+export function harmlessly(work: () => void): void {
+  isOutside = true
+  try {
+    work()
+  } finally {
+    isOutside = false
+  }
+}
+
 /**
  * Whether the call only writes to the console, or reads source maps for a stack: neither changes
  * the run.
  */
 export function isHarmless(lines: readonly string[]): boolean {
+  if (isOutside) return true
   return lines.some(
     (line) => line.includes('node:internal/console') || line.includes('prepareStackTrace'),
   )
