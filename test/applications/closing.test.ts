@@ -178,7 +178,7 @@ describe.each(Object.entries(RUNNERS))('a job of %s', (name, runner) => {
   })
 })
 
-it('the successor of a job of whileLeader that ignores its signal starts after closeTimeoutMs', async () => {
+it('the successor of a job of whileLeader that ignores its signal starts after closeTimeoutMs', { tags: 'slow' }, async () => {
   const warnings = await warningsOf(async ({ world, as, leader }) => {
     const startsMs: number[] = []
     const job = () => (startsMs.push(world.nowMs), sleep(60_000))
@@ -193,7 +193,7 @@ it('the successor of a job of whileLeader that ignores its signal starts after c
 })
 
 describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
-  it('keeps nested locks until their work has settled, and then fails them', async () => {
+  it('keeps nested locks until their work has settled, and then fails them', { tags: 'slow' }, async () => {
     const warnings = await warningsOf(async ({ world, as, close }) => {
       const startMs = world.nowMs
       const outer = as(4, (_, store) =>
@@ -232,7 +232,7 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
     }),
   )
 
-  it('sends a write that waits for its key, although its subscriber has left', () =>
+  it('sends a write that waits for its key, although its subscriber has left', { tags: 'slow' }, () =>
     run(async ({ world, as, close }) => {
       for (const value of [1, 2]) {
         as(4, (_, store) => store.put('key', value).pipe(takeUntil(store.closing)).subscribe())
@@ -255,7 +255,7 @@ describe.each(['node', 'store'] as const)('the close of a %s', (part) => {
   )
 })
 
-it('a slow close names the writes that it waits for', async () => {
+it('a slow close names the writes that it waits for', { tags: 'slow' }, async () => {
   const warnings = await warningsOf(async ({ as, close }) => {
     as(4, (_, store) => store.update('key', () => sleep(1_500).then(() => 1)).subscribe())
     await close(4)
@@ -413,7 +413,7 @@ describe('a withLock that nothing waits for', () => {
     }),
   )
 
-  it.each([2, 4])('fails after close() has resolved at node %i', (pid) =>
+  it.each([2, 4])('fails after close() has resolved at node %i', { tags: 'slow' }, (pid) =>
     run(async ({ world, as }) => {
       const events: unknown[] = []
       as(pid, async (_, store) => events.push(await outcomeOf(store.withLock('a', () => NEVER))))
@@ -428,7 +428,7 @@ describe('a withLock that nothing waits for', () => {
     }),
   )
 
-  it('is retried a few times at most while earlier work holds the close up', async () => {
+  it('is retried a few times at most while earlier work holds the close up', { tags: 'slow' }, async () => {
     let errors = 0
     await warningsOf(async ({ world, as, close }) => {
       as(4, (_, store) => store.singleton('stuck', () => sleep(60_000)).subscribe({ error() {} }))
@@ -455,7 +455,7 @@ describe('a withLock that nothing waits for', () => {
 it.each<[string, (store: raft.Store, work: () => Promise<unknown>) => PromiseLike<unknown>]>([
   ['a job', (store, work) => store.withLock('outer', work)],
   ['an update', (store, work) => store.update('key', work)],
-])('an aborted withLock fails after a tenth of the time if %s waits for it', (_, outer) =>
+])('an aborted withLock fails after a tenth of the time if %s waits for it', { tags: 'slow' }, (_, outer) =>
   run(async ({ world, as, close }) => {
     let inner: unknown
     as(4, (_, store) => {
@@ -481,7 +481,7 @@ it('an aborted withLock fails after four fifths of the time if a newer handler w
     expect(await reply).toMatchObject({ msg: 'CLOSED' })
   }))
 
-it('a job that skips ten refused locks in turn ends within the close', () =>
+it('a job that skips ten refused locks in turn ends within the close', { tags: 'slow' }, () =>
   run(async ({ world, as, close }) => {
     const outcomes: unknown[] = []
     as(4, (node, store) => {

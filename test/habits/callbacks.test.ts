@@ -111,7 +111,7 @@ describe('an apply', () => {
 })
 
 it.each(['initial', 'apply', 'load'] as const)(
-  'an async %s causes one warning',
+  'an async %s causes one warning', { tags: 'slow' },
   async (callback) => {
     const [node] = await openNodes(1)
     const warnings = collectWarnings()
@@ -244,7 +244,7 @@ describe('an update', () => {
       (bytes) => bytes,
     ],
     ['a field that the change removes', z.looseObject({}), { n: 0 }, () => ({})],
-  ])('does not warn of %s', async (_, schema, stored, change) => {
+  ])('does not warn of %s', { tags: 'slow' }, async (_, schema, stored, change) => {
     expect(await warningsOfUpdate(schema, stored, change)).toEqual([])
   })
 })

@@ -192,7 +192,7 @@ it('lets a call pass one that waits for the only instance with its pattern', asy
   expect(await second).toBe(1)
 })
 
-it('sees patterns come and go together with the offers, also while the node is busy', async () => {
+it('sees patterns come and go together with the offers, also while the node is busy', { tags: 'slow' }, async () => {
   await serve(1, 'a', { messages: { kept: () => 1 } })
   await ask('kept')
   const Slow = defineTopic({ name: 'slow', value: (value): value is number => typeof value === 'number' })
@@ -233,7 +233,7 @@ it.each([
   expect([heard, logged]).toEqual([kept, []])
 })
 
-it('announces hundreds of patterns in a few entries, and explains one that is too long', async () => {
+it('announces hundreds of patterns in a few entries, and explains one that is too long', { tags: 'slow' }, async () => {
   const patterns = Array.from({ length: 500 }, (_, index) => `orders.ändern.${index}`)
   const [longest, tooLong] = ['a'.repeat(1_000), 'b'.repeat(1_001)]
   const messages = Object.fromEntries([...patterns, longest, tooLong, '\ud800'].map((one) => [one, () => one]))

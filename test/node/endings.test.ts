@@ -131,7 +131,7 @@ describe('a link that is reset every 2 s', () => {
     expect(outcomesOf(Array<number>(20).fill(15_000))).toEqual(Array(20).fill('delivered'))
   })
 
-  it.each([500_000, 10_000])('delivers a backlog of messages of %i bytes, of which two fit between resets', (size) => {
+  it.each([500_000, 10_000])('delivers a backlog of messages of %i bytes, of which two fit between resets', { tags: 'slow' }, (size) => {
     simulate({ peers: 2, connected: true, limits: { ttlMs: 600_000 } }, (world) => {
       let arrived = 0
       world.as(2, (node) => node.inbox.subscribe(() => arrived++))

@@ -915,7 +915,7 @@ describe('links and ready', () => {
     expect(codes).toEqual(['CLOSED'])
   })
 
-  it('links emits many changes of one task together', () => {
+  it('links emits many changes of one task together', { tags: 'slow' }, () => {
     world = new World()
     const pids = Array.from({ length: 25 }, (_, index) => index + 1)
     const one = world.open(1, pids)

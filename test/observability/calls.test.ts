@@ -130,7 +130,7 @@ it('counts streams that complete, fail, are cancelled or lose their provider', (
   })
 })
 
-it('bounds names and error codes that are made from data', () => {
+it('bounds names and error codes that are made from data', { tags: 'slow' }, () => {
   cluster((on, world) => {
     on(2, (node) => rx.handle(node, Work, ({ msg }) => throwError(() => failure(`E${msg}`))))
     for (const id of upTo(300)) {

@@ -84,7 +84,7 @@ it('carries baggage without a trace', async () => {
   await expect.poll(() => seen, { timeout: 20_000 }).toEqual([[undefined, '7']])
 })
 
-it('makes no spans for an idle lock and watch, even under the span that began them', () => {
+it('makes no spans for an idle lock and watch, even under the span that began them', { tags: 'slow' }, () => {
   const ended = tracer.startSpan('start')
   ended.end()
   exporter.reset()

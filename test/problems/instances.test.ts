@@ -122,7 +122,7 @@ it('takes a job to run if its owner does not report', () => {
   })
 })
 
-it('calls a crash loop by its name, however long the back-off', () => {
+it('calls a crash loop by its name, however long the back-off', { tags: 'slow' }, () => {
   deploy((deployment, world) => {
     const [one, first] = deployment.joinAll([1, 2])
     let crashing = first

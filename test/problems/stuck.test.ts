@@ -61,7 +61,7 @@ it('the dashboard names the node whose aborted run keeps a job from starting', a
   })
 })
 
-it('the subscribers of a singleton wait while their store has no majority', () => {
+it('the subscribers of a singleton wait while their store has no majority', { tags: 'slow' }, () => {
   withGroup({}, (group) => {
     const states = () =>
       [1, 5].map((pid) => group.world.as(pid, (node) => rx.metricsText(node)).match(/(?<=jobs_subscribers.*)name=.* [1-9]/g)?.join())

@@ -7,7 +7,7 @@ const listOf = (items: number, mark: string) => Array.from({ length: items }, ()
 
 afterEach(() => void vi.restoreAllMocks())
 
-it('never writes over a finished message', () => {
+it('never writes over a finished message', { tags: 'slow' }, () => {
   const [codec, random] = [messagePack(), seededRandom(1)]
   const messages = Array.from({ length: 60 }, (_, at) => listOf(Math.floor(random() * 1_500), String.fromCharCode(48 + at)))
   const encoded = messages.map((msg) => codec.encode(msg, 0))

@@ -107,7 +107,7 @@ describe('durableLog on real files', () => {
     expect(costs).toEqual([1, 2].map(() => ['write 19', 'write 4096', 'sync']))
   })
 
-  it('frees the space of removed entries', async () => {
+  it('frees the space of removed entries', { tags: 'slow' }, async () => {
     const folder = tempFolder()
     await use(folder, async (log) => {
       for (let round = 0; round < 50; round++) {

@@ -199,7 +199,7 @@ describe('leaving', () => {
       }
     }))
 
-  it('reunites after a partition that outlasts the grace period and the seed', () =>
+  it('reunites after a partition that outlasts the grace period and the seed', { tags: 'slow' }, () =>
     deploy((pods, world) => {
       const [seed, left] = pods.joinAll([1, 2, 3], { dns: undefined, seeds: [at(1)] })
       pods.close(seed)
@@ -221,7 +221,7 @@ describe('leaving', () => {
       expect(world.runUntil(() => pods.areOneCluster(), 3_000)).toBe(true)
     }))
 
-  it('keeps out a peer that the application has removed', () =>
+  it('keeps out a peer that the application has removed', { tags: 'slow' }, () =>
     deploy((pods, world) => {
       const [first, second] = pods.joinAll([1, 2, 3])
       first.process.runAs(() => first.node.removePeer(second.node.pid))
@@ -407,7 +407,7 @@ describe('bad input', () => {
       })
     }))
 
-  it('does not start if the members cannot connect back', () =>
+  it('does not start if the members cannot connect back', { tags: 'slow' }, () =>
     deploy((pods, world) => {
       pods.joinAll([1])
       const hidden = pods.start(2, { endpoint: at(9), portCount: undefined })

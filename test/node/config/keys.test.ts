@@ -260,7 +260,7 @@ describe('a node that its config names alone', () => {
     expect(keys?.publicKeysOf(7)).toEqual([parseKey(publicKey(1))])
   })
 
-  it('refuses every public key of keygen as its secret key', () => {
+  it('refuses every public key of keygen as its secret key', { tags: 'slow' }, () => {
     for (const { publicKey: key } of Array.from({ length: 50 }, generateKeyPair)) {
       const { code, message } = refusal(() => open(own, 7, { secretKey: formatKey(key) }))
       expect(code).toBe('KEY_IS_PUBLIC')

@@ -241,7 +241,7 @@ describe('a link whose listener repeats an answer', () => {
     ['hello-required for all', () => helloRequired()],
     ['ACK with many rejections', (session) => ack(session, { rejections })],
     ['a malformed frame', () => Uint8Array.of(99)],
-  ])('disconnects for two seconds, and then works again: %s', (_, answer) => {
+  ])('disconnects for two seconds, and then works again: %s', { tags: 'slow' }, (_, answer) => {
     const { world, driver, session, connections, count } = repeat(answer)
     expect(count).toBeGreaterThan(100)
     expect(count).toBeLessThan(300)

@@ -62,7 +62,7 @@ const data = (...batches: ReturnType<typeof batchOf>[]): ReceiverEvent => ({
 })
 
 describe('a receiver', () => {
-  it('remembers a bounded number of removed members', () => {
+  it('remembers a bounded number of removed members', { tags: 'slow' }, () => {
     const { receiver, step } = openReceiver()
     for (let first = 10; first < 5_000; first += 1_000) {
       const pids = Array.from({ length: 1_000 }, (_, index) => first + index)

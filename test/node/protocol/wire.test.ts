@@ -184,7 +184,7 @@ describe('control frames', () => {
     expect([...leave]).toEqual([3, 0, 1, 0, 0, 0, 1, 0, 0, 0, 2])
   })
 
-  it('have at most 8,192 rejections in all their reports, and 1 MiB with the longest', () => {
+  it('have at most 8,192 rejections in all their reports, and 1 MiB with the longest', { tags: 'slow' }, () => {
     const numbers = { toEpoch: 1, settled: 0, received: 0, credit: 0, replyCredit: 0, gap: false }
     const ack = (...counts: number[]): WireFrame => {
       const rejection = (_: unknown, sequence: number) =>

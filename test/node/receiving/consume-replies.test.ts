@@ -195,7 +195,7 @@ describe('a reply that a request waits for', () => {
 })
 
 describe('a reply that comes after the timeout', () => {
-  it.each([0, 20])('is dropped and counted: %s messages in front fill the buffer', (count) => {
+  it.each([0, 20])('is dropped and counted: %s messages in front fill the buffer', { tags: 'slow' }, (count) => {
     const late: unknown[] = []
     const onLate = (message: unknown): unknown => late.push(message)
     const two = world.open(2, [1, 2])

@@ -11,7 +11,7 @@ const healthOf = ({ world }: SimulatedGroup, pid: number) => world.as(pid, (node
 const metricsOf = ({ world }: SimulatedGroup, pid: number) =>
   world.as(pid, (node) => metricsText(node)).replace(/cluster="\w+",pid="\d",/g, '')
 
-it('deletes a prefix in parts, also values that the schema of a view refuses', () => {
+it('deletes a prefix in parts, also values that the schema of a view refuses', { tags: 'slow' }, () => {
   withGroup({}, (group) => {
     const fill = (at: number) => ({ then: range(100).map((n) => ({ put: `v/a/${at}/${n}`, value: n })) })
     group.call(1, (store) => from(range(12)).pipe(mergeMap((at) => store.transact(fill(at))), last()))
@@ -57,7 +57,7 @@ it('elects a leader in one term where the only other voter has a slow disk', () 
   })
 })
 
-it('tells a waiter apart from a holder when the majority is away, and ranks that first', () => {
+it('tells a waiter apart from a holder when the majority is away, and ranks that first', { tags: 'slow' }, () => {
   withGroup({}, (group) => {
     const holder = group.record(5, (store) => store.withLock('a', () => NEVER))
     group.world.run(500)
@@ -122,7 +122,7 @@ it('counts restarts, failed calls and failed jobs, and lists them until they are
   })
 })
 
-it.each([0, 3_000])('raftSafety raises no alarm if it is registered %i ms after the first election', (ms) => {
+it.each([0, 3_000])('raftSafety raises no alarm if it is registered %i ms after the first election', { tags: 'slow' }, (ms) => {
   withGroup({ unchecked: true }, (group) => {
     group.record(5, (store) => from(range(50)).pipe(mergeMap((at) => store.put('a', at), 2)))
     group.world.run(ms + 7)

@@ -12,7 +12,7 @@ import { Anything, cluster, upTo } from './cluster.ts'
 const codec = new CellCodec(DEFAULT_LIMITS)
 const valuesOf = (cells: Bytes) => splitCells(cells)!.map((cell) => codec.decode(cell))
 
-it('a queue returns shared and copied cells in order, in runs that fit', () => {
+it('a queue returns shared and copied cells in order, in runs that fit', { tags: 'slow' }, () => {
   const length = fc.oneof(fc.nat(40), fc.nat(9_000), fc.constant(40_000))
   const step = fc.record({ how: fc.constantFrom('share', 'push', 'skip', 'take'), length })
   const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {

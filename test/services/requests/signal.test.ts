@@ -93,7 +93,7 @@ it.each([
   ['oneOf', 'the wait for a retry', 350],
   ['a pid', 'an attempt', 5_000],
   ['a pid', 'the wait for a retry', 350],
-])('a request to %s is not repeated once the deadline has passed during %s', (to, _, timeoutMs) =>
+])('a request to %s is not repeated once the deadline has passed during %s', { tags: 'slow' }, (to, _, timeoutMs) =>
   cluster((on) => {
     const contexts = provide(on)
     let signal!: AbortSignal

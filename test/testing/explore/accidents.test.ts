@@ -142,7 +142,7 @@ describe('fakeFaults', () => {
     expect(failure!.marbles).not.toContain('not drawn')
   })
 
-  it('are refused for a fake that is never called, and without async', async () => {
+  it('are refused for a fake that is never called, and without async', { tags: 'slow' }, async () => {
     await expect(replayAsync('seed 1; peers 1; until 9; 0 fail next call sql.ping', polling)).rejects.toThrow('never calls the fake "sql"')
     const checks = (world: World) => world.inject('fail 10% of calls db.pong')
     await expect(search({ ...polling, checks })).rejects.toThrow('the methods called were: db.ping, api.ping')

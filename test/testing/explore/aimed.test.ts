@@ -15,7 +15,7 @@ describe('aimed faults', () => {
     expect(new Set(words)).toEqual(new Set(['drop']))
   })
 
-  it('refuse a name that no seed sends, but not one that only this plan does not', () => {
+  it('refuse a name that no seed sends, but not one that only this plan does not', { tags: 'slow' }, () => {
     const scenario = { ...RELAY, untilMs: 50, faults: false, checks: undefined, commands: () => [{ atMs: 1, pid: 1, name: 'send', args: 'put' }] } as const
     expect(replay('seed 1; peers 2; until 9; 0 drop next put; 0 drop next envelope', scenario).violation).toBeUndefined()
     expect(() => replay('seed 1; peers 2; until 9; 0 drop next putt', scenario)).toThrow(/never sends this message; it sends put$/)

@@ -27,7 +27,7 @@ describe('drift', () => {
     expect(() => replay('seed 1; peers 2; until 9; drift 1.1', idle)).toThrow('a rate above 0 for each of 2 nodes')
   })
 
-  it('is counted by the coverage, as are partitions and pauses', async () => {
+  it('is counted by the coverage, as are partitions and pauses', { tags: 'slow' }, async () => {
     const { coverage } = await explore({ scenario, seeds: 40, progress: () => {} })
     expect(coverage['skew']).toBeGreaterThan(20)
     expect(Math.min(coverage['partition']!, coverage['pause']!)).toBeGreaterThan(0)

@@ -39,7 +39,7 @@ describe('messages', () => {
 })
 
 describe('idle rounds', () => {
-  it('are folded, around a message that says something else', async () => {
+  it('are folded, around a message that says something else', { tags: 'slow' }, async () => {
     const marbles = await drawn([...Array(200).fill('beat'), 'config', ...Array(200).fill('beat')])
     expect(sendsIn(marbles)).toEqual(['a = 1 to 2: "beat" (×398 more)', 'b = 1 to 2: "config"'])
     expect(marbles.split('\n').length).toBeLessThan(12)
@@ -54,7 +54,7 @@ describe('idle rounds', () => {
     expect(await drawn(['pay', 'pay', 'pay'])).not.toContain('more')
   })
 
-  it('never push out a fault or a command', async () => {
+  it('never push out a fault or a command', { tags: 'slow' }, async () => {
     const checks: Scenario['checks'] = (world, plan) => {
       world.at(15, () => world.inject('drop next put 1>2; duplicate 2nd put 1>2'))
       failsAtOutput!(world, plan)
@@ -93,7 +93,7 @@ describe('shrinking', () => {
     }
   }
 
-  it('reports the size so far', async () => {
+  it('reports the size so far', { tags: 'slow' }, async () => {
     const lines: string[] = []
     await explore({ scenario: slowScenario(), shrink: { runs: 20 }, progress: (line) => lines.push(line) })
     expect(lines.filter((line) => line.includes('shrinking')).slice(1, 3)).toEqual([6, 11].map((runs) => `explore: shrinking, 6 events left after ${runs} runs`))

@@ -47,7 +47,7 @@ it('draws from 3 to 60 calls', () => {
   expect([Math.min(...counts), Math.max(...counts)]).toEqual([3, 60])
 })
 
-it('judges random histories as the general checker does', () => {
+it('judges random histories as the general checker does', { tags: 'slow' }, () => {
   const verdicts = Array.from({ length: 600 }, (_, seed) => {
     const random = seededRandom(seed)
     const [open, written] = [[] as number[], [undefined] as unknown[]]

@@ -70,7 +70,7 @@ describe('the report', () => {
   it.each([
     ['eu', undefined],
     ['ue', 'news never heard'],
-  ])('notices whether the subject %s is heard', async (subject, check) => {
+  ])('notices whether the subject %s is heard', { tags: 'slow' }, async (subject, check) => {
     const News = defineTopic({ name: 'news', value: z.unknown() })
     const protocol: Scenario['protocol'] = (node, _, commands) => rx.merge(commands.pipe(publish(node, News, 'eu')), listen(node, News, subject))
     expect((await search({ ...BASE, strict: true, protocol }, 10)).failure?.violation.check).toBe(check)

@@ -90,7 +90,7 @@ describe('a strict search', () => {
     expect(await verdict({ peers: 2, commands: undefined, protocol })).toEqual(['ticks never answered'])
   })
 
-  it('shows the first error of a handler that never answers, and of a fake that cannot be created', async () => {
+  it('shows the first error of a handler that never answers, and of a fake that cannot be created', { tags: 'slow' }, async () => {
     const db = fake('db', (async () => new Map()) as never) as Map<number, string>
     const { failure } = await search({ ...calling(() => db.get(1)!), async: true })
     expect(failure?.violation.detail).toMatch(/first error: .*not a promise/)
@@ -199,7 +199,7 @@ describe('hints', () => {
     ['an object', (table) => sql.query({ text: `select * from ${table}` })],
     ['a template', (table, id) => (table === 'jobs' ? sql.query`select * from jobs where id = ${id}` : sql.query`select * from jbos where id = ${id}`)],
     ['a long text', (table) => sql.query(`/* claim */ select ${COLUMNS} id from ${table}`)],
-  ])('name a statement that always fails, given as %s', async (_, query) => {
+  ])('name a statement that always fails, given as %s', { tags: 'slow' }, async (_, query) => {
     const { failure, report } = await search(serving(async (id) => [await query('jobs', id), await query('jbos', id)]))
     expect([failure, report.hints]).toEqual([undefined, [{ name: expect.stringMatching(/^sql\.query always fails for /), problem: 'Error: no table jbos', remedy: expect.any(String) }]])
   })
@@ -308,7 +308,7 @@ describe('a saved line', () => {
     ['0 fail next call db.save; 0 command 1 pay 1', ['db.save never called']],
     ['0 command 1 checkout 1', ['command checkout never given']],
     ['0 crash 1; 5 command 1 pay 1', ['no command taken']],
-  ])('"%s" warns of %j', async (parts, names) => {
+  ])('"%s" warns of %j', { tags: 'slow' }, async (parts, names) => {
     expect(await warningsOf(parts)).toEqual(names)
     expect(await warningsOf(parts, { ...service(), strict: { allow: names } })).toEqual([])
   })

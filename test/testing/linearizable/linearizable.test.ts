@@ -61,7 +61,7 @@ function randomHistory(random: () => number): readonly Operation<RegisterInput>[
 describe('linearizable', () => {
   it(
     `agrees with a search of every order, for ${HISTORIES} histories`,
-    { timeout: 600_000 },
+    { tags: 'slow', timeout: 600_000 },
     () => {
       const random = seededRandom(3)
       const verdicts = { yes: 0, no: 0 }

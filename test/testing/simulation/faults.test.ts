@@ -87,7 +87,7 @@ describe('conditions', () => {
     expect(mean(took)).toBeLessThan(15.6)
   })
 
-  it('delay ~20ms is exponential with a mean of 20 ms', () => {
+  it('delay ~20ms is exponential with a mean of 20 ms', { tags: 'slow' }, () => {
     const took = travelTimes('delay ~20ms 1>2', 400)
     expect(mean(took)).toBeGreaterThan(16)
     expect(mean(took)).toBeLessThan(24)

@@ -68,7 +68,7 @@ it('returns the frames that were sent, and large parts in memory of their own', 
   fc.assert(property, { seed: 1, numRuns: 100 })
 })
 
-it('agrees with a plain decoder on damaged streams', () => {
+it('agrees with a plain decoder on damaged streams', { tags: 'slow' }, () => {
   const sent = fc.array(fc.option(fc.array(fc.uint8Array(), { minLength: 1, maxLength: 3 })))
   const damage = fc.array(fc.tuple(fc.nat(), fc.constantFrom(0, 1, 7, 41, 128, 255)), {
     maxLength: 4,

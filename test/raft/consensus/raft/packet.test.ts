@@ -141,7 +141,7 @@ describe('a packet', () => {
     expect([part(10, 11), part(20, 0), part(30, 1)]).toEqual([undefined, undefined, undefined])
   })
 
-  it('that was changed anywhere is another valid one, or none', () => {
+  it('that was changed anywhere is another valid one, or none', { tags: 'slow' }, () => {
     const random = seededRandom(3)
     const counts = { valid: 0, invalid: 0 }
     for (let run = 0; run < 100_000; run++) {

@@ -32,7 +32,7 @@ describe('a machine without hash', () => {
     ['a hash', { ...list, hash: () => 7 }],
     ['a later version', { ...list, version: 2, initial: () => ({ items: [], more: 0 }) }],
     ['save', { ...doubling, save: () => [], load: () => undefined }],
-  ])('is not compared with a member that has %s', (_, machine) => {
+  ])('is not compared with a member that has %s', { tags: 'slow' }, (_, machine) => {
     expect(mismatchesOf((pid) => (pid === 3 ? { machine: machine! } : {}))).toEqual([])
   })
 })
@@ -60,7 +60,7 @@ describe('a replica whose leader lacks committed entries', () => {
     return group.at(1).report().errorCode
   }
 
-  it('stops after each restart, also for a snapshot, and runs without that leader', () => {
+  it('stops after each restart, also for a snapshot, and runs without that leader', { tags: 'slow' }, () => {
     split((group) => {
       expect(codeAfter(group, 'heal')).toBe('INVARIANT_VIOLATED')
       expect(group.at(1).report().problem).toMatch(/store recover.*set it aside/)

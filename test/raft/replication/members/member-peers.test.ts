@@ -100,7 +100,7 @@ it('a member that only the log supplies survives every answer, without a gap', (
     expect([seen, warnings]).toEqual([[true, true, true, true, true], []])
   }))
 
-it('a group whose configs were never updated comes back after a restart of all', () =>
+it('a group whose configs were never updated comes back after a restart of all', { tags: 'slow' }, () =>
   scene(({ world, groups: [group], holders }) => {
     group.restart(1, 2, 3, 4)
     world.crash(3)
@@ -111,7 +111,7 @@ it('a group whose configs were never updated comes back after a restart of all',
 it.each<[string, (scene: Scene) => void]>([
   ['removePeer', ({ world, nodes }) => world.as(1, () => nodes.get(1)!.removePeer(4))],
   ['a source', ({ answer }) => [listing(2, 3, 4), listing(2, 3)].forEach((one) => answer(1, one))],
-])('a member that %s has removed stays out, with one warning', (_title, remove) =>
+])('a member that %s has removed stays out, with one warning', { tags: 'slow' }, (_title, remove) =>
   scene((parts) => {
     const { world, groups, holders, answer, warnings } = parts
     remove(parts)
@@ -141,7 +141,7 @@ it.each(['a follower', 'the leader', 'cut off'])('a removed member learns of it 
   }),
 )
 
-it('a restart does not bring back a member that has left', () =>
+it('a restart does not bring back a member that has left', { tags: 'slow' }, () =>
   scene(({ world, groups: [group], holders }) => {
     // The snapshot that this entry causes still has the member.
     group.add(1, 'x'.repeat(2 * SNAPSHOT_BYTES))
@@ -154,7 +154,7 @@ it('a restart does not bring back a member that has left', () =>
     expect(group.items(1)).toHaveLength(2)
   }))
 
-it('a member stays until it has left all groups, or for good if a source lists it', () =>
+it('a member stays until it has left all groups, or for good if a source lists it', { tags: 'slow' }, () =>
   scene(({ world, groups, holders, answer }) => {
     expect(change(groups[1], { add: [peer(4)] })).toEqual({ voters: [1, 2, 3, 4] })
     answer(3, listing(1, 2, 4))

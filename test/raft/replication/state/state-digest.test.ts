@@ -53,7 +53,7 @@ it('covers every state up to the limit, and stops reading a larger one', () => {
   expect(stateDigest(['x'.repeat(COMPARED_BYTES_MAX), unread])).toBeUndefined()
 })
 
-it('lists the keys of a huge object only once', () => {
+it('lists the keys of a huge object only once', { tags: 'slow' }, () => {
   let listings = 0
   const huge = Object.fromEntries(Array.from({ length: 70_000 }, (_, at) => [at, at]))
   const state = new Proxy(huge, { ownKeys: () => (listings++, Reflect.ownKeys(huge)) })

@@ -36,7 +36,7 @@ describe.each([1, 5])('a key that node %i writes with ttlMs', (pid) => {
       expect(lifeOf(group, 'a')).toSatisfy((ms: number) => ms >= 8_000 && ms <= 9_600)
     }))
 
-  it('gets a new time from a later write, none from a plain one, and keeps it in an update', () =>
+  it('gets a new time from a later write, none from a plain one, and keeps it in an update', { tags: 'slow' }, () =>
     withGroup({}, (group) => {
       for (const key of ['new', 'plain', 'updated'])
         group.call(pid, (store) => store.put(key, 1, { ttlMs: 2_000 }))
@@ -114,7 +114,7 @@ describe('ttlMs', () => {
       expect(lifeOf(group, 'a')).toSatisfy((ms: number) => ms >= 1_500 && ms <= 5_000)
     }))
 
-  it('needs one lease for a burst of writes', () =>
+  it('needs one lease for a burst of writes', { tags: 'slow' }, () =>
     withGroup({}, (group) => {
       const writes = group.record(5, (store) =>
         range(500).pipe(mergeMap((at) => store.put(`${at}`, 1, { ttlMs: 9_000 }))),
@@ -124,7 +124,7 @@ describe('ttlMs', () => {
       expect([entries.length, new Set(entries.map(({ lease }) => lease)).size]).toEqual([500, 1])
     }))
 
-  it.each([5_000, 500])('of %i counts from a write that arrives seconds after its lease', (ttlMs) =>
+  it.each([5_000, 500])('of %i counts from a write that arrives seconds after its lease', { tags: 'slow' }, (ttlMs) =>
     withGroup({}, (group) => {
       group.call(5, (store) => store.put('first', 1, { ttlMs }))
       group.world.partition([5], [1, 2, 3, 4, 6])
@@ -176,7 +176,7 @@ describe.each([1, 5])('waitMs at node %i', (pid) => {
       expect(group.first(job)).toBe(0)
     }))
 
-  it('of 0 gets a lock that the same store has just released', () =>
+  it('of 0 gets a lock that the same store has just released', { tags: 'slow' }, () =>
     withGroup({}, (group) => {
       const jobs = group.record(pid, (store) =>
         concat(

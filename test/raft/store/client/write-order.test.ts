@@ -53,7 +53,7 @@ it.each([
     'LEASE_LOST',
   ],
   ['is repeated beside other keys', (store: Store) => store.put('b', 2), undefined, 1],
-])('a write whose time has run out in a stall %s', (_, later, code, value = undefined) =>
+])('a write whose time has run out in a stall %s', { tags: 'slow' }, (_, later, code, value = undefined) =>
   withGroup({}, (group) => {
     const { world } = group
     group.call(5, (store) => store.put('other', 0, { ttlMs: 1_000 }))
@@ -71,7 +71,7 @@ it.each([
 it.each([
   ['one ttlMs', [1_000]],
   ['a ttlMs whose lease is there already', [1_000, 1_500]],
-])('heartbeats with %s go on after a stall during a grant', (_, times) =>
+])('heartbeats with %s go on after a stall during a grant', { tags: 'slow' }, (_, times) =>
   withGroup({}, (group) => {
     const { world } = group
     const beat = (store: Store, value: number) =>

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import type { StoreReplica } from '../../../../src/raft/store/server/store-machine.ts'
 import { withGroup } from '../simulated-group.ts'
 
-it.each(['leader', 'follower'])('watchMap and watchAll of a repaired %s start over', (role) => {
+it.each(['leader', 'follower'])('watchMap and watchAll of a repaired %s start over', { tags: 'slow' }, (role) => {
   withGroup({}, (group) => {
     const pid = role === 'leader' ? group.leader : (group.leader % 3) + 1
     group.call(pid, (store) => store.put('a', 1))

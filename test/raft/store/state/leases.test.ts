@@ -18,7 +18,7 @@ describe('no lease ends while its holder relies on it', () => {
     expect(() => runAll(() => new StoreState())).not.toThrow()
   })
 
-  it.each(Object.entries(PLANTED_BUGS))('but for %s', async (bug, edits) => {
+  it.each(Object.entries(PLANTED_BUGS))('but for %s', { tags: 'slow' }, async (bug, edits) => {
     const load = editedCopy(bug, edits, ['raft'], folder)
     const copy = (await load('raft/store/state/store-state')) as { StoreState: typeof StoreState }
     expect(() => runAll(() => new copy.StoreState())).toThrow('its holder relies on it')

@@ -115,7 +115,7 @@ it('spreads the first calls of many callers over the providers', () => {
   )
 })
 
-it('loses no call that meets the end of a session, even without a grace period', () =>
+it('loses no call that meets the end of a session, even without a grace period', { tags: 'slow' }, () =>
   onBus((on, world) => {
     on(2, (node) => rx.serve(node, Numbers, () => [1]))
     for (let pauseMs = 1_950; pauseMs < 2_600; pauseMs += 7) {

@@ -55,7 +55,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
     }),
   )
 
-  it('it also gets the first messages of a node that has not kept them until it was found', () =>
+  it('it also gets the first messages of a node that has not kept them until it was found', { tags: 'slow' }, () =>
     script(
       ({ follow, runScript, warnings }) => {
         const live = follow()
@@ -86,7 +86,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
   )
 
   it.each(['nobody listens', 'the listener retains nothing', 'the peer closes too', 'the peer unsubscribes'])(
-    'it neither waits nor warns if %s',
+    'it neither waits nor warns if %s', { tags: 'slow' },
     (why) =>
       script(({ on, world, follow, sync, close, runScript, warnings }) => {
         if (why === 'the listener retains nothing') on(1, (node) => rx.listen(node, { ...Catalog, retain: undefined }))

@@ -224,7 +224,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
       ),
   )
 
-  it('a map waits for a keeper that is cut off, but not for one that has closed or was removed', () =>
+  it('a map waits for a keeper that is cut off, but not for one that has closed or was removed', { tags: 'slow' }, () =>
     lots(
       ({ world, open }) => {
         for (const pid of [2, 3]) open(pid)
@@ -267,7 +267,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
 
 describe('a listener that a loaded pattern covers', () => {
   it.each(['crash 3', 'partition 1,2|3'])(
-    'starts at once after %s, and outlives that pattern',
+    'starts at once after %s, and outlives that pattern', { tags: 'slow' },
     (fault) =>
       lots(({ on, world, Topic, set, open, metric }) => {
         const [, wide] = world.pids.map((pid) => open(pid))
@@ -361,7 +361,7 @@ describe('a new node among ten', () => {
   )
 })
 
-it('a new node fetches about one copy also where a round trip takes over a second', () =>
+it('a new node fetches about one copy also where a round trip takes over a second', { tags: 'slow' }, () =>
   lots(
     ({ world, set, open }) => {
       for (const pid of upTo(5)) open(pid + 1, '>', 0)
@@ -436,7 +436,7 @@ describe('the limits', () => {
   it.each([
     ['reaches it while there is room', 'a', {}],
     ['goes before older values when the topic is full', 'ab', { gone: 1 }],
-  ])('a clearing that a lost keeper lacks %s', (_, added, afar) =>
+  ])('a clearing that a lost keeper lacks %s', { tags: 'slow' }, (_, added, afar) =>
     lots(
       ({ world, set, clear, open }) => {
         const [near, , far] = [open(1), open(2), open(3, 'gone')]

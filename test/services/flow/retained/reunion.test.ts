@@ -72,7 +72,7 @@ it('a long fetch hides a service for 5 s, and one that the other side has too fo
   expect(warnings).toContainEqual(expect.stringMatching(/node 3 has not caught up .* 30000 ms/))
 })
 
-it('a long fetch delays no call of the own side by more than half a second', () =>
+it('a long fetch delays no call of the own side by more than half a second', { tags: 'slow' }, () =>
   cluster(
     (on, world) => {
       beginSlowReunion(on, world, 8)

@@ -6,7 +6,7 @@ import { Numbers, Work, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 import { FAULTS, at, atOnce, feeds, itAvoidsEachFault } from './long-streams.ts'
 
-it('the first calls of many nodes go to different providers', () =>
+it('the first calls of many nodes go to different providers', { tags: 'slow' }, () =>
   cluster(
     (on) => {
       for (const pid of [1, 2, 3]) on(pid, (node) => rx.serve(node, Numbers, () => of(pid)), 0)

@@ -77,7 +77,7 @@ describe('during a deploy', () => {
   it.each([
     ['the option', (node: rx.ClusterNode) => newCall(node, { retry: 3 })],
     ['the operator', (node: rx.ClusterNode) => newCall(node).pipe(retry(3))],
-  ])('retries by %s wait for the one new provider, and hold up no other call', (_, call) =>
+  ])('retries by %s wait for the one new provider, and hold up no other call', { tags: 'slow' }, (_, call) =>
     cluster(
       (on, world) => {
         deploy(on)

@@ -75,7 +75,7 @@ it.each([
   ),
 )
 
-it('a retry gets its turn beside a caller that keeps the queue full', () =>
+it('a retry gets its turn beside a caller that keeps the queue full', { tags: 'slow' }, () =>
   cluster((on, world) => {
     pool(on, [2], 1)
     const crowd = (node: rx.ClusterNode) =>
@@ -86,7 +86,7 @@ it('a retry gets its turn beside a caller that keeps the queue full', () =>
     expect(retried.end).toBe('complete')
   }))
 
-it('streams that wait for a slot are shed before their handlers run', () =>
+it('streams that wait for a slot are shed before their handlers run', { tags: 'slow' }, () =>
   cluster(
     (on, world) => {
       let runs = 0
@@ -101,7 +101,7 @@ it('streams that wait for a slot are shed before their handlers run', () =>
     { conditions: { delay: { kind: 'fixed', ms: 20 } } },
   ))
 
-it('a period of slow jobs does not lock the quick ones out afterwards', () =>
+it('a period of slow jobs does not lock the quick ones out afterwards', { tags: 'slow' }, () =>
   cluster((on, world) => {
     pool(on, [2], 4)
     offer(world, 5, 120_000, () => ask(on, 1, 4_500))
@@ -123,7 +123,7 @@ it('slow jobs from before a pause do not shed a quick one that has waited', () =
     expect(count(calls, 'complete')).toBe(1)
   }))
 
-it('a provider that vanishes under overload costs only its share', () =>
+it('a provider that vanishes under overload costs only its share', { tags: 'slow' }, () =>
   cluster((on, world) => {
     pool(on, [2, 3], 2)
     const call = () => ask(on, 1, 400, { timeoutMs: 2_000 })

@@ -22,7 +22,7 @@ describe('a relayed stream with a paused reader', () => {
           return all
         }),
     ],
-  ])('slows its source if it is returned %s', (_, operator) => expectToSlowItsSource(operator))
+  ])('slows its source if it is returned %s', { tags: 'slow' }, (_, operator) => expectToSlowItsSource(operator))
 
   it.each<[string, Operator, string]>([
     ['share, because others may read on', share(), 'if it relays observe()'],

@@ -20,7 +20,7 @@ function counted(value = (index: number): unknown => index) {
 }
 
 describe('a stream', () => {
-  it.each([1, 2])('brings 50,000 values of node %i in order, across resets', (pid) =>
+  it.each([1, 2])('brings 50,000 values of node %i in order, across resets', { tags: 'slow' }, (pid) =>
     cluster((on, world) => {
       on(pid, (node) => serve(node, Numbers, () => upTo(50_000)))
       const seen = on(1, (node) => observe(node, pid, Numbers, 0), 0)
@@ -106,7 +106,7 @@ describe('a stream', () => {
       }),
   )
 
-  it('bounds what all stalled streams of a peer buffer', () =>
+  it('bounds what all stalled streams of a peer buffer', { tags: 'slow' }, () =>
     cluster((on) => {
       let count = 0
       const large = new Uint8Array(2 ** 20)

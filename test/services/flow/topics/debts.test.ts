@@ -232,7 +232,7 @@ it('a second stall during a replay repeats neither a message nor a dead letter',
     expect([values.slice(1).map(Number), letters.length]).toEqual([upTo(100), 100])
   }))
 
-it('a healthy peer costs no more memory than a packet', () =>
+it('a healthy peer costs no more memory than a packet', { tags: 'slow' }, () =>
   run(({ world, hear, count, send }) => {
     hear(2)
     count(1)

@@ -229,7 +229,7 @@ describe('the page', () => {
     expect(html).toContain(`script-src 'sha256-${createHash('sha256').update(script).digest('base64')}'`)
   })
 
-  it('shows the last 2,000 moments, and says so', () => {
+  it('shows the last 2,000 moments, and says so', { tags: 'slow' }, () => {
     expect(pageOf(rounds(2_001, (atMs) => output(atMs, 1, atMs)))).toContain('<summary>text; the moment at 10 ms is not drawn</summary>')
   })
 
