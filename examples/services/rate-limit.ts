@@ -1,5 +1,5 @@
 import { type ClusterNode, defineRequest, handle, oneOf, request } from 'rx-cluster'
-import { catchError, firstValueFrom, map, of } from 'rxjs'
+import { catchError, firstValueFrom, map, of, timeout } from 'rxjs'
 import { z } from 'zod'
 
 const Hit = defineRequest({ name: 'hit', request: z.string(), reply: z.number() })
@@ -23,6 +23,7 @@ export function rateLimit(node: ClusterNode, windowMs: number, timeoutMs = 250):
   return async (key, limit) => {
     // If the owner is lost, `idempotent` takes the hit to the next one, whose count starts anew.
     const hits = request(node, oneOf({ key }), Hit, key, { idempotent: true, timeoutMs }).pipe(
+      timeout(timeoutMs), // for all attempts together
       map(({ msg }) => msg),
       catchError(() => of(count(key))),
     )

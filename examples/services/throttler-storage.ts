@@ -1,6 +1,6 @@
 import { type ThrottlerStorage, ThrottlerStorageService } from '@nestjs/throttler'
 import { type ClusterNode, defineRequest, handle, oneOf, request } from 'rx-cluster'
-import { catchError, finalize, firstValueFrom, map } from 'rxjs'
+import { catchError, finalize, firstValueFrom, map, timeout } from 'rxjs'
 import { z } from 'zod'
 
 const Increment = defineRequest({
@@ -39,6 +39,7 @@ export function throttlerStorage(node: ClusterNode, timeoutMs = 250): ThrottlerS
       // If the owner is lost, `idempotent` takes the hit to the next one, whose count starts anew.
       const reply = request(node, oneOf({ key }), Increment, hit, { idempotent: true, timeoutMs })
       const record = reply.pipe(
+        timeout(timeoutMs), // for all attempts together
         map(({ msg }) => msg),
         catchError(() => own.increment(...hit)),
       )

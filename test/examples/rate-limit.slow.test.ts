@@ -51,6 +51,13 @@ describe.each<[string, (node: ClusterNode) => IsAllowed]>([
       await world.sleep(1_000)
       world[fault](3)
       const waitsMs: number[] = []
+      // Some of these are under way when the owner is found to be away.
+      const steady = Array.from({ length: 400 }, async (__, at) => {
+        await world.sleep(20 * at)
+        const startMs = world.nowMs
+        await world.as(2, () => limits.get(2)!(`guest-${at}`, 5))
+        waitsMs.push(world.nowMs - startMs)
+      })
       for (let user = 0; user < 60; user++) {
         const startMs = world.nowMs
         const hits = Array.from({ length: 8 }, () => world.as(1, () => limits.get(1)!(`user-${user}`, 5)))
@@ -58,6 +65,7 @@ describe.each<[string, (node: ClusterNode) => IsAllowed]>([
         waitsMs.push(world.nowMs - startMs)
         await world.sleep(250)
       }
+      await Promise.all(steady)
       expect(Math.max(...waitsMs)).toBeCloseTo(250, -1)
     })
   })

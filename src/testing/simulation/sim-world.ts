@@ -582,7 +582,7 @@ export class SimWorld implements World {
 
   #watchWork(): void {
     this.onEvent?.()
-    if (this.#runaway.isAt(++this.#events + this.hints.envelopes.sent, this.nowMs))
+    if (this.#runaway.isAt(++this.#events, this.hints.envelopes.sent, this.nowMs))
       this.onRunaway?.()
   }
 

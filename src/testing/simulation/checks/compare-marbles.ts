@@ -31,20 +31,14 @@ export function hasDiverged(
   return actual.some(({ frame, kind }, at) => marks[at]?.frame !== frame || marks[at].kind !== kind)
 }
 
-/** Renders both drawings if they can no longer match. An object may still change, so it counts as right. */
+/** Renders both drawings if they can no longer match. A test may still change its values, so none is compared. */
 export function earlyDifferenceOf(
   drawing: MarbleDrawing,
   actual: readonly ActualMark[],
   legend: Legend,
   nowFrame: number,
 ): string | undefined {
-  const isWrong = (found: ActualMark, at: number): boolean => {
-    if (found.kind !== 'next' || Object(found.value) === found.value) return false
-    // A test may define the value of a letter later.
-    const value: unknown = Reflect.get(legend.values, (drawing.marks[at] as Letter).letter)
-    return value !== undefined && !matches(found.value, value)
-  }
-  if (!hasDiverged(drawing, actual, nowFrame) && !actual.some(isWrong)) return undefined
+  if (!hasDiverged(drawing, actual, nowFrame)) return undefined
   return differenceOf(drawing, actual, { ...legend, stoppedFrame: nowFrame })
 }
 

@@ -4,9 +4,13 @@
  */
 
 /** In events and envelopes: more than an ordinary marble test has. */
-const WORK_MIN = 2 ** 13
+const WORK_MIN = 2 ** 11
 /** A few seconds of real time. */
 const WORK_MAX = 2 ** 19
+/** A burst, or a change of pace, makes one or two doublings quick. */
+const QUICK_DOUBLINGS_MIN = 3
+/** Each doubling takes twice as long as the last at a steady pace, and as long in a storm. */
+const QUICK_RATIO = 1.5
 
 /** What the report of such a run says. */
 export const STOPPED =
@@ -16,19 +20,22 @@ export const STOPPED =
 export class Runaway {
   #nextWork = WORK_MIN
   #lastMs: number | undefined
-  /** The virtual time that the last doubling took. At a steady pace, each takes twice as long. */
+  /** The virtual time that the last doubling took. */
   #doublingMs = 0
+  #quickDoublings = 0
 
   /** Returns true if the work grows exponentially or is very large, at most once for each doubling. */
-  isAt(work: number, nowMs: number): boolean {
+  isAt(events: number, envelopes: number, nowMs: number): boolean {
+    const work = events + envelopes
     if (work < this.#nextWork) return false
     const isLarge = work >= WORK_MAX
-    if (nowMs === this.#lastMs && !isLarge) return false
+    // `LivelockDetector` has the better advice for events that stop time.
+    if (nowMs === this.#lastMs && envelopes < WORK_MAX) return false
     const tookMs = nowMs - (this.#lastMs ?? nowMs)
-    const isGrowing = tookMs > 0 && tookMs <= this.#doublingMs
+    this.#quickDoublings = tookMs < QUICK_RATIO * this.#doublingMs ? this.#quickDoublings + 1 : 0
     this.#nextWork = isLarge ? 2 * work : Math.min(2 * work, WORK_MAX)
     this.#lastMs = nowMs
     this.#doublingMs = tookMs
-    return isLarge || isGrowing
+    return isLarge || this.#quickDoublings >= QUICK_DOUBLINGS_MIN
   }
 }

@@ -2,6 +2,7 @@
 import { type LabelRequest, EnvelopeLabels, literal } from './envelope-labels.ts'
 import { type LaneMark, frameAt, laneMarks } from '../../marbles/trace-lanes.ts'
 import { type Labels, assignLabels, assignTwice } from '../../marbles/labels.ts'
+import { truncate } from '../../../common/base/describe-value.ts'
 import { describeFrame } from './describe-frame.ts'
 import type { ClusterCall, LaneSelection } from './cluster-call.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
@@ -21,6 +22,9 @@ import { renderDefinition } from '../../marbles/render.ts'
 import { hasDiverged } from '../checks/compare-marbles.ts'
 import { EXTRA_MARKS_MAX, renderOrList } from '../checks/marble-difference.ts'
 import { STOPPED } from '../checks/runaway.ts'
+
+/** Nobody wants a longer lane written into a file. */
+const MARKS_MAX = 10_000
 
 interface SentFrame {
   readonly atMs: number
@@ -88,7 +92,10 @@ export class LaneRecorder {
     const nowFrame = Math.min(frames, frameAt(nowMs, fromMs, tickMs))
     for (const { name, marks } of this.#lanes(fromMs, frames)) {
       const drawn = test.expected.lanes.find((lane) => lane.name === name)?.drawing
-      const isWrong = drawn && !REWRITTEN.has(test) && hasDiverged(drawn, marks, nowFrame)
+      const isWrong =
+        drawn && !REWRITTEN.has(test)
+          ? hasDiverged(drawn, marks, nowFrame)
+          : marks.length > MARKS_MAX
       if (!isWrong && isDrawable(marks)) continue
       const labels = assignLabels(labelledValuesOf(test), test.expected.definitions)
       const first = marks.slice(0, (drawn?.marks.length ?? 0) + EXTRA_MARKS_MAX)
@@ -98,7 +105,7 @@ export class LaneRecorder {
         `${name}: ${STOPPED}`,
         ...(drawn ? [`expected ${renderOrList(drawn, tickMs)}`] : []),
         `actual   ${renderOrList(actual, tickMs)}${more}`,
-        ...labels.assigned.map(renderDefinition),
+        ...labels.assigned.map((one) => truncate(renderDefinition(one))),
       ]
       throw marbleProblem(lines.join('\n  '))
     }

@@ -8,7 +8,7 @@ import { Runaway } from '../../../../src/testing/simulation/checks/runaway.ts'
 /** Its messages double every millisecond. It does end, so that a broken check fails these tests. */
 const gossip = (node: Parameters<Protocol>[0]) => {
   if (node.pid === 1) node.outbox.next({ pid: BROADCAST, msg: 7 })
-  return node.inbox.pipe(take(10_000), map(({ msg }) => msg), tap((msg) => node.outbox.next({ pid: BROADCAST, msg })))
+  return node.inbox.pipe(take(20_000), map(({ msg }) => msg), tap((msg) => node.outbox.next({ pid: BROADCAST, msg })))
 }
 const quiet: Protocol = (node) => gossip(node).pipe(distinct())
 const options = { peers: 3, connected: true, strict: false, protocol: gossip }
@@ -22,7 +22,7 @@ it('shows the first values of the lane', () => {
 
 it.each<[string, (world: World) => void]>([
   ['an inbox', (world) => world.expectInbox(2, 1).toBe('-a 1s ', { a: 7 })],
-  ['a wrong value', (world) => world.expectOutput(2).toBe('-a 1s ', { a: 8 })],
+  ['a misplaced value', (world) => world.expectOutput(2).toBe('--a 1s ', { a: 7 })],
   ['a missing link change', (world) => world.expectLinks(2).toBe('-a 1s ')],
   ['a missing dead letter', (world) => world.expectDead(2).toBe('-a 1s ')],
   ['an Observable', (world) => world.expectObservable(2, (node) => node.inbox.pipe(map(({ msg }) => msg))).toBe('-a', { a: 7 })],
@@ -34,7 +34,7 @@ it.each<[string, (world: World) => void]>([
 
 it('lets lanes run that may still match', { tags: 'slow' }, () => {
   const endMs = simulate(options, (world) => {
-    const [values, list] = [{}, [] as number[]]
+    const [values, list] = [{ a: 0 }, [] as number[]]
     const source = world.cold('a 99ms (b|)', { a: list, b: 1 })
     world.expectOutput(2).toBe('-a', values)
     world.expectObservable(1, source).toBe('a 99ms (b|)', { a: [1], b: 1 })
@@ -59,8 +59,14 @@ it.each<[string, (ms: number) => number, number | undefined]>([
   ['doubles', (ms) => 2 ** ms, 15],
   ['doubles after a quiet time', (ms) => 2 ** (ms - 500), 515],
   ['is steady', (ms) => 1_000 * ms, 525],
+  ['raises its pace once', (ms) => 50 * ms + 500 * Math.max(0, ms - 300), undefined],
   ['is one burst', (ms) => 300_000 + ms, undefined],
 ])('gives up on work that %s', (_, workAt, expectedMs) => {
   const runaway = new Runaway()
-  expect(Array.from({ length: 1_000 }, (__, ms) => ms).find((ms) => runaway.isAt(workAt(ms), ms))).toBe(expectedMs)
+  expect(Array.from({ length: 1_000 }, (__, ms) => ms).find((ms) => runaway.isAt(0, workAt(ms), ms))).toBe(expectedMs)
+})
+
+it('leaves events that stop time to the check for livelocks', () => {
+  const runaway = new Runaway()
+  expect([1e4, 1e6].map((events) => runaway.isAt(events, 0, 7))).toEqual([false, false])
 })
