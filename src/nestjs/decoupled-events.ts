@@ -25,13 +25,15 @@ import { withoutStack } from '../services/flow/streams/calls.ts'
 import { topicBufBytesOf } from '../services/flow/topics/topic-queue.ts'
 import { RESET_MS, RETURN_MS } from '../services/flow/tuning.ts'
 import { DroppedEvents } from './dropped-events.ts'
-import { EVENT_BYTES, type EventWindow, IN_FLIGHT_MAX, type Sending } from './event-window.ts'
+import { EVENT_BYTES, type EventWindow, type Sending } from './event-window.ts'
 import { type HeldEvents, NO_ROOM } from './held-events.ts'
 import { usersOf } from './node-users.ts'
 import { defineService } from './service.ts'
 
 /** How often a slowed sender or a close looks at the instances: too short for anyone to notice. */
 const POLL_MS = 20
+/** More events on their way outlive a collection of young garbage, and cost a third more. */
+const WINDOW = 512
 /** As many as the confirmations that a node reads in one turn of the event loop: see `Pace`. */
 const EVENTS_PER_TURN = 64
 
@@ -59,6 +61,8 @@ export class DecoupledEvents {
   #bytes = 0
   #count = 0
   #turn = Promise.resolve()
+  /** The polls since an event has last ended. */
+  #quietPolls = 0
   #polling = Subscription.EMPTY
   /** Makes the close of the node wait. */
   #work = Subscription.EMPTY
@@ -120,7 +124,9 @@ export class DecoupledEvents {
   }
 
   get #hasRoom(): boolean {
-    return this.queued < IN_FLIGHT_MAX && this.#bytes < this.#bytesMax
+    // A link takes seconds to notice a frozen instance, and its sender need not wait for that.
+    const isStuck = this.#quietPolls > 1
+    return (this.queued < WINDOW || isStuck) && this.#bytes < this.#bytesMax
   }
 
   /** Undefined while this node cannot tell, because it has just started or woken. */
@@ -153,6 +159,7 @@ export class DecoupledEvents {
     this.#slowed.push([event, contextForOneRun(), complete])
     if (!this.#polling.closed) return
     this.#polling = interval(POLL_MS, this.#flow.mesh.environment.scheduler).subscribe(() => {
+      this.#quietPolls++
       if (this.#slowed.length === 0) this.#polling.unsubscribe()
       else this.#admitSlowed(!this.#isAnswering)
     })
@@ -180,6 +187,7 @@ export class DecoupledEvents {
     const end = (): void => {
       this.#pending.delete(event)
       this.#bytes -= event.bytes
+      this.#quietPolls = 0
       this.#admitSlowed(false)
     }
     event.send(event.startMs).then(end, (error: unknown) => {

@@ -184,6 +184,17 @@ describe('in a flood', () => {
   )
 })
 
+it('a full window does not wait for an instance that has just frozen', { tags: 'slow' }, () =>
+  runWith({})(KEY, async ({ world, serve, emit }) => {
+    const { heard } = await serve(2)
+    world.pause(2)
+    expect(await emit(3_000)).toBeLessThan(100)
+    await world.sleep(20_000)
+    world.resume(2)
+    await world.sleep(5_000)
+    expect(heard).toEqual(upTo(3_000))
+  }))
+
 it('a new client waits for the offer of a service that is busy', () =>
   runWith({ service: 'mail' })({ topicBufBytes: 4_900 }, async ({ world, client, serve, timed, emit }) => {
     const { heard } = await serve(2)
