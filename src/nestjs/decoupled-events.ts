@@ -34,6 +34,8 @@ import { defineService } from './service.ts'
 const POLL_MS = 20
 /** More events on their way outlive a collection of young garbage, and cost a third more. */
 const WINDOW = 512
+/** Longer than a round trip or a collection of garbage. */
+const STUCK_MS = 200
 /** As many as the confirmations that a node reads in one turn of the event loop: see `Pace`. */
 const EVENTS_PER_TURN = 64
 
@@ -125,7 +127,7 @@ export class DecoupledEvents {
 
   get #hasRoom(): boolean {
     // A link takes seconds to notice a frozen instance, and its sender need not wait for that.
-    const isStuck = this.#quietPolls > 1
+    const isStuck = this.#quietPolls * POLL_MS >= STUCK_MS
     return (this.queued < WINDOW || isStuck) && this.#bytes < this.#bytesMax
   }
 

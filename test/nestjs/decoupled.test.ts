@@ -184,11 +184,11 @@ describe('in a flood', () => {
   )
 })
 
-it('a full window does not wait for an instance that has just frozen', { tags: 'slow' }, () =>
+it('a full window waits only 200 ms for an instance that has just frozen', { tags: 'slow' }, () =>
   runWith({})(KEY, async ({ world, serve, emit }) => {
     const { heard } = await serve(2)
     world.pause(2)
-    expect(await emit(3_000)).toBeLessThan(100)
+    expect(await emit(3_000)).toBe(200)
     await world.sleep(20_000)
     world.resume(2)
     await world.sleep(5_000)
