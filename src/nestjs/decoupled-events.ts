@@ -1,4 +1,5 @@
 /** Stands in for a broker: takes an event from its sender, and answers for it from then on. */
+import { Logger } from '@nestjs/common'
 import {
   type Observable,
   Subscription,
@@ -16,7 +17,6 @@ import { messageOf } from '../common/base/thrown-text.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { runTask } from '../common/ports/environment.ts'
-import { servicesOf } from '../common/ports/node-services.ts'
 import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
@@ -66,8 +66,7 @@ export class DecoupledEvents {
   /** The polls since an event has last ended. */
   #quietPolls = 0
   #polling = Subscription.EMPTY
-  /** Makes the close of the node wait. */
-  #work = Subscription.EMPTY
+  #hasWarned = false
   /** Open until each reachable peer has sent its offers, which a busy one does late. */
   readonly #syncing: Subscription
 
@@ -91,7 +90,6 @@ export class DecoupledEvents {
     const event = { bytes: text.length + EVENT_BYTES, meter, startMs: meter.start(), send }
     const isDirect = this.#slowed.length === 0 && (this.#hasRoom || !this.#isAnswering)
     this.#pending.add(event)
-    if (this.#work.closed) this.#holdNode()
     if (!isDirect) return promiseOf({ subscribe: ({ complete }) => this.#slow(event, complete) })
     this.#admit(event)
     // A loop that awaits its events must let them leave, and their confirmations arrive.
@@ -112,10 +110,6 @@ export class DecoupledEvents {
     )
   })
 
-  close(): void {
-    if (this.#pending.size === 0) this.#work.unsubscribe()
-  }
-
   /** The number of pending events whose `emit` has completed. */
   get queued(): number {
     return this.#pending.size - this.#slowed.length
@@ -125,10 +119,13 @@ export class DecoupledEvents {
     return topicBufBytesOf(this.#flow.mesh.limits)
   }
 
+  get #isStuck(): boolean {
+    return this.#quietPolls * POLL_MS >= STUCK_MS
+  }
+
   get #hasRoom(): boolean {
     // A link takes seconds to notice a frozen instance, and its sender need not wait for that.
-    const isStuck = this.#quietPolls * POLL_MS >= STUCK_MS
-    return (this.queued < WINDOW || isStuck) && this.#bytes < this.#bytesMax
+    return (this.queued < WINDOW || this.#isStuck) && this.#bytes < this.#bytesMax
   }
 
   /** Undefined while this node cannot tell, because it has just started or woken. */
@@ -163,8 +160,21 @@ export class DecoupledEvents {
     this.#polling = interval(POLL_MS, this.#flow.mesh.environment.scheduler).subscribe(() => {
       this.#quietPolls++
       if (this.#slowed.length === 0) this.#polling.unsubscribe()
-      else this.#admitSlowed(!this.#isAnswering)
+      else this.#admitSlowed(!this.#isAnswering || this.#mayBeCircle())
     })
+  }
+
+  /** Handlers that await their events may be what the service waits for, directly or through others. */
+  #mayBeCircle(): boolean {
+    if (!this.#isStuck || ![...usersOf(this.#node).queues].some(({ isFull }) => isFull))
+      return false
+    if (!this.#hasWarned) {
+      new Logger('ClusterClient').warn(
+        `events for "${this.#service}" are piling up in memory, because it and this node both have ` +
+          'a full backlog, and may be waiting for each other: raise maxConcurrentEvents',
+      )
+    }
+    return (this.#hasWarned = true)
   }
 
   #admitSlowed(takesAll: boolean): void {
@@ -211,16 +221,6 @@ export class DecoupledEvents {
     }
     for (const { sender } of this.#window.withdraw(isStranded))
       sender.error(withoutStack('CLOSED', 'the client has closed before an instance answered'))
-  }
-
-  #holdNode(): void {
-    const { flushes } = usersOf(this.#node)
-    const awaited = (): string[] =>
-      this.#pending.size > 0 ? [`its events for "${this.#service}" (${this.#pending.size})`] : []
-    const work = servicesOf(this.#node)?.work.add({ stage: 'writes', finish: this.flush, awaited })
-    this.#work = work ?? Subscription.EMPTY
-    flushes.add(this.flush)
-    this.#work.add(() => flushes.delete(this.flush))
   }
 }
 

@@ -21,6 +21,7 @@ export interface ArrivedEvent {
 /** An event whose handler has not started. */
 export interface WaitingEvent extends ArrivedEvent {
   readonly sender: string
+  readonly isConfirmed: boolean
   /** That of its arrival: it starts when another handler ends, which may have entered a store. */
   readonly context: Context
 }
@@ -28,6 +29,7 @@ export interface WaitingEvent extends ArrivedEvent {
 interface Queue {
   readonly waiting: RingQueue<WaitingEvent>
   bytes: number
+  unconfirmed: number
   running: number
   isStarting: boolean
   /** Called when one of its handlers has ended. */
@@ -46,6 +48,11 @@ export class EventQueues {
     this.#concurrency = concurrency
   }
 
+  /** Whether any sender has to wait. */
+  get isFull(): boolean {
+    return [...this.#queues.values()].some(({ unconfirmed }) => unconfirmed > 0)
+  }
+
   /** @returns false if the event was dropped: the buffer is full, and its sender cannot wait */
   add(sender: string, event: ArrivedEvent): boolean {
     const { text, call, run, confirm } = event
@@ -57,7 +64,15 @@ export class EventQueues {
       run(queue.onEnded)
     } else {
       this.#count(1)
-      this.#push({ text, call, run, confirm, sender, context: contextForOneRun() })
+      this.#push({
+        text,
+        call,
+        run,
+        confirm,
+        sender,
+        isConfirmed: hasRoom,
+        context: contextForOneRun(),
+      })
     }
     if (hasRoom) confirm?.()
     return true
@@ -103,6 +118,7 @@ export class EventQueues {
     const queue: Queue = {
       waiting: new RingQueue(),
       bytes: 0,
+      unconfirmed: 0,
       running: 0,
       isStarting: false,
       onEnded,
@@ -115,12 +131,14 @@ export class EventQueues {
     const { sender } = event
     const queue = this.#queueOf(sender)
     queue.waiting.push(event)
+    if (!event.isConfirmed) queue.unconfirmed++
     queue.bytes += event.text.length + EVENT_BYTES
     this.#startMore(sender, queue)
   }
 
   #shift(queue: Queue): WaitingEvent {
     const event = queue.waiting.shift() as WaitingEvent
+    if (!event.isConfirmed) queue.unconfirmed--
     queue.bytes -= event.text.length + EVENT_BYTES
     return event
   }

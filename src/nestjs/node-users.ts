@@ -7,6 +7,8 @@ interface NodeUsers {
   /** Counts the senders of held events, which gives each a name. */
   senders: number
   readonly servers: Set<{ close(): Promise<void> }>
+  /** The waiting events of each server. */
+  readonly queues: Set<{ readonly isFull: boolean }>
   /** Emitted events that are on their way. Each subscription ends with its event. */
   readonly events: ChurnSet<Subscription>
   /** Each completes when the queued events of a decoupled client have ended. */
@@ -20,6 +22,7 @@ export function usersOf(node: object): NodeUsers {
   const found = users.get(node) ?? {
     senders: 0,
     servers: new Set(),
+    queues: new Set(),
     events: new ChurnSet(),
     flushes: new Set(),
   }
@@ -30,10 +33,10 @@ export function usersOf(node: object): NodeUsers {
 /** Resolves once the events that are on their way now have ended. */
 export async function whenSent(
   events: Iterable<Subscription>,
-  flushes: () => Iterable<Observable<unknown>>,
+  flushes: Iterable<Observable<unknown>>,
 ): Promise<void> {
   const endOf = (event: Subscription): Promise<void> =>
     promiseOf({ subscribe: ({ complete }) => event.add(complete) })
   await Promise.all([...events].map(endOf))
-  await promiseOf(merge(...flushes()))
+  await promiseOf(merge(...flushes))
 }

@@ -54,7 +54,7 @@ export class OwnedNode {
       await this.store?.close()
     } finally {
       const { events, flushes } = usersOf(this.node)
-      await whenSent(events, () => flushes)
+      await whenSent(events, flushes)
       await this.node.close()
       if (this.#folder !== undefined) await rm(this.#folder, { recursive: true, force: true })
     }

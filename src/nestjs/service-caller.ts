@@ -122,7 +122,6 @@ export class ServiceCaller {
   close(err: ClusterError): void {
     for (const callback of this.#calls) callback({ err, isDisposed: true })
     this.#held?.close(err)
-    this.decoupled?.close()
   }
 
   /** @param timeoutMs what is left of the timeout, if the request has already waited */

@@ -1,5 +1,5 @@
 /** Serves the adapters of all namespaces, from before their node has joined until after it has closed. */
-import { Observable, Subscription, timer } from 'rxjs'
+import { Observable, Subscription, elementAt, interval } from 'rxjs'
 import * as base from 'socket.io-adapter'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
@@ -27,6 +27,8 @@ export interface Member {
 
 /** How long a request waits to learn of the running servers, as a call does for the first offers. */
 const SEARCH_MS = 1_000
+/** The wait is counted in steps, so that a thread which has been blocked still reads the answers. */
+const SEARCH_STEPS = 4
 
 /** Listens while it has a member or a request. */
 export class Hub implements WireHost {
@@ -92,7 +94,7 @@ export class Hub implements WireHost {
 
   respond(response: base.ClusterResponse, to: base.ServerId): void {
     const packed = this.#pack(response)
-    if (packed !== undefined) this.#wire?.send(packed, this.servers.pidOf(response.nsp, to))
+    if (packed !== undefined) this.#wire?.send(packed, to)
   }
 
   async ask(question: Question, messageFor: (requestId: string) => Message): Promise<Outcome> {
@@ -138,7 +140,8 @@ export class Hub implements WireHost {
     for (const member of this.#members.get(nsp) ?? []) {
       if (member.id === uid) continue
       this.#hasNeighbour ||= pid === this.#wire?.node.pid && uid !== EMITTER_UID
-      member.receive(unpack(packed) as base.ClusterMessage)
+      // The base class gives the uid back with its response, which needs the requester's node.
+      member.receive(Object.assign(unpack(packed) as base.ClusterMessage, { uid: `${pid}` }))
     }
   }
 
@@ -219,7 +222,8 @@ export class Hub implements WireHost {
       else if (endsSearch) this.#wire.endSearch()
       else this.#flush((first) => !request.isSent || this.#mayLeave(first))
     }
-    if (waitMs > 0) request.life.add(timer(waitMs, defaultScheduler).subscribe(giveUp))
+    const steps = interval(waitMs / SEARCH_STEPS, defaultScheduler)
+    if (waitMs > 0) request.life.add(steps.pipe(elementAt(SEARCH_STEPS - 1)).subscribe(giveUp))
     else giveUp()
   }
 

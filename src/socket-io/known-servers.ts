@@ -32,10 +32,6 @@ export class KnownServers {
     return [...(this.#namespaces.get(nsp)?.keys() ?? [])].filter((other) => other !== uid)
   }
 
-  pidOf(nsp: string, uid: ServerId): Pid | undefined {
-    return this.#namespaces.get(nsp)?.get(uid)?.pid
-  }
-
   /** Returns whether a node that sends no roster has announced a namespace. */
   hasOlder(nsp: string, pid: Pid): boolean {
     const servers = [...(this.#namespaces.get(nsp)?.values() ?? [])]

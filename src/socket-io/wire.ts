@@ -84,9 +84,9 @@ export class Wire {
     this.#host.onFound()
   }
 
-  send(packed: Packed, to?: Pid): void {
+  send(packed: Packed, subject: string = ALL): void {
     try {
-      publishOne(this.node, this.#topic, `${to ?? ALL}`, packed)
+      publishOne(this.node, this.#topic, subject, packed)
     } catch (error) {
       const type = packed[2]
       // Only a closed node refuses these, and the other nodes have seen it leave.

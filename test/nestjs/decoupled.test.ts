@@ -126,6 +126,26 @@ describe.each([{}, { service: 'mail', timeoutMs: 100 }])('events with %o', (opti
     }),
   )
 
+  it.each([{}, KEY])('leave if the node closes right behind their emit, with %o', (key) =>
+    run(key, async ({ node, serve, timed, emit }) => {
+      const { heard } = await serve(2)
+      await Promise.all([emit(3), timed(() => node.close())])
+      expect(heard).toEqual(upTo(3))
+    }),
+  )
+
+  it('leave if the node closes while they are sent again', { tags: 'slow' }, () =>
+    run(KEY, async ({ world, node, serve, timed, emit }) => {
+      const { heard } = await serve(2)
+      world.pause(2)
+      await world.sleep(15_000)
+      await Promise.all([emit(2_500), world.sleep(500)])
+      world.resume(2)
+      while (heard.length === 0) await world.sleep(1)
+      await timed(() => node.close())
+      expect(heard).toEqual(upTo(2_500))
+    }))
+
   it('fail if they are invalid or too large, or if the node has closed', () =>
     run({ ...KEY, maxMessageBytes: 10_000 }, async ({ node, client, serve, timed }) => {
       await serve(2)
@@ -193,6 +213,21 @@ it('a full window waits only 200 ms for an instance that has just frozen', { tag
     world.resume(2)
     await world.sleep(5_000)
     expect(heard).toEqual(upTo(3_000))
+  }))
+
+it('handlers that await events for their own full service do not block it', { tags: 'slow' }, () =>
+  runWith({ service: 'own' })({}, async ({ world, node, client, logged, timed }) => {
+    let ended = 0
+    const emit = (pattern: string) => lastValueFrom(client.emit(pattern, 'x'.repeat(500_000)))
+    await timed(async () => {
+      const server = new ClusterServer({ node, service: 'own', maxConcurrentEvents: 1 })
+      server.addHandler('first', () => world.sleep(100).then(() => emit('second')), true)
+      server.addHandler('second', async () => void ended++, true)
+      server.listen(() => {})
+      for (const _ of upTo(70)) await emit('first')
+    })
+    await world.sleep(60_000)
+    expect([ended, logged]).toEqual([70, [expect.stringContaining('may be waiting for each other')]])
   }))
 
 it('a new client waits for the offer of a service that is busy', () =>

@@ -52,6 +52,18 @@ it('beside a frozen node, it waits for half its timeout or a second, and only on
     expect([await who(io), await who(io)]).toEqual([[[2], expect.closeTo(1_000, -2)], [[2], SOON]])
   }))
 
+it('a thread that blocks behind its first request still finds the servers', () =>
+  run(async ({ world, serve, who }) => {
+    serve(2)
+    await world.sleep(500)
+    const answer = who(serve(1, { emitOnly: true }))
+    await world.sleep(0)
+    world.pause(1)
+    await world.sleep(2_000)
+    world.resume(1)
+    expect((await answer)[0]).toEqual([2])
+  }))
+
 it('bounds what waits for a join, and says so', () =>
   run(async ({ warnings, serve, who }) => {
     const io = serve(1, {}, new Promise(() => {}))
