@@ -52,7 +52,7 @@ async function run({ execute, start }, cwd) {
   const [code, signal] = await exited
   if (signal !== 'SIGTERM') throw new StepFailure(`the service ended with ${signal ?? code}`)
   await execute('node_modules/.bin/jest', ['-i', '--testTimeout=60000'], { cwd })
-  const vitest = ['run', 'esm', '--maxWorkers=1', '--no-isolate', '--testTimeout=60000']
+  const vitest = ['run', 'esm', '--maxWorkers=1', '--no-isolate', '--strictTags=false', '--testTimeout=60000']
   await execute('node_modules/.bin/vitest', vitest, { cwd })
 }
 
