@@ -84,7 +84,7 @@ export function linesOf(titles, { cases, absent }) {
 }
 
 /** Sums all threads. A broker cannot be asked, so this is NaN without Linux. @type {(pids: number[]) => number} */
-function cpuUsOf(pids) {
+export function cpuUsOf(pids) {
   if (!existsSync('/proc/self/schedstat')) return NaN
   const files = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/schedstat`))
   return files.reduce((sum, file) => sum + Number.parseInt(readFileSync(file, 'utf8'), 10), 0) / 1_000

@@ -20,7 +20,9 @@ async function adapterOf({ pid, config, options, redis }) {
   if (redis === undefined) return requireOfBuild('./socket.io.js').createAdapter(await rx.createNode(config, pid, options))
   const load = createRequire(import.meta.url)
   const { Redis } = load('ioredis')
-  return load('@socket.io/redis-adapter').createAdapter(new Redis(redis.port, HOST), new Redis(redis.port, HOST))
+  // The adapter of each namespace adds listeners.
+  const connect = () => new Redis(redis.port, HOST).setMaxListeners(0)
+  return load('@socket.io/redis-adapter').createAdapter(connect(), connect())
 }
 
 serve(
@@ -28,6 +30,7 @@ serve(
     listen: async (end) => {
       const http = createServer()
       io = new (requireOfBuild('socket.io').Server)(http, { adapter: await adapterOf(end) })
+      for (let index = 0; index < end.namespaces; index++) io.of(`/idle-${index}`)
       await once(http.listen(0, HOST), 'listening')
       return http.address().port
     },

@@ -1,8 +1,9 @@
 /** Socket.IO servers, of which the first sends and each other has a client, over rx-cluster and over Redis. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { startRedis } from '../../harness/redis.js'
 import { absence } from '../runner/contenders.js'
 import { WorkerPool } from '../runner/worker-pool.js'
-import { OPTIONS, PER_SECOND, clusterOf, contest, linesOf } from './deployment.js'
+import { OPTIONS, PER_SECOND, clusterOf, contest, cpuUsOf, linesOf } from './deployment.js'
 
 const WORKER = new URL('./socket-io-worker.js', import.meta.url)
 const TITLES = { 'rx-cluster': 'rx-cluster', 'redis adapter': 'Redis' }
@@ -15,13 +16,18 @@ const CASES = {
   [`fetchSockets, ${PER_SECOND}/s`]: { command: 'fetch', servers: 2, share: 1 / 4, pacedShare: 1 / 40 },
   [`4 servers, ${PER_SECOND}/s`]: { command: 'broadcast', servers: 4, share: 1 / 8, pacedShare: 1 / 40, burst: 1 },
 }
+const IDLE = { servers: 3, namespaces: 1_000 }
 
 export const about = 'the adapter for Socket.IO, beside its Redis adapter'
 
-export const options = { broadcasts: { default: 20_000, min: 10, about: 'broadcasts of one run' }, ...OPTIONS }
+export const options = {
+  broadcasts: { default: 20_000, min: 10, about: 'broadcasts of one run' },
+  idleMs: { default: 20_000, min: 1, about: 'how long the idle namespaces are measured' },
+  ...OPTIONS,
+}
 
-/** @type {(settings: { broadcasts: number, runs: number, tls: boolean }, log: Function) => Promise<object>} */
-export async function run({ broadcasts, runs, tls }, log) {
+/** @type {(settings: { broadcasts: number, idleMs: number, runs: number, tls: boolean }, log: Function) => Promise<object>} */
+export async function run({ broadcasts, idleMs, runs, tls }, log) {
   const reason = absence('redis adapter')
   const cases = {}
   for (const [title, { command, servers, share, pacedShare, burst }] of Object.entries(CASES)) {
@@ -32,18 +38,34 @@ export async function run({ broadcasts, runs, tls }, log) {
       if (command === 'broadcast') await clients.call('hear', count * (servers - 1))
       return count
     }
-    const pool = new WorkerPool()
-    const redis = reason === undefined ? await startRedis() : undefined
-    try {
-      const ends = { 'rx-cluster': await open(pool, servers, await clusterOf(servers, tls, LIMITS)) }
-      if (redis !== undefined) ends['redis adapter'] = await open(pool, servers, { redis })
-      cases[title] = await contest(ends, load, { title, runs, log })
-    } finally {
-      pool.terminate()
-      redis?.close()
-    }
+    cases[title] = await withEnds({ servers }, tls, (ends) => contest(ends, load, { title, runs, log }))
   }
-  return { name: 'socket-io', cases, absent: reason === undefined ? {} : { 'redis adapter': reason } }
+  const idle = await withEnds(IDLE, tls, (ends) => idlePercents(ends, idleMs))
+  return { name: 'socket-io', cases, idle, absent: reason === undefined ? {} : { 'redis adapter': reason } }
+}
+
+/** Returns each contender's share of a core, for each server. @type {(ends: any, idleMs: number) => Promise<object>} */
+async function idlePercents(ends, idleMs) {
+  const percentOf = async (/** @type {number[]} */ pids) => {
+    const startUs = cpuUsOf(pids)
+    await sleep(idleMs)
+    return Number(((cpuUsOf(pids) - startUs) / IDLE.servers / (10 * idleMs)).toFixed(2))
+  }
+  return Object.fromEntries(await Promise.all(Object.entries(ends).map(async ([name, { pids }]) => [name, await percentOf(pids)])))
+}
+
+/** @type {<T>(size: { servers: number, namespaces?: number }, isTls: boolean, use: (ends: any) => Promise<T>) => Promise<T>} */
+async function withEnds({ servers, namespaces = 0 }, isTls, use) {
+  const pool = new WorkerPool()
+  const redis = absence('redis adapter') === undefined ? await startRedis() : undefined
+  try {
+    const ends = { 'rx-cluster': await open(pool, servers, { ...(await clusterOf(servers, isTls, LIMITS)), namespaces }) }
+    if (redis !== undefined) ends['redis adapter'] = await open(pool, servers, { redis, namespaces })
+    return await use(ends)
+  } finally {
+    pool.terminate()
+    redis?.close()
+  }
 }
 
 /** The clients are no part of a deployment, so `pids` lacks them. @type {(pool: WorkerPool, count: number, settings: any) => Promise<any>} */
@@ -56,4 +78,7 @@ async function open(pool, count, settings) {
 }
 
 /** @type {(result: Record<string, any>) => string[]} */
-export const lines = (result) => linesOf(TITLES, result)
+export function lines(result) {
+  const percents = Object.entries(result.idle).map(([name, percent]) => `${TITLES[name]} ${percent}%`)
+  return [...linesOf(TITLES, result), '', `  ${IDLE.namespaces} idle namespaces, of a core for each server: ${percents.join(', ')}`]
+}

@@ -40,9 +40,10 @@ describe('npm run bench', () => {
     expect([...measured.slice(4), ...Object.keys(absent!)].toSorted()).toEqual(['nest nats', 'nest redis'])
   }, 180_000)
 
-  it('socket-io: measures broadcasts and requests', async () => {
+  it('socket-io: measures broadcasts, requests and idle namespaces', async () => {
     const measured = { rates: { 'rx-cluster': aNumber } }
-    const { cases } = await bench('socket-io', '--broadcasts', '10', '--runs', '1')
+    const { cases, idle } = await bench('socket-io', '--broadcasts', '10', '--idleMs', '200', '--runs', '1')
+    expect(idle).toMatchObject({ 'rx-cluster': aNumber })
     expect(cases).toMatchObject({ broadcasts: measured, fetchSockets: measured, '4 servers, 200/s': measured })
   }, 180_000)
 
