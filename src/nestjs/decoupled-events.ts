@@ -42,9 +42,19 @@ const EVENTS_PER_TURN = 64
 interface Event {
   readonly bytes: number
   readonly meter: CallMeter
+  /** False while its `emit` waits for room. */
+  isQueued: boolean
   readonly startMs: number
   /** Delivers the event, and counts its outcome. */
   readonly send: (startMs: number) => Promise<void>
+}
+
+/** The events that wait at stuck instances while another is free. They take no room from later ones. */
+interface Jam {
+  readonly stuck: ReadonlySet<Pid>
+  readonly free: readonly Pid[]
+  readonly events: Set<Event>
+  bytes: number
 }
 
 /** The events of one decoupled client for one service. */
@@ -61,6 +71,7 @@ export class DecoupledEvents {
   readonly #slowed = new RingQueue<readonly [Event, Context, complete: () => void]>()
   /** The size of the other pending events. */
   #bytes = 0
+  #jam: Jam | undefined
   #count = 0
   #turn = Promise.resolve()
   /** The polls since an event has last ended. */
@@ -87,7 +98,8 @@ export class DecoupledEvents {
 
   /** Resolves once the event is queued or dropped. */
   add(text: string, meter: CallMeter, send: Event['send']): Promise<void> {
-    const event = { bytes: text.length + EVENT_BYTES, meter, startMs: meter.start(), send }
+    const bytes = text.length + EVENT_BYTES
+    const event = { bytes, meter, isQueued: false, startMs: meter.start(), send }
     const isDirect = this.#slowed.length === 0 && (this.#hasRoom || !this.#isAnswering)
     this.#pending.add(event)
     if (!isDirect) return promiseOf({ subscribe: ({ complete }) => this.#slow(event, complete) })
@@ -115,6 +127,11 @@ export class DecoupledEvents {
     return this.#pending.size - this.#slowed.length
   }
 
+  /** The instances that new events should pass, for as long as another one answers. */
+  get jammed(): ReadonlySet<Pid> | undefined {
+    return this.#jam?.free.some((pid) => this.#answers(pid)) ? this.#jam.stuck : undefined
+  }
+
   get #bytesMax(): number {
     return topicBufBytesOf(this.#flow.mesh.limits)
   }
@@ -124,8 +141,10 @@ export class DecoupledEvents {
   }
 
   get #hasRoom(): boolean {
+    const count = this.queued - (this.#jam?.events.size ?? 0)
+    const bytes = this.#bytes - (this.#jam?.bytes ?? 0)
     // A link takes seconds to notice a frozen instance, and its sender need not wait for that.
-    return (this.queued < WINDOW || this.#isStuck) && this.#bytes < this.#bytesMax
+    return (count < WINDOW || this.#isStuck) && bytes < this.#bytesMax
   }
 
   /** Undefined while this node cannot tell, because it has just started or woken. */
@@ -159,9 +178,27 @@ export class DecoupledEvents {
     if (!this.#polling.closed) return
     this.#polling = interval(POLL_MS, this.#flow.mesh.environment.scheduler).subscribe(() => {
       this.#quietPolls++
-      if (this.#slowed.length === 0) this.#polling.unsubscribe()
-      else this.#admitSlowed(!this.#isAnswering || this.#mayBeCircle())
+      if (this.#slowed.length === 0) return this.#polling.unsubscribe()
+      if (this.#isStuck) this.#jam ??= this.#findJam()
+      this.#admitSlowed(!this.#isAnswering || this.#mayBeCircle())
     })
+  }
+
+  /** The balancer may prefer a frozen instance to one that it has found slow, until its link fails. */
+  #findJam(): Jam | undefined {
+    const stuck = this.#window.takers
+    const free = this.#instances?.filter((pid) => !stuck.has(pid) && this.#answers(pid)) ?? []
+    if (stuck.size === 0 || free.length === 0) return undefined
+    // Later events can move, so the window applies to them again.
+    this.#quietPolls = 0
+    const events = new Set([...this.#pending].filter(({ isQueued }) => isQueued))
+    return { stuck, free, events, bytes: this.#bytes }
+  }
+
+  #leaveJam(event: Event): void {
+    if (this.#jam?.events.delete(event) !== true) return
+    this.#jam.bytes -= event.bytes
+    if (this.#jam.events.size === 0) this.#jam = undefined
   }
 
   /** Handlers that await their events may be what the service waits for, directly or through others. */
@@ -195,10 +232,12 @@ export class DecoupledEvents {
       event.meter.fail(event.startMs, NO_ROOM)
       return this.#dropped.add(`no instance is answering, and ${NO_ROOM.message}`)
     }
+    event.isQueued = true
     this.#bytes += event.bytes
     const end = (): void => {
       this.#pending.delete(event)
       this.#bytes -= event.bytes
+      this.#leaveJam(event)
       this.#quietPolls = 0
       this.#admitSlowed(false)
     }

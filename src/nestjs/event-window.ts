@@ -3,6 +3,7 @@ import type { Observable, Observer, Unsubscribable } from 'rxjs'
 import { ChurnSet } from '../common/base/churn-map.ts'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { RingQueue } from '../common/base/ring-queue.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
 import type { RecordOwner } from '../services/flow/directory/record.ts'
 import type { Call } from '../services/flow/streams/call.ts'
@@ -41,6 +42,12 @@ export class EventWindow {
 
   get isIdle(): boolean {
     return this.#inFlight.size === 0
+  }
+
+  /** The instances that owe a confirmation, for events with `attempts`. */
+  get takers(): ReadonlySet<Pid> {
+    const pids = [...this.#inFlight].flatMap(({ attempts }) => attempts?.latest?.takenBy?.pid ?? [])
+    return new Set(pids)
   }
 
   /** Subscribes to `call` in its turn, and ends as it does. */

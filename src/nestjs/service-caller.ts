@@ -176,7 +176,7 @@ export class ServiceCaller {
       isToAll
         ? counted(this.#fanOut(event.text), meter, startMs)
         : this.#emitToOne(event, meter, startMs)
-    if (this.decoupled && !isToAll) return this.decoupled.add(event.text, meter, send)
+    if (this.decoupled) return this.decoupled.add(event.text, meter, send)
     return send(meter.start()).catch((error: unknown) => Promise.reject(this.#naming(error, event)))
   }
 
@@ -257,7 +257,8 @@ export class ServiceCaller {
         isFailure: endsWithError,
         // A span ends in its own context.
         needsContext: fail !== undefined,
-        avoids,
+        // An instance that lacks the pattern would lose the event, so those are avoided first.
+        avoids: attempts && this.decoupled ? () => avoids?.() ?? this.decoupled?.jammed : avoids,
       }
       this.#flow.calls.start(
         callSetup(this.#service, routed, headers, timing, policy, meter, history),

@@ -278,3 +278,31 @@ it('gives code that was written for NATS its values', () =>
       await expect(ask(pattern)).rejects.toMatchObject({ code: 'NOT_SERVED', message })
     }
   }))
+
+it('events pass a frozen instance, although the other one counts as slow', { tags: 'slow' }, () =>
+  runWith({})(KEY, async ({ world, logged, serve, emit }) => {
+    const [frozen, slow] = [await serve(2), await serve(3)]
+    world.inject('delay 20ms 1-3')
+    for (const _ of upTo(50)) await Promise.all([emit(2), world.sleep(50)])
+    world.pause(2)
+    const before = slow.heard.length
+    let waitedMs = 0
+    for (const _ of upTo(40)) waitedMs += (await Promise.all([emit(100), world.sleep(50)]))[0]
+    expect(slow.heard.length - before).toBeGreaterThan(3_000)
+    expect(waitedMs).toBeLessThan(500)
+    world.resume(2)
+    await world.sleep(1_000)
+    expect([[...frozen.heard, ...slow.heard].toSorted((a, b) => a - b), logged]).toEqual([upTo(4_100), []])
+  }))
+
+it.each(['client', 'node'] as const)('a loop that awaits its fan-out events lets them leave before the %s closes', (closing) =>
+  runWith({ service: 'mail', fanOut: true })({ topicBufBytes: 100_000 }, async ({ world, node, client, serve, timed }) => {
+    world.inject('delay 0ms')
+    const { heard } = await serve(2)
+    await timed(async () => {
+      for (const index of upTo(600)) await lastValueFrom(client.emit('sale', `${index}`.padEnd(500)))
+      await { client, node }[closing].close()
+    })
+    await world.sleep(100)
+    expect(heard.map(Number)).toEqual(upTo(600))
+  }))
