@@ -1,5 +1,5 @@
 /** Serves the adapters of all namespaces, from before their node has joined until after it has closed. */
-import { Observable, Subscription, elementAt, interval } from 'rxjs'
+import { Observable, Subscription, delay, elementAt, interval } from 'rxjs'
 import * as base from 'socket.io-adapter'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
@@ -29,6 +29,8 @@ export interface Member {
 const SEARCH_MS = 1_000
 /** The wait is counted in steps, so that a thread which has been blocked still reads the answers. */
 const SEARCH_STEPS = 4
+/** The share of `closeTimeoutMs` for requests. Without time for its goodbye, a node counts as lost. */
+const CLOSE_SHARE = 0.8
 
 /** Listens while it has a member or a request. */
 export class Hub implements WireHost {
@@ -239,11 +241,14 @@ export class Hub implements WireHost {
     if (this.#members.size + this.#requests.size === 0) return this.#listening.unsubscribe()
     if (!this.#listening.closed) return
     this.#listening = wire.listen()
+    const work = servicesOf(wire.node)?.work
+    if (work === undefined) return
     const awaited = (): string[] =>
       this.#requests.size > 0 ? [`its Socket.IO requests (${this.#requests.size})`] : []
-    this.#listening.add(
-      servicesOf(wire.node)?.work.add({ stage: 'writes', finish: this.#finish, awaited }),
-    )
+    const { timeoutMs, scheduler } = work.limit
+    const deadline = work.stopping.pipe(delay(CLOSE_SHARE * timeoutMs, scheduler))
+    this.#listening.add(deadline.subscribe(() => this.onClosed()))
+    this.#listening.add(work.add({ stage: 'writes', finish: this.#finish, awaited }))
   }
 
   /** What the close of the node waits for. */

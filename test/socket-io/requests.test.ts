@@ -90,10 +90,23 @@ it('a request fails for a frozen server, but not during the close of its node', 
       world.pause(3)
       await expect(who(io)).rejects.toThrow('timeout reached: missing 1 responses')
       const [answer] = await Promise.all([who(io), world.as(1, (node) => node.close())])
-      expect([answer, warnings]).toEqual([[[2], 500], [expect.stringContaining('lacks the answers')]])
+      expect([answer, warnings]).toEqual([[[2], 400], [expect.stringContaining('lacks the answers')]])
     },
     { closeTimeoutMs: 500 },
   ))
+
+it('a close that waits for a request still says goodbye to the other servers', () =>
+  run(async ({ world, serve, who }) => {
+    const gaps: unknown[] = []
+    const [io] = [serve(1), serve(2, { missed: (gap) => void gaps.push(gap) }), serve(3)]
+    await who(io)
+    world.pause(3)
+    const fetched = world.as(1, () => io.timeout(60_000).fetchSockets())
+    await Promise.all([fetched, world.as(1, (node) => node.close())])
+    world.resume(3)
+    await world.sleep(20_000)
+    expect(gaps).toEqual([])
+  }, { closeTimeoutMs: 2_000 }))
 
 it('a request does not wait for a server that closes meanwhile', () =>
   run(async ({ serve, timed, who }) => {
