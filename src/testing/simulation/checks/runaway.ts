@@ -3,7 +3,9 @@
  * that may never end is. Work is counted and not timed, so that a seed always gives the same report.
  */
 
-/** In events and envelopes: more than an ordinary marble test has. */
+/** Work is counted in envelopes. This many events of the clock take about as long as one. */
+const EVENTS_PER_ENVELOPE = 8
+/** More than an ordinary marble test has. */
 const WORK_MIN = 2 ** 11
 /** A few seconds of real time. */
 const WORK_MAX = 2 ** 19
@@ -20,13 +22,13 @@ export const STOPPED =
 export class Runaway {
   #nextWork = WORK_MIN
   #lastMs: number | undefined
-  /** The virtual time that the last doubling took. */
+  /** The virtual time of the last doubling, or of the quickest in a series: a ramp's grow slowly. */
   #doublingMs = 0
   #quickDoublings = 0
 
   /** Returns true if the work grows exponentially or is very large, at most once for each doubling. */
   isAt(events: number, envelopes: number, nowMs: number): boolean {
-    const work = events + envelopes
+    const work = envelopes + events / EVENTS_PER_ENVELOPE
     if (work < this.#nextWork) return false
     const isLarge = work >= WORK_MAX
     // `LivelockDetector` has the better advice for events that stop time.
@@ -35,7 +37,7 @@ export class Runaway {
     this.#quickDoublings = tookMs < QUICK_RATIO * this.#doublingMs ? this.#quickDoublings + 1 : 0
     this.#nextWork = isLarge ? 2 * work : Math.min(2 * work, WORK_MAX)
     this.#lastMs = nowMs
-    this.#doublingMs = tookMs
+    this.#doublingMs = this.#quickDoublings > 0 ? Math.min(this.#doublingMs, tookMs) : tookMs
     return isLarge || this.#quickDoublings >= QUICK_DOUBLINGS_MIN
   }
 }

@@ -60,13 +60,19 @@ it.each<[string, (ms: number) => number, number | undefined]>([
   ['doubles after a quiet time', (ms) => 2 ** (ms - 500), 515],
   ['is steady', (ms) => 1_000 * ms, 525],
   ['raises its pace once', (ms) => 50 * ms + 500 * Math.max(0, ms - 300), undefined],
+  ['raises its pace steadily', (ms) => ms ** 2 / 2, undefined],
   ['is one burst', (ms) => 300_000 + ms, undefined],
 ])('gives up on work that %s', (_, workAt, expectedMs) => {
   const runaway = new Runaway()
   expect(Array.from({ length: 1_000 }, (__, ms) => ms).find((ms) => runaway.isAt(0, workAt(ms), ms))).toBe(expectedMs)
 })
 
+it('lets millions of mere timers run, which take only seconds', () => {
+  const runaway = new Runaway()
+  expect(Array.from({ length: 5_000 }, (__, ms) => ms).find((ms) => runaway.isAt(1_000 * ms, 0, ms))).toBe(4_195)
+})
+
 it('leaves events that stop time to the check for livelocks', () => {
   const runaway = new Runaway()
-  expect([1e4, 1e6].map((events) => runaway.isAt(events, 0, 7))).toEqual([false, false])
+  expect([1e5, 4.9e6].map((events) => runaway.isAt(events, 0, 7))).toEqual([false, false])
 })
