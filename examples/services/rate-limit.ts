@@ -1,5 +1,14 @@
 import { type ClusterNode, defineRequest, handle, oneOf, request } from 'rx-cluster'
-import { catchError, firstValueFrom, map, of, timeout } from 'rxjs'
+import {
+  Subject,
+  catchError,
+  firstValueFrom,
+  map,
+  of,
+  takeUntil,
+  throttleTime,
+  timeout,
+} from 'rxjs'
 import { z } from 'zod'
 
 const Hit = defineRequest({ name: 'hit', request: z.string(), reply: z.number() })
@@ -20,12 +29,19 @@ export function rateLimit(node: ClusterNode, windowMs: number, timeoutMs = 250):
     return hits
   }
   handle(node, Hit, ({ msg }) => count(msg), { offer: true }).subscribe()
+  const failures = new Subject<unknown>()
+  failures
+    .pipe(throttleTime(10_000), takeUntil(node.closing))
+    .subscribe((error) => console.warn(`the rate limit is counting locally: ${String(error)}`))
   return async (key, limit) => {
     // If the owner is lost, `idempotent` takes the hit to the next one, whose count starts anew.
     const hits = request(node, oneOf({ key }), Hit, key, { idempotent: true, timeoutMs }).pipe(
       timeout(timeoutMs), // for all attempts together
       map(({ msg }) => msg),
-      catchError(() => of(count(key))),
+      catchError((error) => {
+        failures.next(error)
+        return of(count(key))
+      }),
     )
     return (await firstValueFrom(hits)) <= limit
   }

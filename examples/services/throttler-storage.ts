@@ -1,6 +1,15 @@
 import { type ThrottlerStorage, ThrottlerStorageService } from '@nestjs/throttler'
 import { type ClusterNode, defineRequest, handle, oneOf, request } from 'rx-cluster'
-import { catchError, finalize, firstValueFrom, map, timeout } from 'rxjs'
+import {
+  Subject,
+  catchError,
+  finalize,
+  firstValueFrom,
+  map,
+  takeUntil,
+  throttleTime,
+  timeout,
+} from 'rxjs'
 import { z } from 'zod'
 
 const Increment = defineRequest({
@@ -33,6 +42,10 @@ export function throttlerStorage(node: ClusterNode, timeoutMs = 250): ThrottlerS
   handle(node, Increment, ({ msg }) => own.increment(...msg), { offer: true })
     .pipe(finalize(() => own.onApplicationShutdown()))
     .subscribe()
+  const failures = new Subject<unknown>()
+  failures
+    .pipe(throttleTime(10_000), takeUntil(node.closing))
+    .subscribe((error) => console.warn(`the rate limit is counting locally: ${String(error)}`))
   return {
     increment(...hit) {
       const [key] = hit
@@ -41,7 +54,10 @@ export function throttlerStorage(node: ClusterNode, timeoutMs = 250): ThrottlerS
       const record = reply.pipe(
         timeout(timeoutMs), // for all attempts together
         map(({ msg }) => msg),
-        catchError(() => own.increment(...hit)),
+        catchError((error) => {
+          failures.next(error)
+          return own.increment(...hit)
+        }),
       )
       return firstValueFrom(record)
     },

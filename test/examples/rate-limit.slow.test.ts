@@ -4,7 +4,7 @@ import { Controller, Get } from '@nestjs/common'
 import { APP_GUARD, NestFactory } from '@nestjs/core'
 import { ThrottlerGuard, ThrottlerModule } from '@nestjs/throttler'
 import { firstValueFrom } from 'rxjs'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type IsAllowed, rateLimit } from '../../examples/services/rate-limit.ts'
 import { throttlerStorage } from '../../examples/services/throttler-storage.ts'
 import { type ClusterNode, synced } from '../../src/index.ts'
@@ -44,7 +44,9 @@ describe.each<[string, (node: ClusterNode) => IsAllowed]>([
     },
   ],
 ])('%s', (_, open) => {
-  it.each(['crash', 'pause'] as const)('answers within 300 ms after a %s of the owner, and still limits', async (fault) => {
+  it.each(['crash', 'pause'] as const)('answers within 300 ms after a %s of the owner, still limits, and warns', async (fault) => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
     const limits = new Map<number, IsAllowed>()
     const protocol = (node: ClusterNode) => void limits.set(node.pid, open(node))
     await simulateAsync({ peers: 3, connected: true, protocol }, async (world) => {
@@ -67,6 +69,8 @@ describe.each<[string, (node: ClusterNode) => IsAllowed]>([
       }
       await Promise.all(steady)
       expect(Math.max(...waitsMs)).toBeCloseTo(250, -1)
+      expect(warn).toHaveBeenCalledWith(expect.stringContaining('is counting locally'))
+      expect(warn.mock.calls.length).toBeLessThanOrEqual(4)
     })
   })
 })

@@ -150,7 +150,7 @@ export function refusalOf(
 
 export function turnedAway(pid: Pid, cluster: string, refused: readonly Failure[]): ClusterError {
   const advice =
-    'Give all members the same cluster name and secret, and give other clusters a different port'
+    'Give all members the same cluster name, secret and scheme, and give other clusters a different port'
   const message = `node ${pid} of "${cluster}" was turned away: ${describeFailures(refused)}`
   return new ClusterError('NOT_ADMITTED', `${message}. ${advice}`)
 }
