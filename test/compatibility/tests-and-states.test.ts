@@ -38,7 +38,7 @@ describe.each([
     expect((await firstValueFrom(opened)).value).toEqual(value)
   })
 
-  it.each(linesOf(`${release}/plans.jsonl`))('gives the saved plan %# of $scenario its verdicts', async (saved) => {
+  it.each(linesOf(`${release}/plans.jsonl`))('gives the saved plan %# of $scenario its verdicts', { tags: release === 'ac3601b0' ? [] : 'slow' }, async (saved) => {
     const { faulty, correct } = SCENARIOS[saved.scenario as keyof typeof SCENARIOS]
     expect(await verdictOf(testing, saved.plan, faulty)).toEqual(saved.faulty)
     expect(await verdictOf(testing, saved.plan, correct)).toEqual(saved.correct)
@@ -76,7 +76,7 @@ it('has saved plans of 3d6b6cf2 with each lasting fault and each fault of timing
     expect(decisive.map(({ plan }) => plan).join('\n')).toContain(fault)
 })
 
-it.each(linesOf('3d6b6cf2/searches.jsonl'))('passes the strict scenario $name of 3d6b6cf2, with the same plans', async ({ name, plans }) => {
+it.each(linesOf('3d6b6cf2/searches.jsonl'))('passes the strict scenario $name of 3d6b6cf2, with the same plans', { tags: 'slow' }, async ({ name, plans }) => {
   const scenarios: Record<string, unknown> = strictScenariosOf(library, testing)
   expect(await searchOf(testing, scenarios[name])).toEqual({ failure: null, plans })
 })

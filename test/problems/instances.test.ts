@@ -31,7 +31,7 @@ function block({ world }: Deployment, ...pairs: [number, number][]): void {
   world.network.conditionsChanged()
 }
 
-it('shows a split for as long as it lasts, also while DNS fails', () => {
+it('shows a split for as long as it lasts, also while DNS fails', { tags: 'slow' }, () => {
   deploy((deployment, world) => {
     const all = deployment.joinAll([1, 2, 3, 4], { main })
     const after = watch(deployment)

@@ -31,7 +31,7 @@ describe('late-start', () => {
     },
   })
 
-  it('finds a node that publishes before it is ready', async () => {
+  it('finds a node that publishes before it is ready', { tags: 'slow' }, async () => {
     const { failure } = await search(hello(false), 20)
     const line = renderPlan(failure!.plan)
     expect(line).toMatch(/\d late-start 2$/)

@@ -58,7 +58,7 @@ describe('a strict search', () => {
     ['no output', { protocol: (_node, _local, commands) => commands.pipe(rx.ignoreElements()) }],
     ['db.get never answered', serving(() => broken.get())],
     ['db never called', serving(() => broken.get)],
-  ])('fails with "%s" from ten seeds on, and hints at it before', async (name, changes) => {
+  ])('fails with "%s" from ten seeds on, and hints at it before', { tags: 'slow' }, async (name, changes) => {
     expect([await verdict(changes, 9), await verdict(changes, 10)]).toEqual([[undefined, name], [name]])
     expect(await verdict({ ...changes, strict: { allow: [name] } }, 9)).toEqual(PASSES)
   })

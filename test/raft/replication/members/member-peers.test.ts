@@ -127,7 +127,7 @@ it.each<[string, (scene: Scene) => void]>([
   }),
 )
 
-it.each(['a follower', 'the leader', 'cut off'])('a removed member learns of it as %s', (role) =>
+it.each(['a follower', 'the leader', 'cut off'])('a removed member learns of it as %s', { tags: 'slow' }, (role) =>
   scene(({ world, groups: [group], holders, warnings }) => {
     group.lead(role === 'the leader' ? 4 : 1)
     if (role === 'cut off') world.partition([1, 2, 3], [4])

@@ -29,7 +29,7 @@ function lifeOf(group: SimulatedGroup, key: string): number {
 }
 
 describe.each([1, 5])('a key that node %i writes with ttlMs', (pid) => {
-  it('expires that long after its write, although its writer has closed', () =>
+  it('expires that long after its write, although its writer has closed', { tags: 'slow' }, () =>
     withGroup({}, (group) => {
       group.call(pid, (store) => store.put('a', 1, { ttlMs: 8_000 }))
       group.close(pid)

@@ -108,7 +108,7 @@ it('an offer that is replaced during an outage of the bus stays known', () => {
 })
 
 describe('long streams', () => {
-  describe('that open every 3000 ms and last 60000 ms', () => itAvoidsEachFault(3_000, 60_000))
+  describe('that open every 3000 ms and last 60000 ms', { tags: 'slow' }, () => itAvoidsEachFault(3_000, 60_000))
 
   it.each(['end', 'go on'])('avoid a provider that breaks after ten minutes, while its old streams %s', { tags: 'slow' }, (old) =>
     cluster(
