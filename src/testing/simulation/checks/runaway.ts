@@ -22,7 +22,10 @@ export const STOPPED =
 export class Runaway {
   #nextWork = WORK_MIN
   #lastMs: number | undefined
-  /** The virtual time of the last doubling, or of the quickest in a series: a ramp's grow slowly. */
+  /**
+   * The virtual time of the last doubling, or of the quickest in a series. In a ramp, each doubling
+   * takes only a little longer than the last, so that comparison alone would take it for a storm.
+   */
   #doublingMs = 0
   #quickDoublings = 0
 
