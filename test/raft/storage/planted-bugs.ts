@@ -51,8 +51,8 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'writes reported before their sync': [
     [
       'raft/storage/log-writer',
-      '      file.sync((syncError) => {\n        if (syncError === undefined) onDurable()',
-      '      onDurable()\n      file.sync((syncError) => {\n        if (syncError === undefined) return',
+      'file.sync(blocked?.until(onSynced) ?? onSynced)',
+      'onDurable()\n      file.sync((syncError) => syncError && this.#fail(syncError))',
     ],
   ],
   'a failed sync that is tried again': [
@@ -68,8 +68,8 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'a snapshot that takes its name before it is durable': [
     [
       'raft/storage/snapshot-file',
-      '    yield* call((done) => file.sync(done))\n    if (this.#id',
-      '    if (this.#id',
+      '    yield* call((done) => file.sync(done))\n    yield* this.#keepPresent()',
+      '    yield* this.#keepPresent()',
     ],
   ],
   'a snapshot whose name is not durable': [
