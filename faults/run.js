@@ -69,7 +69,7 @@ Exit code 1 when a check fails. With a scenario, --help also lists its options.
 ${columns([...scenarios].map(([name, { about }]) => [name, about]))}`
 const options = {
   ...named?.options,
-  limit: { min: 1, value: 'seconds', about: 'time limit of each run' },
+  limit: { min: 1, value: 'seconds', about: 'time limit of each run; in raft, of each step' },
   tls: { default: false, about: 'the nodes use mutual TLS instead of ZeroMQ' },
 }
 const { values, positionals, refuse: fail } = readOptions(usage, options, { allowPositionals: true })

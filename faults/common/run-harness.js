@@ -16,22 +16,28 @@ export function limitTo(seconds) {
 /**
  * Runs `work` with a harness, and ends its children and proxies in any case.
  *
- * @param defaultSeconds the time limit; the error then has the state of each child
+ * @param defaultSeconds the time limit, which `harness.advance()` restarts. Its error has the state
+ *   of each child
  * @returns the result of `work`
  */
 export async function withHarness(defaultSeconds, work) {
   const seconds = limit ?? defaultSeconds
-  const harness = new RunHarness()
   let timer
+  let problem = `not finished after ${seconds} s`
+  const harness = new RunHarness((step) => {
+    problem = `no progress for ${seconds} s after "${step}"`
+    timer?.refresh()
+  })
   const timedOut = new Promise((_, reject) => {
     timer = setTimeout(async () => {
-      reject(new Error(`not finished after ${seconds} s\n${await harness.describe()}`))
+      reject(new Error(`${problem}\n${await harness.describe()}`))
     }, seconds * 1_000)
   })
   try {
     return await Promise.race([work(harness), harness.failed, timedOut])
   } finally {
     clearTimeout(timer)
+    timer = undefined
     await harness.end()
   }
 }
@@ -39,11 +45,14 @@ export async function withHarness(defaultSeconds, work) {
 class RunHarness {
   /** Rejects when a child ends unexpectedly. */
   failed
+  /** Restarts the time limit, so that a slow run fails only if it is stuck. It takes the finished step. */
+  advance
   #children = new Set()
   #proxies = []
   #fail
 
-  constructor() {
+  constructor(advance) {
+    this.advance = advance
     this.failed = new Promise((_, reject) => (this.#fail = reject))
     this.failed.catch(() => undefined)
   }

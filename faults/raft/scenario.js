@@ -21,6 +21,8 @@ const FAULT_MS_MAX = 2_000
 const RECOVERY_MS_MAX = 3_000
 /** What a process may have more of at the end than after its start. */
 const DESCRIPTORS_MAX = 20
+/** The longest step, a restart of all replicas in turn, takes about 5 s on a quiet machine. */
+const STEP_SECONDS_MAX = 120
 
 /** The faults that show a mistake. */
 const CONTROL_FAULTS = { sync: ['all killed'], round: ['halves', 'leader alone', 'one way'] }
@@ -43,9 +45,10 @@ export const variants = [{}]
 export async function run(settings) {
   const seconds = settings.minutes * 60 + settings.seconds
   const running = withDirectory((directory) =>
-    withHarness(2 * seconds + 120, async (harness) => {
+    withHarness(STEP_SECONDS_MAX, async (harness) => {
       const cluster = await startCluster(harness, directory, settings)
-      return inject(cluster, { ...settings, seconds })
+      harness.advance('the start')
+      return inject(cluster, { ...settings, seconds }, harness.advance)
     }),
   )
   if (settings.control !== 'sync') return running
@@ -91,7 +94,7 @@ async function startCluster(harness, directory, { seed, control }) {
   return { replicas, clients, lines, start, folderOf, peerOf }
 }
 
-async function inject(cluster, { seconds, seed, control }) {
+async function inject(cluster, { seconds, seed, control }, advance) {
   const { replicas, clients } = cluster
   const random = seededRandom(seed)
   const faults = faultsOf(cluster, random)
@@ -105,6 +108,7 @@ async function inject(cluster, { seconds, seed, control }) {
     // The first answer names the leader, and the second write goes there.
     for (let write = 0; write < 2; write++)
       await Promise.all(clients.map((one) => one.ask('recover')))
+    advance(`the lead of replica ${pid}`)
   }
   const before = await usageOf()
   const times = Object.fromEntries(Object.keys(faults).map((kind) => [kind, 0]))
@@ -120,13 +124,16 @@ async function inject(cluster, { seconds, seed, control }) {
     const startMs = performance.now()
     await faults[kind]()
     times[kind]++
+    advance(kind)
     console.error(`  ${kind}, ${Math.round(performance.now() - startMs)} ms`)
   }
   const recoverMs = Math.round(
     Math.max(...(await Promise.all(clients.map((one) => one.ask('recover'))))),
   )
+  advance('the recovery')
   await Promise.all(clients.map((client) => client.ask('stop')))
   const results = await Promise.all(clients.map((client) => client.ask('result')))
+  advance('the results')
   const after = await usageOf()
   await Promise.all([...clients, ...replicas.values()].map((child) => child.close()))
   const { problems, ...totals } = judge(results)

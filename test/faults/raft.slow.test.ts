@@ -2,7 +2,8 @@
 import { describe, it } from 'vitest'
 import { runFaults } from './run.ts'
 
-describe('replicas under faults', { timeout: 120_000 }, () => {
+// The harness ends a run in which a step takes longer than `--limit`.
+describe('replicas under faults', { timeout: 0 }, () => {
   it('a store under all kinds of faults: what four clients see fits together', async ({
     expect,
   }) => {
