@@ -1,7 +1,6 @@
 /** Serves the adapters of all namespaces, from before their node has joined until after it has closed. */
-import { Observable, Subscription, delay, elementAt, interval } from 'rxjs'
+import { Observable, Subscription, delay, elementAt, interval, of } from 'rxjs'
 import * as base from 'socket.io-adapter'
-import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { type Sink, emitTo } from '../common/handlers/sink.ts'
 import type { Pid } from '../common/model/pid.ts'
@@ -36,6 +35,7 @@ const CLOSE_SHARE = 0.8
 export class Hub implements WireHost {
   readonly servers: KnownServers = new KnownServers((uid, isLost) => {
     for (const request of this.#requests.values()) request.excuse(uid, isLost)
+    this.#checkRequests?.()
   })
   readonly #topic: string
   readonly #reports = new ErrorReports({ warn: (text) => this.#environment.warn?.(text) })
@@ -48,7 +48,11 @@ export class Hub implements WireHost {
   /** Why new requests reach no other server, for good. */
   #end: string | undefined
   #listening = Subscription.EMPTY
-  #onRequestEnded: (() => void) | undefined
+  #searchLimit = Subscription.EMPTY
+  /** Set once the close of the node waits for the requests. */
+  #checkRequests: (() => void) | undefined
+  /** Whether the close has passed `CLOSE_SHARE`. */
+  #isOverdue = false
   #lastRequest = 0
   /** Whether an adapter of this node has had a message from another one of this node. */
   #hasNeighbour = false
@@ -99,26 +103,23 @@ export class Hub implements WireHost {
     if (packed !== undefined) this.#wire?.send(packed, to)
   }
 
-  async ask(question: Question, messageFor: (requestId: string) => Message): Promise<Outcome> {
+  ask(question: Question, messageFor: (requestId: string) => Message): void {
     const id = `${question.uid}-${++this.#lastRequest}`
-    const request = new Request(question)
-    this.#requests.set(id, request)
-    request.life.add(() => {
+    const request = new Request(question, (outcome) => {
       this.#requests.delete(id)
-      this.#onRequestEnded?.()
+      this.#checkRequests?.()
+      // One that has timed out in the queue must not hold up the messages behind it.
+      if (!this.#queue.isEmpty) this.#environment.microtask(() => this.onFound())
+      // A subscriber reports the error of a callback by itself, so the hub's own work goes on.
+      of(this.#softened(outcome)).subscribe(question.onEnded)
     })
+    const packed = this.#pack(messageFor(id))
+    this.#requests.set(id, request)
     this.#updateListening()
     if (this.#end !== undefined) this.#answerLocally(request, this.#end)
-    const packed = this.#pack(messageFor(id))
     if (packed === undefined) request.sentTo(this.servers.beside(question.nsp, question.uid))
     else this.#sendInOrder({ packed, request })
     if (!request.isSent) this.#limitWait(request)
-    await promiseOf({ subscribe: ({ complete }) => request.life.add(complete) })
-    const { outcome } = request
-    if (outcome.error === undefined || this.#wire?.node.isClosing !== true) return outcome
-    // A rejection would end the process in the middle of its shutdown.
-    this.warn('a Socket.IO request lacks the answers that had not come when its node closed')
-    return { isPartial: true }
   }
 
   /** Gives each warning once. */
@@ -137,7 +138,7 @@ export class Hub implements WireHost {
     if (isResponse(type)) {
       const response = this.#requests.size > 0 && (unpack(packed) as base.ClusterResponse)
       if (response) this.#requests.get(response.data.requestId)?.receive(response)
-      return
+      return this.#checkRequests?.()
     }
     for (const member of this.#members.get(nsp) ?? []) {
       if (member.id === uid) continue
@@ -180,6 +181,17 @@ export class Hub implements WireHost {
     return `node ${this.#wire?.node.pid} is closed: close it after the last request`
   }
 
+  get #awaited(): number {
+    return [...this.#requests.values()].filter(({ isStranded }) => !isStranded).length
+  }
+
+  /** A rejection would end the process in the middle of its shutdown. */
+  #softened(outcome: Outcome): Outcome {
+    if (outcome.error === undefined || this.#wire?.node.isClosing !== true) return outcome
+    this.warn('a Socket.IO request lacks the answers that had not come when its node closed')
+    return { isPartial: true }
+  }
+
   /** The base class swallows errors, so they are reported here. */
   #pack(message: Message): Packed | undefined {
     try {
@@ -209,23 +221,28 @@ export class Hub implements WireHost {
   }
 
   #sendNow({ packed, request }: Outgoing): void {
-    request?.sentTo(this.servers.beside(request.question.nsp, request.question.uid))
+    if (request === undefined) return this.#wire?.send(packed)
+    const servers = this.servers.beside(request.question.nsp, request.question.uid)
     // Other requests carry an event, which counts even if nobody waits for the answers.
-    const isNeedless = request?.life.closed && packed[2] === base.MessageType.FETCH_SOCKETS
-    if (!isNeedless) this.#wire?.send(packed)
+    const isFetch = packed[2] === base.MessageType.FETCH_SOCKETS
+    if (!isFetch || (servers.length > 0 && !request.life.closed)) this.#wire?.send(packed)
+    request.sentTo(servers)
   }
 
   #limitWait(request: Request): void {
-    const waitMs = Math.min(SEARCH_MS, request.question.timeoutMs / 2)
-    const endsSearch = waitMs === SEARCH_MS && this.#wire !== undefined
+    const wire = this.#wire
+    // The limit of the search outlasts the request, or each short one would wait anew.
+    if (wire !== undefined && this.#searchLimit.closed) {
+      this.#searchLimit = inSteps(SEARCH_MS).subscribe(() => wire.endSearch())
+      this.#listening.add(this.#searchLimit)
+    }
     const giveUp = (): void => {
       if (request.isSent) return
       if (this.#wire === undefined) this.#answerLocally(request, 'the node is still joining')
-      else if (endsSearch) this.#wire.endSearch()
       else this.#flush((first) => !request.isSent || this.#mayLeave(first))
     }
-    const steps = interval(waitMs / SEARCH_STEPS, defaultScheduler)
-    if (waitMs > 0) request.life.add(steps.pipe(elementAt(SEARCH_STEPS - 1)).subscribe(giveUp))
+    const waitMs = Math.min(SEARCH_MS, request.question.timeoutMs / 2)
+    if (waitMs > 0) request.life.add(inSteps(waitMs).subscribe(giveUp))
     else giveUp()
   }
 
@@ -244,20 +261,33 @@ export class Hub implements WireHost {
     const work = servicesOf(wire.node)?.work
     if (work === undefined) return
     const awaited = (): string[] =>
-      this.#requests.size > 0 ? [`its Socket.IO requests (${this.#requests.size})`] : []
+      this.#awaited > 0 ? [`its Socket.IO requests (${this.#awaited})`] : []
     const { timeoutMs, scheduler } = work.limit
     const deadline = work.stopping.pipe(delay(CLOSE_SHARE * timeoutMs, scheduler))
-    this.#listening.add(deadline.subscribe(() => this.onClosed()))
+    this.#listening.add(deadline.subscribe(() => this.#onOverdue()))
     this.#listening.add(work.add({ stage: 'writes', finish: this.#finish, awaited }))
+  }
+
+  /** While the node's handlers and jobs still run, their requests go on. */
+  #onOverdue(): void {
+    this.#isOverdue = true
+    if (this.#checkRequests !== undefined) this.onClosed()
   }
 
   /** What the close of the node waits for. */
   readonly #finish = new Observable<never>((subscriber) => {
     this.#end = this.#closed
-    if (this.#requests.size === 0) return subscriber.complete()
-    this.#onRequestEnded = () => {
+    if (this.#awaited === 0) return subscriber.complete()
+    this.#checkRequests = () => {
+      for (const { isStranded } of this.#requests.values()) if (!isStranded) return
       // The code behind the `await` of the last request may still broadcast.
-      if (this.#requests.size === 0) runTask(this.#environment, () => subscriber.complete())
+      runTask(this.#environment, () => subscriber.complete())
     }
+    if (this.#isOverdue) this.onClosed()
   })
+}
+
+/** Emits once after a delay that is counted in `SEARCH_STEPS`. */
+function inSteps(delayMs: number): Observable<unknown> {
+  return interval(delayMs / SEARCH_STEPS, defaultScheduler).pipe(elementAt(SEARCH_STEPS - 1))
 }

@@ -2,12 +2,14 @@
 import { noop } from 'rxjs'
 import type { Namespace } from 'socket.io'
 import * as base from 'socket.io-adapter'
+import { promiseOf } from '../common/base/promise-of.ts'
 import type { Hub, Member } from './hub.ts'
 import type { Message } from './packing.ts'
 import type { Outcome, Question } from './request.ts'
 import { EMITTER_UID } from './wire.ts'
 
 type Options = base.BroadcastOptions
+type Asker = Pick<Question, 'timeoutMs' | 'onResponse' | 'onEnded'>
 
 /** That of Socket.IO's own adapters. */
 const TIMEOUT_MS = 5_000
@@ -59,7 +61,7 @@ export class NamespaceAdapter extends Base implements Member {
   }
 
   override serverCount(): Promise<number> {
-    return Promise.resolve(1 + this.#hub.servers.beside(this.namespace, this.uid).length)
+    return Promise.resolve(this.#serverCount)
   }
 
   override addAll(id: base.SocketId, rooms: Set<base.Room>): Promise<void> | void {
@@ -82,13 +84,18 @@ export class NamespaceAdapter extends Base implements Member {
     const own = base.Adapter.prototype.fetchSockets.call(this, options)
     if (options.flags?.local === true) return own
     const others: unknown[][] = []
-    const { error } = await this.#ask(
-      base.MessageType.FETCH_SOCKETS,
-      { opts: encoded(options) },
-      options.flags?.timeout || TIMEOUT_MS,
-      ({ data }) => 'sockets' in data && others.push(data.sockets),
-    )
-    if (error !== undefined) throw error
+    await promiseOf({
+      subscribe: (done) =>
+        this.#ask(
+          base.MessageType.FETCH_SOCKETS,
+          { opts: encoded(options) },
+          {
+            timeoutMs: options.flags?.timeout || TIMEOUT_MS,
+            onResponse: ({ data }) => 'sockets' in data && others.push(data.sockets),
+            onEnded: ({ error }) => (error === undefined ? done.complete() : done.error(error)),
+          },
+        ),
+    })
     return [await own, ...others].flat()
   }
 
@@ -96,13 +103,15 @@ export class NamespaceAdapter extends Base implements Member {
     const ack = packet.at(-1)
     if (typeof ack !== 'function') return super.serverSideEmit(packet)
     const replies: unknown[] = []
-    const { error = null } = await this.#ask(
+    this.#ask(
       base.MessageType.SERVER_SIDE_EMIT,
       { packet: packet.slice(0, -1) },
-      TIMEOUT_MS,
-      ({ data }) => replies.push(Reflect.get(data, 'packet')),
+      {
+        timeoutMs: TIMEOUT_MS,
+        onResponse: ({ data }) => replies.push(Reflect.get(data, 'packet')),
+        onEnded: ({ error = null }) => ack(error, replies),
+      },
     )
-    ack(error, replies)
   }
 
   /**
@@ -116,30 +125,25 @@ export class NamespaceAdapter extends Base implements Member {
     ack: (reply: unknown) => void,
   ): void {
     const { local = false, timeout = 0 } = options.flags ?? {}
+    const servers = this.#serverCount
     let clients = 0
+    /** This server, and the others together. */
+    let uncounted = local ? 1 : 2
+    const counted = (own: number): void => {
+      clients += own
+      if (--uncounted > 0) return
+      for (let index = 0; index < servers; index++) onCount(index === 0 ? clients : 0)
+    }
     const onResponse = ({ data }: base.ClusterResponse): void => {
       if ('clientCount' in data) clients += data.clientCount
       else ack(Reflect.get(data, 'packet'))
     }
-    const asked = local
-      ? undefined
-      : this.#ask(
-          base.MessageType.BROADCAST,
-          { opts: encoded(options), packet },
-          timeout,
-          onResponse,
-        )
-    base.Adapter.prototype.broadcastWithAck.call(
-      this,
-      packet,
-      options,
-      (own) => (clients += own),
-      ack,
-    )
-    void Promise.all([asked, this.serverCount()]).then(([outcome, servers]) => {
-      if (outcome?.isPartial === true) return
-      for (let index = 0; index < servers; index++) onCount(index === 0 ? clients : 0)
-    })
+    if (!local) {
+      const onEnded = ({ isPartial }: Outcome): void => (isPartial ? undefined : counted(0))
+      const data = { opts: encoded(options), packet }
+      this.#ask(base.MessageType.BROADCAST, data, { timeoutMs: timeout, onResponse, onEnded })
+    }
+    base.Adapter.prototype.broadcastWithAck.call(this, packet, options, counted, ack)
   }
 
   override broadcast(packet: unknown, options: Options): Promise<void> {
@@ -176,6 +180,10 @@ export class NamespaceAdapter extends Base implements Member {
     return DONE
   }
 
+  get #serverCount(): number {
+    return 1 + this.#hub.servers.beside(this.namespace, this.uid).length
+  }
+
   get #sender(): base.ServerId {
     return this.#isMember ? this.uid : EMITTER_UID
   }
@@ -185,14 +193,11 @@ export class NamespaceAdapter extends Base implements Member {
     this.#hub.send(this.#message(type, { opts: encoded(options), ...data }))
   }
 
-  #ask(
-    type: base.MessageType,
-    data: object,
-    timeoutMs: number,
-    onResponse: Question['onResponse'],
-  ): Promise<Outcome> {
-    const question = { nsp: this.namespace, uid: this.uid, timeoutMs, onResponse }
-    return this.#hub.ask(question, (requestId) => this.#message(type, { ...data, requestId }))
+  #ask(type: base.MessageType, data: object, asker: Asker): void {
+    // Without the count of a lost server, Socket.IO waits for its timeout in any case.
+    const outlastsLoss = type === base.MessageType.BROADCAST
+    const question = { ...asker, nsp: this.namespace, uid: this.uid, outlastsLoss }
+    this.#hub.ask(question, (requestId) => this.#message(type, { ...data, requestId }))
   }
 
   #message(type: base.MessageType, data: object): Message {

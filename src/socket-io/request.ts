@@ -11,12 +11,16 @@ export interface Question {
   readonly nsp: string
   readonly uid: base.ServerId
   readonly timeoutMs: number
+  /** Whether a server that counts as lost may still answer, as it does after a reset connection. */
+  readonly outlastsLoss: boolean
   readonly onResponse: (response: base.ClusterResponse) => void
+  /** Called at once, so that no later message of the last server passes its answer. */
+  readonly onEnded: (outcome: Outcome) => void
 }
 
 /** How a request has ended. */
 export interface Outcome {
-  /** Whether a server was lost before its answer, or the own node has closed. */
+  /** Whether the timeout or the close of the own node came before an answer. */
   readonly isPartial: boolean
   /** Set if answers are missing at the timeout, or at the close of the node. */
   readonly error?: Error
@@ -25,22 +29,29 @@ export interface Outcome {
 /** Collects the responses to one question. */
 export class Request {
   readonly question: Question
-  /** Final once `life` is closed. */
-  outcome: Outcome = { isPartial: false }
   /** Closed when the request has ended. */
   readonly life: Subscription = new Subscription()
+  readonly #onEnded: (outcome: Outcome) => void
   /** Undefined until it has been sent. */
   #missing: Set<base.ServerId> | undefined
+  /** Those of the missing servers that count as lost. */
+  readonly #lost = new Set<base.ServerId>()
   /** The acknowledgements that the clients of other servers still owe. */
   #owed = 0
 
-  constructor(question: Question) {
+  constructor(question: Question, onEnded: (outcome: Outcome) => void) {
     this.question = question
+    this.#onEnded = onEnded
     this.life.add(timer(question.timeoutMs, defaultScheduler).subscribe(() => this.#onTimeout()))
   }
 
   get isSent(): boolean {
     return this.#missing !== undefined || this.life.closed
+  }
+
+  /** Whether only lost servers could still answer. No close waits for those. */
+  get isStranded(): boolean {
+    return this.#missing?.size === this.#lost.size && this.#owed <= 0
   }
 
   sentTo(servers: readonly base.ServerId[]): void {
@@ -53,24 +64,32 @@ export class Request {
       this.#owed += response.data.clientCount
     if (response.type === base.MessageType.BROADCAST_ACK) this.#owed--
     this.question.onResponse(response)
-    this.#missing?.delete(response.uid)
-    this.#check()
+    this.excuse(response.uid, false)
   }
 
   /** Goes on without a server. */
   excuse(uid: base.ServerId, isLost: boolean): void {
-    if (this.#missing?.delete(uid) !== true) return
-    if (isLost) this.outcome = { isPartial: true }
+    if (isLost && this.question.outlastsLoss) {
+      if (this.#missing?.has(uid)) this.#lost.add(uid)
+      return
+    }
+    this.#missing?.delete(uid)
+    this.#lost.delete(uid)
     this.#check()
   }
 
   fail(error: Error): void {
-    this.outcome = { isPartial: true, error }
-    this.life.unsubscribe()
+    this.#end({ isPartial: true, error })
   }
 
   #check(): void {
-    if (this.#missing?.size === 0 && this.#owed <= 0) this.life.unsubscribe()
+    if (this.#missing?.size === 0 && this.#owed <= 0) this.#end({ isPartial: false })
+  }
+
+  #end(outcome: Outcome): void {
+    if (this.life.closed) return
+    this.life.unsubscribe()
+    this.#onEnded(outcome)
   }
 
   #onTimeout(): void {

@@ -1,12 +1,14 @@
 /** How long requests wait, and for whom, in virtual time. */
-import { defineTopic, listen, publishOne } from 'rx-cluster'
+import { defineTopic, handle, listen, oneOf, publishOne, request } from 'rx-cluster'
 import { type AdapterOptions, createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
+import { firstValueFrom } from 'rxjs'
 import { Server } from 'socket.io'
 import { MessageType } from 'socket.io-adapter'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { flowOf } from '../../src/services/flow/flow.ts'
 import { isPacked } from '../../src/socket-io/packing.ts'
+import { Work } from '../services/flow/cluster.ts'
 
 function tools(world: AsyncWorld) {
   const warnings: string[] = []
@@ -49,7 +51,84 @@ it('beside a frozen node, it waits for half its timeout or a second, and only on
     const io = serve(1)
     expect(await timed(() => io.local.fetchSockets())).toEqual([[], 0])
     expect(await timed(() => io.timeout(400).fetchSockets())).toEqual([[], expect.closeTo(200, -2)])
-    expect([await who(io), await who(io)]).toEqual([[[2], expect.closeTo(1_000, -2)], [[2], SOON]])
+    expect([await who(io), await who(io)]).toEqual([[[2], expect.closeTo(800, -2)], [[2], SOON]])
+  }))
+
+it('beside a frozen node, short requests together wait for a second', () =>
+  run(async ({ world, serve, timed }) => {
+    serve(2)
+    await world.sleep(500)
+    world.pause(3)
+    const io = serve(1)
+    let waitedMs = 0
+    for (let count = 0; count < 10; count++) waitedMs += (await timed(() => io.timeout(400).fetchSockets()))[1]
+    expect(waitedMs).toBeLessThan(1_100)
+  }))
+
+it('a request that times out while it waits holds up no broadcast', () =>
+  run(async ({ world, serve }) => {
+    const heard = vi.fn()
+    serve(2).on('news', heard)
+    await world.sleep(500)
+    world.pause(3)
+    const io = serve(1)
+    const fetched = world.as(1, () => io.timeout(400).fetchSockets()).catch(String)
+    await world.sleep(60)
+    world.pause(1)
+    await world.sleep(400)
+    world.resume(1)
+    expect(await fetched).toMatch('timeout reached')
+    world.as(1, () => io.serverSideEmit('news'))
+    await world.sleep(100)
+    expect(heard).toHaveBeenCalledOnce()
+  }))
+
+it('an answer comes before the later messages of its server', () =>
+  run(async ({ world, serve, who }) => {
+    const [io, other] = [serve(1), serve(2)]
+    const order: string[] = []
+    other.on('subscribe', (reply) => {
+      reply()
+      other.serverSideEmit('delta')
+    })
+    io.on('delta', () => order.push('delta'))
+    await who(io)
+    world.as(1, () => io.serverSideEmit('subscribe', () => order.push('snapshot')))
+    await world.sleep(100)
+    expect(order).toEqual(['snapshot', 'delta'])
+  }))
+
+it('an emitWithAck outlasts a reset connection, but holds up no close for a dead server', () =>
+  run(async ({ world, warnings, serve, timed, who }) => {
+    const [io] = [serve(1), serve(2)]
+    await who(io)
+    const ask = () => timed(() => io.timeout(3_000).emitWithAck('ask'))
+    const answers = ask()
+    world.inject('reset 1-2')
+    expect(await answers).toEqual([[], expect.toSatisfy((ms: number) => ms < 1_000)])
+    await world.sleep(1_000)
+    world.pause(2)
+    const unanswered = ask().catch(String)
+    const closed = timed(() => world.node(1).close())
+    await world.sleep(10)
+    world.crash(2)
+    expect((await closed)[1]).toBeLessThan(2_500)
+    expect([await unanswered, warnings]).toEqual([expect.stringContaining('timed out'), [expect.stringContaining('lacks the answers')]])
+  }))
+
+it('a handler that drains late in the close still reaches the other servers', () =>
+  run(async ({ world, warnings, serve, who }) => {
+    const [io] = [serve(1), serve(2)]
+    const countLate = async () => {
+      await new Promise((resolve) => setTimeout(resolve, 4_400))
+      return (await io.serverSideEmitWithAck('who')).length
+    }
+    world.as(1, (node) => handle(node, Work, countLate, { offer: true }).subscribe())
+    await who(io)
+    const reply = world.as(3, (node) => firstValueFrom(request(node, oneOf(), Work, 0, { timeoutMs: 10_000 })))
+    await world.sleep(100)
+    await world.as(1, (node) => node.close())
+    expect([(await reply).msg, warnings]).toEqual([1, []])
   }))
 
 it('a thread that blocks behind its first request still finds the servers', () =>
