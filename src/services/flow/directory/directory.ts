@@ -136,6 +136,11 @@ export class Directory implements Feature, Emitter, OwnRecords {
     return this.#wait(this.#confirmWaiters, this.version)
   }
 
+  hasConfirmed(association: Association | undefined, version: number): boolean {
+    const view = this.#views.get(association)
+    return view !== undefined && !isLoading(view) && view.confirmed >= version
+  }
+
   /** Sends a returning peer the offers that it has not got yet. */
   showOffers(association: Association, except?: ReadonlySet<string>): void {
     this.version++

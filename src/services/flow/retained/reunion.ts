@@ -9,7 +9,7 @@
  *                                  │ "I reach these nodes"                              ▼
  *                                  ▼                                                  served
  *                               fetching ── it and they have answered ──▶ offering ─────┘
- *                                                                       until all confirm
+ *                                                                       until they confirm
  *
  * The peer sees the offers from `offering` on, and its calls start at `served`. A further loss leads back
  * to `absent`. A peer that was frozen has written nothing, and catches up by itself: see `WakeUp`. It
@@ -24,6 +24,7 @@ import { from, ignoreElements, merge, mergeMap, race, startWith, take, takeUntil
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
+import type { FlowPeer } from '../association/flow-peer.ts'
 import { CATCH_UP_MS, HIDE_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
 import type { Shared } from './shared.ts'
 import type { Topic } from './wake-up.ts'
@@ -91,7 +92,7 @@ export class Reunion {
    * write from old values. So they wait until it confirms, unless it has stalled again.
    */
   changed(pid: Pid): void {
-    const { mesh, directory, providers } = this.#shared.flow
+    const { mesh, providers } = this.#shared.flow
     const { association, state, wasSilent } = mesh.peers.get(pid) ?? {}
     if (association === undefined || this.#topics.size === 0) return
     if (association.isReturning) return this.#changes.next()
@@ -103,7 +104,7 @@ export class Reunion {
     )
     const steps = concat(
       this.#when(() => !association.carrier.isAway),
-      defer(() => directory.confirmed()),
+      defer(() => this.#confirmedBy((one) => one === pid)),
     ).pipe(
       takeUntil(
         merge(
@@ -135,10 +136,15 @@ export class Reunion {
         topic.fetchAll((pid) => company.includes(pid) && mesh.peers.get(pid)?.isAway === false),
       ),
     )
-    // Once the peers have confirmed the offers, they have stopped writing this node's keys.
+    const isOfOtherSide = (pid: Pid): boolean =>
+      mesh.isOnDemand ||
+      pid === association.pid ||
+      company.includes(pid) ||
+      mesh.peers.get(pid)?.association?.isReturning === true
+    // Once the other side has confirmed the offers, it has stopped writing this node's keys.
     const offering = defer(() => {
       directory.showOffers(association)
-      return directory.confirmed()
+      return this.#confirmedBy(isOfOtherSide)
     })
     return concat(
       merge(this.#fetch(association), this.#whenBack(company)),
@@ -146,6 +152,17 @@ export class Reunion {
       this.#when(() => this.#fetching.size === 0),
       offering,
     ).pipe(takeUntil(this.#limits(association)))
+  }
+
+  /** Like `Directory.confirmed`, but no slow bystander holds it up. */
+  #confirmedBy(isAsked: (pid: Pid) => boolean): Observable<unknown> {
+    const { mesh, directory } = this.#shared.flow
+    const byAll = directory.confirmed()
+    const { version } = directory
+    const isAwaited = ({ pid, isReachable, association }: FlowPeer): boolean =>
+      isReachable && isAsked(pid) && !directory.hasConfirmed(association, version)
+    const byAsked = this.#when(() => ![...mesh.peers.values()].some(isAwaited))
+    return race(byAll, byAsked)
   }
 
   /** Completes once those of these nodes that connect in time have answered. */

@@ -52,6 +52,25 @@ it("a peer's stall withdraws no offer", () =>
     { peers: 2 },
   ))
 
+it.each([
+  ['a stall', 'pause 2', 7_500, 'resume 2'],
+  ['an outage', 'partition 1,3|2', 15_000, 'heal'],
+])('after %s, the calls of a peer wait for no frozen bystander', (_, fault, lastsMs, end) =>
+  cluster((on, world) => {
+    on(1, (node) => rx.retainedMap(node, Notes))
+    on(1, work)
+    for (const pid of [2, 3]) on(pid, (node) => rx.providers(node, Work), 500)
+    world.inject(fault)
+    world.run(lastsMs - 1_000)
+    world.pause(3)
+    world.run(1_000)
+    world.inject(end)
+    const calls = upTo(30).map(() => on(2, (node) => rx.request(node, rx.oneOf(), Work, 0, { timeoutMs: 2_500 }), 100))
+    world.run(3_000)
+    expect(calls.flatMap(({ values }) => values)).toHaveLength(30)
+  }),
+)
+
 it('a long fetch hides a service for 5 s, and one that the other side has too for 30 s', { tags: 'slow' }, () => {
   const warnings = collectWarnings()
   cluster(
