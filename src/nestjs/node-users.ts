@@ -38,5 +38,7 @@ export async function whenSent(
   const endOf = (event: Subscription): Promise<void> =>
     promiseOf({ subscribe: ({ complete }) => event.add(complete) })
   await Promise.all([...events].map(endOf))
-  await promiseOf(merge(...flushes))
+  // A further `await` would let a close fail a `send` of the same task, which reconnects the client.
+  const all = [...flushes]
+  if (all.length > 0) await promiseOf(merge(...all))
 }

@@ -2,7 +2,7 @@
 import 'reflect-metadata'
 import { Logger } from '@nestjs/common'
 import { defineStream, serve as serveStream } from 'rx-cluster'
-import { ClusterClient, type ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
+import { ClusterClient, ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
 import { type AsyncWorld, type SimulationOptions, simulateAsync } from 'rx-cluster/testing'
 import { EMPTY, NEVER, type Observable, interval, lastValueFrom, of, tap, timer } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -263,6 +263,23 @@ describe.each([{}, { service: 'mail' }])('a handler whose caller with %o leaves 
       expect(steps).toEqual(expected)
     }),
   )
+})
+
+it('a client that is not decoupled answers a request from the task of its close', () =>
+  runWith({ decoupled: false })({}, async ({ world, client, serve }) => {
+    await serve(2, () => 'done')
+    const ask = () => lastValueFrom(client.send('work', 0))
+    await world.as(1, ask)
+    expect(await world.as(1, () => Promise.all([ask(), client.close()]))).toEqual(['done', undefined])
+  }))
+
+it('the headers follow a change of the metadata, and keep their own, also behind a proxy', () => {
+  const metadata: Record<string, string> = { token: 'a', role: 'guest', version: '1' }
+  const context = new ClusterContext([1, 'work', metadata, {} as never])
+  context.getHeaders().set('role', 'admin').delete('version')
+  metadata['user'] = 'ann'
+  delete metadata['token']
+  for (const one of [new Proxy(context, {}), context]) expect(Object.fromEntries(one.getHeaders())).toEqual({ role: 'admin', user: 'ann' })
 })
 
 it('gives code that was written for NATS its values', () =>
