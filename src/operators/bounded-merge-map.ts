@@ -164,8 +164,12 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         // Teardowns run in the order in which they were added, so these two enclose the job's own.
         return new Observable((subscriber) => {
           subscriber.add(onInnerEnding)
-          job.subscribe(subscriber)
-          return onInnerEnded
+          try {
+            job.subscribe(subscriber)
+          } finally {
+            // The teardown of a synchronous job runs inside `subscribe`, and may throw.
+            subscriber.add(onInnerEnded)
+          }
         })
       }
       const onSourceComplete = (): void => {

@@ -1,5 +1,5 @@
 /** bounded: what waits, what is dropped, and who is paused. */
-import { EMPTY, Subject, concatMap, defer, delay, finalize, from, of, throwError } from 'rxjs'
+import { EMPTY, Subject, concatMap, defer, delay, finalize, from, of, throwError, using } from 'rxjs'
 import type { Observable } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { boundedMergeMap } from '../../src/operators/bounded-merge-map.ts'
@@ -246,4 +246,13 @@ it.each(['error', 'drop-newest', 'drop-oldest'] as const)('a completed job leave
   source.next(0)
   first.complete()
   expect(log).toEqual(['start 0', 'end 0', 'start 1', 'end 1', 'start 2', 'end 2'])
+})
+
+it('goes on after a synchronous job whose teardown throws', () => {
+  const seen: unknown[] = []
+  const job = (value: number) => using(() => ({ unsubscribe: () => void (value === 2 && JSON.parse('')) }), () => of(value))
+  of(1, 2, 3)
+    .pipe(boundedMergeMap(job, { bufSize: 3 }))
+    .subscribe({ next: (value) => seen.push(value), complete: () => seen.push('done') })
+  expect(seen).toEqual([1, 2, 3, 'done'])
 })

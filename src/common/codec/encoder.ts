@@ -246,9 +246,10 @@ export class MessageEncoder {
     return (
       typeof value === 'object' &&
       this.#converts &&
-      !this.#isTrial &&
       !Array.isArray(value) &&
-      isBareObservable(value)
+      isBareObservable(value) &&
+      // Receivers rely on the fields beside a Subject or a pipe, and on the `toJSON` beside any other.
+      (!this.#isTrial || Object.values(value).some((field) => typeof field !== 'function'))
     )
   }
 

@@ -199,6 +199,11 @@ it('a plain object that needs no conversion ignores its hidden toJSON', () => {
   expect(arrived(hiding({ id: 1 }, 'toJSON', () => 2))).toStrictEqual({ id: 1 })
 })
 
+it('a Subject is left out, and does not make its holder fall back to a hidden toJSON', () => {
+  const user = Object.assign(new User(), { changes: new rx.BehaviorSubject('secret') })
+  expect(arrived(hiding({ id: 1, user }, 'toJSON', () => 2))).toStrictEqual({ id: 1, user: { name: 'ann', since: new Date(0) } })
+})
+
 it.each([1, new Map()])('the bytes beside a hidden toJSON and %o are transferred once', (other) => {
   const bytes = Uint8Array.of(1)
   const taken: unknown[] = []
