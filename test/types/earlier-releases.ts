@@ -1,8 +1,10 @@
-/** Uses of the types that compile with 0.4.0 or with 0.5.0, and the remedies of the upgrade guide. */
-import type { TopicMessage } from 'rx-cluster'
+/** Uses of the types that compile with an earlier release, and the remedies of the upgrade guide. */
+import { type AnySchema, type ClusterNode, type HandlerResult, type RequestDefinition, type StreamDefinition, type TopicMessage, decodeMessage, handle, replyWith, serve } from 'rx-cluster'
 import type { Store } from 'rx-cluster/raft'
+import type { createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncProtocol, type Scenario, type SimulatedLocal, simulate } from 'rx-cluster/testing'
-import { NEVER, concatMap, of } from 'rxjs'
+import { NEVER, concatMap, from, of, take } from 'rxjs'
+import { type ZodNumber, z } from 'zod'
 
 declare const store: Store
 declare const protocol: AsyncProtocol
@@ -31,3 +33,28 @@ export const protocols: AsyncProtocol[] = [
 export const report = (local: Parameters<AsyncProtocol>[1]) => local.report(1)
 export const wait = (world: Parameters<NonNullable<Scenario['checks']>>[0]) => world.sleep(1)
 export const idOf = ({ id }: TopicMessage): string | undefined => id
+
+// 0.9.0
+export function serveOne<Request extends AnySchema, Value extends AnySchema>(
+  node: ClusterNode,
+  definition: StreamDefinition<Request, Value>,
+  handler: Parameters<typeof serve<Request, Value>>[2],
+) {
+  return serve(node, definition, (request, context) => from(handler(request, context)).pipe(take(1)))
+}
+export const resultOf = (result: ReturnType<Parameters<typeof handle<ZodNumber, ZodNumber>>[2]>): HandlerResult<number> => result
+export const pidOf = (node: Parameters<typeof createAdapter>[0]): number => node.pid
+
+declare const node: ClusterNode
+declare const Count: RequestDefinition<ZodNumber, ZodNumber>
+declare const Counts: StreamDefinition<ZodNumber, ZodNumber>
+declare function getJson<T>(url: string, check: (value: T) => boolean): Promise<T>
+handle(node, Count, () => getJson('/count', (count) => count > 0))
+serve(node, Counts, async () => await getJson('/count', (count) => count > 0))
+
+declare function readChunks(count: number): Promise<Uint8Array<ArrayBuffer>[]>
+declare function logged<Args extends unknown[], Result>(work: (...args: Args) => Result): (...args: Args) => Result
+const numbers = node.inbox.pipe(decodeMessage(z.number()))
+numbers.pipe(replyWith(node, ({ msg }) => readChunks(msg), { transfer: (chunks) => chunks.map(({ buffer }) => buffer) }))
+numbers.pipe(logged(replyWith)(node, ({ msg }) => msg * 2))
+export const passedOn: typeof replyWith = (mailbox, project, options) => replyWith(mailbox, project, options)

@@ -1,5 +1,6 @@
 /** Converts what a handler returns to an Observable of replies. */
-import { Observable, type ObservableInput, defer, finalize, from, of } from 'rxjs'
+import { Observable, defer, finalize, from, of } from 'rxjs'
+import type { BehaviorSubject, ObservableInput } from 'rxjs'
 import { isMap } from '../base/built-ins.ts'
 import { isObject } from '../base/fields.ts'
 import { excuse } from '../runtime/awaited-calls.ts'
@@ -9,15 +10,33 @@ import { isBareObservable } from '../runtime/observable-fields.ts'
  * The type of the replies that a handler's result produces. A string, a byte array or a Map is a
  * single reply even though it is iterable, as is any value that is not an `ObservableInput`.
  * `undefined` produces no reply.
+ *
+ * @typeParam Later the Observable that a promise resolves with. It gives the replies, unless it has
+ *   data of its own. `Observable<unknown>` stands for a promise of anything else
  */
-export type ReplyOf<Result> = Exclude<
-  Result extends string | ArrayBufferView | ReadonlyMap<unknown, unknown>
-    ? Result
-    : Result extends ObservableInput<infer Reply>
-      ? Reply
-      : Result,
-  undefined | void
->
+export type ReplyOf<Result, Later = never> = [Later] extends [never]
+  ? Exclude<
+      Result extends string | ArrayBufferView | ReadonlyMap<unknown, unknown>
+        ? Result
+        : Result extends ObservableInput<infer Reply>
+          ? Reply
+          : Result,
+      undefined | void
+    >
+  : Observable<unknown> extends Later
+    ? ReplyOf<Result>
+    : {
+          [Key in keyof Later]-?: Later[Key] extends
+            ((...args: never) => unknown) | Observable<unknown>
+            ? Extract<Key, 'toJSON'>
+            : Key
+        }[Exclude<
+          keyof Later,
+          // The named keys are those of `Receipts` and `RetainedMap`.
+          keyof BehaviorSubject<unknown> | 'msgId' | 'values' | 'rejected' | 'unreached' | symbol
+        >] extends never
+      ? ReplyOf<Later>
+      : ReplyOf<Result>
 
 /** Returns the values of a result, of which `undefined` may be one. */
 export function toReplies<Result>(result: Result): Observable<ReplyOf<Result>> {

@@ -109,13 +109,18 @@ const OPTIONS = {
  *   emitted and the running streams have ended. It errors with `INVALID_ARGUMENT` if the node
  *   already serves this name. Unsubscribing ends the running streams
  */
-export function serve<Request extends AnySchema, Value extends AnySchema>(
+export function serve<
+  Request extends AnySchema,
+  Value extends AnySchema,
+  // In the handler's own type, it would reach wrappers and the inference of a helper's result.
+  Later extends Observable<InputOf<Value>> = never,
+>(
   node: Mailbox<unknown, never>,
   definition: StreamDefinition<Request, Value>,
   handler: (
     request: Envelope<OutputOf<Request>>,
     context: HandlerContext,
-  ) => ObservableInput<InputOf<Value>> | PromiseLike<InputOf<Value> | Observable<InputOf<Value>>>,
+  ) => ObservableInput<InputOf<Value>> | PromiseLike<InputOf<Value> | Later>,
   options: ServeOptions<OutputOf<Request>> = {},
 ): Observable<never> {
   const flow = flowOf('serve', node)

@@ -158,16 +158,19 @@ const OPTIONS = {
  * @param options the sinks, the buffers to transfer, and whether to offer the handler to `oneOf`
  * @see {@link request} sends the requests.
  */
-export function handle<Request extends AnySchema, Reply extends AnySchema>(
+export function handle<
+  Request extends AnySchema,
+  Reply extends AnySchema,
+  // In the handler's own type, it would reach wrappers and the inference of a helper's result.
+  Later extends Observable<OrNothing<InputOf<Reply>>> = never,
+>(
   mailbox: Pick<Mailbox<unknown, never>, 'inbox' | 'outbox'>,
   definition: RequestDefinition<Request, Reply>,
   project: (
     request: Envelope<OutputOf<Request>>,
     index: number,
     context: HandlerContext,
-  ) =>
-    | HandlerResult<InputOf<Reply>>
-    | PromiseLike<OrNothing<InputOf<Reply>> | Observable<OrNothing<InputOf<Reply>>>>,
+  ) => HandlerResult<InputOf<Reply>> | PromiseLike<OrNothing<InputOf<Reply>> | Later>,
   options: HandleOptions<OutputOf<Request>, InputOf<Reply>> = {},
 ): Observable<OutgoingEnvelope<InputOf<Reply>>> {
   checkArgument('handle', 'mailbox', mailbox, A_HANDLING_MAILBOX)

@@ -1,5 +1,5 @@
 /** The operator `replyWith`. */
-import { type BehaviorSubject, Observable, type OperatorFunction, takeWhile } from 'rxjs'
+import { Observable, type OperatorFunction, takeWhile } from 'rxjs'
 import {
   A_FUNCTION,
   A_SINK,
@@ -79,49 +79,18 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  * @param options the sink for failed requests, and the buffers to transfer
  * @see {@link request} sends the requests.
  */
-export function replyWith<T, Result>(
-  // The mailbox selects this overload, because a constraint would change how handlers are inferred.
-  mailbox: Pick<Mailbox<unknown, ReplyOf<Awaited<Result>>>, 'outbox'> &
-    (unknown extends Result
-      ? unknown
-      : [Result] extends [PromiseLike<infer Source extends Observable<unknown>>]
-        ? {
-            [Key in keyof Source]-?: Source[Key] extends
-              ((...args: never) => unknown) | Observable<unknown>
-              ? Extract<Key, 'toJSON'>
-              : Key
-          }[Exclude<
-            keyof Source,
-            // The named keys are those of `Receipts` and `RetainedMap`.
-            keyof BehaviorSubject<unknown> | 'msgId' | 'values' | 'rejected' | 'unreached' | symbol
-          >] extends never
-          ? unknown
-          : never
-        : never),
-  project: (request: Envelope<T>, index: number) => Result,
-  options?: ReplyWithOptions<T, ReplyOf<Awaited<Result>>>,
-): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Awaited<Result>>>>
-/**
- * Answers each envelope with what `project` returns: one reply, or an Observable, a promise or an
- * array of replies. `undefined` sends no reply. If `project` fails, the caller receives the error.
- */
-export function replyWith<T, Result>(
-  mailbox: Pick<Mailbox<unknown, ReplyOf<Result>>, 'outbox'>,
-  project: (request: Envelope<T>, index: number) => Result,
-  options?: ReplyWithOptions<T, ReplyOf<Result>>,
-): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Result>>>
-export function replyWith<T, Result>(
-  mailbox: Pick<Mailbox<unknown, ReplyOf<Result>>, 'outbox'>,
-  project: (request: Envelope<T>, index: number) => Result,
-  options: ReplyWithOptions<T, ReplyOf<Result>> = {},
-): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Result>>> {
+export function replyWith<T, Result, Later extends Observable<unknown> = never>(
+  mailbox: Pick<Mailbox<unknown, ReplyOf<Result, Later>>, 'outbox'>,
+  project: (request: Envelope<T>, index: number) => Result | PromiseLike<Later>,
+  options: ReplyWithOptions<T, ReplyOf<Result, Later>> = {},
+): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Result, Later>>> {
   checkArgument('replyWith', 'mailbox', mailbox, A_REPLYING_MAILBOX)
   checkArgument('replyWith', 'project', project, A_FUNCTION)
   options = currentReplyOptions(options)
   checkOptions('replyWith', options, OPTIONS)
   const { failed, transfer } = options
   return markedOperator('replyWith', (source) =>
-    new Observable<OutgoingEnvelope<ReplyOf<Result>>>((subscriber) => {
+    new Observable<OutgoingEnvelope<ReplyOf<Result, Later>>>((subscriber) => {
       const running = new Set<EnvelopeSink>()
       let index = 0
       /** The source, and the calls that have not ended. */
