@@ -191,15 +191,21 @@ describe('in a flood', () => {
     runWith({ service: 'mail' })({}, async ({ world, emit }) => {
       const heard: number[] = []
       const isText = (value: unknown) => typeof value === 'string'
+      let batches = 0
       const older = (text: string) => {
         const { isEvent, data } = JSON.parse(text)
         if (isEvent) heard.push(data)
+        else batches++
         return isEvent || (when !== 'always' && data.length === 0) ? EMPTY : of('[{"err":"no handler"}]')
       }
       const stream = defineStream({ name: 'nestjs/mail', request: isText, value: isText })
       world.as(2, (node) => serveStream(node, stream, ({ msg }) => older(msg)).subscribe())
       for (const count of [600, when === 'always' ? 161 : 160]) await Promise.all([emit(count), world.sleep(50)])
       expect(heard).toEqual(upTo(when === 'always' ? 761 : 760))
+      // An older server logs each refusal, so the next flood tries no batch.
+      batches = 0
+      await emit(600)
+      expect(batches).toBe(0)
     }),
   )
 })

@@ -196,6 +196,17 @@ it('a request does not wait for a server that closes meanwhile', () =>
     expect(await answers).toEqual([[[], []], SOON])
   }))
 
+it('a server that sends its heartbeats is never forgotten', () =>
+  run(async ({ world, serve, timed, who }) => {
+    const io = serve(1)
+    serve(2).on('slowly', (reply) => setTimeout(reply, 4_000, 'done'))
+    await who(io)
+    for (let count = 0; count < 8; count++) {
+      expect((await timed(() => io.serverSideEmitWithAck('slowly')))[0]).toEqual(['done'])
+      await world.sleep(10)
+    }
+  }))
+
 it('namespaces share their heartbeats, except beside a node that reads no roster', () =>
   run(async ({ world, serve }) => {
     const servers = [serve(1), serve(2)]

@@ -71,6 +71,22 @@ it.each([
   }),
 )
 
+it("a returning peer's calls wait for an interim owner that both nodes have reached throughout", () =>
+  cluster((on, world) => {
+    for (const pid of world.pids) on(pid, (node) => rx.retainedMap(node, Notes))
+    on(1, work, 500)
+    world.inject('cut 1-2')
+    world.run(15_000)
+    world.inject('delay 600ms 3>1')
+    world.inject('restore 1-2')
+    const offers = on(2, (node) => rx.providers(node, Work), 0).values
+    for (let step = 0; step < 1_000 && offers.at(-1)?.length !== 1; step++) world.run(10)
+    const { values } = on(2, (node) => rx.request(node, rx.oneOf(), Work, 0), 400)
+    expect(values).toEqual([])
+    world.run(400)
+    expect(values).toHaveLength(1)
+  }))
+
 it('a long fetch hides a service for 5 s, and one that the other side has too for 30 s', { tags: 'slow' }, () => {
   const warnings = collectWarnings()
   cluster(

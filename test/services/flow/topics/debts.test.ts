@@ -113,6 +113,26 @@ it.each([
   }),
 )
 
+it.each([
+  ['gets it again', true, { values: [0, 1], gaps: [LATE] }],
+  ['learns of its gap if it is gone', false, { values: [0], gaps: [LOST] }],
+])('a listener that has discarded a message after a stall %s', (_, isKept, expected) =>
+  run(({ world, hear, count, send, stall }) => {
+    const heard = hear(2)
+    count(1)
+    const { publishers, mesh } = flowOf('test', world.node(1))
+    const { sent } = publishers.queueOf(mesh.peers.get(2)!.association!)!
+    world.inject('partition 1|2')
+    send(1)
+    stall(2, 4_000, 12_000)
+    // As beyond the bound on the messages without a receipt.
+    if (!isKept) sent.rewind(sent.count)
+    world.heal()
+    world.run(15_000)
+    expect(heard).toEqual(expected)
+  }),
+)
+
 it('a listener that wakes reports the gap of a publisher that has died meanwhile', () =>
   run(({ world, hear, count, stall }) => {
     const heard = hear(2)

@@ -1,0 +1,17 @@
+/** What a node tells a peer that it had lost. */
+import { expect, it } from 'vitest'
+import { Absences } from '../../../src/services/flow/association/absences.ts'
+import type { Association, Loss } from '../../../src/services/flow/association/association.ts'
+import type { StallClock } from '../../../src/services/flow/association/stall-clock.ts'
+
+it.each([
+  [0, true],
+  [1, false],
+])('a node that has woken, and then made %i retained writes, says that it was frozen: %s', (writes, wasFrozen) => {
+  const clock = { runningMs: 1_100, wokenMs: 1_000, awakeMs: 100 } as StallClock
+  const peer = { pid: 2, incarnation: 'a', carrier: { wasSilent: false } } as Association
+  const absences = new Absences(1, clock, new Set())
+  absences.lost(peer, { reason: 'peer-timeout' } as Loss)
+  absences.writes += writes
+  expect(absences.greetingFor(peer, () => false)).toEqual({ company: [], wasFrozen })
+})
