@@ -67,6 +67,7 @@ export class Hub implements WireHost {
     this.#missed ??= gapWarnings(node.pid, this.#environment)
     for (const name of this.names()) wire.announce(name)
     this.#updateListening()
+    if (this.#requests.size > 0) this.#limitSearch()
     this.onFound()
   }
 
@@ -116,8 +117,11 @@ export class Hub implements WireHost {
     const packed = this.#pack(messageFor(id))
     this.#requests.set(id, request)
     this.#updateListening()
-    if (this.#end !== undefined) this.#answerLocally(request, this.#end)
-    if (packed === undefined) request.sentTo(this.servers.beside(question.nsp, question.uid))
+    if (this.#end !== undefined) {
+      // The event leaves before anything that its callback sends.
+      if (packed !== undefined && !isFetch(packed)) this.#sendInOrder({ packed })
+      this.#answerLocally(request, this.#end)
+    } else if (packed === undefined) request.sentTo(this.servers.beside(question.nsp, question.uid))
     else this.#sendInOrder({ packed, request })
     if (!request.isSent) this.#limitWait(request)
   }
@@ -223,19 +227,20 @@ export class Hub implements WireHost {
   #sendNow({ packed, request }: Outgoing): void {
     if (request === undefined) return this.#wire?.send(packed)
     const servers = this.servers.beside(request.question.nsp, request.question.uid)
-    // Other requests carry an event, which counts even if nobody waits for the answers.
-    const isFetch = packed[2] === base.MessageType.FETCH_SOCKETS
-    if (!isFetch || (servers.length > 0 && !request.life.closed)) this.#wire?.send(packed)
+    if (!isFetch(packed) || (servers.length > 0 && !request.life.closed)) this.#wire?.send(packed)
     request.sentTo(servers)
   }
 
-  #limitWait(request: Request): void {
+  /** This limit outlasts its request, or each short one would wait anew. */
+  #limitSearch(): void {
     const wire = this.#wire
-    // The limit of the search outlasts the request, or each short one would wait anew.
-    if (wire !== undefined && this.#searchLimit.closed) {
-      this.#searchLimit = inSteps(SEARCH_MS).subscribe(() => wire.endSearch())
-      this.#listening.add(this.#searchLimit)
-    }
+    if (wire === undefined || !this.#searchLimit.closed) return
+    this.#searchLimit = inSteps(SEARCH_MS).subscribe(() => wire.endSearch())
+    this.#listening.add(this.#searchLimit)
+  }
+
+  #limitWait(request: Request): void {
+    this.#limitSearch()
     const giveUp = (): void => {
       if (request.isSent) return
       if (this.#wire === undefined) this.#answerLocally(request, 'the node is still joining')
@@ -285,6 +290,11 @@ export class Hub implements WireHost {
     }
     if (this.#isOverdue) this.onClosed()
   })
+}
+
+/** Other requests carry an event, which counts even if nobody waits for the answers. */
+function isFetch([, , type]: Packed): boolean {
+  return type === base.MessageType.FETCH_SOCKETS
 }
 
 /** Emits once after a delay that is counted in `SEARCH_STEPS`. */

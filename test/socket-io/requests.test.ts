@@ -54,16 +54,17 @@ it('beside a frozen node, it waits for half its timeout or a second, and only on
     expect([await who(io), await who(io)]).toEqual([[[2], expect.closeTo(800, -2)], [[2], SOON]])
   }))
 
-it('beside a frozen node, short requests together wait for a second', () =>
+it.each([false, true])('beside a frozen node, requests together wait for a second, with a promised node: %s', (isPromised) =>
   run(async ({ world, serve, timed }) => {
     serve(2)
     await world.sleep(500)
     world.pause(3)
-    const io = serve(1)
+    const io = serve(1, {}, isPromised ? world.sleep(10) : undefined)
     let waitedMs = 0
-    for (let count = 0; count < 10; count++) waitedMs += (await timed(() => io.timeout(400).fetchSockets()))[1]
+    for (let count = 0; count < 10; count++) waitedMs += (await timed(() => io.timeout(isPromised ? 5_000 : 400).fetchSockets()))[1]
     expect(waitedMs).toBeLessThan(1_100)
-  }))
+  }),
+)
 
 it('a request that times out while it waits holds up no broadcast', () =>
   run(async ({ world, serve }) => {
@@ -114,6 +115,19 @@ it('an emitWithAck outlasts a reset connection, but holds up no close for a dead
     world.crash(2)
     expect((await closed)[1]).toBeLessThan(2_500)
     expect([await unanswered, warnings]).toEqual([expect.stringContaining('timed out'), [expect.stringContaining('lacks the answers')]])
+  }))
+
+it('an event that is answered locally during a close leaves before those of its callback', () =>
+  run(async ({ world, serve, who }) => {
+    const [io, other] = [serve(1), serve(2)]
+    const heard: string[] = []
+    other.on('note', (text) => heard.push(text))
+    await who(io)
+    const closed = world.as(1, (node) => (io.serverSideEmit('note', 'unanswered', () => {}), node.close()))
+    await world.sleep(100)
+    world.as(1, () => io.serverSideEmit('note', 'first', () => io.serverSideEmit('note', 'second')))
+    await closed
+    expect(heard).toEqual(['unanswered', 'first', 'second'])
   }))
 
 it('a handler that drains late in the close still reaches the other servers', () =>
