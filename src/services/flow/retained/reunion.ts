@@ -20,7 +20,8 @@
  * return may be a gateway without the map, whose calls would start before the values have come.
  */
 import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
-import { from, ignoreElements, merge, mergeMap, race, startWith, take, takeUntil, tap } from 'rxjs'
+import { forkJoin, from, ignoreElements, merge, mergeMap, race, startWith } from 'rxjs'
+import { take, takeUntil, tap } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
@@ -137,10 +138,7 @@ export class Reunion {
       ),
     )
     const isOfOtherSide = (pid: Pid): boolean =>
-      mesh.isOnDemand ||
-      pid === association.pid ||
-      company.includes(pid) ||
-      mesh.peers.get(pid)?.association?.isReturning === true
+      mesh.isOnDemand || pid === association.pid || company.includes(pid)
     // Once the other side has confirmed the offers, it has stopped writing this node's keys.
     const offering = defer(() => {
       directory.showOffers(association)
@@ -154,15 +152,20 @@ export class Reunion {
     ).pipe(takeUntil(this.#limits(association)))
   }
 
-  /** Like `Directory.confirmed`, but no slow bystander holds it up. */
+  /**
+   * Completes once the reachable peers have confirmed, behind their writes. A peer that is neither asked
+   * nor returning gets only `PAUSE_MS`, because it may be frozen.
+   */
   #confirmedBy(isAsked: (pid: Pid) => boolean): Observable<unknown> {
     const { mesh, directory } = this.#shared.flow
     const byAll = directory.confirmed()
     const { version } = directory
     const isAwaited = ({ pid, isReachable, association }: FlowPeer): boolean =>
-      isReachable && isAsked(pid) && !directory.hasConfirmed(association, version)
+      isReachable &&
+      (isAsked(pid) || association?.isReturning === true) &&
+      !directory.hasConfirmed(association, version)
     const byAsked = this.#when(() => ![...mesh.peers.values()].some(isAwaited))
-    return race(byAll, byAsked)
+    return race(byAll, forkJoin([byAsked, mesh.clock.after(PAUSE_MS)]))
   }
 
   /** Completes once those of these nodes that connect in time have answered. */

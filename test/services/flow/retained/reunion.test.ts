@@ -55,7 +55,7 @@ it("a peer's stall withdraws no offer", () =>
 it.each([
   ['a stall', 'pause 2', 7_500, 'resume 2'],
   ['an outage', 'partition 1,3|2', 15_000, 'heal'],
-])('after %s, the calls of a peer wait for no frozen bystander', (_, fault, lastsMs, end) =>
+])('after %s, the calls of a peer wait only briefly for a frozen bystander', (_, fault, lastsMs, end) =>
   cluster((on, world) => {
     on(1, (node) => rx.retainedMap(node, Notes))
     on(1, work)
@@ -77,14 +77,32 @@ it("a returning peer's calls wait for an interim owner that both nodes have reac
     on(1, work, 500)
     world.inject('cut 1-2')
     world.run(15_000)
-    world.inject('delay 600ms 3>1')
+    world.inject('delay 1000ms 3>1')
     world.inject('restore 1-2')
     const offers = on(2, (node) => rx.providers(node, Work), 0).values
     for (let step = 0; step < 1_000 && offers.at(-1)?.length !== 1; step++) world.run(10)
-    const { values } = on(2, (node) => rx.request(node, rx.oneOf(), Work, 0), 400)
+    const { values } = on(2, (node) => rx.request(node, rx.oneOf(), Work, 0), 700)
     expect(values).toEqual([])
-    world.run(400)
+    world.run(500)
     expect(values).toHaveLength(1)
+  }))
+
+it('the calls of a peer that was silent wait for the writes of another that returns with it', () =>
+  cluster((on, world) => {
+    const notes = world.as(1, (node) => rx.retainedMap(node, Notes))
+    on(1, () => notes)
+    on(3, (node) => rx.retainedMap(node, Notes))
+    on(1, (node) => rx.handle(node, Work, () => notes.values.size, { offer: true }))
+    on(2, (node) => rx.providers(node, Work), 500)
+    for (const pid of [2, 3]) world.pause(pid)
+    world.run(7_500)
+    world.inject('bandwidth 100000 3>1')
+    world.resume(3)
+    world.as(3, (node) => upTo(10).forEach((at) => rx.publishOne(node, Notes, `${at}`, 'x'.repeat(15_000))))
+    world.run(200)
+    world.resume(2)
+    const { values } = on(2, (node) => rx.request(node, rx.oneOf(), Work, 0), 3_000)
+    expect(values.map(({ msg }) => msg)).toEqual([10])
   }))
 
 it('a long fetch hides a service for 5 s, and one that the other side has too for 30 s', { tags: 'slow' }, () => {
