@@ -204,7 +204,8 @@ describe('in a flood', () => {
       expect(heard).toEqual(upTo(when === 'always' ? 761 : 760))
       // An older server logs each refusal, so the next flood tries no batch.
       batches = 0
-      await emit(600)
+      await emit(2_000)
+      await world.sleep(100)
       expect(batches).toBe(0)
     }),
   )
@@ -286,6 +287,8 @@ it('the headers follow a change of the metadata, and keep their own, also behind
   metadata['user'] = 'ann'
   delete metadata['token']
   for (const one of [new Proxy(context, {}), context]) expect(Object.fromEntries(one.getHeaders())).toEqual({ role: 'admin', user: 'ann' })
+  const double = Object.assign(Object.create(ClusterContext.prototype), { getMetadata: () => ({ user: undefined }) })
+  expect([...double.getHeaders().keys()]).toEqual(['user'])
 })
 
 it('gives code that was written for NATS its values', () =>

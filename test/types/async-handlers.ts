@@ -51,3 +51,6 @@ export const lengths: Replies<number> = node.inbox.pipe(
   replyWith(node, async ({ pid }) => of(pid)),
 )
 export const wrapped = <T>(load: () => Promise<T>): Replies<T> => node.inbox.pipe(replyWith(node, load))
+export const mixed = node.inbox.pipe(replyWith(node, ({ pid }) => (pid ? 'one' : Promise.resolve(of(1)))))
+// @ts-expect-error
+export const onlyNumbers: Replies<number> = mixed

@@ -58,3 +58,7 @@ const numbers = node.inbox.pipe(decodeMessage(z.number()))
 numbers.pipe(replyWith(node, ({ msg }) => readChunks(msg), { transfer: (chunks) => chunks.map(({ buffer }) => buffer) }))
 numbers.pipe(logged(replyWith)(node, ({ msg }) => msg * 2))
 export const passedOn: typeof replyWith = (mailbox, project, options) => replyWith(mailbox, project, options)
+
+declare const cache: Map<number, string>
+declare function load(id: number): Promise<string>
+numbers.pipe(replyWith(node, ({ msg }) => cache.get(msg) ?? load(msg))).subscribe(({ msg }) => msg.trim())

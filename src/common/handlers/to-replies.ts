@@ -35,7 +35,7 @@ export type ReplyOf<Result, Later = never> = [Later] extends [never]
           // The named keys are those of `Receipts` and `RetainedMap`.
           keyof BehaviorSubject<unknown> | 'msgId' | 'values' | 'rejected' | 'unreached' | symbol
         >] extends never
-      ? ReplyOf<Later>
+      ? ReplyOf<Later | Exclude<Result, PromiseLike<unknown>>>
       : ReplyOf<Result>
 
 /** Returns the values of a result, of which `undefined` may be one. */

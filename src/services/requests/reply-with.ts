@@ -81,7 +81,10 @@ export interface ReplyWithOptions<T, Reply = unknown> extends FormerFailures<Fai
  */
 export function replyWith<T, Result, Later extends Observable<unknown> = never>(
   mailbox: Pick<Mailbox<unknown, ReplyOf<Result, Later>>, 'outbox'>,
-  project: (request: Envelope<T>, index: number) => Result | PromiseLike<Later>,
+  // In one return type, `Later` would take the promises out of the inference of `Result`.
+  project:
+    | ((request: Envelope<T>, index: number) => Result)
+    | ((request: Envelope<T>, index: number) => Result & PromiseLike<Later>),
   options: ReplyWithOptions<T, ReplyOf<Result, Later>> = {},
 ): OperatorFunction<Envelope<T>, OutgoingEnvelope<ReplyOf<Result, Later>>> {
   checkArgument('replyWith', 'mailbox', mailbox, A_REPLYING_MAILBOX)
