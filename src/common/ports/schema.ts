@@ -5,7 +5,7 @@
  * and arktype schemas do. The interface is copied here so that this package's types do not depend
  * on another package.
  *
- * @see [Standard Schema](https://standardschema.dev)
+ * @see <https://standardschema.dev>
  */
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {

@@ -1,4 +1,4 @@
-/** What a server remembers of the events that it has taken. */
+/** What a server remembers of its events. These tests read internals, so `check:package` cannot run them. */
 import { expect, it } from 'vitest'
 import { EventQueues } from '../../src/nestjs/event-queues.ts'
 import { TakenEvents } from '../../src/nestjs/taken-events.ts'
