@@ -21,7 +21,7 @@ const FAULT_MS_MAX = 2_000
 const RECOVERY_MS_MAX = 3_000
 /** What a process may have more of at the end than after its start. */
 const DESCRIPTORS_MAX = 20
-/** The longest step, a restart of all replicas in turn, takes about 5 s on a quiet machine. */
+/** The longest step, a restart of all replicas in turn, takes about 15 s on a quiet machine. */
 const STEP_SECONDS_MAX = 120
 
 /** The faults that show a mistake. */

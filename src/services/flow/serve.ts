@@ -112,7 +112,7 @@ const OPTIONS = {
 export function serve<
   Request extends AnySchema,
   Value extends AnySchema,
-  // In the handler's own type, it would reach wrappers and the inference of a helper's result.
+  // The promised Observable is a parameter, so that wrappers and inferred types do not see it.
   Later extends Observable<InputOf<Value>> = never,
 >(
   node: Mailbox<unknown, never>,

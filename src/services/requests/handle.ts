@@ -161,7 +161,7 @@ const OPTIONS = {
 export function handle<
   Request extends AnySchema,
   Reply extends AnySchema,
-  // In the handler's own type, it would reach wrappers and the inference of a helper's result.
+  // The promised Observable is a parameter, so that wrappers and inferred types do not see it.
   Later extends Observable<OrNothing<InputOf<Reply>>> = never,
 >(
   mailbox: Pick<Mailbox<unknown, never>, 'inbox' | 'outbox'>,
