@@ -7,6 +7,7 @@ import { checkPrograms } from './upgrade/programs.js'
 import {
   FLOW_RELEASE,
   JOIN_RELEASE,
+  LATEST_RELEASE,
   MAP_RELEASE,
   RELEASES,
   RETAIN_RELEASE,
@@ -14,6 +15,7 @@ import {
   STORE_RELEASE,
   THIS_BUILD,
   buildRelease,
+  releasesSince,
 } from './upgrade/releases.js'
 import { compileSamples } from './upgrade/samples.js'
 import { CLIENT, REPLICAS, StoreCluster } from './upgrade/store-cluster.js'
@@ -158,9 +160,9 @@ Exit code 1 when a step fails.`
 const { only, from, keep, json } = readOptions(USAGE, {
   only: { choices: PARTS, value: 'name', about: `one of: ${PARTS.join(', ')}` },
   from: {
-    choices: Object.keys(UPGRADES),
+    choices: ['latest', ...Object.keys(UPGRADES)],
     value: 'commit',
-    about: 'upgrade only from this release; the examples of all releases still run',
+    about: 'upgrade only from this release, or from "latest"; the examples of all releases still run',
   },
   keep: KEEP,
 }).values
@@ -169,7 +171,7 @@ const isChosen = (/** @type {string} */ name) => only === undefined || only === 
 await runCheck('check:upgrade', { keep, json }, async (check) => {
   /** @type {(() => Promise<unknown>)[]} */
   const jobs = []
-  for (const commit of from === undefined ? Object.keys(UPGRADES) : [from]) {
+  for (const commit of from === undefined ? Object.keys(UPGRADES) : [from === 'latest' ? LATEST_RELEASE : from]) {
     const chosen = Object.entries(UPGRADES[commit]).filter(([name]) => isChosen(name))
     if (chosen.length === 0) continue
     const release = await check.step(`build ${commit}`, () => buildRelease(check, commit))
@@ -184,7 +186,7 @@ await runCheck('check:upgrade', { keep, json }, async (check) => {
     jobs.push(...RELEASES.slice(1).toReversed().map((commit) => () => checkPrograms(check, commit)))
   }
   if (isChosen('samples')) {
-    for (const commit of RELEASES.slice(RELEASES.indexOf(JOIN_RELEASE))) {
+    for (const commit of releasesSince(JOIN_RELEASE)) {
       jobs.push(() => check.step(`${commit}: compile the samples`, () => compileSamples(check, commit)))
     }
   }

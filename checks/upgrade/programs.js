@@ -62,6 +62,7 @@ EXAMPLES['3d6b6cf2'] = EXAMPLES.cf52dfcf
 EXAMPLES.b2c1d4b9 = EXAMPLES.cf52dfcf
 EXAMPLES.d9588a5a = EXAMPLES.cf52dfcf
 EXAMPLES.ac3601b0 = EXAMPLES.cf52dfcf
+EXAMPLES['171f40e8'] = EXAMPLES.cf52dfcf
 
 /**
  * @param {import('../steps.js').Check} check

@@ -15,7 +15,7 @@ export const RETAIN_RELEASE = 'cf52dfcf'
 /** The first release with `retainedMap`. */
 export const MAP_RELEASE = '3d6b6cf2'
 /** The releases from that one on, the oldest first. */
-export const SINCE_MAPS = [MAP_RELEASE, 'b2c1d4b9', 'd9588a5a', 'ac3601b0']
+export const SINCE_MAPS = [MAP_RELEASE, 'b2c1d4b9', 'd9588a5a', 'ac3601b0', '171f40e8']
 export const RELEASES = [
   'e7af05f',
   STORE_RELEASE,
@@ -24,6 +24,10 @@ export const RELEASES = [
   RETAIN_RELEASE,
   ...SINCE_MAPS,
 ]
+export const LATEST_RELEASE = RELEASES[RELEASES.length - 1]
+
+/** Returns the releases from this one on, the oldest first. @param {string} commit */
+export const releasesSince = (commit) => RELEASES.slice(RELEASES.indexOf(commit))
 
 /** A build is named by the folder that holds its `dist`. */
 export const THIS_BUILD = fileURLToPath(new URL('../..', import.meta.url))

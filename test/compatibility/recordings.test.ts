@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { merge } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { RELEASES, releasesSince } from '../../checks/upgrade/releases.js'
 import {
   DEFAULT_LIMITS,
   defineStream,
@@ -16,7 +17,7 @@ import { VALUES, fixture } from './fixtures.ts'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
 
-describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0'])('a recording of %s', (release) => {
+describe.each(RELEASES)('a recording of %s', (release) => {
   it('has every event and limit', () => {
     const recording = parseRecording(textOf(release))
     expect(recording).toMatchObject({ pid: 1, cluster: 'fixture', peers: [{ pid: 2 }, { pid: 3 }] })
@@ -25,7 +26,7 @@ describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6c
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },
       { type: 'sent', to: 2, msgId: 1000, msg: VALUES },
-      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0'].includes(release) ? links.toReversed() : links),
+      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8'].includes(release) ? links.toReversed() : links),
       { type: 'received', from: 2, re: 1000, msg: 'thanks' },
       { type: 'sent', to: 3, msgId: 1001, msg: 'never sent' },
       { type: 'dead', to: 3, msgId: 1001, reason: 'cancelled', outcome: 'not-delivered' },
@@ -44,7 +45,7 @@ describe.each(['e7af05f', '9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6c
   })
 })
 
-it.each(['d40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0'])('replays the streams and topics of %s as the same', (release) => {
+it.each(releasesSince('d40fa77c'))('replays the streams and topics of %s as the same', (release) => {
   const isNumber = (value: unknown): value is number => typeof value === 'number'
   const Count = defineStream({ name: 'count', request: isNumber, value: isNumber })
   const News = defineTopic({ name: 'news', value: isNumber })

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { firstValueFrom as first, take, toArray } from 'rxjs'
 import { expect, it, onTestFinished } from 'vitest'
+import { releasesSince } from '../../checks/upgrade/releases.js'
 import { localConfig } from '../../examples/local-config.ts'
 import { type ClusterNode, createNode } from '../../src/index.ts'
 import { fileStorage, openReplica, openStore, restoreReplica } from '../../src/raft.ts'
@@ -26,7 +27,7 @@ const ENTRIES = [
 ].toSorted((a, b) => (a.key < b.key ? -1 : 1))
 const PERMANENT = ENTRIES.filter((entry) => !('lease' in entry))
 
-const RELEASES = ['9a43740', 'd40fa77c', 'b3f46108', 'cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0']
+const RELEASES = releasesSince('9a43740')
 const LIST = {
   initial: () => ({ items: [] as unknown[] }),
   apply: ({ items }: { items: unknown[] }, item: unknown) => items.push(item),
@@ -97,6 +98,8 @@ it.each([
   ['closed', 'ac3601b0'],
   ['crashed', 'd9588a5a'],
   ['crashed', 'ac3601b0'],
+  ['closed', '171f40e8'],
+  ['crashed', '171f40e8'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -136,6 +139,7 @@ it.each([
   ['b2c1d4b9', 2],
   ['d9588a5a', 2],
   ['ac3601b0', 2],
+  ['171f40e8', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

@@ -2,6 +2,7 @@
 import { cpSync, readFileSync } from 'node:fs'
 import { NEVER, firstValueFrom, map, switchMap } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { LATEST_RELEASE, RELEASES, releasesSince } from '../../checks/upgrade/releases.js'
 import { tempFolder } from '../../harness/temp-folder.js'
 import * as library from '../../src/index.ts'
 import * as testing from '../../src/testing.ts'
@@ -22,6 +23,11 @@ function statesOf(release: string) {
   return folder
 }
 
+it('checks the releases that the manual lists', () => {
+  const page = readFileSync(new URL('../../docs/reference/versions.md', import.meta.url), 'utf8')
+  expect([...page.matchAll(/^\| [\d.]+ \| `(\w+)` \|/gm)].map(([, commit]) => commit)).toEqual(RELEASES)
+})
+
 describe.each([
   ['b3f46108', COMMANDS],
   ['cf52dfcf', marbleCommandsOf(library, testing)],
@@ -29,6 +35,7 @@ describe.each([
   ['b2c1d4b9', marbleCommandsOf(library, testing)],
   ['d9588a5a', marbleCommandsOf(library, testing)],
   ['ac3601b0', marbleCommandsOf(library, testing)],
+  ['171f40e8', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
@@ -38,7 +45,7 @@ describe.each([
     expect((await firstValueFrom(opened)).value).toEqual(value)
   })
 
-  it.each(linesOf(`${release}/plans.jsonl`))('gives the saved plan %# of $scenario its verdicts', { tags: release === 'ac3601b0' ? [] : 'slow' }, async (saved) => {
+  it.each(linesOf(`${release}/plans.jsonl`))('gives the saved plan %# of $scenario its verdicts', { tags: release === LATEST_RELEASE ? [] : 'slow' }, async (saved) => {
     const { faulty, correct } = SCENARIOS[saved.scenario as keyof typeof SCENARIOS]
     expect(await verdictOf(testing, saved.plan, faulty)).toEqual(saved.faulty)
     expect(await verdictOf(testing, saved.plan, correct)).toEqual(saved.correct)
@@ -51,18 +58,18 @@ describe.each([
   })
 })
 
-it.each(['cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0'])('reads and continues the log of %s', async (release) => {
+it.each(releasesSince('cf52dfcf'))('reads and continues the log of %s', async (release) => {
   const opened = library.durableLog<unknown>(NODE, statesOf(release))
   expect(await firstValueFrom(opened.pipe(switchMap((log) => log.append(['new']))))).toBe(5)
   const content = await firstValueFrom(opened.pipe(map((log) => [log.firstIndex, log.slice(2)])))
   expect(content).toEqual([2, [VALUES, { term: 2n ** 60n }, 'last', 'new']])
 })
 
-it.each(['cf52dfcf', '3d6b6cf2', 'b2c1d4b9', 'd9588a5a', 'ac3601b0'].flatMap((release) => linesOf(`${release}/lanes.jsonl`)))('hits the same calls of a fake with $network', async ({ network, calls }) => {
+it.each(releasesSince('cf52dfcf').flatMap((release) => linesOf(`${release}/lanes.jsonl`)))('hits the same calls of a fake with $network', async ({ network, calls }) => {
   expect(await callsUnder(testing, network)).toEqual(calls)
 })
 
-it.each([...linesOf('b2c1d4b9/runners.jsonl'), ...linesOf('d9588a5a/runners.jsonl'), ...linesOf('ac3601b0/runners.jsonl')])(
+it.each(releasesSince('b2c1d4b9').flatMap((release) => linesOf(`${release}/runners.jsonl`)))(
   'a test on $runner that expects $answer still $verdict',
   async ({ runner, answer, verdict }) => {
     const tests: Record<string, unknown> = runnerTestsOf(library, testing)
