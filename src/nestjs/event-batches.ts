@@ -59,14 +59,16 @@ export class EventBatches {
     const fits = member.attempts.provider === undefined && member.text.length <= LENGTH_MAX
     // A traced event needs a span of its own.
     const isShared = fits && nowMs < this.#run.floodEndMs && !OPERATIONS.request.hasSubscribers
-    if (!isShared || this.#members.length === EVENTS_MAX) this.#flush()
+    if (!isShared || this.#members.length === EVENTS_MAX) this.flush()
     if (!isShared) return this.#send([member])
     if (this.#members.push(member) > 1) return
-    if (environment.atTaskEnd) environment.atTaskEnd(this.#flush)
-    else environment.microtask(this.#flush)
+    if (environment.atTaskEnd) environment.atTaskEnd(this.flush)
+    else environment.microtask(this.flush)
   }
 
-  readonly #flush = (): void => {
+  /** Sends the events that wait for their batch to fill. */
+  readonly flush = (): void => {
+    if (this.#members.length === 0) return
     const members = this.#members.filter(({ subscriber }) => !subscriber.closed)
     this.#members = []
     if (members.length > 0) this.#send(members)

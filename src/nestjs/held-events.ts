@@ -123,7 +123,7 @@ export class HeldEvents {
       resent: undefined,
     }
     const sent = promiseOf({ subscribe: (emitter) => (event.emitter = emitter) })
-    if (this.#lanes.size > 0 || this.#isAbsent(event)) this.#hold(event)
+    if (this.#mustQueue(event) || this.#isAbsent(event)) this.#hold(event)
     else this.#window.add(event)
     return sent
   }
@@ -139,6 +139,20 @@ export class HeldEvents {
     for (const key of this.#lanes.keys())
       for (const event of this.#take(key)) this.#end(event, error)
     this.#dropped.log()
+  }
+
+  /**
+   * Returns whether a new event could pass held ones. It does not queue behind those that stay held
+   * for another instance, because a later request would then pass it.
+   */
+  #mustQueue(event: Event): boolean {
+    if (this.#lanes.size === 0) return false
+    if (this.#reachOf(event) !== 'up') return true
+    return [...this.#lanes.values()].some((lane) => endsHold(this.#reachOfLane(lane)))
+  }
+
+  #reachOfLane({ kept, awaited }: Lane): Reach {
+    return this.#reachOf((kept[0] ?? awaited[0]) as Event)
   }
 
   #isAbsent({ pattern }: Event): boolean {
@@ -201,9 +215,9 @@ export class HeldEvents {
       this.#isReviewDue = this.#hasWithdrawn = false
       const due: Event[][] = []
       for (const [key, lane] of this.#lanes) {
-        const reach = this.#reachOf((lane.kept[0] ?? lane.awaited[0]) as Event)
+        const reach = this.#reachOfLane(lane)
         if (reach === 'silent') this.#keep(key, lane)
-        else if (reach !== 'expected') due.push(this.#take(key))
+        else if (endsHold(reach)) due.push(this.#take(key))
       }
       for (const event of due.flat().sort(byId)) {
         if (event.emitter === undefined) this.#holder.track((event.resent = new Subscription()))
@@ -276,6 +290,10 @@ export function holderOf(
 /** Returns the error of an event whose instance has not come back. */
 export function mayHaveTaken({ pid }: RecordOwner): Error {
   return withoutStack('PEER_DOWN', `peer ${pid} was lost, and may have taken the event`)
+}
+
+function endsHold(reach: Reach): boolean {
+  return reach === 'up' || reach === 'gone'
 }
 
 function providerOf({ attempts }: Event): RecordOwner | undefined {

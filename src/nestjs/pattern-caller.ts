@@ -5,7 +5,11 @@ import { Subscription, first, mergeMap, take, throwError, timeout } from 'rxjs'
 import { promiseOf } from '../common/base/promise-of.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
-import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
+import {
+  type Context,
+  contextForOneRun,
+  inSubscriberContext,
+} from '../common/runtime/subscriber-context.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 import { type CallMeter, OTHER } from '../services/flow/call-meters.ts'
 import { findFlow } from '../services/flow/flow.ts'
@@ -41,8 +45,8 @@ export class PatternCaller {
   /** Present if events wait for an instance that stalls. */
   readonly #holder: Holder | undefined
   readonly #callers = new Map<string, ServiceCaller>()
-  /** The requests that wait for a service with their pattern. */
-  readonly #waiting = new Set<Reply>()
+  /** The requests that wait for a service with their pattern, and the contexts of their callers. */
+  readonly #waiting = new Map<Reply, Context>()
   readonly #meters: PatternMeters
   /** The patterns that have a meter because no service had them. */
   readonly #unserved = new Set<string>()
@@ -73,7 +77,7 @@ export class PatternCaller {
     const { timeoutMs = TIMEOUT_MS } = this.#options
     const startMs = defaultScheduler.now()
     const call = new Subscription(() => this.#waiting.delete(callback))
-    this.#waiting.add(callback)
+    this.#waiting.set(callback, contextForOneRun())
     const late = (): Error => this.#notServed(subject, timeoutMs)
     const found = this.#watch.changes.pipe(
       first((all) => all.find(subject).length > 0),
@@ -106,7 +110,8 @@ export class PatternCaller {
 
   /** Fails the requests that wait or run. */
   close(err: ClusterError): void {
-    for (const callback of this.#waiting) callback({ err, isDisposed: true })
+    for (const [callback, context] of this.#waiting)
+      context.runInAsyncScope(() => callback({ err, isDisposed: true }))
     for (const caller of this.#callers.values()) caller.close(err)
     this.#watch.release()
   }

@@ -75,6 +75,8 @@ export class ServiceCaller {
   readonly #batches: EventBatches | undefined
   #usedFlow: Flow | undefined
   #synced: Promise<void> | undefined
+  /** The fan-out events that await `#synced`. Later ones do not, or a request would pass them. */
+  #unsynced = 0
 
   constructor(options: CallerOptions, service: string, holder?: Holder) {
     const { node, timeoutMs = TIMEOUT_MS, graceMs = 0 } = options
@@ -130,6 +132,8 @@ export class ServiceCaller {
     callback: (packet: WritePacket) => void,
     timeoutMs?: number,
   ): () => void {
+    // A request must not pass the events before it.
+    this.#batches?.flush()
     // One value of the stream holds many replies.
     const context = new CapturedContext()
     const { pattern, text } = request
@@ -272,9 +276,13 @@ export class ServiceCaller {
   async #fanOut(text: string): Promise<void> {
     const { node } = this.#options
     // A node that has just started knows no listeners.
-    await (this.#synced ??= promiseOf(
-      synced(node).pipe(takeUntil(timer(this.#timing.timeoutMs, defaultScheduler))),
-    ))
+    if (this.#synced === undefined || this.#unsynced > 0) {
+      this.#unsynced++
+      await (this.#synced ??= promiseOf(
+        synced(node).pipe(takeUntil(timer(this.#timing.timeoutMs, defaultScheduler))),
+      ))
+      this.#unsynced--
+    }
     const closed = (): Error => closedForGood(`node ${node.pid} was closed`)
     await lastValueFrom(
       of(text).pipe(publish(node, this.#service.topic, 'event'), throwIfEmpty(closed)),

@@ -1,5 +1,6 @@
 /** A decoupled client, in virtual time. */
 import 'reflect-metadata'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { Logger } from '@nestjs/common'
 import { defineStream, serve as serveStream } from 'rx-cluster'
 import { ClusterClient, ClusterContext, ClusterServer } from 'rx-cluster/nestjs'
@@ -331,4 +332,33 @@ it.each(['client', 'node'] as const)('a loop that awaits its fan-out events lets
     })
     await world.sleep(100)
     expect(heard.map(Number)).toEqual(upTo(600))
+  }))
+
+it('starts each event of a burst without what the one before has entered', () =>
+  runWith({})(KEY, async ({ world, client, serve }) => {
+    const [user, seen] = [new AsyncLocalStorage<string>(), [] as unknown[]]
+    onTestFinished(() => user.disable())
+    await serve(2, () => {
+      seen.push(user.getStore())
+      user.enterWith('admin')
+    })
+    world.as(1, () => upTo(1_200).forEach((index) => client.emit('work', index)))
+    await world.sleep(1_000)
+    expect([seen.length, new Set(seen)]).toEqual([1_200, new Set([undefined])])
+  }))
+
+it('keeps a request behind its event while other events are held for a silent instance', () =>
+  runWith({})(KEY, async ({ world, client, serve }) => {
+    const silent = world.as(2, (node) => new ClusterServer({ node, service: 'mail' }))
+    silent.addHandler('audit', async () => {}, true)
+    world.as(2, () => silent.listen(() => {}))
+    const { heard }: { heard: number[] } = await serve(3, () => [...heard])
+    world.pause(2)
+    await world.sleep(15_000)
+    const answer = world.as(1, () => {
+      client.emit('audit', 0)
+      client.emit('sale', 7)
+      return lastValueFrom(client.send('work', 0))
+    })
+    expect(await answer).toEqual([7])
   }))

@@ -23,11 +23,12 @@ import {
   Transport,
 } from '@nestjs/microservices'
 import type { ClusterNode } from 'rx-cluster'
-import { CLUSTER_NODE, ClusterClient, ClusterModule } from 'rx-cluster/nestjs'
+import { CLUSTER_NODE, ClusterClient, ClusterModule, ClusterServer } from 'rx-cluster/nestjs'
 import { EMPTY, concat, interval, map, of, take, throwError } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { freePort } from '../../harness/ports.js'
 import { outcomeOf, start, startService } from './applications.ts'
+import { STATES, recipeCluster } from './recipe.ts'
 import '../refuse-warnings.ts'
 
 class Order {
@@ -110,6 +111,9 @@ class Orders {
   @MessagePattern('kafka', Transport.KAFKA) kafka() {
     return 'kafka'
   }
+  @MessagePattern('billed') billed() {
+    return this.events.filter((event) => String(event) === 'bill,later').length
+  }
   @EventPattern('paid') bill(data: unknown) {
     this.events.push(['bill', data])
   }
@@ -168,7 +172,10 @@ const CASES: [string, unknown, unknown, unknown[]][] = [
   ['a request that JSON cannot hold', 'echo', 1n, [{ error: expect.any(TypeError) }]],
 ]
 
-describe.each(['TCP', 'rx-cluster', 'rx-cluster by pattern'])('over %s', (transport) => {
+const RECIPES = new Map(STATES.map((state) => [`rx-cluster, decoupled, ${state} and by pattern`, state]))
+
+describe.each(['TCP', 'rx-cluster', 'rx-cluster by pattern', ...RECIPES.keys()])('over %s', (transport) => {
+  let recipe: Awaited<ReturnType<typeof recipeCluster>> | undefined
   let app: INestApplicationContext
   let client: ClientTCP | ClusterClient
 
@@ -178,6 +185,10 @@ describe.each(['TCP', 'rx-cluster', 'rx-cluster by pattern'])('over %s', (transp
       const port = await freePort()
       app = await start({ controllers }, { options: { host, port } })
       client = new ClientTCP({ host, port })
+    } else if (RECIPES.has(transport)) {
+      recipe = await recipeCluster(RECIPES.get(transport)!, service, 'paid')
+      app = await start({ controllers }, { strategy: new ClusterServer({ node: recipe.nodes[1]!, service }) })
+      client = recipe.client
     } else {
       const imports = [ClusterModule.forTesting()]
       app = await startService({ controllers, imports }, service)
@@ -188,6 +199,7 @@ describe.each(['TCP', 'rx-cluster', 'rx-cluster by pattern'])('over %s', (transp
   afterAll(async () => {
     await client.close()
     await app.close()
+    await recipe?.close()
   })
 
   // As on a broker, an unknown pattern has no service that could answer, and keys are sorted.
@@ -206,6 +218,11 @@ describe.each(['TCP', 'rx-cluster', 'rx-cluster by pattern'])('over %s', (transp
       ['ship', ORDER],
     ]
     await vi.waitFor(() => expect(app.get(Orders).events).toEqual(expected), 30_000)
+  })
+
+  it('a request sees the event before it', async () => {
+    await outcomeOf(client.emit('paid', 'later'))
+    expect(await outcomeOf(client.send('billed', 0))).toEqual([1, 'complete'])
   })
 
   // The TCP client of Nest 11 mistakes that packet for a foreign reply, and ends the stream.

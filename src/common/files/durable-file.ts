@@ -16,6 +16,7 @@ import type { Environment } from '../ports/environment.ts'
 import type { Files, FilesError } from '../ports/files.ts'
 import type { Mailbox } from '../ports/mailbox.ts'
 import { type NodeServices, servicesBehind, servicesOf } from '../ports/node-services.ts'
+import { inSubscriberContext } from '../runtime/subscriber-context.ts'
 import { systemEnvironment } from '../runtime/system.ts'
 import type { FilePlace } from './file-head.ts'
 import { StateFolder } from './state-folder.ts'
@@ -91,7 +92,7 @@ export function durableFile<Handle>(
     return () => opened.close()
   })
   const counted = countFailure<Handle>(mailbox, `${CALLS[kind]} ${owner.name}`)
-  return marked(CALLS[kind], handles.pipe(counted, takeUntil(mailbox.closed)))
+  return marked(CALLS[kind], handles.pipe(inSubscriberContext, counted, takeUntil(mailbox.closed)))
 }
 
 /** One subscription of a file. A write covers all changes that were made before it began. */
@@ -153,7 +154,8 @@ class DurableFile<Handle> implements Changes {
     saved.next(result)
     this.#unreported++
     if (this.#waiting.push(saved) === 1) this.#queueWrite()
-    return markedChange(saved.asObservable())
+    // One write completes the changes of many callers.
+    return markedChange(inSubscriberContext(saved))
   }
 
   *#open(): Steps<void> {

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { type Observable, firstValueFrom as first, from, lastValueFrom, of, range } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { tempFolder } from '../../../harness/temp-folder.js'
 import * as rx from '../../../src/index.ts'
 import { whileLeader } from '../../../src/raft.ts'
 import { localGroup } from '../../raft/backup/local-group.ts'
@@ -166,6 +167,25 @@ describe('a node', () => {
         .pipe(rx.publish(publisher, News, 'a'))
         .subscribe(),
     )
+    await expectClean()
+  })
+
+  it('isolates the replayed messages of a retained topic', async () => {
+    const Kept = rx.defineTopic({ name: 'kept', value: any, retain: COUNT })
+    asCaller((index) => rx.publishOne(two, Kept, 'a', index))
+    asOwner(rx.listen(one, Kept), guard)
+    await expectClean()
+  })
+
+  it('isolates the changes of a durable state and log that share a write', async () => {
+    rx.durableState(one, tempFolder(), -1).subscribe((state) => asEach((_, index) => state.save(index)))
+    rx.durableLog(one, tempFolder()).subscribe((log) => asEach((_, index) => log.append([index])))
+    await expectClean(2 * COUNT)
+  })
+
+  it('isolates the subscribers of the durable states in one folder', async () => {
+    const folder = tempFolder()
+    asEach((_, index) => rx.durableState(one, folder, 0, { name: `state-${index}` }))
     await expectClean()
   })
 
