@@ -7,6 +7,7 @@ import type { Pid } from '../common/model/pid.ts'
 import { type Environment, runTask } from '../common/ports/environment.ts'
 import { ErrorReports } from '../common/ports/error-reports.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
+import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
 import { defaultScheduler, systemEnvironment } from '../common/runtime/system.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
@@ -112,7 +113,8 @@ export class Hub implements WireHost {
       // One that has timed out in the queue must not hold up the messages behind it.
       if (!this.#queue.isEmpty) this.#environment.microtask(() => this.onFound())
       // A subscriber reports the error of a callback by itself, so the hub's own work goes on.
-      of(this.#softened(outcome)).subscribe(question.onEnded)
+      // Each gets a copy of the context, because the goodbye of one server can end many requests.
+      of(this.#softened(outcome)).pipe(inSubscriberContext).subscribe(question.onEnded)
     })
     const packed = this.#pack(messageFor(id))
     this.#requests.set(id, request)
@@ -141,7 +143,7 @@ export class Hub implements WireHost {
     const [nsp, uid, type] = packed
     if (isResponse(type)) {
       const response = this.#requests.size > 0 && (unpack(packed) as base.ClusterResponse)
-      if (response) this.#requests.get(response.data.requestId)?.receive(response)
+      if (response) this.#requests.get(response.data.requestId)?.receive(pid, response)
       return this.#checkRequests?.()
     }
     for (const member of this.#members.get(nsp) ?? []) {
@@ -186,7 +188,13 @@ export class Hub implements WireHost {
   }
 
   get #awaited(): number {
-    return [...this.#requests.values()].filter(({ isStranded }) => !isStranded).length
+    return [...this.#requests.values()].filter((one) => !one.isStranded(this.#hasLeft)).length
+  }
+
+  /** Returns whether a node has closed or is lost, also if its servers have said no goodbye. */
+  readonly #hasLeft = (pid: Pid): boolean => {
+    const mesh = this.#wire?.flow.mesh
+    return pid !== mesh?.pid && mesh?.peers.get(pid)?.association === undefined
   }
 
   /** A rejection would end the process in the middle of its shutdown. */
@@ -284,7 +292,7 @@ export class Hub implements WireHost {
     this.#end = this.#closed
     if (this.#awaited === 0) return subscriber.complete()
     this.#checkRequests = () => {
-      for (const { isStranded } of this.#requests.values()) if (!isStranded) return
+      for (const one of this.#requests.values()) if (!one.isStranded(this.#hasLeft)) return
       // The code behind the `await` of the last request may still broadcast.
       runTask(this.#environment, () => subscriber.complete())
     }

@@ -4,6 +4,7 @@
  */
 import { Subscription, timer } from 'rxjs'
 import * as base from 'socket.io-adapter'
+import type { Pid } from '../common/model/pid.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 
 /** What an adapter asks. */
@@ -38,6 +39,8 @@ export class Request {
   readonly #lost = new Set<base.ServerId>()
   /** The acknowledgements that the clients of other servers still owe. */
   #owed = 0
+  /** Each server's share of `#owed`, while it has one and has not closed. */
+  readonly #owedBy = new Map<base.ServerId, { readonly pid: Pid; readonly count: number }>()
 
   constructor(question: Question, onEnded: (outcome: Outcome) => void) {
     this.question = question
@@ -49,9 +52,10 @@ export class Request {
     return this.#missing !== undefined || this.life.closed
   }
 
-  /** Whether only lost servers could still answer. No close waits for those. */
-  get isStranded(): boolean {
-    return this.#missing?.size === this.#lost.size && this.#owed <= 0
+  /** Returns whether only lost or closed servers owe an answer. No close waits for those. */
+  isStranded(hasLeft: (pid: Pid) => boolean): boolean {
+    if (this.#missing?.size !== this.#lost.size) return false
+    return [...this.#owedBy.values()].every(({ pid }) => hasLeft(pid))
   }
 
   sentTo(servers: readonly base.ServerId[]): void {
@@ -59,12 +63,12 @@ export class Request {
     this.#check()
   }
 
-  receive(response: base.ClusterResponse): void {
+  receive(pid: Pid, response: base.ClusterResponse): void {
     if (response.type === base.MessageType.BROADCAST_CLIENT_COUNT)
-      this.#owed += response.data.clientCount
-    if (response.type === base.MessageType.BROADCAST_ACK) this.#owed--
+      this.#owe(pid, response.uid, response.data.clientCount)
+    if (response.type === base.MessageType.BROADCAST_ACK) this.#owe(pid, response.uid, -1)
     this.question.onResponse(response)
-    this.excuse(response.uid, false)
+    this.#stopAwaiting(response.uid)
   }
 
   /** Goes on without a server. */
@@ -73,13 +77,25 @@ export class Request {
       if (this.#missing?.has(uid)) this.#lost.add(uid)
       return
     }
-    this.#missing?.delete(uid)
-    this.#lost.delete(uid)
-    this.#check()
+    this.#owedBy.delete(uid)
+    this.#stopAwaiting(uid)
   }
 
   fail(error: Error): void {
     this.#end({ isPartial: true, error })
+  }
+
+  #owe(pid: Pid, uid: base.ServerId, change: number): void {
+    this.#owed += change
+    const count = (this.#owedBy.get(uid)?.count ?? 0) + change
+    if (count > 0) this.#owedBy.set(uid, { pid, count })
+    else this.#owedBy.delete(uid)
+  }
+
+  #stopAwaiting(uid: base.ServerId): void {
+    this.#missing?.delete(uid)
+    this.#lost.delete(uid)
+    this.#check()
   }
 
   #check(): void {

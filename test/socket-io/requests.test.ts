@@ -1,4 +1,5 @@
 /** How long requests wait, and for whom, in virtual time. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { defineTopic, handle, listen, oneOf, publishOne, request } from 'rx-cluster'
 import { type AdapterOptions, createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
@@ -236,4 +237,44 @@ it('namespaces share their heartbeats, except beside a node that reads no roster
     expect(await state(31_000)).toEqual([2, 2])
     world.as(3, (node) => publishOne(node, Topic, 'all', ['/7', 'older', MessageType.HEARTBEAT, 'null', []]))
     expect([await state(0), await state(10_000)]).toEqual([[102, 3], [2, 2]])
+  }))
+
+/** Gives a server a client, and returns a function by which that acknowledges all events. */
+function addClient(io: Server) {
+  const acks = new Map<number, (reply: unknown) => void>()
+  io.sockets.sockets.set('ann', { id: 'ann', acks, client: { writeToEngine() {} } } as never)
+  void io.sockets.adapter.addAll('ann', new Set(['ann']))
+  return () => acks.forEach((ack) => ack('yes'))
+}
+
+it.each(['server', 'node'])('a close waits for the clients of a running server, and not for those of a closed %s', (closing) =>
+  run(async ({ world, serve, timed, who }) => {
+    const [io, closed, running] = [serve(1), serve(2), serve(3)]
+    addClient(closed)
+    const answer = addClient(running)
+    await who(io)
+    const replies = world.as(1, () => new Promise((resolve) => io.timeout(9_000).emit('ask', (_: unknown, all: unknown) => resolve(all))))
+    await world.sleep(100)
+    await world.as(2, (node) => (closing === 'node' ? node : closed.sockets.adapter).close())
+    world.as(3, () => setTimeout(answer, 1_500))
+    const close = timed(() => world.node(1).close())
+    world.inject('reset 1-3')
+    expect([(await close)[1], await replies]).toEqual([expect.closeTo(1_500, -2), ['yes']])
+  }),
+)
+
+it('the callbacks of requests that end together do not share what they enter', () =>
+  run(async ({ world, serve, who }) => {
+    const [io, other] = [serve(1), serve(2)]
+    const [user, seen] = [new AsyncLocalStorage<string>(), [] as unknown[]]
+    onTestFinished(() => user.disable())
+    function signIn() {
+      seen.push(user.getStore())
+      user.enterWith('admin')
+    }
+    await who(io)
+    for (const event of ['first', 'second']) world.as(1, () => io.serverSideEmit(event, signIn))
+    await world.as(2, () => other.sockets.adapter.close())
+    await world.sleep(100)
+    expect(seen).toEqual([undefined, undefined])
   }))
