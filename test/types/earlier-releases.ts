@@ -1,5 +1,5 @@
 /** Uses of the types that compile with an earlier release, and the remedies of the upgrade guide. */
-import { type AnySchema, type ClusterNode, type HandlerResult, type RequestDefinition, type StreamDefinition, type TopicMessage, decodeMessage, handle, replyWith, serve } from 'rx-cluster'
+import { type AnySchema, type ClusterNode, type Envelope, type HandlerResult, type Mailbox, type RequestDefinition, type StreamDefinition, type TopicMessage, decodeMessage, handle, replyWith, serve } from 'rx-cluster'
 import type { Store } from 'rx-cluster/raft'
 import type { createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncProtocol, type Scenario, type SimulatedLocal, simulate } from 'rx-cluster/testing'
@@ -62,3 +62,10 @@ export const passedOn: typeof replyWith = (mailbox, project, options) => replyWi
 declare const cache: Map<number, string>
 declare function load(id: number): Promise<string>
 numbers.pipe(replyWith(node, ({ msg }) => cache.get(msg) ?? load(msg))).subscribe(({ msg }) => msg.trim())
+
+declare const orders: Mailbox<{ id: number }, { id: number }>
+declare function save<T>(request: Envelope<T>): Promise<T>
+orders.inbox.pipe(replyWith(orders, save))
+orders.inbox.pipe(replyWith(node, save)).subscribe(({ msg }) => msg.id)
+export const serveFirst: typeof serve = (mailbox, definition, handler, options) =>
+  serve(mailbox, definition, (...args) => from(handler(...args)).pipe(take(1)), options)
