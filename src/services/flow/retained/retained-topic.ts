@@ -95,6 +95,11 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
     this.#upkeep.afterUse()
   }
 
+  /** The patterns that this node follows. */
+  get patterns(): readonly string[] {
+    return [...this.#followed.keys()]
+  }
+
   get keepers(): ReadonlyMap<Pid, Incarnation> {
     return this.#keepers.present
   }

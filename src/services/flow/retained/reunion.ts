@@ -15,6 +15,9 @@
  * to `absent`. A peer that was frozen has written nothing, and catches up by itself: see `WakeUp`. It
  * waits only if it has already joined nodes that this one has lost.
  *
+ * A peer that follows all subjects of this node has the writes of its side. Once it has answered, only
+ * the services that have a rival on that side wait for the other nodes.
+ *
  * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and on a
  * slow link they would time out although the interim owner could answer them. And the first peer to
  * return may be a gateway without the map, whose calls would start before the values have come.
@@ -26,6 +29,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
 import type { FlowPeer } from '../association/flow-peer.ts'
+import { includesPattern } from '../topics/subjects.ts'
 import { CATCH_UP_MS, HIDE_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
 import type { Shared } from './shared.ts'
 import type { Topic } from './wake-up.ts'
@@ -43,6 +47,8 @@ export class Reunion {
   readonly #unfetched = new Map<Association, Absence>()
   /** Those of them that are being asked. */
   readonly #fetching = new Set<Association>()
+  /** The absence that each association has ended. It names the offers that the peer may still hide. */
+  readonly #returns = new WeakMap<Association, Absence>()
 
   constructor(shared: Shared, topics: ReadonlyMap<string, Topic>) {
     const { directory, providers, mesh } = shared.flow
@@ -74,6 +80,7 @@ export class Reunion {
     if (absence === undefined || this.#topics.size === 0) return
     association.isReturning = true
     this.#unfetched.set(association, absence)
+    this.#returns.set(association, absence)
     const steps = concat(
       this.#when(() => directory.isCurrent(association)),
       defer(() => this.#catchUp(association, absence)),
@@ -139,17 +146,59 @@ export class Reunion {
     )
     const isOfOtherSide = (pid: Pid): boolean =>
       mesh.isOnDemand || pid === association.pid || company.includes(pid)
+    let isServedEarly = false
+    const serveEarly = (): void => {
+      isServedEarly = this.#hasStraggler(company) && this.#followsAll(association)
+      if (!isServedEarly) return
+      const rivalled = [association.pid, ...company].flatMap((pid) => this.#offersOf(pid))
+      this.#serveExcept(association, rivalled)
+    }
     // Once the other side has confirmed the offers, it has stopped writing this node's keys.
     const offering = defer(() => {
+      association.isReturning ||= isServedEarly
       directory.showOffers(association)
       return this.#confirmedBy(isOfOtherSide)
     })
     return concat(
-      merge(this.#fetch(association), this.#whenBack(company)),
+      merge(this.#fetch(association).pipe(tap({ complete: serveEarly })), this.#whenBack(company)),
       behindGateway,
       this.#when(() => this.#fetching.size === 0),
       offering,
     ).pipe(takeUntil(this.#limits(association)))
+  }
+
+  /** Returns whether one of these nodes has not answered since its loss. */
+  #hasStraggler(pids: readonly Pid[]): boolean {
+    const { absences } = this.#shared.flow.mesh
+    const unfetched = new Set([...this.#unfetched.keys()].map(({ pid }) => pid))
+    return pids.some((pid) => absences.all.has(pid) || unfetched.has(pid))
+  }
+
+  /** Returns the services that a node offers, or had offered when it was lost. */
+  #offersOf(pid: Pid): readonly string[] {
+    const { mesh, directory } = this.#shared.flow
+    const association = mesh.peers.get(pid)?.association
+    const absence = mesh.absences.all.get(pid) ?? (association && this.#returns.get(association))
+    const present = association ? directory.recordsOf(association, 'offer') : []
+    return [...(absence?.offers ?? []), ...present.map(({ name }) => name)]
+  }
+
+  /** Returns whether a peer keeps every subject that this node follows. */
+  #followsAll(association: Association): boolean {
+    const listeners = this.#shared.flow.directory.recordsOf(association, 'listener')
+    const follows = (topic: string, pattern: string): boolean =>
+      listeners.some(({ name, key }) => name === topic && includesPattern(key as string, pattern))
+    return [...this.#topics].every(
+      ([topic, { keepers, patterns }]) =>
+        keepers.has(association.pid) && patterns.every((pattern) => follows(topic, pattern)),
+    )
+  }
+
+  /** Shows a peer the offers without a rival, and lets its calls start. */
+  #serveExcept(association: Association, rivalled: readonly string[]): void {
+    const { directory, providers } = this.#shared.flow
+    directory.showOffers(association, new Set(rivalled))
+    providers.welcome(association)
   }
 
   /**
@@ -204,11 +253,10 @@ export class Reunion {
 
   /** First shows the services that the other side lacks, and emits when the others are due too. */
   #limits(association: Association): Observable<unknown> {
-    const { mesh, directory, providers } = this.#shared.flow
+    const { mesh } = this.#shared.flow
     const showUnrivalled = (): void => {
-      const rivalled = new Set([...this.#unfetched.values()].flatMap(({ offers = [] }) => offers))
-      directory.showOffers(association, rivalled)
-      providers.welcome(association)
+      const rivalled = [...this.#unfetched.values()].flatMap(({ offers = [] }) => offers)
+      this.#serveExcept(association, rivalled)
     }
     const warn = (): void =>
       mesh.environment.warn?.(

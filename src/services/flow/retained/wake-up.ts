@@ -19,6 +19,7 @@ import { CATCH_UP_MS } from '../tuning.ts'
 /** See `RetainedTopic`. */
 export interface Topic {
   readonly keepers: ReadonlyMap<Pid, unknown>
+  readonly patterns: readonly string[]
   fetchAll(isAwaited: (pid: Pid) => boolean): Observable<never>
   refreshAll(): void
 }

@@ -150,3 +150,59 @@ it('a new incarnation sees the offers with the first records', () =>
     world.restart(2)
     expect(on(2, (node) => rx.providers(node, Work), 3_000).values).toEqual([[1]])
   }))
+
+/** Node 1 meets node 3 again, while node 4 of that side is frozen. Only 1 has `Numbers`. */
+function returnWithoutStraggler(on: On, world: World, own: string, ofPeer: string | undefined, rival = 4) {
+  const notes = world.as(1, (node) => rx.retainedMap(node, Notes, own))
+  on(1, () => notes)
+  for (const pid of [2, 4]) on(pid, (node) => rx.retainedMap(node, Notes))
+  if (ofPeer !== undefined) on(3, (node) => rx.retainedMap(node, Notes, ofPeer))
+  for (const pid of [1, rival]) on(pid, work)
+  on(1, (node) => rx.serve(node, Numbers, () => of(notes.values.size)))
+  const providers = on(3, (node) => rx.providers(node, Work), 1_000).values
+  world.partition([1, 2], [3, 4])
+  world.run(15_000)
+  world.as(4, (node) => rx.publishOne(node, Notes, 'a.b', 'new'))
+  world.run(100)
+  world.inject('pause 4; heal')
+  const answers = on(3, (node) => rx.observe(node, rx.oneOf(), Numbers, 0), 2_500).values
+  return { answers, providers }
+}
+
+it.each([
+  ['>', '>', [1]],
+  ['a.*', 'a.*', [1]],
+  ['a.*', 'a.>', [1]],
+  ['a.>', 'a.*', []],
+  ['a.*', 'a.c', []],
+  ['>', undefined, []],
+])('a sole provider that follows %s gives a peer that follows %s the answers %j without a straggler', (own, ofPeer, answers) =>
+  cluster((on, world) => expect(returnWithoutStraggler(on, world, own, ofPeer).answers).toEqual(answers), { peers: 4 }),
+)
+
+it.each([3, 4])('a service that node %i of the other side has too waits for the straggler', (rival) =>
+  cluster(
+    (on, world) => {
+      const { providers } = returnWithoutStraggler(on, world, '>', '>', rival)
+      expect(providers.at(-1)).toEqual([rival])
+      world.resume(4)
+      world.run(1_000)
+      expect(providers.at(-1)).toEqual([1, rival])
+    },
+    { peers: 4 },
+  ),
+)
+
+it("once a straggler has answered, the calls of a peer that was served early wait for the straggler's last writes", () =>
+  cluster(
+    (on, world) => {
+      const { providers } = returnWithoutStraggler(on, world, '>', '>')
+      world.inject('delay 100ms 4>1; resume 4')
+      for (let step = 0; step < 500 && providers.at(-1)?.length !== 2; step++) world.run(5)
+      const { values } = on(3, (node) => rx.observe(node, rx.oneOf(), Numbers, 0), 50)
+      expect(values).toEqual([])
+      world.run(100)
+      expect(values).toEqual([1])
+    },
+    { peers: 4 },
+  ))
