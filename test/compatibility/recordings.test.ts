@@ -1,6 +1,6 @@
 /** Recordings of earlier releases parse and replay. */
 import { readFileSync } from 'node:fs'
-import { merge } from 'rxjs'
+import { merge, of } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { RELEASES, releasesSince } from '../../checks/upgrade/releases.js'
 import {
@@ -12,8 +12,10 @@ import {
   renderRecording,
   serve,
 } from '../../src/index.ts'
+import * as library from '../../src/index.ts'
 import { replayRecording } from '../../src/testing.ts'
 import { VALUES, fixture } from './fixtures.ts'
+import { ABSENCES, priceServerOf } from './fixtures/returns.js'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
 
@@ -88,4 +90,13 @@ it('reads the error data in a recording of version 3 with its dates and bytes', 
   const data = recording.events.flatMap((event) => (event.type === 'received' ? [event.error?.data] : []))
   expect(data).toEqual([{ balance: { $bigint: '12' } }, { retryAt: new Date(0), bytes: Uint8Array.of(1) }])
   expect(parseRecording(renderRecording(recording))).toEqual(recording)
+})
+
+describe.each(releasesSince('ac3601b0'))('a server of %s with a retained map', (release) => {
+  it.each(Object.keys(ABSENCES))('answers its caller in a replay after the %s', (absence) => {
+    const recording = parseRecording(readFileSync(fixture(`${release}/${absence}-recording.jsonl`), 'utf8'))
+    expect(replayRecording(recording, priceServerOf(library))).toMatchObject({ same: true })
+    const changed = priceServerOf(library, ({ msg }) => of(msg < 5 ? msg : 0))
+    expect(replayRecording(recording, changed).sends.added).not.toEqual([])
+  })
 })

@@ -7,7 +7,7 @@ import { CellCodec } from '../../services/flow/association/cells.ts'
 import { MESSAGE, type Message, readPacket } from '../../services/flow/association/packet.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import type { Recording } from '../../node/recording/recording.ts'
-import type { NodeTraceEvent, SentEvent } from '../../node/recording/trace-event.ts'
+import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import { type Differences, differencesOf } from './differences.ts'
 
 /** One value, or the completion of a stream. */
@@ -23,14 +23,40 @@ export function isFlow(event: NodeTraceEvent): boolean {
   return 'channel' in event && event.channel === FLOW_CHANNEL
 }
 
+/** Returns whether an envelope is the first in its direction since the nodes were introduced. */
+export function beginsAssociation({ msg }: SentEvent | ReceivedEvent): boolean {
+  return Array.isArray(msg) && msg[2] === 0
+}
+
+/** Joins recorded envelopes to packets. */
+export class PacketReader {
+  readonly #codec: CellCodec
+  /** By peer and direction, the parts of an unfinished packet. */
+  readonly #parts = new Map<string, Uint8Array[]>()
+
+  constructor({ limits }: Recording) {
+    this.#codec = new CellCodec(limits)
+  }
+
+  /** Returns the messages of the packet that an envelope ends. */
+  read(event: SentEvent | ReceivedEvent): Message[] {
+    const [, , , isLast, bytes] = Array.isArray(event.msg) ? (event.msg as unknown[]) : []
+    const link = event.type === 'sent' ? `to ${event.to}` : `from ${event.from}`
+    const parts = beginsAssociation(event) ? [] : (this.#parts.get(link) ?? [])
+    this.#parts.set(link, parts)
+    if (isBytes(bytes)) parts.push(bytes)
+    if (isLast !== true) return []
+    return readPacket(Buffer.concat(parts.splice(0)), this.#codec) ?? []
+  }
+}
+
 /** Compares the sends to one peer. @returns the envelopes whose content differs */
 export function compareFlow(
-  { limits }: Recording,
+  recording: Recording,
   recorded: readonly SentEvent[],
   replayed: readonly SentEvent[],
 ): Differences<SentEvent> {
-  const codec = new CellCodec(limits)
-  const [before, now] = [itemsIn(recorded, codec), itemsIn(replayed, codec)]
+  const [before, now] = [itemsIn(recorded, recording), itemsIn(replayed, recording)]
   const { missing, added } = differencesOf(before, now, ({ lane, key }) => `${lane} ${key}`)
   return { missing: eventsOf(missing), added: eventsOf(added) }
 }
@@ -66,15 +92,11 @@ export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEven
   ]
 }
 
-function itemsIn(events: readonly SentEvent[], codec: CellCodec): Item[] {
+function itemsIn(events: readonly SentEvent[], recording: Recording): Item[] {
   const items: Item[] = []
-  let parts: Uint8Array[] = []
+  const packets = new PacketReader(recording)
   for (const event of events) {
-    const [, , number, isLast, bytes] = Array.isArray(event.msg) ? (event.msg as unknown[]) : []
-    if (number === 0) parts = []
-    if (isBytes(bytes)) parts.push(bytes)
-    if (isLast !== true) continue
-    for (const message of readPacket(Buffer.concat(parts.splice(0)), codec) ?? []) {
+    for (const message of packets.read(event)) {
       const lane = laneOf(message)
       for (const key of keysOf(message)) items.push({ lane, key, event })
     }

@@ -12,6 +12,9 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { Protocol } from '../simulation/world.ts'
 import { ScriptedPeer, UNLIMITED_WINDOW } from './scripted-peer.ts'
 import type { Recording } from '../../node/recording/recording.ts'
+import { RecordedConfirmations } from './recorded-confirmations.ts'
+import { findFlow } from '../../services/flow/flow.ts'
+import { isFlow } from './flow-content.ts'
 import { ReplayProbe } from './replay-probe.ts'
 import { ReplyIds } from './reply-ids.ts'
 import { MicrotaskQueue } from '../simulation/time/microtask-queue.ts'
@@ -36,6 +39,7 @@ export class ReplayWorld {
   readonly trace: NodeTraceEvent[] = []
   readonly replies: ReplyIds
   readonly #recording: Recording
+  readonly #confirmations: RecordedConfirmations
   readonly #seed: number
   readonly #clock = new VirtualClock()
   readonly #microtasks = new MicrotaskQueue()
@@ -56,6 +60,7 @@ export class ReplayWorld {
     const { pid, startedAt } = recording
     this.#recording = recording
     this.replies = new ReplyIds(recording.events, this.trace)
+    this.#confirmations = new RecordedConfirmations(recording)
     this.#seed = seed
     this.#clock.advanceTo(startMs)
     const source = {
@@ -156,6 +161,8 @@ export class ReplayWorld {
       if (event.state === 'up' || event.state === 'idle') this.#transport.allow(event.peer)
       else if (event.state === 'down') this.#transport.block(event.peer)
     } else if (event.type === 'peers') this.#setPeers(event.peers)
+    else if (event.type === 'sent' && isFlow(event)) this.#confirmations.sent(event)
+    else if (event.type === 'received' && isFlow(event)) this.#receivePacket(event)
     else if (event.type === 'received') this.#receive(event)
     this.replies.pass(event)
     this.finishEvent()
@@ -170,6 +177,14 @@ export class ReplayWorld {
   stop(): void {
     this.#process.runAs(() => this.#subscription.unsubscribe())
     this.finishEvent()
+  }
+
+  #receivePacket(event: ReceivedEvent): void {
+    const flow = findFlow(this.#node as ClusterNode)
+    const confirm = flow && this.#confirmations.received(event, flow)
+    this.#receive(event)
+    this.finishEvent()
+    if (confirm !== undefined) this.#process.runAs(confirm)
   }
 
   #receive(event: ReceivedEvent): void {
@@ -197,6 +212,8 @@ export class ReplayWorld {
     if (current.size === peers.length && peers.every(isUnchanged)) return
     applyToLinks(this.#linkStates, { type: 'peers', peers })
     this.#process.runAs(() => node.peers.next(new Map(peers.map((peer) => [peer.pid, peer]))))
+    // A removed peer that is added again must not connect before its recorded time.
+    for (const pid of current.keys()) if (!node.peers.value.has(pid)) this.#transport.block(pid)
   }
 
   #traceTimer(): void {
