@@ -56,6 +56,7 @@ import { SenderRates } from './receiving/sender-rates.ts'
 import { aliased } from '../common/compat/names.ts'
 import { Flow } from '../services/flow/flow.ts'
 import { openFlowChannel } from './channels/flow-channel.ts'
+import { completeStreams } from '../common/runtime/stream-completion.ts'
 import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
 import type { NodeInternals } from './node-internals.ts'
 import { closedForGood } from '../common/model/closed-error.ts'
@@ -187,7 +188,7 @@ class OpenNode implements ClusterNode {
     )
     const { main } = channels
     const shutdown = new Shutdown(environment, config.closeTimeoutMs, channels, () =>
-      this.#complete(),
+      completeStreams(() => this.#complete()),
     )
     this.#stopObservingLag = pool.observeLag((lagMs) => {
       this.#lagMs += lagMs

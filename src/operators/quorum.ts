@@ -17,6 +17,7 @@ import type { Envelope } from '../common/model/envelope.ts'
 import { type Peers, regularPids } from '../common/model/peer.ts'
 import { type Pid, textPidAdvice } from '../common/model/pid.ts'
 import { markedOperator } from '../common/runtime/awaited-calls.ts'
+import { afterStreamCompletion } from '../common/runtime/stream-completion.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
 const ADVICE = ': pass pids as numbers, with Number(pid)'
@@ -82,7 +83,9 @@ type Voters = ReadonlySet<Pid> | 'anyone'
  *
  * The result errors with `QUORUM_UNREACHABLE` if the source completes too early. It errors
  * immediately if there are fewer peers than needed, unless `follow` is set. The error's `issues`
- * list the missing peers. To set a time limit, end the source with `takeUntil(timer(500))`.
+ * list the missing peers. To set a time limit, end the source with `takeUntil(timer(500))`. If the
+ * source completes together with the inbox of a closing node, the error comes just after `closed`.
+ * A `takeUntil(node.closed)` after this operator therefore ends the stream without an error.
  *
  * If R + W > N, every read of R nodes overlaps every write of W nodes (Gifford: "Weighted Voting
  * for Replicated Data", SOSP 1979).
@@ -141,6 +144,7 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
         concat(voterChanges, NEVER),
         concat(
           answerEvents,
+          afterStreamCompletion(),
           throwError(() => unreachableError()),
         ),
       ).pipe(
