@@ -20,7 +20,10 @@ export interface RejectedMessage {
 
 /** Options for `decodeMessage`. */
 export interface DecodeMessageOptions {
-  /** Receives each envelope whose message does not match. Default: such envelopes are dropped. */
+  /**
+   * Receives each envelope whose message does not match. Default: such envelopes are dropped, and
+   * `typed` warns of the first.
+   */
   readonly rejected?: Sink<RejectedMessage> | undefined
 }
 

@@ -11,7 +11,8 @@ import type { Envelope } from '../../common/model/envelope.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { emitTo } from '../../common/handlers/sink.ts'
 import { keepNode, servicesOf } from '../../common/ports/node-services.ts'
-import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import type { AnySchema, Decoder, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import { InboxReaders } from './inbox-readers.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
 
@@ -30,7 +31,10 @@ export type TypedOptions = DecodeMessageOptions
  *
  * Its inbox emits the messages that match, with the type that the schema returns. Its outbox takes
  * messages of the type that the schema accepts; they are not checked again, since the receiver
- * checks them.
+ * checks them. Nothing calls a codec's `encode`, so send the encoded form.
+ *
+ * Without a `rejected` sink, the first message that is dropped causes a warning. A message that
+ * another typed mailbox on the same inbox takes does not count as dropped.
  *
  * Requests with a definition, `{ request: name, value }`, go to `handle` undecoded and never to
  * `rejected`. They are ignored if there is no matching `handle`. Replies that a `request` is
@@ -70,24 +74,33 @@ export function typed<S extends AnySchema>(
   mailbox: Mailbox,
   schema: S,
   options: TypedOptions = {},
-): Mailbox<OutputOf<S>, InputOf<S>> {
+): Mailbox<
+  OutputOf<S>,
+  | InputOf<S>
+  | (S extends Decoder<unknown> & { encode(value: never): infer Encoded } ? Encoded : never)
+> {
   checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('typed', 'schema', schema, A_SCHEMA)
   checkOptions('typed', options, OPTIONS)
   const tallies = servicesOf(mailbox)?.tallies
+  const readers = InboxReaders.of(mailbox)
   const decode = decodeMessage(schema, {
     rejected: (message) => {
       tallies?.add('rejected', 'mailbox inbox')
+      readers.reject(message, options.rejected !== undefined)
       emitTo(options.rejected, message)
     },
   })
   const requests = PendingRequests.of(mailbox)
   const passesUndecoded = ({ pid, re, msg }: Envelope): boolean =>
     isRequestMessage(msg) || (re !== undefined && requests.expects(pid, re))
-  const result: Mailbox<OutputOf<S>, InputOf<S>> = {
+  const result: Mailbox<OutputOf<S>> = {
     pid: mailbox.pid,
-    inbox: mailbox.inbox.pipe(
-      filter((envelope) => !passesUndecoded(envelope)),
+    inbox: readers.inbox.pipe(
+      filter((envelope) => {
+        readers.see(envelope)
+        return !passesUndecoded(envelope)
+      }),
       decode,
       share(),
     ),

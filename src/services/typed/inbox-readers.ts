@@ -1,0 +1,75 @@
+/** Warns of a message that all typed mailboxes of an inbox reject. */
+import { Observable } from 'rxjs'
+import type { Envelope } from '../../common/model/envelope.ts'
+import { ErrorReports } from '../../common/ports/error-reports.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { servicesBehind } from '../../common/ports/node-services.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { channelOf } from '../flow/flow.ts'
+
+const instances = new WeakMap<Observable<Envelope>, InboxReaders>()
+
+/**
+ * The typed mailboxes that are subscribed to one inbox. Each may be a filter for its own kind of
+ * message, so one rejection proves nothing. The inbox gives an envelope to one reader after another.
+ * They are counted when the first one sees it, because a reader that takes it may then leave.
+ */
+export class InboxReaders {
+  /** The inbox. Each subscriber counts as a reader. */
+  readonly inbox: Observable<Envelope>
+  readonly #reports: ErrorReports
+  /** Names the inbox in the warning. */
+  readonly #place: string
+  #readers = 0
+  /** The current envelope, until all readers have seen it. */
+  #envelope: Envelope | undefined
+  /** How many readers have not seen the current envelope. */
+  #unseen = 0
+  /** How many readers have not rejected the current envelope. */
+  #unrejected = 0
+  /** Why the readers without a sink have rejected the current envelope: one issue for each. */
+  #issues: string[] | undefined
+
+  private constructor(mailbox: Mailbox) {
+    const { pid, inbox } = mailbox
+    const name = channelOf(mailbox)
+    this.#reports = servicesBehind(mailbox)?.errors ?? new ErrorReports(systemEnvironment)
+    this.#place = name === '' ? `node ${pid}` : `channel "${name}" of node ${pid}`
+    this.inbox = new Observable((subscriber) => {
+      this.#readers++
+      subscriber.add(() => this.#readers--)
+      return inbox.subscribe(subscriber)
+    })
+  }
+
+  /** Returns the readers of a mailbox's inbox. */
+  static of(mailbox: Mailbox): InboxReaders {
+    const readers = instances.get(mailbox.inbox) ?? new InboxReaders(mailbox)
+    instances.set(mailbox.inbox, readers)
+    return readers
+  }
+
+  /** Notes that a reader has received an envelope. */
+  see(envelope: Envelope): void {
+    if (envelope !== this.#envelope) {
+      this.#unseen = this.#readers
+      this.#unrejected = this.#readers
+      this.#issues = undefined
+    }
+    this.#envelope = --this.#unseen > 0 ? envelope : undefined
+  }
+
+  /** Notes that a reader has rejected the current envelope, and warns if all have. */
+  reject({ envelope, issues }: RejectedMessage, hasSink: boolean): void {
+    if (!hasSink) (this.#issues ??= []).push(issues[0] as string)
+    if (--this.#unrejected > 0 || this.#issues === undefined) return
+    const reasons = [...new Set(this.#issues)].join('; ')
+    const what = `a typed mailbox on ${this.#place}`
+    this.#reports.warnOnce(
+      what,
+      `${what} dropped a message from node ${envelope.pid} that does not match its schema ` +
+        `(${reasons}): pass a \`rejected\` sink to \`typed\` to handle such messages`,
+    )
+  }
+}

@@ -1,0 +1,26 @@
+/** A typed outbox takes the encoded form of a message. */
+import * as t from 'io-ts'
+import * as C from 'io-ts/lib/Codec.js'
+import { type AnySchema, type InputOf, type Mailbox, type OutputOf, typed } from 'rx-cluster'
+
+declare const node: Mailbox
+declare const IsoType: t.Type<Date, string>
+declare const IsoCodec: C.Codec<unknown, string, Date>
+const decoded = { at: new Date() }
+
+const AsType = t.type({ at: IsoType })
+typed(node, AsType).outbox.next({ pid: 2, msg: AsType.encode(decoded) })
+// @ts-expect-error
+typed(node, AsType).outbox.next({ pid: 2, msg: decoded })
+
+const AsCodec = C.struct({ at: IsoCodec })
+typed(node, AsCodec).outbox.next({ pid: 2, msg: AsCodec.encode(decoded) })
+typed(node, AsCodec).deliver({ pid: 2, msg: AsCodec.encode(decoded) })
+// @ts-expect-error
+typed(node, AsCodec).outbox.next({ pid: 2, msg: { at: 1 } })
+
+// Released programs rely on these.
+export const same: Mailbox<typeof decoded, typeof decoded> = typed(node, AsCodec)
+export const read = (msg: InputOf<typeof AsCodec>): Date => msg.at
+export const ofSchema = <S extends AnySchema>(schema: S): Mailbox<OutputOf<S>, InputOf<S>> => typed(node, schema)
+export const ofType = <A>(type: t.Type<A>): Mailbox<A, A> => typed(node, type)
