@@ -4,6 +4,7 @@ import { defineConfig } from 'vitest/config'
 import { bindImports } from './test/bind-imports.ts'
 import { LongestFirst } from './test/longest-first.ts'
 import { resultsReporter } from './test/results-reporter.ts'
+import { SuiteReporter } from './test/suite-reporter.ts'
 import { SHARED, TAGGED, TOOLS } from './test/suites.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url))
@@ -39,8 +40,12 @@ export default defineConfig({
       project({ name: 'shared', include: SHARED, exclude: TOOLS, setupFiles, isolate: false }),
       project({ name: 'tools', include: TOOLS }),
     ],
-    // `.ci/run` adds up the results of both suites.
-    ...(RESULTS === undefined ? {} : { reporters: ['default', resultsReporter(RESULTS)] }),
+    reporters: [
+      new SuiteReporter(),
+      // `.ci/run` adds up the results of both suites.
+      ...(RESULTS === undefined ? [] : [resultsReporter(RESULTS)]),
+      ...(process.env['GITHUB_ACTIONS'] === 'true' ? ['github-actions'] : []),
+    ],
     pool: 'forks',
     // The second suite, and each later run, transforms only the files that have changed.
     experimental: { fsModuleCache: true },

@@ -12,7 +12,7 @@ function reasonOf(test: TestCase): string {
 const pathOf = ({ moduleId }: TestModule): string => relative('.', moduleId)
 
 /** The projects `quick` and `tagged` share files, and each leaves out the cases of the other. */
-const runsElsewhere = ({ project, tags }: TestCase): boolean => project.name === (tags.includes('slow') ? 'quick' : 'tagged')
+export const runsElsewhere = ({ project, tags }: TestCase): boolean => project.name === (tags.includes('slow') ? 'quick' : 'tagged')
 
 function skipsOf(file: TestModule): { title: string; skipped: string }[] {
   const reasons = [...file.children.allTests('skipped')].filter((test) => !runsElsewhere(test)).map((test) =>
