@@ -54,6 +54,7 @@ await runCheck('check:windows', { keep, json }, async (/** @type {import('./step
   if (wine === undefined) return
   const cwd = await check.step("the README's installation in cmd.exe", () => install(check, wine))
   if (cwd === undefined) return
+  await check.step("the README's election is compiled on Linux", () => compileElection(check, join(cwd, 'election')))
   for (const [title, system, name] of STEPS) {
     await check.step(title, () =>
       system === 'windows' ? wine.run(['node', windowsPath(SCENARIO), name], { cwd }) : wine.runOnLinux([process.execPath, SCENARIO, name], { cwd }),
@@ -77,7 +78,7 @@ async function install({ execute, directory }, wine) {
   const tarball = join(place, `${packed.trim().split('\n').at(-1)}`)
 
   // Wine has no network, so an installation on Linux fills the cache first.
-  await execute('npm', ['install', '--prefix', trial, '--cache', cache, '--ignore-scripts', '--silent', '--no-audit', tarball, 'rxjs', 'zod'])
+  await execute('npm', ['install', '--prefix', trial, '--cache', cache, '--ignore-scripts', '--silent', '--no-audit', tarball, 'rxjs'])
   const registry = (await execute('npm', ['config', 'get', 'registry'])).trim()
   const env = { npm_config_cache: windowsPath(cache), npm_config_registry: registry, npm_config_offline: 'true', npm_config_audit: 'false' }
 
@@ -86,4 +87,20 @@ async function install({ execute, directory }, wine) {
   writeFileSync(join(clone, 'install.cmd'), lines.replaceAll('npm ', 'call npm ').replaceAll('\n', '\r\n'))
   await wine.run(['cmd', '/c', 'install.cmd'], { cwd: clone, env })
   return join(place, 'hello')
+}
+
+/**
+ * Writes the README's files and its search as JavaScript. The clone's compiler is a Linux program.
+ *
+ * @param {import('./steps.js').Check} check
+ * @param {string} cwd
+ */
+async function compileElection({ execute }, cwd) {
+  mkdirSync(cwd)
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
+  const pages = ['README.md', 'docs/how-to/break-the-election.md'].map((page) => readFileSync(join(ROOT, page), 'utf8'))
+  const blocks = pages.join('').matchAll(/^```(typescript|json)\n(?:\/\/ (\S+)\n)?([^]*?)^```/gm)
+  for (const [, language, name = 'search.ts', code = ''] of blocks) writeFileSync(join(cwd, language === 'json' ? 'config.json' : name), code)
+  const tsc = join(ROOT, 'node_modules/typescript/bin/tsc')
+  await execute(process.execPath, [tsc, '--noCheck', '--module', 'nodenext', 'election.test.ts', 'main.ts', 'search.ts'], { cwd })
 }

@@ -12,12 +12,17 @@ function blocksOf(/** @type {string} */ page, /** @type {string} */ language) {
 }
 
 export async function quickStart() {
-  const [hello = '', election = ''] = blocksOf('README.md', 'js')
+  const [hello = ''] = blocksOf('docs/explanation/guarantees.md', 'js')
   writeFileSync('hello.mjs', hello)
-  writeFileSync('election.mjs', election)
   const [one, two] = [startNode('hello.mjs', '1'), startNode('hello.mjs', '2')]
   await Promise.all([printing(one, 'from 2 { beat: 1 }'), printing(two, 'from 1 { beat: 1 }')])
-  match(await outputOf(startNode('election.mjs')), /^one leader: /m)
+  await Promise.all([one.kill(), two.kill()])
+
+  enter('election')
+  await outputOf(startNode('election.test.js'))
+  startNode('main.js', '2')
+  await printing(startNode('main.js', '1'), 'node 1 leads')
+  match(await outputOf(startNode('search.js')), /^one leader: /m)
 }
 
 export async function storeTutorial() {

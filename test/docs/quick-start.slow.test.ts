@@ -1,9 +1,9 @@
 /** Follows the README and the first programs of the manual as a reader does: packed, over TCP. */
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
 import { absolute, textOf } from './documents.ts'
@@ -13,19 +13,21 @@ import { createPackedProject } from './packed-project.ts'
 const readme = readFileSync(absolute('README.md'), 'utf8')
 const tutorial = textOf('tutorial/first-service')
 const redis = textOf('how-to/coming-from-redis')
-const project = createPackedProject(['zod'])
+const guarantees = textOf('explanation/guarantees')
+const search = textOf('how-to/break-the-election')
+const project = createPackedProject(['zod', '@types/node'])
 afterAll(() => rmSync(project, { recursive: true, force: true }))
 
 /** Returns the `js` blocks of a section as one program. */
 function programOf(heading: string): string {
-  const section = `${readme}${tutorial}`.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
+  const section = `${guarantees}${tutorial}`.split('\n## ').find((text) => text.startsWith(heading)) ?? ''
   const blocks = fencesOf(section).filter(({ info }) => info === 'js')
   return blocks.map(({ body }) => body).join('\n')
 }
 
 /** Starts a command that one of the pages shows. */
 function start(command: string) {
-  expect(readme + tutorial + redis).toContain(`\`${command}\``)
+  expect((readme + tutorial + redis + guarantees + search).split(/[`\n]/)).toContain(command)
   const child = spawn(process.execPath, command.split(' ').slice(1), { cwd: project })
   const ended = once(child, 'close').then(([code]) => code)
   onTestFinished(() => void child.kill('SIGKILL'))
@@ -41,7 +43,7 @@ function start(command: string) {
 }
 
 it('two processes exchange beats, and end on SIGINT', { timeout: 90_000 }, async () => {
-  const program = programOf('Quick start').replace('7000', `${await freePortRange(3)}`)
+  const program = programOf('Watch a node catch up').replace('7000', `${await freePortRange(3)}`)
   writeFileSync(join(project, 'hello.mjs'), program)
   const [one, two] = [start('node hello.mjs 1'), start('node hello.mjs 2')]
   await Promise.all([one.prints('from 2 { beat: 1 }'), two.prints('from 1 { beat: 1 }')])
@@ -50,11 +52,39 @@ it('two processes exchange beats, and end on SIGINT', { timeout: 90_000 }, async
   expect(await two.interrupt()).toBe(0)
 })
 
-it('the election has two leaders', { timeout: 90_000 }, async () => {
-  writeFileSync(join(project, 'election.mjs'), programOf('Consensus as streams'))
-  const run = start('node election.mjs')
-  expect(await run.ended).toBe(0)
-  expect(run.output).toMatch(/^one leader: /m)
+describe("the README's election", { timeout: 120_000 }, () => {
+  beforeAll(async () => {
+    writeFileSync(join(project, 'package.json'), '{ "type": "module" }')
+    for (const { info, body } of fencesOf(readme + search)) {
+      const name = /^\/\/ (\S+)/.exec(body)?.[1] ?? 'search.ts'
+      if (info === 'typescript') writeFileSync(join(project, name), body)
+      if (info === 'json') writeFileSync(join(project, 'config.json'), body.replace('7000', `${await freePortRange(4)}`))
+    }
+    for (const [args] of (readme + search).matchAll(/(?<=^npx tsc )--strict .*/gm)) {
+      const tsc = [absolute('node_modules/typescript/bin/tsc'), ...args.split(' ')]
+      expect(spawnSync(process.execPath, tsc, { cwd: project, encoding: 'utf8' })).toMatchObject({ stdout: '', status: 0 })
+    }
+  })
+
+  it('passes its marble test', async () => {
+    const run = start('node election.test.js')
+    expect(await run.ended, run.output).toBe(0)
+    expect(run.output).toContain('pass 1')
+  })
+
+  // Each run has one voter, whose vote proves that it is ready for the signal.
+  it.each([2, 3])('elects node 1 with the vote of node %i, and both end on SIGINT', async (pid) => {
+    const [voter, candidate] = [start(`node main.js ${pid}`), start('node main.js 1')]
+    await candidate.prints('node 1 leads')
+    expect(await Promise.all([voter.interrupt(), candidate.interrupt()])).toEqual([0, 0])
+    expect(voter.output + candidate.output).not.toContain('Error')
+  })
+
+  it('has two leaders in the search', async () => {
+    const run = start('node search.js')
+    expect(await run.ended).toBe(0)
+    expect(run.output).toMatch(/^one leader: /m)
+  })
 })
 
 it('two instances share the calls, and one goes on alone', { timeout: 120_000 }, async () => {
