@@ -17,6 +17,8 @@ function removeTasks(task: RunnerTask | undefined, ids: ReadonlySet<string>): vo
 export class SuiteReporter extends DefaultReporter {
   /** The number of cases that belong to the other suite, by the id of their file. */
   readonly #leftOut = new Map<string, number>()
+  /** The ids of the files that have no other case. */
+  readonly #emptied = new Set<string>()
 
   /** Vitest takes its counts from this tree of tasks. The worker runs a copy of its own. */
   override onTestModuleCollected(file: TestModule): void {
@@ -30,8 +32,18 @@ export class SuiteReporter extends DefaultReporter {
     if (!runsElsewhere(test)) super.onTestCaseResult(test)
   }
 
+  protected override printTestModule(file: TestModule): void {
+    const isEmpty = file.state() === 'skipped' && [...file.children.allTests()].length === 0
+    if (isEmpty && this.#leftOut.get(file.id)) {
+      this.#emptied.add(file.id)
+    } else {
+      this.#emptied.delete(file.id)
+      super.printTestModule(file)
+    }
+  }
+
   override reportTestSummary(...[files, ...rest]: Parameters<DefaultReporter['reportTestSummary']>): void {
-    super.reportTestSummary(files, ...rest)
+    super.reportTestSummary(files.filter(({ id }) => !this.#emptied.has(id)), ...rest)
     const filesOf = (project: string) => files.filter(({ projectName }) => projectName === project)
     for (const { project, otherProject, suite, command } of OTHER_SUITES) {
       const count = filesOf(project).reduce((sum, { id }) => sum + (this.#leftOut.get(id) ?? 0), 0)

@@ -59,20 +59,21 @@ it('check:windows names what it lacks, and check:release reports it as skipped',
 
 const TWO_SUITES = {
   'package.json': '{ "type": "module" }',
+  'only-slow.test.js': "it('is slow', { tags: 'slow' }, () => {})",
   'a.test.js': `it('passes', () => {})
     it('is skipped', ({ skip }) => skip('no zsh'))
-    describe('a suite', () => [1, 2, 3].forEach((n) => it('is slow ' + n, { tags: 'slow' }, () => {})))`,
+    describe('a suite', () => [1, 2].forEach((n) => it('is slow ' + n, { tags: 'slow' }, () => {})))`,
   'vitest.config.js': `import { SuiteReporter } from '${join(ROOT, 'test/suite-reporter.ts')}'
     const project = (name, filter) => ({ test: { name, globals: true, tags: [{ name: 'slow' }], tagsFilter: [filter] } })
     export default { test: { projects: [project('quick', '!slow'), project('tagged', 'slow')], reporters: [new SuiteReporter()] } }`,
 }
 
 it.each([
-  ['quick', ['Tests  1 passed | 1 skipped (2)', '3 more cases belong to the slow suite: npm run test:slow']],
-  ['tagged', ['Tests  3 passed (3)', '2 more cases belong to the quick suite: npm test']],
-  ['*', ['Tests  4 passed | 1 skipped (5)']],
+  ['quick', ['Test Files  1 passed (1)', 'Tests  1 passed | 1 skipped (2)', '3 more cases belong to the slow suite: npm run test:slow']],
+  ['tagged', ['Test Files  2 passed (2)', 'Tests  3 passed (3)', '2 more cases belong to the quick suite: npm test']],
+  ['*', ['Test Files  3 passed (3)', 'Tests  4 passed | 1 skipped (5)']],
 ])('the summary of the project %s counts no case of another suite as skipped', (project, summary) => {
   const { status, lines } = runIn(TWO_SUITES, 'node_modules/.bin/vitest', 'run', '--no-color', '--project', project)
   expect(status).toBe(0)
-  expect(lines.map((line) => line.trim()).filter((line) => /^Tests|belong/.test(line))).toEqual(summary)
+  expect(lines.map((line) => line.trim()).filter((line) => /^Test|belong|↓/.test(line))).toEqual(summary)
 })
