@@ -342,9 +342,9 @@ it('starts each event of a burst without what the one before has entered', () =>
       seen.push(user.getStore())
       user.enterWith('admin')
     })
-    world.as(1, () => upTo(1_200).forEach((index) => client.emit('work', index)))
+    world.as(1, () => upTo(2_000).forEach((index) => client.emit('work', index)))
     await world.sleep(1_000)
-    expect([seen.length, new Set(seen)]).toEqual([1_200, new Set([undefined])])
+    expect([seen.length, new Set(seen)]).toEqual([2_000, new Set([undefined])])
   }))
 
 it('keeps a request behind its event while other events are held for a silent instance', () =>
