@@ -159,6 +159,8 @@ export class Association {
   greeting: Greeting | undefined
   /** Whether the peer was lost or silent, and its calls may not start yet: see `Reunion`. */
   isReturning = false
+  /** Set while some calls of a returning peer may start all the same. It is asked for each held call. */
+  mayStartEarly: ((service: string, id: number) => boolean) | undefined
   controlBytes = 0
   /** Whether a writer has messages that the peer has asked it to hold back. */
   isHeld = false

@@ -16,7 +16,7 @@
  * waits only if it has already joined nodes that this one has lost.
  *
  * A peer that follows all subjects of this node has the writes of its side. Once it has answered, only
- * the services that have a rival on that side wait for the other nodes.
+ * the services that have a rival on that side wait for the other nodes: see `serveEarly`.
  *
  * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and on a
  * slow link they would time out although the interim owner could answer them. And the first peer to
@@ -24,13 +24,14 @@
  */
 import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
 import { forkJoin, from, ignoreElements, merge, mergeMap, race, startWith } from 'rxjs'
-import { take, takeUntil, tap } from 'rxjs'
+import { EMPTY, last, take, takeUntil, tap } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
 import type { FlowPeer } from '../association/flow-peer.ts'
 import { includesPattern } from '../topics/subjects.ts'
 import { CATCH_UP_MS, HIDE_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
+import { serveEarly } from './early-calls.ts'
 import type { Shared } from './shared.ts'
 import type { Topic } from './wake-up.ts'
 
@@ -146,25 +147,31 @@ export class Reunion {
     )
     const isOfOtherSide = (pid: Pid): boolean =>
       mesh.isOnDemand || pid === association.pid || company.includes(pid)
-    let isServedEarly = false
-    const serveEarly = (): void => {
-      isServedEarly = this.#hasStraggler(company) && this.#followsAll(association)
-      if (!isServedEarly) return
-      const rivalled = [association.pid, ...company].flatMap((pid) => this.#offersOf(pid))
-      this.#serveExcept(association, rivalled)
-    }
     // Once the other side has confirmed the offers, it has stopped writing this node's keys.
     const offering = defer(() => {
-      association.isReturning ||= isServedEarly
       directory.showOffers(association)
       return this.#confirmedBy(isOfOtherSide)
     })
-    return concat(
-      merge(this.#fetch(association).pipe(tap({ complete: serveEarly })), this.#whenBack(company)),
+    const answered = new Subject<void>()
+    const fetch = this.#fetch(association).pipe(tap({ complete: () => answered.next() }))
+    const fetching = concat(
+      merge(fetch, this.#whenBack(company)),
       behindGateway,
       this.#when(() => this.#fetching.size === 0),
-      offering,
-    ).pipe(takeUntil(this.#limits(association)))
+    )
+    const early = answered.pipe(mergeMap(() => this.#serveEarly(association, company)))
+    return concat(merge(early, fetching.pipe(last())).pipe(take(1)), offering).pipe(
+      takeUntil(this.#limits(association)),
+    )
+  }
+
+  #serveEarly(association: Association, company: readonly Pid[]): Observable<never> {
+    if (!this.#hasStraggler(company) || !this.#followsAll(association)) return EMPTY
+    const rivalled = new Set([association.pid, ...company].flatMap((pid) => this.#offersOf(pid)))
+    const fetch = defer(() => [...this.#topics.values()]).pipe(
+      mergeMap((topic) => topic.fetchAll((pid) => pid === association.pid)),
+    )
+    return serveEarly(this.#shared.flow, association, rivalled, fetch)
   }
 
   /** Returns whether one of these nodes has not answered since its loss. */
@@ -192,13 +199,6 @@ export class Reunion {
       ([topic, { keepers, patterns }]) =>
         keepers.has(association.pid) && patterns.every((pattern) => follows(topic, pattern)),
     )
-  }
-
-  /** Shows a peer the offers without a rival, and lets its calls start. */
-  #serveExcept(association: Association, rivalled: readonly string[]): void {
-    const { directory, providers } = this.#shared.flow
-    directory.showOffers(association, new Set(rivalled))
-    providers.welcome(association)
   }
 
   /**
@@ -253,10 +253,11 @@ export class Reunion {
 
   /** First shows the services that the other side lacks, and emits when the others are due too. */
   #limits(association: Association): Observable<unknown> {
-    const { mesh } = this.#shared.flow
+    const { mesh, directory, providers } = this.#shared.flow
     const showUnrivalled = (): void => {
-      const rivalled = [...this.#unfetched.values()].flatMap(({ offers = [] }) => offers)
-      this.#serveExcept(association, rivalled)
+      const rivalled = new Set([...this.#unfetched.values()].flatMap(({ offers = [] }) => offers))
+      directory.showOffers(association, rivalled)
+      providers.welcome(association)
     }
     const warn = (): void =>
       mesh.environment.warn?.(

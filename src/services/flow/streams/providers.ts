@@ -93,7 +93,7 @@ export class Providers implements Feature {
     this.#directory = directory
     this.#counters = counters
     this.#starts = new Starts(mesh.environment, mesh.pace)
-    directory.answers.subscribe(() => this.#release())
+    directory.answers.subscribe(() => this.release())
   }
 
   /** The services that take new calls. */
@@ -180,7 +180,7 @@ export class Providers implements Feature {
   /** While a node is behind, no call of an offered service starts, unless that is `lasting`. */
   setBehind(isBehind: boolean): void {
     this.#isBehind = isBehind
-    if (!isBehind) this.#release()
+    if (!isBehind) this.release()
   }
 
   /** While subscribed, new calls wait as if the node were behind. It takes one subscriber at a time. */
@@ -188,14 +188,14 @@ export class Providers implements Feature {
     this.#pausedMs = this.#mesh.environment.monotonicMs()
     return () => {
       this.#pausedMs = Infinity
-      this.#release()
+      this.release()
     }
   })
 
   /** Lets the calls of a returning peer start. */
   welcome(association: Association): void {
     association.isReturning = false
-    this.#release()
+    this.release()
   }
 
   /** Withdraws the offers until `offerAgain`. Open calls go on. */
@@ -309,7 +309,7 @@ export class Providers implements Feature {
     this.#callers.delete(association)
     for (const { service } of this.#all) service.slots.line?.dismiss(association)
     for (const stream of caller?.streams.values() ?? []) stream.release()
-    this.#release()
+    this.release()
   }
 
   *idleCounters(): Iterable<readonly [string, number]> {
@@ -339,7 +339,8 @@ export class Providers implements Feature {
     provider.ref = this.#directory.add(shed === false ? { ...record, headers: NEVER_SHED } : record)
   }
 
-  #release(): void {
+  /** Starts the held calls that may start now. */
+  release(): void {
     this.#starts.release()
     for (const { limited } of this.#all) limited?.starts.release()
   }
@@ -421,8 +422,10 @@ export class Providers implements Feature {
         if (this.#directory.isInDoubt(association)) return true
         // A request to the own pid names its channel.
         const isToPid = typeof extra === 'string' && service.id.kind === 'request'
-        const isBehind = this.#isBehind || association.isReturning || arrivedMs >= this.#pausedMs
-        return isBehind && service.offer && !isToPid && !this.lasting.has(name)
+        const isBehind = this.#isBehind || arrivedMs >= this.#pausedMs
+        if (!isBehind && !association.isReturning) return false
+        if (!service.offer || isToPid || this.lasting.has(name)) return false
+        return isBehind || association.mayStartEarly?.(name, id) !== true
       },
       run: () => {
         // Until then, the caller's timeout limits the wait.

@@ -151,8 +151,8 @@ it('a new incarnation sees the offers with the first records', () =>
     expect(on(2, (node) => rx.providers(node, Work), 3_000).values).toEqual([[1]])
   }))
 
-/** Node 1 meets node 3 again, while node 4 of that side is frozen. Only 1 has `Numbers`. */
-function returnWithoutStraggler(on: On, world: World, own: string, ofPeer: string | undefined, rival = 4) {
+/** Node 1 meets node 3 again, while node 4 of that side is missing. Only 1 has `Numbers`. */
+function returnWithoutStraggler(on: On, world: World, own: string, ofPeer: string | undefined, rival = 4, fault = 'pause 4') {
   const notes = world.as(1, (node) => rx.retainedMap(node, Notes, own))
   on(1, () => notes)
   for (const pid of [2, 4]) on(pid, (node) => rx.retainedMap(node, Notes))
@@ -164,7 +164,7 @@ function returnWithoutStraggler(on: On, world: World, own: string, ofPeer: strin
   world.run(15_000)
   world.as(4, (node) => rx.publishOne(node, Notes, 'a.b', 'new'))
   world.run(100)
-  world.inject('pause 4; heal')
+  world.inject(`heal; ${fault}`)
   const answers = on(3, (node) => rx.observe(node, rx.oneOf(), Numbers, 0), 2_500).values
   return { answers, providers }
 }
@@ -202,6 +202,34 @@ it("once a straggler has answered, the calls of a peer that was served early wai
       const { values } = on(3, (node) => rx.observe(node, rx.oneOf(), Numbers, 0), 50)
       expect(values).toEqual([])
       world.run(100)
+      expect(values).toEqual([1])
+    },
+    { peers: 4 },
+  ))
+
+it('a sole provider sees what its caller has got from a straggler that still writes', () =>
+  cluster(
+    (on, world) => {
+      returnWithoutStraggler(on, world, '>', '>', 4, 'cut 1-4; cut 2-4')
+      const sizes = upTo(3).flatMap((at) => {
+        world.as(4, (node) => rx.publishOne(node, Notes, `${at}`, 'later'))
+        world.run(10)
+        return on(3, (node) => rx.observe(node, rx.oneOf(), Numbers, 0)).values
+      })
+      expect(sizes).toEqual([2, 3, 4])
+    },
+    { peers: 4 },
+  ))
+
+it('a stream by pid of a service with a rival waits for the straggler', () =>
+  cluster(
+    (on, world) => {
+      const Shared = rx.defineStream({ name: 'shared', request: t.number, value: t.number })
+      for (const pid of [1, 4]) on(pid, (node) => rx.serve(node, Shared, () => of(pid)))
+      returnWithoutStraggler(on, world, '>', '>')
+      const { values } = on(3, (node) => rx.observe(node, 1, Shared, 0), 500)
+      expect(values).toEqual([])
+      world.run(4_000)
       expect(values).toEqual([1])
     },
     { peers: 4 },

@@ -1,0 +1,52 @@
+/**
+ * Lets the calls of a returning peer start while other nodes of its side are still missing.
+ *
+ * A missing node may be frozen, or may run and write behind a link that returns late. The peer gets
+ * those writes, and this node does not. So each call waits for a fetch from the peer that has begun
+ * after the call arrived, and its handler sees what its caller has seen.
+ */
+import { type Observable, Subject, concatMap, defer, finalize, tap } from 'rxjs'
+import type { Association } from '../association/association.ts'
+import type { Flow } from '../flow.ts'
+
+/**
+ * Shows the peer the services without a rival, and starts their calls until it is unsubscribed.
+ *
+ * @param fetch fetches from the peer at each subscription
+ */
+export function serveEarly(
+  { directory, providers, mesh }: Flow,
+  association: Association,
+  rivalled: ReadonlySet<string>,
+  fetch: Observable<never>,
+): Observable<never> {
+  return defer(() => {
+    const batches = new Subject<Set<number>>()
+    /** The ids of the calls that share the next fetch. */
+    let waiting: Set<number> | undefined
+    /** By id, whether the fetch of a call has ended. */
+    const isFetched = new Map<number, boolean>()
+    association.mayStartEarly = (service, id) => {
+      if (rivalled.has(service)) return false
+      if (isFetched.has(id)) return isFetched.get(id) === true
+      isFetched.set(id, false)
+      const batch = (waiting ??= new Set())
+      if (batch.add(id).size === 1) mesh.environment.microtask(() => batches.next(batch))
+      return false
+    }
+    const fetchFor = (batch: ReadonlySet<number>): Observable<never> => {
+      waiting = undefined
+      const complete = (): void => {
+        for (const id of batch) isFetched.set(id, true)
+        providers.release()
+      }
+      return fetch.pipe(tap({ complete }))
+    }
+    directory.showOffers(association, rivalled)
+    providers.release()
+    return batches.pipe(
+      concatMap(fetchFor),
+      finalize(() => (association.mayStartEarly = undefined)),
+    )
+  })
+}
