@@ -3,7 +3,7 @@ import type { ClusterNode } from '../../node/cluster-node.ts'
 import { GatedTransport } from './gated-transport.ts'
 import { MemoryNetwork } from '../../node/transports/memory/memory-network.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
-import type { NodeTraceEvent, ReceivedEvent } from '../../node/recording/trace-event.ts'
+import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import { optionalFields } from '../../common/model/envelope.ts'
 import { applyToLinks } from '../../node/recording/link-states.ts'
 import type { LinkState, Peer } from '../../common/model/peer.ts'
@@ -12,7 +12,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { Protocol } from '../simulation/world.ts'
 import { ScriptedPeer, UNLIMITED_WINDOW } from './scripted-peer.ts'
 import type { Recording } from '../../node/recording/recording.ts'
-import { RecordedConfirmations } from './recorded-confirmations.ts'
+import { RecordedReturns } from './recorded-returns.ts'
 import { findFlow } from '../../services/flow/flow.ts'
 import { isFlow } from './flow-content.ts'
 import { ReplayProbe } from './replay-probe.ts'
@@ -39,7 +39,7 @@ export class ReplayWorld {
   readonly trace: NodeTraceEvent[] = []
   readonly replies: ReplyIds
   readonly #recording: Recording
-  readonly #confirmations: RecordedConfirmations
+  readonly #returns: RecordedReturns
   readonly #seed: number
   readonly #clock = new VirtualClock()
   readonly #microtasks = new MicrotaskQueue()
@@ -60,7 +60,7 @@ export class ReplayWorld {
     const { pid, startedAt } = recording
     this.#recording = recording
     this.replies = new ReplyIds(recording.events, this.trace)
-    this.#confirmations = new RecordedConfirmations(recording)
+    this.#returns = new RecordedReturns(recording)
     this.#seed = seed
     this.#clock.advanceTo(startMs)
     const source = {
@@ -161,7 +161,7 @@ export class ReplayWorld {
       if (event.state === 'up' || event.state === 'idle') this.#transport.allow(event.peer)
       else if (event.state === 'down') this.#transport.block(event.peer)
     } else if (event.type === 'peers') this.#setPeers(event.peers)
-    else if (event.type === 'sent' && isFlow(event)) this.#confirmations.sent(event)
+    else if (event.type === 'sent' && isFlow(event)) this.#passSentPacket(event)
     else if (event.type === 'received' && isFlow(event)) this.#receivePacket(event)
     else if (event.type === 'received') this.#receive(event)
     this.replies.pass(event)
@@ -179,9 +179,15 @@ export class ReplayWorld {
     this.finishEvent()
   }
 
+  #passSentPacket(event: SentEvent): void {
+    const flow = findFlow(this.#node as ClusterNode)
+    // A released call starts in a task of its own, and this may be the last event.
+    if (this.#process.runAs(() => this.#returns.sent(event, flow))) this.advanceTo(event.atMs)
+  }
+
   #receivePacket(event: ReceivedEvent): void {
     const flow = findFlow(this.#node as ClusterNode)
-    const confirm = flow && this.#confirmations.received(event, flow)
+    const confirm = flow && this.#returns.received(event, flow)
     this.#receive(event)
     this.finishEvent()
     if (confirm !== undefined) this.#process.runAs(confirm)

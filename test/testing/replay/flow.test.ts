@@ -11,7 +11,7 @@ import {
 } from 'rxjs'
 import { beforeAll, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
-import { replayRecording } from '../../../src/testing.ts'
+import { replayRecording, simulate } from '../../../src/testing.ts'
 
 const any = (value: unknown): value is unknown => value !== undefined
 const Rows = rx.defineStream({ name: 'rows', request: any, value: any })
@@ -109,4 +109,25 @@ it.each([
 ])('says why a recording that %s differs', (_, change, reason) => {
   const replay = replayRecording({ ...provided, ...change() }, provider({ reply: 'other' }))
   expect(replay.reasons).toContainEqual(expect.stringContaining(reason))
+})
+
+it('runs the calls that follow a silent outage, although the replay fetches at other times', () => {
+  const Settings = rx.defineTopic({ name: 'settings', value: any, retain: 1 })
+  const calls: unknown[] = []
+  const protocol = (node: rx.Mailbox) =>
+    merge(rx.retainedMap(node, Settings), rx.handle(node, Ask, ({ msg }) => calls.push(msg), { offer: node.pid === 1 }))
+  const recording = simulate({ peers: 3, protocol, limits: { recordEvents: 999 } }, (world) => {
+    world.run(2_050)
+    world.inject('cut 1-2')
+    world.run(15_000)
+    world.inject('restore 1-2')
+    for (const msg of ['at once', 'later']) {
+      world.as(2, (node) => rx.request(node, rx.oneOf(), Ask, msg).subscribe())
+      world.run(1_000)
+    }
+    return world.node(1).recording()!
+  })
+  expect(calls.splice(0)).toEqual(['at once', 'later'])
+  replayRecording(recording, protocol)
+  expect(calls).toEqual(['at once', 'later'])
 })
