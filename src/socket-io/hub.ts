@@ -7,7 +7,7 @@ import type { Pid } from '../common/model/pid.ts'
 import { type Environment, runTask } from '../common/ports/environment.ts'
 import { ErrorReports } from '../common/ports/error-reports.ts'
 import { servicesOf } from '../common/ports/node-services.ts'
-import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
+import { contextForOneRun } from '../common/runtime/subscriber-context.ts'
 import { defaultScheduler, systemEnvironment } from '../common/runtime/system.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
@@ -107,14 +107,15 @@ export class Hub implements WireHost {
 
   ask(question: Question, messageFor: (requestId: string) => Message): void {
     const id = `${question.uid}-${++this.#lastRequest}`
+    // Each request keeps its caller's context, because one goodbye can end many of them.
+    const context = contextForOneRun()
     const request = new Request(question, (outcome) => {
       this.#requests.delete(id)
       this.#checkRequests?.()
       // One that has timed out in the queue must not hold up the messages behind it.
       if (!this.#queue.isEmpty) this.#environment.microtask(() => this.onFound())
       // A subscriber reports the error of a callback by itself, so the hub's own work goes on.
-      // Each gets a copy of the context, because the goodbye of one server can end many requests.
-      of(this.#softened(outcome)).pipe(inSubscriberContext).subscribe(question.onEnded)
+      context.runInAsyncScope(() => of(this.#softened(outcome)).subscribe(question.onEnded))
     })
     const packed = this.#pack(messageFor(id))
     this.#requests.set(id, request)

@@ -438,11 +438,12 @@ describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
     const [heard, client] = [[] as number[], clientOf()]
     const note = (index: number) => heard.push(index)
     await serverOf(1, { note, who: note })
+    const calls: Promise<unknown>[] = []
     for (const index of indexes(90)) {
-      const call = firstValueFrom(index % 3 < 2 ? client.emit('note', index) : client.send('who', index))
-      if (isAwaited) await call
+      calls.push(firstValueFrom(index % 3 < 2 ? client.emit('note', index) : client.send('who', index)))
+      if (isAwaited) await calls.at(-1)
     }
-    await eventually(() => expect(heard).toHaveLength(90))
+    await Promise.all(calls)
     expect(heard).toEqual(indexes(90))
   })
 

@@ -263,7 +263,7 @@ it.each(['server', 'node'])('a close waits for the clients of a running server, 
   }),
 )
 
-it('the callbacks of requests that end together do not share what they enter', () =>
+it('the callbacks of requests that end together run in the contexts of their callers', () =>
   run(async ({ world, serve, who }) => {
     const [io, other] = [serve(1), serve(2)]
     const [user, seen] = [new AsyncLocalStorage<string>(), [] as unknown[]]
@@ -273,8 +273,8 @@ it('the callbacks of requests that end together do not share what they enter', (
       user.enterWith('admin')
     }
     await who(io)
-    for (const event of ['first', 'second']) world.as(1, () => io.serverSideEmit(event, signIn))
+    for (const event of ['first', 'second']) world.as(1, () => user.run(event, () => io.serverSideEmit(event, signIn)))
     await world.as(2, () => other.sockets.adapter.close())
     await world.sleep(100)
-    expect(seen).toEqual([undefined, undefined])
+    expect(seen).toEqual(['first', 'second'])
   }))

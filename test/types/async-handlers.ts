@@ -54,3 +54,4 @@ export const wrapped = <T>(load: () => Promise<T>): Replies<T> => node.inbox.pip
 export const mixed = node.inbox.pipe(replyWith(node, ({ pid }) => (pid ? 'one' : Promise.resolve(of(1)))))
 // @ts-expect-error
 export const onlyNumbers: Replies<number> = mixed
+export const serveLater = <Source extends Observable<number>>(open: () => Promise<Source>) => serve(node, Counts, open)

@@ -23,4 +23,11 @@ typed(node, AsCodec).outbox.next({ pid: 2, msg: { at: 1 } })
 export const same: Mailbox<typeof decoded, typeof decoded> = typed(node, AsCodec)
 export const read = (msg: InputOf<typeof AsCodec>): Date => msg.at
 export const ofSchema = <S extends AnySchema>(schema: S): Mailbox<OutputOf<S>, InputOf<S>> => typed(node, schema)
+export function orFake<S extends AnySchema>(schema: S, fake: Mailbox<OutputOf<S>, InputOf<S>>) {
+  const mailbox = typed(node, schema)
+  return fake satisfies typeof mailbox
+}
+export const explicit = typed<typeof AsType>(node, AsType)
 export const ofType = <A>(type: t.Type<A>): Mailbox<A, A> => typed(node, type)
+export const decodedOnly = typed<typeof AsCodec>(node, AsCodec)
+export const fake: typeof decodedOnly = same

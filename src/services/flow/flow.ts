@@ -12,6 +12,7 @@ import { ErrorReports } from '../../common/ports/error-reports.ts'
 import type { Channel } from '../../common/ports/mailbox.ts'
 import { otherCopyAdvice, servicesOf } from '../../common/ports/node-services.ts'
 import type { RunningWork } from '../../common/ports/running-work.ts'
+import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
 import { busFabric } from './bus/bus-fabric.ts'
 import { CallMeters } from './call-meters.ts'
@@ -60,7 +61,7 @@ export class Flow {
   readonly #rendezvous: Rendezvous
   readonly #counters = new FlowCounters()
   /** The subscribers to complete at close. Not a Subject, whose removals take linear time. */
-  readonly #subscribers = new Set<Subscriber<never>>()
+  readonly #subscribers = new Map<Subscriber<never>, Context>()
   readonly #reports: ErrorReports
   #isEnded = false
 
@@ -116,7 +117,7 @@ export class Flow {
   whileOpen<T>(subscribe: (subscriber: Subscriber<T>) => TeardownLogic): Observable<T> {
     return new Observable((subscriber) => {
       if (this.#isEnded) return this.mesh.late.end(() => subscriber.complete())
-      this.#subscribers.add(subscriber)
+      this.#subscribers.set(subscriber, contextForOneRun())
       subscriber.add(() => this.#subscribers.delete(subscriber))
       return subscribe(subscriber)
     })
@@ -194,7 +195,8 @@ export class Flow {
   #end(): void {
     this.#isEnded = true
     this.calls.close()
-    for (const subscriber of this.#subscribers) subscriber.complete()
+    for (const [subscriber, context] of this.#subscribers)
+      context.runInAsyncScope(() => subscriber.complete())
   }
 }
 

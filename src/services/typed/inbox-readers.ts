@@ -66,9 +66,11 @@ export class InboxReaders {
     if (--this.#unrejected > 0 || this.#issues === undefined) return
     const reasons = [...new Set(this.#issues)].join('; ')
     const what = `a typed mailbox on ${this.#place}`
+    // An error reply has a warning of its own, so that it hides no later mismatch.
+    const cause = envelope.error ? 'no request was waiting for' : 'does not match its schema'
     this.#reports.warnOnce(
-      what,
-      `${what} dropped a message from node ${envelope.pid} that does not match its schema ` +
+      `${what} ${cause}`,
+      `${what} dropped a message from node ${envelope.pid} that ${cause} ` +
         `(${reasons}): pass a \`rejected\` sink to \`typed\` to handle such messages`,
     )
   }

@@ -11,7 +11,8 @@ import type { Envelope } from '../../common/model/envelope.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { emitTo } from '../../common/handlers/sink.ts'
 import { keepNode, servicesOf } from '../../common/ports/node-services.ts'
-import type { AnySchema, Decoder, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
+import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 import { InboxReaders } from './inbox-readers.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
@@ -70,21 +71,18 @@ export type TypedOptions = DecodeMessageOptions
  * ```
  * @see {@link decodeMessage} is the operator form of this function.
  */
-export function typed<S extends AnySchema>(
+export function typed<S extends AnySchema, Encoded = never>(
   mailbox: Mailbox,
-  schema: S,
+  // Only an `io-ts/Codec` infers `Encoded`. As a parameter, it stays out of the types of generic code.
+  schema: S & ([Encoded] extends [unknown] ? unknown : { encode(value: never): Encoded }),
   options: TypedOptions = {},
-): Mailbox<
-  OutputOf<S>,
-  | InputOf<S>
-  | (S extends Decoder<unknown> & { encode(value: never): infer Encoded } ? Encoded : never)
-> {
+): Mailbox<OutputOf<S>, InputOf<S> | Encoded> {
   checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('typed', 'schema', schema, A_SCHEMA)
   checkOptions('typed', options, OPTIONS)
   const tallies = servicesOf(mailbox)?.tallies
   const readers = InboxReaders.of(mailbox)
-  const decode = decodeMessage(schema, {
+  const decode = decodeMessage<S>(schema, {
     rejected: (message) => {
       tallies?.add('rejected', 'mailbox inbox')
       readers.reject(message, options.rejected !== undefined)
@@ -103,6 +101,7 @@ export function typed<S extends AnySchema>(
       }),
       decode,
       share(),
+      inSubscriberContext,
     ),
     outbox: mailbox.outbox,
     peers: mailbox.peers,

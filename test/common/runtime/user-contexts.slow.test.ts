@@ -1,7 +1,7 @@
 /** Wherever the library calls user code, `enterWith` in one call reaches no other. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
-import { type Observable, firstValueFrom as first, from, lastValueFrom, of, range } from 'rxjs'
+import { type Observable, endWith, firstValueFrom as first, from, lastValueFrom, of, range } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { tempFolder } from '../../../harness/temp-folder.js'
 import * as rx from '../../../src/index.ts'
@@ -72,6 +72,19 @@ describe('a node', () => {
     asEach(() => one.inbox)
     send()
     await expectClean(COUNT * COUNT)
+  })
+
+  it.each(['typed', 'withSelf'])('isolates the subscribers of the inbox of %s', async (name) => {
+    const { inbox } = name === 'typed' ? rx.typed(one, any) : rx.withSelf(rx.typed(one, any))
+    asEach(() => inbox)
+    send()
+    await expectClean(COUNT * COUNT)
+  })
+
+  it('isolates the listeners that its close completes', async () => {
+    asEach(() => rx.listen(one, News).pipe(endWith(0)))
+    await one.close()
+    await expectClean()
   })
 
   it('isolates the envelopes of a channel', async () => {

@@ -78,3 +78,12 @@ it('a hand-made mailbox warns too', () => {
   for (const msgId of [1, 2]) inbox.next(envelopeFrom(1, msgId, invalid))
   expect(takeUnexpectedWarnings()).toHaveLength(1)
 })
+
+it('an error reply that no request awaits does not use up the warning', () => {
+  const inbox = new Subject<Envelope>()
+  const mailbox = { pid: 2, inbox, outbox: new Subject(), peers: new Subject(), links: new Subject(), closed: new Subject(), deliver: () => {} }
+  typed(mailbox as unknown as Mailbox, Share).inbox.subscribe()
+  inbox.next({ ...envelopeFrom(1, 1, undefined), re: 7, error: { code: 'BUSY', message: 'later' } })
+  inbox.next(envelopeFrom(1, 2, invalid))
+  expect(takeUnexpectedWarnings()).toEqual([expect.stringContaining('no request was waiting for'), expect.stringContaining('expected Int')])
+})
