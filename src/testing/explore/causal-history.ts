@@ -7,6 +7,8 @@ import { outputName } from './run-plan.ts'
 import { textOf } from '../values.ts'
 import { isUnsent } from '../simulation/census/unsent.ts'
 
+const LOSING_CRASH = /^crash (\d+) losing /
+
 /** The events that a violation depends on, in the order of time, and their number. */
 export interface CausalHistory {
   readonly events: readonly TraceEvent[]
@@ -128,6 +130,9 @@ export function causalHistoryOf(
     if (event.type === 'fault') {
       if (!isLostToIsolation(event)) faults++
       if (event.envelope !== undefined) awaitedKeys.add(messageKey)
+      // A crash that loses messages makes sense only beside their sends.
+      const senderText = LOSING_CRASH.exec(event.fault)?.[1]
+      if (senderText !== undefined) activePids.add(Number(senderText))
       events.push(event)
       continue
     }

@@ -135,7 +135,8 @@ function renumberFault(fault: Fault, renumber: (pid: Pid) => Pid | undefined): F
     }
     default: {
       const pid = renumber(fault.pid)
-      return pid === undefined ? undefined : { ...fault, pid }
+      const losing = fault.type === 'crash' && fault.losing?.flatMap((to) => renumber(to) ?? [])
+      return pid === undefined ? undefined : { ...fault, pid, ...(losing && { losing }) }
     }
   }
 }
@@ -250,6 +251,11 @@ export function* simplifyFaults(plan: Plan): Iterable<Plan> {
 }
 
 function* simplerVariants(fault: Fault): Iterable<Fault> {
+  if (fault.type === 'crash' && fault.losing?.length) {
+    yield { type: 'crash', pid: fault.pid }
+    for (const at of fault.losing.keys()) yield { ...fault, losing: fault.losing.toSpliced(at, 1) }
+  }
+  if (fault.type === 'resume' && fault.isInboxFirst) yield { type: 'resume', pid: fault.pid }
   if (fault.type === 'power-off') yield { type: 'crash', pid: fault.pid }
   if (fault.type === 'envelope' && fault.action === 'power-off') yield { ...fault, action: 'crash' }
   if (fault.type === 'disk' && fault.action === 'slow' && fault.delay.kind !== 'fixed')

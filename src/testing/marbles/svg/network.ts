@@ -148,6 +148,7 @@ function parseFaultText(frame: number, text: string): FaultText {
   // Its process is down only for moments, so no lane is shaded.
   if (args.includes('after')) return { frame, text, type: 'delay', args: text }
   if (text === 'isolate none') return { frame, text, type: text, args: '' }
+  if (type === 'crash' || type === 'resume') return { frame, text, type, args: args[0] ?? '' }
   if (type !== 'disk') return { frame, text, type, args: args.join(' ') }
   const [pid = '', action = ''] = args
   return { frame, text, type: `disk ${action}`, args: pid }

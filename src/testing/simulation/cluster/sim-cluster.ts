@@ -140,13 +140,13 @@ export class SimCluster {
       instance.process.runAs(() => this.#runProtocol(instance))
   }
 
-  crash(pid: Pid): void {
+  crash(pid: Pid, losing?: readonly Pid[]): void {
     const instance = this.instances.get(pid)
     if (instance === undefined) return
     this.instances.delete(pid)
     this.#open.delete(instance.node)
     instance.process.die()
-    this.#network.processDied(instance.process)
+    this.#network.processDied(instance.process, losing)
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'crashed' })
   }
 
@@ -158,11 +158,11 @@ export class SimCluster {
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'paused' })
   }
 
-  resume(pid: Pid): void {
+  resume(pid: Pid, isInboxFirst?: boolean): void {
     const process = this.instances.get(pid)?.process
     if (process?.paused !== true) return
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'resumed' })
-    process.resume()
+    process.resume(isInboxFirst)
   }
 
   /** Traces that a timer of a protocol fired. */

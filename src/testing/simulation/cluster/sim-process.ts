@@ -260,16 +260,19 @@ export class SimProcess implements TimedProcess {
   }
 
   /**
-   * Schedules the deferred work now, each piece as an event of its own. Timers come before packets:
-   * after a stall, Node.js runs the timers that are due before it reads its sockets.
+   * Schedules the deferred work now, each piece as an event of its own. A real process that was stopped
+   * while idle runs its overdue timers first. One that stalled in a handler may read its sockets first.
    */
-  resume(): void {
+  resume(isInboxFirst = false): void {
     if (this.#state !== 'paused') return
     this.#state = 'running'
     const [microtasks, timers, packets] = this.#takeDeferred()
     const { nowMs } = this.#clock
     for (const work of microtasks) this.#clock.at(nowMs, () => this.run(work))
-    for (const timer of timers) this.#clock.at(nowMs, () => this.runTimer(timer))
+    const scheduleTimers = (): void => {
+      for (const timer of timers) this.#clock.at(nowMs, () => this.runTimer(timer))
+    }
+    if (!isInboxFirst) scheduleTimers()
     this.#backlog += packets.length
     for (const work of packets) {
       this.#clock.at(nowMs, () => {
@@ -277,6 +280,7 @@ export class SimProcess implements TimedProcess {
         this.#receiveNow(work)
       })
     }
+    if (isInboxFirst) scheduleTimers()
   }
 
   #takeDeferred(): readonly [Work[], ProcessTimer[], Work[]] {

@@ -52,6 +52,7 @@ export const A_FAULT: Rule = {
     if (typeof type !== 'string' || !Object.hasOwn(TYPES, type)) return false
     if (type === 'partition') return Array.isArray(groups) && groups.every(Array.isArray)
     if (type === 'isolate') return Array.isArray(fault['pids'])
+    if (type === 'crash') return fault['losing'] === undefined || Array.isArray(fault['losing'])
     if (type === 'role') return typeof fault['text'] === 'string'
     if (type === 'envelope' || type === 'call')
       return [path, delay].every((one) => one === undefined || isRecord(one))

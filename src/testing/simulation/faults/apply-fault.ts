@@ -60,8 +60,9 @@ export function applyFault(
     case 'reset':
       return network.reset(fault.from, fault.to)
     case 'resume':
+      return cluster.resume(fault.pid, fault.isInboxFirst)
     case 'crash':
-      return cluster[fault.type](fault.pid)
+      return cluster.crash(fault.pid, fault.losing)
     case 'power-off':
       cluster.crash(fault.pid)
       return cluster.disks.losePower(fault.pid)

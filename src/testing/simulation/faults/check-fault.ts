@@ -48,6 +48,14 @@ function problemOf(fault: Fault, pids: readonly Pid[]): string | undefined {
     case 'restore':
     case 'reset':
       return fault.from === fault.to ? 'a path must connect two different nodes' : undefined
+    case 'crash':
+      return fault.losing?.includes(fault.pid)
+        ? `node ${fault.pid} is the one that crashes: after "losing", list only its receivers`
+        : undefined
+    case 'resume':
+      return typeof (fault.isInboxFirst ?? false) === 'boolean'
+        ? undefined
+        : 'isInboxFirst: expected true or false'
     case 'envelope':
       return envelopeProblem(fault)
     case 'role':
@@ -154,6 +162,8 @@ function pidsOf(fault: Fault): readonly Pid[] {
       return fault.pid === undefined ? [] : [fault.pid]
     case 'shape':
       return [fault.path.from, fault.path.to].filter((pid) => pid !== undefined)
+    case 'crash':
+      return [fault.pid, ...(fault.losing ?? [])]
     default:
       return [fault.pid]
   }

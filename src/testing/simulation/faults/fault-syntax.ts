@@ -25,6 +25,7 @@ const WORDS = `
   drop 30% [path]    duplicate 5% …    reorder 10% …
   delay 5ms [path]   delay 1..100ms …  delay ~20ms …    bandwidth 1000000 … (bytes/s)
   pause 2            resume 2          crash 3          restart 3        late-start 3
+  crash 3 losing 1,2    resume 2 inbox-first
   skew 2 x1.1 +500ms                    power-off 2      timeout 2 (fires its next timer)
   disk 2 slow 5..50ms    disk 2 stall      disk 2 run        disk 2 full    disk 2 room
   disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind  disk 2 size 500000 (bytes)
@@ -44,6 +45,7 @@ To target the calls of a fake (here, the method "insert" of "db"):
 const PERCENT = new RegExp(`^${NUMBER}%$`)
 const PAIR = /^(\d+)([->])(\d+)$/
 const PATH = /^(\d+|\*)([->])(\d+|\*)$/
+const LOSING = /^losing (\d+(?:,\d+)*)$/
 const RATE = new RegExp(`^x${NUMBER}$`)
 const OFFSET = /^([+-]\d+(?:\.\d+)?)ms$/
 
@@ -96,10 +98,8 @@ function parseWords(type: string, rest: readonly string[]): readonly Fault[] | u
     case 'crash':
     case 'restart':
     case 'timeout':
-    case 'power-off': {
-      const pid = more.length === 0 ? pidOf(first) : undefined
-      return pid === undefined ? undefined : [{ type, pid }]
-    }
+    case 'power-off':
+      return parseProcessFault(type, first, more.join(' '))
     case 'late-start':
       return parseWords('restart', rest)?.map((fault) => ({ ...fault, isLate: true }))
     case 'skew':
@@ -109,6 +109,19 @@ function parseWords(type: string, rest: readonly string[]): readonly Fault[] | u
     default:
       return more.length <= 1 ? parseShape(type, first, more[0]) : undefined
   }
+}
+
+function parseProcessFault(
+  type: 'pause' | 'resume' | 'crash' | 'restart' | 'timeout' | 'power-off',
+  pidText: string,
+  suffix: string,
+): readonly Fault[] | undefined {
+  const pid = pidOf(pidText)
+  if (pid === undefined) return undefined
+  if (suffix === '') return [{ type, pid }]
+  if (type === 'resume' && suffix === 'inbox-first') return [{ type, pid, isInboxFirst: true }]
+  const losing = LOSING.exec(suffix)?.[1]?.split(',').map(Number)
+  return type === 'crash' && losing !== undefined ? [{ type, pid, losing }] : undefined
 }
 
 function parsePartition(text: string): readonly Fault[] | undefined {
@@ -209,9 +222,11 @@ export function renderFault(fault: Fault | FormerFault<Conditions>): string {
       return `${fault.type} ${fault.from}${fault.both ? '-' : '>'}${fault.to}`
     case 'reset':
       return `reset ${fault.from}-${fault.to}`
-    case 'pause':
-    case 'resume':
     case 'crash':
+      return `crash ${fault.pid}${fault.losing?.length ? ` losing ${fault.losing.join(',')}` : ''}`
+    case 'resume':
+      return `resume ${fault.pid}${fault.isInboxFirst ? ' inbox-first' : ''}`
+    case 'pause':
     case 'timeout':
     case 'power-off':
       return `${fault.type} ${fault.pid}`

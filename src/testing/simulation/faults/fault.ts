@@ -130,12 +130,23 @@ export type Fault =
    */
   | { readonly type: 'role'; readonly text: string }
   /** Like SIGSTOP and SIGCONT: work that is due during the pause runs after it. */
-  | { readonly type: 'pause' | 'resume'; readonly pid: Pid }
+  | {
+      readonly type: 'pause' | 'resume'
+      readonly pid: Pid
+      /** For `resume`: waiting messages come before overdue timers, as after a stall in a handler. */
+      readonly isInboxFirst?: boolean | undefined
+    }
   /**
    * Like SIGKILL; `restart` starts a process with a new incarnation and the same storage. With
    * `isLate`, in a plan or in `network`, the process does not start before this fault.
    */
-  | { readonly type: 'crash' | 'restart'; readonly pid: Pid; readonly isLate?: true | undefined }
+  | {
+      readonly type: 'crash' | 'restart'
+      readonly pid: Pid
+      readonly isLate?: true | undefined
+      /** For `crash`: what the process has sent to these nodes is lost, unless it has arrived. */
+      readonly losing?: readonly Pid[] | undefined
+    }
   /**
    * A crash that loses unsynced data. Each sector and each directory change is lost or kept
    * independently.

@@ -169,15 +169,20 @@ export class SimConnection implements Connection {
     this.#process.receive(() => this.#onClosed(reason, error))
   }
 
-  /** Ends it because a process died: the other end still receives what was sent before. */
-  onProcessDied(process: SimProcess): void {
+  /**
+   * Ends it because a process died. The other end still receives what was sent before, unless its
+   * pid is in `losing`. In both cases it is notified of the end.
+   */
+  onProcessDied(process: SimProcess, losing: readonly Pid[]): void {
     if (!this.touches(process)) return
     this.#phase = 'closed'
     const reason = 'the other process ended'
     if (this.#process !== process) {
+      if (losing.includes(this.#process.pid)) this.#toDialer.discard()
       this.#detachListener()
       this.#sendToDialer(this.#onClosed, reason)
     } else {
+      if (losing.includes(this.#listenerPid)) this.#toListener.discard()
       this.#dialerClosed = true
       this.#sendEndToListener()
     }

@@ -82,11 +82,11 @@ export class SimNetwork implements ConnectionHost {
   }
 
   /** Removes the listeners of a dead process, and ends its connections. */
-  processDied(process: SimProcess): void {
+  processDied(process: SimProcess, losing: readonly Pid[] = []): void {
     for (const listener of this.#listeners.values()) {
       if (listener.process === process) this.#listeners.delete(listener.endpoint)
     }
-    for (const connection of [...this.#connections]) connection.onProcessDied(process)
+    for (const connection of [...this.#connections]) connection.onProcessDied(process, losing)
   }
 
   /** Breaks all connections between two processes. */
