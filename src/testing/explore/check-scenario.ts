@@ -81,6 +81,7 @@ export function checkScenario(call: string, scenario: Scenario): void {
       conditions: ANYTHING,
       recoveryMs: MS,
       faults: FAULTS,
+      processFaults: A_BOOLEAN,
       envelopeFaults: allOrSomeOf(ENVELOPE_KINDS),
       fakeFaults: allOrSomeOf(CALL_ACTIONS),
       timingFaults: allOrSomeOf(TIMING_KINDS),

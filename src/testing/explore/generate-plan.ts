@@ -8,6 +8,7 @@ import type { Delay } from '../simulation/faults/fault.ts'
 import { type Random, seededRandom } from '../../common/base/seeded-random.ts'
 import { arrangeRounds, isInRounds, withStalledDisks } from './aim/rounds.ts'
 import { withEarlyCrashes, withLongOutage, withNodesDown } from './lasting-faults.ts'
+import { withProcessFaults } from './process-faults.ts'
 
 /** A plan and its run use different random numbers, although they have the same seed. */
 const PLAN_SEED_OFFSET = 2 ** 40
@@ -81,17 +82,17 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     commands: [],
   })
   const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
-  if (hasRounds) return arrangeRounds(scenario, commanded)
+  if (hasRounds) return withProcessFaults(scenario, arrangeRounds(scenario, commanded))
   let arranged: Plan = commanded
   if (scenario.envelopeFaults)
     arranged = withStalledDisks(scenario, arrangePlan(scenario, arranged))
   if (scenario.async === true) arranged = arrangeAsyncPlan(scenario, arranged)
-  return withEarlyCrashes(withLongOutage(scenario, arranged))
+  return withProcessFaults(scenario, withEarlyCrashes(withLongOutage(scenario, arranged)))
 }
 
 /** Returns whether the search adds faults to a plan while it runs. */
-export function isAimed({ envelopeFaults, fakeFaults }: Scenario): boolean {
-  return Boolean(envelopeFaults) || Boolean(fakeFaults)
+export function isAimed({ envelopeFaults, fakeFaults, processFaults }: Scenario): boolean {
+  return Boolean(envelopeFaults) || Boolean(fakeFaults) || Boolean(processFaults)
 }
 
 /** A service's processes have roles, so even a correct service may fail without one of them. */

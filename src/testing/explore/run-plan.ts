@@ -29,6 +29,7 @@ import { type Runs, running } from './runs.ts'
 import { StuckRun } from './stuck-run.ts'
 import { runWorld } from '../simulation/simulate.ts'
 import { aimAt } from './aim/adversary.ts'
+import { aimAtProcesses } from './aim/process-adversary.ts'
 import type { ExploreWarning } from '../simulation/census/counts.ts'
 
 /** The result of running a plan. */
@@ -64,7 +65,7 @@ export interface PlanOutcome extends PlanRun {
 export interface PlanRunOptions {
   readonly keepTrace?: boolean
   /**
-   * Collects the faults that `envelopeFaults` or `fakeFaults` aim at the run while it goes on.
+   * Collects the faults that the search aims at the run while it goes on.
    * The plan of the result includes them, and gives the same run without this option.
    */
   readonly aims?: TimedFault[]
@@ -137,6 +138,7 @@ export function* planRun(
         world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
     if (aims !== undefined && scenario.envelopeFaults) aimAt(world, scenario, plan, aims)
+    if (aims !== undefined && scenario.processFaults) aimAtProcesses(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // Envelopes that a protocol sends to itself at its start are already under way.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)

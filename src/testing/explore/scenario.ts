@@ -78,6 +78,16 @@ export interface Scenario<
    */
   readonly faults?: Omit<ChaosOptions, 'peers' | 'untilMs'> | false | undefined
   /**
+   * Also tries what real processes do, and faults at random times miss. It suits every protocol.
+   *
+   * - A process crashes just after a send or an arrival, and may lose what has not yet arrived.
+   * - After a pause, waiting messages may come before overdue timers.
+   * - Links come up one by one, at the start and after a partition.
+   *
+   * These need `crash`, `pause` and `cut` among `faults.kinds`, as by default. Default: false.
+   */
+  readonly processFaults?: boolean | undefined
+  /**
    * Also drops, duplicates, delays and reorders the protocol's envelopes, which sessions otherwise
    * deliver once and in order. These faults are timed to hit the protocol's rounds, as are extra
    * restarts and pauses if `faults` allows them. Some seeds also move commands closer together.

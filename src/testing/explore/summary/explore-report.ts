@@ -53,6 +53,9 @@ const HOW_TO_LOSE_A_PEER = [
   `set untilMs: 30_000 (faults need ${OUTAGE_ROOM_MS / 1_000} s), allow partitions, and set no faults.durationMs.`,
 ].map((line) => ' '.repeat(LABEL_COLUMNS) + line)
 
+const HOW_TO_TRY_MORE =
+  '  not tried crashes in mid-send, messages before overdue timers, late links: set processFaults: true'
+
 /** Creates the report of a search. @param hint one that no single run has given */
 export function reportOf(
   scenario: Scenario,
@@ -123,6 +126,7 @@ export function reportOf(
     census.get('run')?.has('presence')
       ? HOW_TO_LOSE_A_PEER
       : []),
+    ...(scenario.processFaults || scenario.envelopeFaults ? [] : [HOW_TO_TRY_MORE]),
     ...warningLines(report.warnings, scenario),
     ...hintLines(report.hints),
   ]

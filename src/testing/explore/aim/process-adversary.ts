@@ -1,0 +1,89 @@
+/**
+ * The part of `processFaults` that is aimed at a run while it goes on. A message is on its way for
+ * about a millisecond, so a crash at a random time hardly ever meets one.
+ */
+import { seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TimedFault } from '../../simulation/faults/fault.ts'
+import { messageName } from '../../simulation/envelopes/message-name.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import { shuffled } from '../chaos.ts'
+import type { Plan } from '../plan.ts'
+import { processTacticsOf } from '../process-faults.ts'
+import type { Scenario } from '../scenario.ts'
+import { AimedFaults } from './aimed-faults.ts'
+import { allowedKinds, oneOfFrom } from './tactics.ts'
+
+const SEED_OFFSET = 61 * 2 ** 40
+/** A supervisor's quickest restart, an ordinary one, and none until the faults end. */
+const DOWN_MS = [30, 300, Infinity]
+/** The chance that the only receiver of a cut send dies too, as it passes the news on. */
+const RELAY_CHANCE = 0.5
+/** A resume comes this long before the one that it replaces: the grain of aimed times. */
+const RESUME_LEAD_MS = 0.1
+
+/** Aims faults at the processes of a world. @param faults receives them, as a plan would have them */
+export function aimAtProcesses(
+  world: SimWorld,
+  scenario: Scenario,
+  plan: Plan,
+  faults: TimedFault[],
+): void {
+  const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
+  const { hasCrashes, isInboxFirst } = processTacticsOf(scenario, plan.seed)
+  if (hasCrashes && allowedKinds(scenario).has('crash')) aimCrashes(world, scenario, plan, aimed)
+  if (isInboxFirst) aimResumes(world, faults, aimed)
+}
+
+/** Crashes up to three processes just after a send or an arrival, and loses some of what they sent. */
+function aimCrashes(world: SimWorld, { spared }: Scenario, plan: Plan, aimed: AimedFaults): void {
+  const random = seededRandom(plan.seed + SEED_OFFSET)
+  const oneOf = oneOfFrom(random)
+  const moment = oneOf('sent', 'sent', 'received')
+  const commandMs = plan.commands[Math.floor(random() * plan.commands.length)]?.atMs ?? 0
+  // Without a later beginning, the messages of the start would use up the crashes.
+  let fromMs = oneOf(0, commandMs, commandMs, random() * aimed.endMs)
+  let crashesLeft = oneOf(1, 2, 3)
+  let relay: Pid | undefined
+  const counts = new Map<string, number>()
+  const maybeCrash = (pid: Pid, name: string): void => {
+    if (crashesLeft === 0 || world.nowMs < fromMs || spared?.includes(pid)) return
+    // A frequent message is hit less often, or heartbeats would take every crash.
+    const count = (counts.get(name) ?? plan.peers) + 1
+    counts.set(name, count)
+    if (random() >= (pid === relay ? RELAY_CHANCE : 1 / count)) return
+    const others = shuffled(random, world.pids).filter((to) => to !== pid && world.alive(to))
+    const reached = oneOf(0, 1, 1, Math.ceil(random() * others.length))
+    const losing = others.slice(reached).sort((a, b) => a - b)
+    relay = reached === 1 ? others[0] : undefined
+    crashesLeft--
+    fromMs = aimed.inject([{ type: 'crash', pid, ...(losing.length > 0 && { losing }) }], 0)
+    aimed.inject([{ type: 'restart', pid }], Math.min(oneOf(...DOWN_MS), aimed.endMs))
+  }
+  const senders = new Set<Pid>()
+  world.wholeTrace.subscribe((event) => {
+    if (event.type === moment) {
+      if (moment === 'sent') senders.add(event.pid)
+      maybeCrash(event.pid, `${event.channel} ${messageName(event)}`)
+    } else if (event.type === 'link' && event.state === 'up' && senders.has(event.pid)) {
+      // What was sent without a link, as at the start, leaves only now.
+      maybeCrash(event.pid, 'link')
+    }
+  })
+}
+
+/** A pause that is aimed at an envelope or a call would end with the timers, so this ends it first. */
+function aimResumes(world: SimWorld, faults: readonly TimedFault[], aimed: AimedFaults): void {
+  let seen = 0
+  world.trace.subscribe((event) => {
+    if (event.type !== 'paused') return
+    const { pid, atMs } = event
+    for (const { fault } of faults.slice(seen)) {
+      const isItsPause = 'action' in fault && fault.action === 'pause' && fault.pid === pid
+      if (!isItsPause || fault.delay?.kind !== 'fixed') continue
+      const resumeMs = Math.min(atMs + fault.delay.ms, aimed.endMs) - RESUME_LEAD_MS
+      if (resumeMs > atMs) aimed.injectAt([{ type: 'resume', pid, isInboxFirst: true }], resumeMs)
+    }
+    seen = faults.length
+  })
+}
