@@ -1,6 +1,6 @@
 /**
- * Keeps shrinking from making a failure of its own. A check of the final state fails for a correct
- * service too, if the service has no time to finish or never gets its commands.
+ * Keeps shrinking from making a failure of its own. A check of the final state or an `eventually`
+ * fails for a correct service too, if the service has no time to finish or never gets its commands.
  */
 import type { Plan } from './plan.ts'
 import type { PlanOutcome } from './run-plan.ts'
@@ -10,7 +10,16 @@ export function isFair(smaller: PlanOutcome, original: PlanOutcome): boolean {
   if (smaller.lostCommands > 0 && original.lostCommands === 0) return false
   if (smaller.plan.healedMs === undefined && original.plan.healedMs !== undefined) return false
   // A fraction of a millisecond is lost where times are rounded.
-  return calmMsOf(smaller.plan) >= calmMsOf(original.plan) - 1
+  if (calmMsOf(smaller.plan) < calmMsOf(original.plan) - 1) return false
+  return (
+    original.awaitedSinceMs === undefined || calmWaitMsOf(smaller) >= calmWaitMsOf(original) - 1
+  )
+}
+
+/** Returns for how long a failed `eventually` has waited after all faults were healed. */
+function calmWaitMsOf({ plan, violation, awaitedSinceMs = 0 }: PlanOutcome): number {
+  const calmSinceMs = Math.max(awaitedSinceMs, plan.healedMs ?? Infinity)
+  return Math.max(0, (violation?.atMs ?? 0) - calmSinceMs)
 }
 
 /** Returns the plan without the commands that come later before its end than any of `original`. */

@@ -57,6 +57,8 @@ export interface PlanOutcome extends PlanRun {
   readonly hasStates: boolean
   /** Whether the run got so far that the trace of its checks completed. */
   readonly isComplete: boolean
+  /** If the violation is that of an `eventually`, when that check began. */
+  readonly awaitedSinceMs: number | undefined
   /** The mistake that made a strict run fail, if any. */
   readonly mistake: ExploreWarning | undefined
 }
@@ -205,6 +207,7 @@ export function* planRun(
     cause,
     mistake,
     isComplete,
+    awaitedSinceMs: simulated?.awaitedSinceMs,
     lostCommands: commandBus.lost,
     takenCommands: commandBus.taken,
     earlyCommands: commandBus.early,

@@ -158,9 +158,12 @@ class Shrinker {
     }
   }
 
-  *#shrinkFrom(original: FailingRun, plan: Plan): Runs<ShrinkResult> {
-    if (this.#scenario.async === true || original.run.isComplete) {
-      const isFinal = original.violation.atMs >= (plan.healedMs ?? Infinity)
+  *#shrinkFrom(found: FailingRun, foundPlan: Plan): Runs<ShrinkResult> {
+    const isEventual = found.run.awaitedSinceMs !== undefined
+    const original = yield* this.#healedEarly(found, foundPlan)
+    const plan = isEventual ? original.run.plan : foundPlan
+    if (this.#scenario.async === true || original.run.isComplete || isEventual) {
+      const isFinal = isEventual || original.violation.atMs >= (plan.healedMs ?? Infinity)
       if (isFinal && (yield* this.#run({ ...plan, faults: [], commands: [] })) !== undefined)
         this.#commandCount = plan.commands.length
       this.#original = { ...original.run, plan }
@@ -170,7 +173,9 @@ class Shrinker {
     this.#endBy(STAGE_ENDS.patterns)
     this.#patterns = yield* this.#neededPatterns(original)
     this.#endBy(STAGE_ENDS.starts)
-    const starts = yield* this.#starts(original)
+    // The patterns change the cost of a run, so that no smaller plan might beat the original's.
+    const first = isEventual ? yield* this.#run(plan) : undefined
+    const starts = yield* this.#starts(first ?? original)
     let budget = this.#runsLeft
     let best: FailingRun | undefined
     for (const [index, start] of starts.entries()) {
@@ -188,6 +193,25 @@ class Shrinker {
     // The history of the outputs that the check needs, and of no others.
     this.#endBy(STAGE_ENDS.outputs)
     return this.#resultOf(polished, yield* this.#neededOutputs(polished))
+  }
+
+  /**
+   * If an `eventually` began among the faults, bisects for an early healing with which it still fails.
+   * Otherwise a fault whose end is removed would last until the deadline, and fail a fixed program too.
+   */
+  *#healedEarly(found: FailingRun, plan: Plan): Runs<FailingRun> {
+    if ((found.run.awaitedSinceMs ?? Infinity) >= (plan.healedMs ?? 0)) return found
+    let best = found
+    let tooEarlyMs = -1
+    let failingMs = Math.ceil(Math.min(found.violation.atMs, plan.healedMs ?? 0))
+    while (failingMs - tooEarlyMs > 1) {
+      const healedMs = Math.floor((tooEarlyMs + failingMs) / 2)
+      const faults = plan.faults.filter(({ atMs }) => atMs < healedMs)
+      const failing = yield* this.#run({ ...plan, healedMs, faults })
+      if (failing?.violation.atMs === found.violation.atMs) [best, failingMs] = [failing, healedMs]
+      else tooEarlyMs = healedMs
+    }
+    return best
   }
 
   #resultOf(

@@ -190,6 +190,11 @@ export class SimWorld implements World {
     return this.#checks.isWaiting
   }
 
+  /** If the violation is that of an `eventually`, when that check began. */
+  get awaitedSinceMs(): number | undefined {
+    return this.#checks.awaitedSinceMs
+  }
+
   get violation(): Violation | undefined {
     return this.#checks.violation
   }

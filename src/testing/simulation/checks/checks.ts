@@ -7,6 +7,7 @@ const A_VERDICT = anyOf(A_BOOLEAN, { ...A_STRING, expected: 'a string that descr
 interface EventualCheck {
   readonly name: string
   readonly withinMs: number
+  readonly sinceMs: number
   readonly untilMs: number
   readonly holds: (world: World) => boolean
 }
@@ -16,6 +17,8 @@ export class Checks {
   violation: Violation | undefined
   /** The error behind the violation, if there is one. */
   cause: unknown
+  /** If the violation is that of an `eventually`, when that check began. */
+  awaitedSinceMs: number | undefined
   readonly #world: World
   readonly #always: { name: string; holds: (world: World) => boolean | string }[] = []
   #eventual: EventualCheck[] = []
@@ -41,7 +44,8 @@ export class Checks {
 
   /** @returns whether the check has to wait */
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): boolean {
-    const check = { name, withinMs, untilMs: this.#world.nowMs + withinMs, holds }
+    const sinceMs = this.#world.nowMs
+    const check = { name, withinMs, sinceMs, untilMs: sinceMs + withinMs, holds }
     this.#eventual.push(check)
     this.evaluate()
     return this.#eventual.includes(check)
@@ -69,13 +73,14 @@ export class Checks {
     }
   }
 
-  #isPending({ name, withinMs, untilMs, holds }: EventualCheck): boolean {
+  #isPending({ name, withinMs, sinceMs, untilMs, holds }: EventualCheck): boolean {
     const result = holds(this.#world)
     if (result) {
       checkArgument('eventually', `the result of "${name}"`, result, A_BOOLEAN)
       return false
     }
     if (this.#world.nowMs < untilMs) return true
+    if (this.violation === undefined) this.awaitedSinceMs = sinceMs
     this.fail(name, `did not become true within ${withinMs} ms`)
     return false
   }
