@@ -211,7 +211,7 @@ export function detectFailures(
             postponedCount++
             return lookAgain(Math.min(everyMs, READ_SOCKETS_MS))
           }
-          // Timers run before sockets are read, so the suspect's heartbeat may have arrived.
+          // Timers may run before sockets are read, so the suspect's heartbeat may have arrived.
           if (hasNewSuspect() && turnCount < TURNS_BEFORE_SUSPICION) {
             turnCount++
             return lookAgain(0)

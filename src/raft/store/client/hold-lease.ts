@@ -95,6 +95,13 @@ export class LeaseHolder {
     })
   }
 
+  /** Returns whether the lease still lasts by the clock, and reports its loss if not. */
+  checkHeld(): boolean {
+    if (this.#latest !== undefined && !this.#hasRunOut(this.#latest)) return true
+    this.#setup.onError(lostError(this.#what))
+    return false
+  }
+
   release(): void {
     if (this.#upkeep.closed) return
     this.#upkeep.unsubscribe()
@@ -147,7 +154,7 @@ export class LeaseHolder {
   #onAnswer(ask: Ask, lease: LeaseId): void {
     const { timers, begin, onGranted } = this.#setup
     const isFirst = this.#latest === undefined
-    if (ask.isLate) {
+    if (ask.isLate || (isFirst && this.#hasRunOut(ask))) {
       if (isFirst) this.#renew(lease)
       return
     }
@@ -158,6 +165,12 @@ export class LeaseHolder {
     // The wait counts from the ask, as the lease does, so that a slow answer does not use it twice.
     this.#nextRenewal = timers.renewAt(ask.atMs + begin.ttlMs / ASKS, () => this.#renew(lease))
     if (isFirst) onGranted(lease)
+  }
+
+  /** After a stall, a message may be handled before the timer that ends the lease. */
+  #hasRunOut({ atMs }: Ask): boolean {
+    const { timers, begin } = this.#setup
+    return timers.now() - atMs >= begin.ttlMs * SAFE_SHARE
   }
 
   /** A grant that was slow, as during an election, leaves too little time to start work. */

@@ -379,6 +379,7 @@ export class Holdings {
         (lease, holding, observer) => {
           holding.hasLease = true
           const next = (token: number): void => {
+            if (!holding.holder.checkHeld()) return
             holding.hasLock = true
             holding.endWait?.()
             waited?.next()

@@ -88,7 +88,7 @@ export class WakeUp {
     // Beside a replay, the write of a call that crossed the offers is slower than the caller's next call.
     const confirmed = defer(() => directory.confirmed()).pipe(repeat(mesh.keepsDebts ? 2 : 1))
     const offers = defer(() => (providers.offerAgain() ? confirmed : EMPTY))
-    // A further stall makes the timer fire first, and starts the steps again.
+    // A further stall starts the steps again. This timer notices it, unless a message came first.
     const limit = timer(CATCH_UP_MS, mesh.environment.scheduler).pipe(tap(() => mesh.noticeStall()))
     const steps = concat(reunion, fetches, offers).pipe(ignoreElements(), endWith(true))
     return race(steps, limit.pipe(tap(() => this.#warnOfLimit())))

@@ -1,4 +1,4 @@
-import { VirtualTimeScheduler, map, timer } from 'rxjs'
+import { Subject, VirtualTimeScheduler, map, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { LeaseHolder } from '../../../../src/raft/store/client/hold-lease.ts'
 import { LeaseTimers } from '../../../../src/raft/store/client/lease-timers.ts'
@@ -23,3 +23,25 @@ it.each([[1_600], [3_000], [4_490], [6_000], [50, 2_750, 200]].map((delays) => [
     expect(seen).toEqual([7])
   },
 )
+
+it('grants no lease on an answer that is too late by the clock, although no timer has fired', () => {
+  const scheduler = new VirtualTimeScheduler()
+  const answers: Subject<{ result: number | boolean }>[] = []
+  const seen: unknown[] = []
+  new LeaseHolder({
+    timers: new LeaseTimers(scheduler),
+    begin: { type: 'grant', ttlMs: 5_000 },
+    propose: () => answers[answers.push(new Subject()) - 1]!,
+    onGranted: (lease) => seen.push(lease),
+    onError: (error) => seen.push(error),
+    onReleased: () => seen.push('released'),
+  }).start()
+  // A slow grant is renewed before it is used.
+  scheduler.frame = 2_000
+  answers[0]!.next({ result: 7 })
+  scheduler.frame = 9_000
+  answers[1]!.next({ result: true })
+  expect(seen).toEqual([])
+  answers[2]!.next({ result: false })
+  expect(seen).toMatchObject([{ code: 'LEASE_LOST' }])
+})
