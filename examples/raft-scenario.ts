@@ -20,6 +20,7 @@ export const raftScenario = (protocol: typeof raft): Scenario => ({
   untilMs: 6_000,
   recoveryMs: 3_000,
   strict: true,
+  processFaults: true,
   envelopeFaults: true,
   timingFaults: true,
   staysDown: 1,

@@ -54,7 +54,7 @@ const SCENARIOS = [
 export async function run({ seeds, runs, searches, only }, log) {
   compile()
   const bugs = []
-  const groups = [bugsOfProtocols, bugsOfExamples, bugsOfServices, bugsOfLibrary, bugsOfLogs]
+  const groups = [bugsOfProtocols, bugsOfProcesses, bugsOfExamples, bugsOfServices, bugsOfLibrary, bugsOfLogs]
   const all = (await Promise.all(groups.map((group) => group()))).flat()
   for (const { protocol, bug, find } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
@@ -121,6 +121,17 @@ async function findByMedian({ explore, renderPlan, replayAsync }, scenario, corr
   const lines = found.text.trimEnd().split('\n').length
   const text = `after ${needed.join(', ')} seeds, in ${lines} lines\n${found.text}`
   return { ...found, seed: middle, needed, lines, text }
+}
+
+/** Textbook protocols that expect too much of real processes. */
+async function bugsOfProcesses() {
+  const testing = await import(compiled('src/testing.ts'))
+  const { PROCESS_BUGS } = await import(compiled('test/scenarios/planted/processes.ts'))
+  return Object.entries(PROCESS_BUGS).map(([bug, { wrong, correct }]) => ({
+    protocol: 'processes',
+    bug,
+    find: (...budget) => findByMedian(testing, wrong, correct, ...budget),
+  }))
 }
 
 /** The consensus examples. */

@@ -13,6 +13,7 @@ const BASE = {
   untilMs: 6_000,
   recoveryMs: 3_000,
   strict: true,
+  processFaults: true,
   envelopeFaults: true,
   staysDown: 1,
 }

@@ -1,7 +1,9 @@
 /** More random applications, and a planted fault for each of their checks. */
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { renderFault } from '../../src/testing.ts'
+import { SimWorld } from '../../src/testing/simulation/sim-world.ts'
 import { CHECKS } from '../scenarios/applications/judges.js'
-import { drawPlan } from '../scenarios/applications/plan.js'
+import { drawPlan, withProcessFaults } from '../scenarios/applications/plan.js'
 import { EVERYTHING, LASTING, PLANS, PLANTED } from '../scenarios/applications/planted.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
@@ -10,6 +12,27 @@ const SEEDS = [2, 168, 178, 234, 311, ...Array.from({ length: 40 }, (_, index) =
 
 it.each(SEEDS)('the application of seed %i breaks no promise', async (seed) => {
   expect([...(await runPlan(drawPlan(seed))).symptoms.keys()]).toEqual([])
+})
+
+it.each([1, 3, 4, 5, 6, 7])('the application of seed %i breaks no promise under process faults', async (seed) => {
+  expect([...(await runPlan(withProcessFaults(drawPlan(seed)))).symptoms.keys()]).toEqual([])
+})
+
+it('the process faults of a plan reach its run', async () => {
+  const lateLinks = [{ link: '1-2', ms: 300 }]
+  const events = [
+    { kind: 'crash', losing: [3] },
+    { kind: 'pause', isInboxFirst: true },
+    { kind: 'partition', lateLinks },
+  ].map((event) => ({ ...event, pid: 1, afterMs: 100, ms: 500 }))
+  const inject = vi.spyOn(SimWorld.prototype, 'inject')
+  await runPlan({ ...EVERYTHING, lateLinks, events })
+  const faults = inject.mock.calls.map(([fault]) => (typeof fault === 'string' ? fault : renderFault(fault)))
+  inject.mockRestore()
+  expect(faults.join('; ')).toBe(
+    'cut 1-2; restore 1-2; crash 1 losing 3; restart 1; pause 1; resume 1 inbox-first; ' +
+      'partition 1|2,3; heal; cut 1-2; restore 1-2',
+  )
 })
 
 it('the plan for the planted faults passes without one', async () => {

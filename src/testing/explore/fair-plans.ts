@@ -9,11 +9,17 @@ import type { PlanOutcome } from './run-plan.ts'
 export function isFair(smaller: PlanOutcome, original: PlanOutcome): boolean {
   if (smaller.lostCommands > 0 && original.lostCommands === 0) return false
   if (smaller.plan.healedMs === undefined && original.plan.healedMs !== undefined) return false
+  if (hasFaultAfterHealing(smaller.plan) && !hasFaultAfterHealing(original.plan)) return false
   // A fraction of a millisecond is lost where times are rounded.
   if (calmMsOf(smaller.plan) < calmMsOf(original.plan) - 1) return false
   return (
     original.awaitedSinceMs === undefined || calmWaitMsOf(smaller) >= calmWaitMsOf(original) - 1
   )
+}
+
+/** Rounding a time can move a fault behind the healing, and then nothing ends it. */
+function hasFaultAfterHealing({ faults, healedMs = Infinity }: Plan): boolean {
+  return faults.some(({ atMs }) => atMs > healedMs)
 }
 
 /** Returns for how long a failed `eventually` has waited after all faults were healed. */

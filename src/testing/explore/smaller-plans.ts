@@ -3,7 +3,7 @@
  * times.
  */
 import type { PlanCommand, Plan } from './plan.ts'
-import type { Delay, Fault, TimedFault } from '../simulation/faults/fault.ts'
+import { type Delay, type Fault, type TimedFault, crashLosing } from '../simulation/faults/fault.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { toMicros } from '../simulation/time/micros.ts'
@@ -133,10 +133,14 @@ function renumberFault(fault: Fault, renumber: (pid: Pid) => Pid | undefined): F
       const to = renumber(fault.to)
       return from === undefined || to === undefined ? undefined : { ...fault, from, to }
     }
+    case 'crash': {
+      const pid = renumber(fault.pid)
+      const losing = (fault.losing ?? []).flatMap((to) => renumber(to) ?? [])
+      return pid === undefined ? undefined : crashLosing(pid, losing)
+    }
     default: {
       const pid = renumber(fault.pid)
-      const losing = fault.type === 'crash' && fault.losing?.flatMap((to) => renumber(to) ?? [])
-      return pid === undefined ? undefined : { ...fault, pid, ...(losing && { losing }) }
+      return pid === undefined ? undefined : { ...fault, pid }
     }
   }
 }
@@ -253,7 +257,8 @@ export function* simplifyFaults(plan: Plan): Iterable<Plan> {
 function* simplerVariants(fault: Fault): Iterable<Fault> {
   if (fault.type === 'crash' && fault.losing?.length) {
     yield { type: 'crash', pid: fault.pid }
-    for (const at of fault.losing.keys()) yield { ...fault, losing: fault.losing.toSpliced(at, 1) }
+    for (const at of fault.losing.keys())
+      yield crashLosing(fault.pid, fault.losing.toSpliced(at, 1))
   }
   if (fault.type === 'resume' && fault.isInboxFirst) yield { type: 'resume', pid: fault.pid }
   if (fault.type === 'power-off') yield { type: 'crash', pid: fault.pid }

@@ -203,7 +203,7 @@ function* judgeJobs(history, plan) {
     const isOverlap = !(last.endMs <= startMs)
     if (isOverlap && isCalm(history, Math.min(last.abortMs ?? startMs, startMs), startMs))
       yield [kind === 'whileLeader' ? 'all-ended' : 'exclusive', `${kind} overlaps`, startMs]
-    if (isLock && !wasPaused && ((isOverlap && !(last.abortMs <= startMs)) || token <= last.token))
+    if (isLock && ((isOverlap && !wasPaused && !(last.abortMs <= startMs)) || token <= last.token))
       yield ['exclusive', `${kind} has two holders`, startMs]
     const isLate = kind !== 'withLock' && startMs > movableMs(last, scopes) + 1_000
     if (isLate && isCalm(history, last.abortMs ?? last.endMs, startMs))

@@ -1,6 +1,8 @@
 /** The operator, who causes the events of a plan, lets the cluster rest, and at last closes it. */
+import { filter, firstValueFrom, race, timer } from 'rxjs'
 import { defectsAtRest, runLastRound } from './application.js'
 import { isCalm } from './judges.js'
+import { delayLinks } from './late-links.js'
 import { causeOutage } from './outages.js'
 import { PIDS } from './plan.js'
 import { causeStalls } from './stalls.js'
@@ -31,22 +33,29 @@ export async function operate(plan, history) {
     world.as(pid, (node) => void node.close().then(() => (self.closedMs = world.nowMs)))
     await waitFor('close()', () => self.closedMs !== undefined)
   }
-  function crash(pid, downMs) {
+  /** Resolves while the next message of a node is on its way, or after a second without one. */
+  async function untilSend(pid) {
+    const sends = world.trace.pipe(filter((event) => event.type === 'sent' && event.pid === pid))
+    await firstValueFrom(race(sends, timer(1_000)))
+    await world.sleep(0.1)
+  }
+  function crash(pid, downMs, losing) {
     troubles.push({ kind: 'crash', pid, startMs: world.nowMs, endMs: world.nowMs + downMs })
     const self = current(pid)
     self.crashedMs = world.nowMs
-    world.crash(pid)
+    world.inject({ type: 'crash', pid, losing })
     for (const scope of history.scopes) if (scope.self === self) scope.endMs ??= world.nowMs
   }
-  async function restart(pid, { kind, ms, isStoreFirst }) {
+  async function restart(pid, { kind, ms, isStoreFirst, losing }) {
     const former = current(pid)
-    if (kind === 'crash') crash(pid, ms)
+    if (losing?.length > 0) await untilSend(pid)
+    if (kind === 'crash') crash(pid, ms, losing)
     else await close(pid, isStoreFirst)
     await world.sleep(ms)
     world.restart(pid)
     await waitFor('a restart', () => current(pid) !== former && current(pid).isReady)
   }
-  async function disturb({ kind, pid, ms }) {
+  async function disturb({ kind, pid, ms, isInboxFirst, lateLinks }) {
     troubles.push({ kind, pid, startMs: world.nowMs, endMs: world.nowMs + ms })
     if (kind === 'pause') world.pause(pid)
     else
@@ -55,10 +64,12 @@ export async function operate(plan, history) {
         PIDS.filter((other) => other !== pid),
       )
     await world.sleep(ms)
-    if (kind === 'pause') world.resume(pid)
+    if (kind === 'pause') world.inject({ type: 'resume', pid, isInboxFirst })
     else world.heal()
+    await delayLinks(history, lateLinks)
   }
 
+  await delayLinks(history, plan.lateLinks)
   await waitFor('the start', () => PIDS.every((pid) => current(pid)?.isReady))
   for (const event of plan.events) {
     await world.sleep(event.afterMs)

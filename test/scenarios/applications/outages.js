@@ -1,6 +1,7 @@
 /** Counters with one owner per key, which one side writes while a group of nodes is cut off. */
 import * as rx from 'rx-cluster'
 import { firstValueFrom, of } from 'rxjs'
+import { delayLinks } from './late-links.js'
 import { PIDS } from './plan.js'
 
 const Counts = rx.defineTopic({ name: 'counts', value: () => true, retain: 1 })
@@ -19,7 +20,7 @@ export function serveCounters(self) {
 }
 
 /** Cuts `group` off. The writer counts from then on, until well after the reunion. */
-export async function causeOutage(history, current, { group, ms }) {
+export async function causeOutage(history, current, { group, ms, lateLinks }) {
   const { world, troubles, counts } = history
   const others = PIDS.filter((pid) => !group.includes(pid))
   const { node } = current(others[0])
@@ -42,7 +43,7 @@ export async function causeOutage(history, current, { group, ms }) {
     world.as(node.pid, () => rx.publishOne(node, Counts, subject, subject.repeat(50_000)))
   world.heal()
   for (const pid of group) world.inject(`bandwidth 1000000 ${node.pid}>${pid}`)
-  await world.sleep(7_000)
+  await Promise.all([world.sleep(7_000), delayLinks(history, lateLinks)])
   world.heal()
 }
 

@@ -4,6 +4,8 @@ import { seededRandom } from '../../../dist/base/seeded-random.js'
 export const PIDS = [1, 2, 3]
 export const WRITES = ['put', 'delete', 'update']
 export const SENDS = ['request', 'observe', 'deliver', 'publish']
+/** Between real processes, traffic resumed up to about 3 s after a partition had ended. */
+const LATE_MS_MAX = 3_000
 
 export function drawPlan(seed) {
   const random = seededRandom(seed)
@@ -99,6 +101,35 @@ export function drawPlan(seed) {
     hasWatches: maybe(true),
     outages: maybe([drawOutage()], 0.3),
     stalls: maybe(drawStalls(), 0.25),
+  }
+}
+
+/**
+ * Adds what real processes do to a plan: crashes that lose sends, pauses that end with the inbox, and
+ * links that come up late. It has its own random numbers, so the seed keeps its application and events.
+ */
+export function withProcessFaults(plan) {
+  const random = seededRandom(plan.seed + 2 ** 40)
+  const maybe = (value) => (random() < 0.5 ? value : undefined)
+  const othersOf = (group) => PIDS.filter((pid) => !group.includes(pid))
+  function drawLateLinks(group) {
+    const links = group.flatMap((from) => othersOf(group).map((to) => `${from}-${to}`))
+    return maybe(links.map((link) => ({ link, ms: Math.ceil(LATE_MS_MAX * random() ** 2) })))
+  }
+  const varyPause = (pause) => ({ ...pause, isInboxFirst: maybe(true) })
+  function vary(event) {
+    const { kind, pid } = event
+    if (kind === 'pause') return varyPause(event)
+    if (kind === 'partition') return { ...event, lateLinks: drawLateLinks([pid]) }
+    return kind === 'crash' ? { ...event, losing: othersOf([pid]).filter(maybe) } : event
+  }
+  return {
+    ...plan,
+    // These are rarer, because most checks excuse the time after a fault.
+    lateLinks: maybe(drawLateLinks([PIDS[Math.floor(random() * PIDS.length)]])),
+    events: plan.events.map(vary),
+    outages: plan.outages?.map((outage) => ({ ...outage, lateLinks: drawLateLinks(outage.group) })),
+    stalls: plan.stalls?.map(varyPause),
   }
 }
 

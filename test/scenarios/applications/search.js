@@ -2,14 +2,15 @@
 import { readFileSync } from 'node:fs'
 import { readOptions } from '../../../harness/options.js'
 import { CHECKS } from './judges.js'
-import { drawPlan } from './plan.js'
+import { drawPlan, withProcessFaults } from './plan.js'
 import { printHistory, runPlan, shrink } from './run-plan.js'
 
 const USAGE = `Usage: npm run -s applications -- [options]
 
 Each seed draws a small, correct application for three nodes with a store, and a few restarts,
-crashes, pauses, partitions, outages of several nodes and long stalls. The run is simulated, and
-its history is checked for this:
+crashes, pauses, partitions, outages of several nodes and long stalls. Crashes may lose sends, pauses
+may end with the inbox, and links may come up late. The run is simulated, and its history is
+checked for this:
 
 ${Object.entries(CHECKS)
   .map(([name, rule]) => `  ${name.padEnd(15)}${rule}`)
@@ -25,12 +26,14 @@ const { from, seeds, minutes, ...asked } = readOptions(USAGE, {
   shrink: { value: 'text', about: 'print the smallest plan of the first seed with such a symptom' },
 }).values
 
+const planOf = (seed) => withProcessFaults(drawPlan(seed))
+
 async function search() {
   const seedsOf = new Map()
   let count = 0
   for (; count < seeds && process.uptime() < 60 * (minutes ?? Infinity); count++) {
     const seed = from + count
-    for (const symptom of (await runPlan(drawPlan(seed))).symptoms.keys()) {
+    for (const symptom of (await runPlan(planOf(seed))).symptoms.keys()) {
       if (!seedsOf.has(symptom)) console.error(`seed ${seed}: ${symptom}`)
       seedsOf.set(symptom, [...(seedsOf.get(symptom) ?? []), seed])
     }
@@ -45,7 +48,7 @@ async function search() {
 
 async function show(given) {
   const plan = /^\d+$/.test(given)
-    ? drawPlan(Number(given))
+    ? planOf(Number(given))
     : JSON.parse(readFileSync(given, 'utf8'))
   const { history, symptoms } = await runPlan(plan)
   printHistory(history)
@@ -57,4 +60,4 @@ async function show(given) {
 if (asked.shrink === undefined) {
   const symptoms = await (asked.show === undefined ? search() : show(asked.show))
   process.exitCode = symptoms === 0 ? 0 : 1
-} else console.log(JSON.stringify(await shrink(drawPlan(from), asked.shrink)))
+} else console.log(JSON.stringify(await shrink(planOf(from), asked.shrink)))

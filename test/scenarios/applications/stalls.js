@@ -59,12 +59,12 @@ export async function causeStalls(history, current, stalls) {
   history.feeds = PIDS.flatMap((pid) => world.as(pid, () => feedsOf(pid)))
   await world.sleep(2_000)
   isSending = true
-  for (const { pid, afterMs, ms } of stalls) {
+  for (const { pid, afterMs, ms, isInboxFirst } of stalls) {
     await world.sleep(afterMs)
     troubles.push({ kind: 'pause', pid, startMs: world.nowMs, endMs: world.nowMs + ms })
     world.pause(pid)
     await world.sleep(ms)
-    world.resume(pid)
+    world.inject({ type: 'resume', pid, isInboxFirst })
   }
   await world.sleep(5_000)
   isSending = false

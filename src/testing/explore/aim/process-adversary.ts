@@ -4,7 +4,7 @@
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { TimedFault } from '../../simulation/faults/fault.ts'
+import { type TimedFault, crashLosing } from '../../simulation/faults/fault.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import { shuffled } from '../chaos.ts'
@@ -57,7 +57,7 @@ function aimCrashes(world: SimWorld, { spared }: Scenario, plan: Plan, aimed: Ai
     const losing = others.slice(reached).sort((a, b) => a - b)
     relay = reached === 1 ? others[0] : undefined
     crashesLeft--
-    fromMs = aimed.inject([{ type: 'crash', pid, ...(losing.length > 0 && { losing }) }], 0)
+    fromMs = aimed.inject([crashLosing(pid, losing)], 0)
     aimed.inject([{ type: 'restart', pid }], Math.min(oneOf(...DOWN_MS), aimed.endMs))
   }
   const senders = new Set<Pid>()

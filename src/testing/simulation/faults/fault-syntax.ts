@@ -24,9 +24,9 @@ const WORDS = `
   cut 1>2            cut 1-2           restore 1>2         restore 1-2
   drop 30% [path]    duplicate 5% …    reorder 10% …
   delay 5ms [path]   delay 1..100ms …  delay ~20ms …    bandwidth 1000000 … (bytes/s)
-  pause 2            resume 2          crash 3          restart 3        late-start 3
-  crash 3 losing 1,2    resume 2 inbox-first
-  skew 2 x1.1 +500ms                    power-off 2      timeout 2 (fires its next timer)
+  pause 2    resume 2    resume 2 inbox-first
+  crash 3    crash 3 losing 1,2    restart 3    late-start 3
+  skew 2 x1.1 +500ms    power-off 2    timeout 2 (fires its next timer)
   disk 2 slow 5..50ms    disk 2 stall      disk 2 run        disk 2 full    disk 2 room
   disk 2 fail            disk 2 flip       disk 2 wipe       disk 2 rewind  disk 2 size 500000 (bytes)
 where [path] is 1>2, 1-2, 1>*, *>2, or left out for all paths.

@@ -188,3 +188,8 @@ export interface TimedFault {
 export function lateStartsIn(faults: readonly TimedFault[]): readonly Pid[] {
   return faults.flatMap(({ fault }) => (fault.type === 'restart' && fault.isLate ? fault.pid : []))
 }
+
+/** @internal Returns a crash as its text would be parsed: a plain one if it loses nothing. */
+export function crashLosing(pid: Pid, losing: readonly Pid[]): Fault {
+  return losing.length === 0 ? { type: 'crash', pid } : { type: 'crash', pid, losing }
+}

@@ -2,6 +2,7 @@
 import {
   catchError,
   distinctUntilChanged,
+  endWith,
   groupBy,
   ignoreElements,
   map,
@@ -9,7 +10,9 @@ import {
   mergeMap,
   of,
   skipWhile,
+  takeUntil,
   tap,
+  timer,
 } from 'rxjs'
 import {
   BROADCAST,
@@ -33,6 +36,14 @@ const election: Protocol<unknown> = (node, { random, scheduler }) =>
     map(({ leader, term }) =>
       leader === undefined ? `no leader in term ${term}` : `node ${leader} leads term ${term}`,
     ),
+  )
+
+/** Serves requests until a timer ends its lease of 50 ms. That is a bug: it should read the clock. */
+const timedLease: Protocol<unknown> = (node, { scheduler }) =>
+  node.inbox.pipe(
+    takeUntil(timer(50, scheduler)),
+    map(() => 'serves'),
+    endWith('lease ends'),
   )
 
 /** Sends ten heartbeats a second, and emits the peers that become suspects or alive again. */
@@ -92,6 +103,7 @@ export const PROTOCOLS: Readonly<Record<string, Protocol<unknown>>> = {
   requests,
   election,
   suspicion,
+  timedLease,
   notes,
   ...FLOW_PROTOCOLS,
   ...CONSENSUS_PROTOCOLS,
