@@ -52,6 +52,11 @@ describe('the causal history of a violation', () => {
     expect(history).toMatchObject({ faults: 1, sends: 4, timers: 1 })
   })
 
+  it('contains the sends that a crash has lost', () => {
+    const crash = { ...fault, fault: 'crash 1 losing 3' }
+    expect(causalHistoryOf(annotate([lost, crash, end]), ({ event }) => event === end).events).toEqual([lost, crash, end])
+  })
+
   it('is the whole trace without a root event', () => {
     const history = causalHistoryOf(annotate(trace), () => false)
     expect(history.events).toEqual(trace)

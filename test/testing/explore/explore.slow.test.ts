@@ -205,8 +205,8 @@ describe('a module on several cores', () => {
     expect(two['failure']).toEqual(one['failure'])
   })
 
-  it('counts every seed once', async () => {
-    const [two, one] = await Promise.all([run('default', '24', '2'), run('default', '24', '1')])
+  it.each(['default', 'withProcessFaults'])('counts every seed once in the scenario %s', async (name) => {
+    const [two, one] = await Promise.all([run(name, '24', '2'), run(name, '24', '1')])
     const { seconds: _, cores, ...counts } = one
     expect([cores, two['cores']]).toEqual([1, 2])
     expect(counts).toMatchObject({ seeds: 24 })

@@ -1,5 +1,7 @@
 /** The option `processFaults`: what it adds to a search, and within which limits. */
+import { NEVER } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { onOneNode } from '../../../src/index.ts'
 import { type Scenario, explore, parsePlan, renderPlan } from '../../../src/testing.ts'
 import { generatePlan } from '../../../src/testing/explore/generate-plan.ts'
 import { fewerPeers, simplifyFaults } from '../../../src/testing/explore/smaller-plans.ts'
@@ -67,6 +69,11 @@ describe('processFaults', () => {
       (seed) => aimed(scenario, seed).trace.filter((event) => event.type === 'received' && event.from === 1).length,
     )
     expect(new Set(reached)).toEqual(new Set([0, 1, 2]))
+  })
+
+  it("aims at the library's own messages too", SLOW, () => {
+    const protocol: Scenario['protocol'] = (node) => onOneNode(node, 'job', () => NEVER)
+    expect(faultsOf({ protocol, commands: undefined }, 10).join()).toContain('losing')
   })
 
   it('ends the pauses that envelopeFaults aims in both orders', SLOW, () => {

@@ -27,6 +27,8 @@ export const crashing = {
     }),
 }
 
+export const withProcessFaults = { ...trial, processFaults: true }
+
 /** An error that is not a violation. */
 export const throwing = {
   ...trial,
