@@ -130,12 +130,23 @@ export type Fault =
    */
   | { readonly type: 'role'; readonly text: string }
   /** Like SIGSTOP and SIGCONT: work that is due during the pause runs after it. */
-  | { readonly type: 'pause' | 'resume'; readonly pid: Pid }
+  | {
+      readonly type: 'pause' | 'resume'
+      readonly pid: Pid
+      /** For `resume`: waiting messages come before overdue timers, as after a stall in a handler. */
+      readonly isInboxFirst?: boolean | undefined
+    }
   /**
    * Like SIGKILL; `restart` starts a process with a new incarnation and the same storage. With
    * `isLate`, in a plan or in `network`, the process does not start before this fault.
    */
-  | { readonly type: 'crash' | 'restart'; readonly pid: Pid; readonly isLate?: true | undefined }
+  | {
+      readonly type: 'crash' | 'restart'
+      readonly pid: Pid
+      readonly isLate?: true | undefined
+      /** For `crash`: what the process has sent to these nodes is lost, unless it has arrived. */
+      readonly losing?: readonly Pid[] | undefined
+    }
   /**
    * A crash that loses unsynced data. Each sector and each directory change is lost or kept
    * independently.
@@ -176,4 +187,9 @@ export interface TimedFault {
 /** @internal Returns the nodes whose first start is among these faults. */
 export function lateStartsIn(faults: readonly TimedFault[]): readonly Pid[] {
   return faults.flatMap(({ fault }) => (fault.type === 'restart' && fault.isLate ? fault.pid : []))
+}
+
+/** @internal Returns a crash as its text would be parsed: a plain one if it loses nothing. */
+export function crashLosing(pid: Pid, losing: readonly Pid[]): Fault {
+  return losing.length === 0 ? { type: 'crash', pid } : { type: 'crash', pid, losing }
 }
