@@ -175,13 +175,23 @@ async function bugsOfLibrary() {
       // A run takes 100 times as long as one of a small protocol.
       const shrink = { runs: Math.ceil(runs / 10), small: 20, seeds: 10 }
       const passes = await passesIn(correct)
-      return exploreFor(passes, { explore, scenario, seeds, shrink }).finally(remove)
+      return exploreFor(passes, { explore, scenario, seeds, shrink })
+        .catch((error) => foundByError(error, passes))
+        .finally(remove)
     }
     for (const [bug, edits] of Object.entries(planted[group])) {
       bugs.push({ protocol, bug, find: find(edits) })
     }
   }
   return bugs
+}
+
+/** A bug in the library may make a run throw before any check fails. Such a run is not shrunk. */
+async function foundByError(error, passes) {
+  const [, text, line] = /^(.*) \(with (seed .*)\)$/s.exec(error.message) ?? []
+  if (error.code !== 'CHECK_FAILED' || line === undefined) throw error
+  const plan = (await loadTesting()).parsePlan(line)
+  return { seed: plan.seed, bugOnly: passes({ plan }), text }
 }
 
 /** Returns a function that says whether the plan of a failure passes in a scenario without the bug. */
