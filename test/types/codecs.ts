@@ -2,6 +2,7 @@
 import * as t from 'io-ts'
 import * as C from 'io-ts/lib/Codec.js'
 import { type AnySchema, type InputOf, type Mailbox, type OutputOf, typed } from 'rx-cluster'
+import type { ZodType } from 'zod'
 
 declare const node: Mailbox
 declare const IsoType: t.Type<Date, string>
@@ -31,3 +32,12 @@ export const explicit = typed<typeof AsType>(node, AsType)
 export const ofType = <A>(type: t.Type<A>): Mailbox<A, A> => typed(node, type)
 export const decodedOnly = typed<typeof AsCodec>(node, AsCodec)
 export const fake: typeof decodedOnly = same
+export function orZodFake<S extends ZodType>(schema: S, given: Mailbox<OutputOf<S>, InputOf<S>>) {
+  const mailbox = typed(node, schema)
+  return given satisfies typeof mailbox
+}
+const ofMixed = <S extends t.Mixed>(schema: S) => typed(node, schema)
+// @ts-expect-error
+ofMixed(AsType).outbox.next({ pid: 2, msg: 'wrong' })
+// @ts-expect-error
+export const ofText: Mailbox<typeof decoded, string> = typed(node, AsType)

@@ -28,6 +28,15 @@ export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
   })
 }
 
+/** Emits each value in a copy of the context in which the source emits it. */
+export function inCopiedContext<T>(source: Observable<T>): Observable<T> {
+  return new Observable((subscriber) => {
+    const copying = new ContextSubscriber(subscriber)
+    copying.next = (value) => copyOfCurrent().runInAsyncScope(subscriber.next, subscriber, value)
+    source.subscribe(copying)
+  })
+}
+
 /** Counts and times calls. Each `start` is followed by one of the others. */
 export interface CallCounter {
   start(): number

@@ -10,9 +10,9 @@ import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-ar
 import type { Envelope } from '../../common/model/envelope.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { emitTo } from '../../common/handlers/sink.ts'
-import { keepNode, servicesOf } from '../../common/ports/node-services.ts'
+import { keepNode, servicesBehind, servicesOf } from '../../common/ports/node-services.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
-import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
+import { inCopiedContext, inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 import { InboxReaders } from './inbox-readers.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
@@ -71,12 +71,22 @@ export type TypedOptions = DecodeMessageOptions
  * ```
  * @see {@link decodeMessage} is the operator form of this function.
  */
-export function typed<S extends AnySchema, Encoded = never>(
+export function typed<
+  S extends AnySchema,
+  // Only an `io-ts/Codec` meets this bound. Any other schema, also a generic one, infers the bound itself.
+  Codec extends {
+    encode(value: never): unknown
+    readonly _O?: never
+    readonly '~standard'?: never
+  } = never,
+>(
   mailbox: Mailbox,
-  // Only an `io-ts/Codec` infers `Encoded`. As a parameter, it stays out of the types of generic code.
-  schema: S & ([Encoded] extends [unknown] ? unknown : { encode(value: never): Encoded }),
+  schema: S & ([Codec] extends [unknown] ? unknown : Codec),
   options: TypedOptions = {},
-): Mailbox<OutputOf<S>, InputOf<S> | Encoded> {
+): Mailbox<
+  OutputOf<S>,
+  InputOf<S> | ('_O' extends keyof Codec ? never : ReturnType<Codec['encode']>)
+> {
   checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('typed', 'schema', schema, A_SCHEMA)
   checkOptions('typed', options, OPTIONS)
@@ -101,7 +111,8 @@ export function typed<S extends AnySchema, Encoded = never>(
       }),
       decode,
       share(),
-      inSubscriberContext,
+      // An application's own inbox may have entered a store for its readers.
+      servicesBehind({ inbox: mailbox.inbox }) ? inSubscriberContext : inCopiedContext,
     ),
     outbox: mailbox.outbox,
     peers: mailbox.peers,

@@ -13,8 +13,8 @@ import type { PlanCommand } from './plan.ts'
 export class CommandBus {
   /** Emits at the end of the plan, to unsubscribe the protocols. */
   readonly ended = new Subject<void>()
-  /** The number of commands that no protocol received. */
-  lost = 0
+  /** The names of the commands that no protocol received. */
+  readonly lost: string[] = []
   /** The number of commands that a protocol received. */
   taken = 0
   /** The commands that were lost because their process had never subscribed yet. */
@@ -47,10 +47,10 @@ export class CommandBus {
         world.census.count('command', name, 'taken')
         world.as(pid, () => subject.next(command))
       } else {
-        this.lost++
+        this.lost.push(name)
         if (!this.#subscribed.has(pid)) this.early.push(command)
       }
-    } else this.lost++
+    } else this.lost.push(name)
   }
 
   complete(): void {

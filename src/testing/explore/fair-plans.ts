@@ -12,9 +12,15 @@ export function isFair(smaller: PlanOutcome, original: PlanOutcome): boolean {
   if (hasFaultAfterHealing(smaller.plan) && !hasFaultAfterHealing(original.plan)) return false
   // A fraction of a millisecond is lost where times are rounded.
   if (calmMsOf(smaller.plan) < calmMsOf(original.plan) - 1) return false
-  return (
-    original.awaitedSinceMs === undefined || calmWaitMsOf(smaller) >= calmWaitMsOf(original) - 1
-  )
+  if (original.awaitedSinceMs === undefined) return true
+  // The loss of one command must not move to another, which the check may wait for.
+  if (smaller.lostNames.some((name) => lossesOf(smaller, name) > lossesOf(original, name)))
+    return false
+  return calmWaitMsOf(smaller) >= calmWaitMsOf(original) - 1
+}
+
+function lossesOf({ lostNames }: PlanOutcome, name: string): number {
+  return lostNames.filter((lost) => lost === name).length
 }
 
 /** Rounding a time can move a fault behind the healing, and then nothing ends it. */

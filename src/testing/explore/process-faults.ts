@@ -37,6 +37,11 @@ export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): Pr
   }
 }
 
+/** Returns how long an added fault may last. `durationMs` is a mean, and a late link takes a quarter of this. */
+export function longestFaultMsOf({ faults }: Scenario): number {
+  return 4 * ((faults || {}).durationMs ?? Infinity)
+}
+
 /** Adds late links to the plans of some seeds, and lets the pauses of some end with the inbox. */
 export function withProcessFaults(scenario: Scenario, plan: Plan): Plan {
   const { processFaults, faults: options = {} } = scenario
@@ -46,11 +51,10 @@ export function withProcessFaults(scenario: Scenario, plan: Plan): Plan {
     atMs,
     fault: isInboxFirst && fault.type === 'resume' ? { ...fault, isInboxFirst } : fault,
   }))
-  const { kinds = DEFAULT_KINDS, durationMs = Infinity } = options
+  const { kinds = DEFAULT_KINDS } = options
   if (!hasLateLinks || !kinds.includes('cut')) return { ...plan, faults }
   const random = seededRandom(plan.seed + LINKS_SEED_OFFSET)
-  // A link is late by a quarter of the maximum on average, which must not exceed `durationMs`.
-  const late = lateLinks(random, plan, Math.min(LATE_MS_MAX, 4 * durationMs))
+  const late = lateLinks(random, plan, Math.min(LATE_MS_MAX, longestFaultMsOf(scenario)))
   return { ...plan, faults: [...faults, ...late] }
 }
 

@@ -48,6 +48,8 @@ export interface PlanOutcome extends PlanRun {
   readonly cause: unknown
   /** The number of commands that no protocol received. */
   readonly lostCommands: number
+  /** The name of each of these commands. */
+  readonly lostNames: readonly string[]
   readonly takenCommands: number
   /** The commands that came before their process had ever subscribed. */
   readonly earlyCommands: readonly PlanCommand[]
@@ -208,7 +210,8 @@ export function* planRun(
     mistake,
     isComplete,
     awaitedSinceMs: simulated?.awaitedSinceMs,
-    lostCommands: commandBus.lost,
+    lostCommands: commandBus.lost.length,
+    lostNames: commandBus.lost,
     takenCommands: commandBus.taken,
     earlyCommands: commandBus.early,
     methods: simulated?.calls.seen ?? new Set(),

@@ -1,7 +1,7 @@
 /** Wherever the library calls user code, `enterWith` in one call reaches no other. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
-import { type Observable, endWith, firstValueFrom as first, from, lastValueFrom, of, range } from 'rxjs'
+import { type Observable, endWith, firstValueFrom as first, from, lastValueFrom, of, range, tap } from 'rxjs'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { tempFolder } from '../../../harness/temp-folder.js'
 import * as rx from '../../../src/index.ts'
@@ -79,6 +79,16 @@ describe('a node', () => {
     asEach(() => inbox)
     send()
     await expectClean(COUNT * COUNT)
+  })
+
+  it('gives each subscriber of a typed inbox what a wrapper of the node has entered', async () => {
+    const { pid, outbox, peers, links, closed } = one
+    const signedIn = one.inbox.pipe(tap(() => user.enterWith('owner')))
+    const { inbox } = rx.typed({ pid, inbox: signedIn, outbox, peers, links, closed, deliver: (envelope) => one.deliver(envelope) }, any)
+    inbox.subscribe(guard)
+    inbox.subscribe(guard)
+    send()
+    await expectClean(2 * COUNT)
   })
 
   it('isolates the listeners that its close completes', async () => {

@@ -7,8 +7,8 @@ import { PROCESS_BUGS, proposals } from '../../scenarios/planted/processes.ts'
 const progress = () => {}
 
 /** Expects a failure whose line fails with the bug, and passes without it. */
-async function expectFound(wrong: Scenario, correct: Scenario) {
-  const { failure } = await explore({ scenario: wrong, shrink: { runs: 120, small: 10, seeds: 3 }, progress })
+async function expectFound(wrong: Scenario, correct: Scenario, firstSeed = 1) {
+  const { failure } = await explore({ scenario: wrong, firstSeed, shrink: { runs: 120, small: 10, seeds: 3 }, progress })
   const line = renderPlan(failure!.plan)
   await expect(replayAsync(line, wrong)).rejects.toMatchObject({ violation: failure!.violation })
   await replayAsync(line, correct)
@@ -48,6 +48,28 @@ describe('a failed eventually', () => {
       world.trace.subscribe(({ type }) => (isDone ||= type === 'output'))
       world.eventually('done', 15_000, () => isDone)
     },
+  })
+
+  /** Crashes may lose the commands `work`. Node 1 must answer `go`, which follows the healing. */
+  const obeying = (obeysAfterRestart: boolean): Scenario => ({
+    peers: 2,
+    untilMs: 3_000,
+    spared: [2],
+    faults: { kinds: ['crash'], everyMs: 500 },
+    commands: (random, { healedMs = 0 }) => [
+      ...[1, 2, 3, 4].map(() => ({ pid: 1, atMs: random() * healedMs, name: 'work' })),
+      { pid: 1, atMs: healedMs + 100, name: 'go' },
+    ],
+    protocol: (_, { restarts }, commands) => commands.pipe(rx.filter(({ name }) => name === 'go' && (obeysAfterRestart || restarts === 0))),
+    checks(world, { healedMs = 0 }) {
+      let isDone = false
+      world.trace.subscribe(({ type }) => (isDone ||= type === 'output'))
+      world.at(healedMs, () => world.eventually('done', 900, () => isDone))
+    },
+  })
+
+  it.each([1, 10, 20, 30, 40, 50])('loses no other command than the found run did, from seed %i', async (seed) => {
+    await expectFound(obeying(false), obeying(true), seed)
   })
 
   it('keeps the end of a fault if its deadline comes before the recovery', () => expectFound(worker(false), worker(true)))

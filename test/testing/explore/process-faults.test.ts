@@ -33,6 +33,20 @@ describe('processFaults', () => {
     expect(faultsOf({ processFaults: false, faults: { everyMs: 300 } }).join()).not.toMatch(/losing|inbox-first/)
   })
 
+  it('aims no crash if the kinds allow only blackouts', SLOW, () => {
+    expect(faultsOf({ faults: { kinds: ['blackout'] } }).join()).not.toContain('losing')
+  })
+
+  it('keeps a process down for at most four times durationMs', SLOW, () => {
+    const scenario: Scenario = { ...SCENARIO, faults: { kinds: ['crash'], everyMs: 1e9, durationMs: 100 } }
+    const downsMs = seeds(30).flatMap((seed) => {
+      const { trace } = aimed(scenario, seed)
+      const startOf = (pid: number, sinceMs: number) => trace.find((one) => one.type === 'started' && one.pid === pid && one.atMs > sinceMs)!
+      return trace.flatMap((event) => (event.type === 'crashed' ? startOf(event.pid, event.atMs).atMs - event.atMs : []))
+    })
+    expect(Math.max(...downsMs)).toBeCloseTo(400, 0)
+  })
+
   it('keeps to maxDown and spared', SLOW, () => {
     for (const seed of seeds(40)) {
       const down = new Set<number>()

@@ -6,8 +6,9 @@
  * Renewals that are due at about the same time therefore share a timer. It fires when the first of
  * them is due, so no renewal waits for its batch, whatever its `ttlMs`.
  */
-import type { SchedulerLike, Unsubscribable } from 'rxjs'
+import { type SchedulerLike, type Unsubscribable, asyncScheduler } from 'rxjs'
 import { Deadlines } from '../../../common/runtime/deadlines.ts'
+import { defaultScheduler } from '../../../common/runtime/system.ts'
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
 
 /** How early a renewal may be: 1% of a job's `ttlMs`, for at most 20 requests per second. */
@@ -31,7 +32,8 @@ export class LeaseTimers {
   }
 
   now(): number {
-    return this.#scheduler.now()
+    // `asyncScheduler` reads the wall clock, a step of which would end a healthy lease.
+    return (this.#scheduler === asyncScheduler ? defaultScheduler : this.#scheduler).now()
   }
 
   /** Runs work after a delay that begins now. */

@@ -8,11 +8,12 @@ import { type TimedFault, crashLosing } from '../../simulation/faults/fault.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import { shuffled } from '../chaos.ts'
+import { DEFAULT_KINDS } from '../chaos-options.ts'
 import type { Plan } from '../plan.ts'
-import { processTacticsOf } from '../process-faults.ts'
+import { longestFaultMsOf, processTacticsOf } from '../process-faults.ts'
 import type { Scenario } from '../scenario.ts'
 import { AimedFaults } from './aimed-faults.ts'
-import { allowedKinds, oneOfFrom } from './tactics.ts'
+import { oneOfFrom } from './tactics.ts'
 
 const SEED_OFFSET = 61 * 2 ** 40
 /** A supervisor's quickest restart, an ordinary one, and none until the faults end. */
@@ -31,12 +32,15 @@ export function aimAtProcesses(
 ): void {
   const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
   const { hasCrashes, isInboxFirst } = processTacticsOf(scenario, plan.seed)
-  if (hasCrashes && allowedKinds(scenario).has('crash')) aimCrashes(world, scenario, plan, aimed)
+  const kinds = scenario.faults === false ? [] : (scenario.faults?.kinds ?? DEFAULT_KINDS)
+  if (hasCrashes && kinds.includes('crash')) aimCrashes(world, scenario, plan, aimed)
   if (isInboxFirst) aimResumes(world, faults, aimed)
 }
 
 /** Crashes up to three processes just after a send or an arrival, and loses some of what they sent. */
-function aimCrashes(world: SimWorld, { spared }: Scenario, plan: Plan, aimed: AimedFaults): void {
+function aimCrashes(world: SimWorld, scenario: Scenario, plan: Plan, aimed: AimedFaults): void {
+  const { spared } = scenario
+  const downMsMax = Math.min(longestFaultMsOf(scenario), aimed.endMs)
   const random = seededRandom(plan.seed + SEED_OFFSET)
   const oneOf = oneOfFrom(random)
   const moment = oneOf('sent', 'sent', 'received')
@@ -58,7 +62,7 @@ function aimCrashes(world: SimWorld, { spared }: Scenario, plan: Plan, aimed: Ai
     relay = reached === 1 ? others[0] : undefined
     crashesLeft--
     fromMs = aimed.inject([crashLosing(pid, losing)], 0)
-    aimed.inject([{ type: 'restart', pid }], Math.min(oneOf(...DOWN_MS), aimed.endMs))
+    aimed.inject([{ type: 'restart', pid }], Math.min(oneOf(...DOWN_MS), downMsMax))
   }
   const senders = new Set<Pid>()
   world.wholeTrace.subscribe((event) => {

@@ -1,5 +1,5 @@
-import { Subject, VirtualTimeScheduler, map, timer } from 'rxjs'
-import { expect, it } from 'vitest'
+import { Subject, VirtualTimeScheduler, asyncScheduler, map, timer } from 'rxjs'
+import { expect, it, vi } from 'vitest'
 import { LeaseHolder } from '../../../../src/raft/store/client/hold-lease.ts'
 import { LeaseTimers } from '../../../../src/raft/store/client/lease-timers.ts'
 
@@ -44,4 +44,13 @@ it('grants no lease on an answer that is too late by the clock, although no time
   expect(seen).toEqual([])
   answers[2]!.next({ result: false })
   expect(seen).toMatchObject([{ code: 'LEASE_LOST' }])
+})
+
+it('counts no step of the wall clock against a lease on asyncScheduler', () => {
+  const timers = new LeaseTimers(asyncScheduler)
+  const beforeMs = timers.now()
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 3_600_000)
+  const passedMs = timers.now() - beforeMs
+  now.mockRestore()
+  expect(passedMs).toBeLessThan(1_800_000)
 })
