@@ -41,3 +41,7 @@ const ofMixed = <S extends t.Mixed>(schema: S) => typed(node, schema)
 ofMixed(AsType).outbox.next({ pid: 2, msg: 'wrong' })
 // @ts-expect-error
 export const ofText: Mailbox<typeof decoded, string> = typed(node, AsType)
+export function orTypeFake<S extends t.Mixed>(schema: S, given: Mailbox<OutputOf<S>, InputOf<S>>) {
+  const mailbox = typed(node, schema)
+  return given satisfies typeof mailbox
+}

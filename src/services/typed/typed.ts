@@ -76,7 +76,7 @@ export function typed<
   // Only an `io-ts/Codec` meets this bound. Any other schema, also a generic one, infers the bound itself.
   Codec extends {
     encode(value: never): unknown
-    readonly _O?: never
+    readonly validate?: never
     readonly '~standard'?: never
   } = never,
 >(
@@ -85,7 +85,7 @@ export function typed<
   options: TypedOptions = {},
 ): Mailbox<
   OutputOf<S>,
-  InputOf<S> | ('_O' extends keyof Codec ? never : ReturnType<Codec['encode']>)
+  InputOf<S> | ('validate' extends keyof Codec ? never : ReturnType<Codec['encode']>)
 > {
   checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('typed', 'schema', schema, A_SCHEMA)
