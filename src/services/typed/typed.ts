@@ -76,8 +76,8 @@ export function typed<
   // Only an `io-ts/Codec` meets this bound. Any other schema, also a generic one, infers the bound itself.
   Codec extends {
     encode(value: never): unknown
-    readonly validate?: never
-    readonly '~standard'?: never
+    readonly validate?: undefined
+    readonly '~standard'?: undefined
   } = never,
 >(
   mailbox: Mailbox,
