@@ -37,12 +37,13 @@ const NAMES = [
   'hosts',
   'neighbours',
   'deploys',
+  'week',
   'visible',
   'baseline',
 ]
 
 /** They test CURVE keys, NATS or bare ZeroMQ, use no sockets, or choose their transport. */
-const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'nats-clients', 'hosts', 'deploys', 'visible', 'baseline']
+const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'nats-clients', 'hosts', 'deploys', 'week', 'visible', 'baseline']
 /** No scenario has a higher one. */
 const LAST_PID = 20
 

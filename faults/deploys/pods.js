@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { NameServer } from '../../harness/name-server.js'
 
-const PRELOAD = new URL('../../harness/use-name-server.js', import.meta.url).href
+export const PRELOAD = new URL('../../harness/use-name-server.js', import.meta.url).href
 const OUTSIDER = fileURLToPath(new URL('outsider.js', import.meta.url))
 export const NAME = 'chat.test'
 

@@ -11,7 +11,7 @@ const ENV = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin:/sbin` }
 
 /** @param {string} words @param {string} [input] */
 function ip(words, input) {
-  execFileSync('ip', words.split(' '), { env: ENV, input, stdio: 'pipe' })
+  return execFileSync('ip', words.split(' '), { env: ENV, input, stdio: 'pipe' })
 }
 
 /** @returns {string | undefined} why this process cannot make such a network */
@@ -82,6 +82,12 @@ export class Network {
     for (const other of [this.hub, ...this.#hosts]) {
       this.filter(other, other === host ? 'drop' : `ip saddr ${host.address} drop`)
     }
+  }
+
+  /** Resets the TCP connections of a host, as a proxy or a NAT does. @param {Host} host */
+  reset({ namespace }) {
+    const closed = ip(`netns exec ${namespace} ss --kill --tcp --numeric --no-header state established`)
+    if (closed.length === 0) throw new Error('no connection was reset: the kernel needs CONFIG_INET_DIAG_DESTROY')
   }
 
   /** Removes all rules. */

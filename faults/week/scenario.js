@@ -1,0 +1,136 @@
+/** An application from the recipes meets the events of a week in production, one after another. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { withDirectory } from '../../harness/temp-folder.js'
+import { withHarness } from '../common/run-harness.js'
+import { networkAbsence } from '../hosts/network.js'
+import { Ledger } from './ledger.js'
+import { Site } from './site.js'
+
+/** The operations that an event can hit begin in its own period. */
+const BEFORE_MS = 3_000
+/** Longer than a round of the search for peers, and the replay after it. */
+const AFTER_MS = 10_000
+const REPLACED_AFTER_MS = 20_000
+const RESETS = 4
+const RESET_EVERY_MS = 4_000
+
+/** @typedef {import('./site.js').Instance} Instance */
+
+/**
+ * @typedef {object} Event
+ * @property {(site: Site, victim: Instance) => Promise<void>} cause
+ * @property {boolean} [kills]
+ * @property {boolean} [needsWholeAnswers]
+ */
+
+/** @type {Record<string, Event>} */
+const EVENTS = {
+  deploy: { cause: deploy },
+  kill: { cause: kill, kills: true },
+  vanish: { cause: vanish, kills: true },
+  resets: { cause: resets, needsWholeAnswers: true },
+  'stall-30': { cause: (_, victim) => stall(victim, 30_000) },
+  'outage-8': { cause: (site, victim) => outage(site, victim, 8_000) },
+  'outage-40': { cause: (site, victim) => outage(site, victim, 40_000) },
+}
+
+export const about = 'Nest, Socket.IO, a topic and the store meet a deploy, crashes, a stall and outages'
+
+export const options = {
+  event: { default: 'all', choices: ['all', ...Object.keys(EVENTS)], about: 'what happens' },
+  logs: { default: 'hide', choices: ['hide', 'show'], about: 'whether to print what the instances log' },
+}
+
+export const variants = [{}]
+
+export const absence = networkAbsence
+
+/** @param {{ event: string, logs: string }} settings */
+export async function run({ event, logs }) {
+  const startMs = Date.now()
+  const ledger = new Ledger()
+  const say = (text) => console.error(`  ${((Date.now() - startMs) / 1_000).toFixed(1)} s: ${text}`)
+  await withDirectory((directory) =>
+    withHarness(600, async (harness) => {
+      const site = new Site(harness, directory, ledger, (line) => logs === 'show' && say(line))
+      try {
+        await site.open()
+        for (const [index, name] of (event === 'all' ? Object.keys(EVENTS) : [event]).entries()) {
+          const { cause, kills = false, needsWholeAnswers = false } = EVENTS[name]
+          ledger.periods.push({ name, fromMs: Date.now(), kills, needsWholeAnswers })
+          await sleep(BEFORE_MS)
+          say(name)
+          await cause(site, site.instances[index % site.instances.length])
+          await sleep(AFTER_MS)
+        }
+        await finish(site)
+      } finally {
+        site.network.close()
+      }
+    }),
+  )
+  const { rows, problems } = ledger.audit()
+  for (const row of rows) console.error(describe(row))
+  const messages = rows.reduce((sum, { operations }) => sum + operations, 0)
+  const seconds = Math.round((Date.now() - startMs) / 1_000)
+  return { ok: problems.length === 0, problems, messages, seconds, rows }
+}
+
+/** @param {import('./ledger.js').Row} row @returns {string} */
+function describe({ name, operations, symptoms }) {
+  const counts = Object.entries(symptoms).map(([label, count]) => `${label} ${count}`)
+  return `  ${name.padEnd(10)} ${operations} operations: ${counts.sort().join(', ') || 'no symptom'}`
+}
+
+/** Ends the load, and then all instances at once. @param {Site} site */
+async function finish(site) {
+  await Promise.all(site.instances.map(({ child }) => child.ask('stop')))
+  await site.instances[0].child.ask('updateAll')
+  await sleep(BEFORE_MS)
+  await Promise.all(site.instances.map((one) => site.end(one, 'SIGTERM')))
+}
+
+/** @param {Site} site */
+async function deploy(site) {
+  for (const old of site.instances.slice()) {
+    await site.addTwinOf(old)
+    await site.unlist(old)
+    await site.end(old, 'SIGTERM')
+  }
+}
+
+/** @param {Site} site @param {Instance} victim @param {number} [replacedAfterMs] */
+async function kill(site, victim, replacedAfterMs = 0) {
+  await site.end(victim, 'SIGKILL')
+  await sleep(replacedAfterMs)
+  await site.unlist(victim)
+  await site.addTwinOf(victim)
+}
+
+/** @param {Site} site @param {Instance} victim */
+async function vanish(site, victim) {
+  site.network.unplug(victim.host)
+  await kill(site, victim, REPLACED_AFTER_MS)
+}
+
+/** @param {Site} site @param {Instance} victim */
+async function resets({ network }, { host }) {
+  for (let round = 0; round < RESETS; round++) {
+    network.reset(host)
+    await sleep(RESET_EVERY_MS)
+  }
+}
+
+/** @param {Instance} victim @param {number} ms */
+async function stall({ child }, ms) {
+  child.stop()
+  await sleep(ms)
+  child.resume()
+}
+
+/** @param {Site} site @param {Instance} victim @param {number} ms */
+async function outage({ network }, { host }, ms) {
+  network.isolate(host)
+  await sleep(ms)
+  network.repair()
+}

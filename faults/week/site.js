@@ -1,0 +1,117 @@
+/** The hosts of an application: a name server, the members of a store, and instances with a client each. */
+import { once } from 'node:events'
+import { Agent } from 'node:http'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { io } from 'socket.io-client'
+import { NAME, PRELOAD } from '../deploys/pods.js'
+import { newSecret } from '../deploys/troubles.js'
+import { Network } from '../hosts/network.js'
+
+const STORE = { group: 'store', members: [1, 2, 3] }
+/** Each of two Nest services calls the other. */
+const CALLS = { orders: 'mailer', mailer: 'orders' }
+
+/** @typedef {import('../hosts/network.js').Host} Host */
+/** @typedef {import('../../harness/child.js').Child} Child */
+/** @typedef {{ host: Host, child: Child, service: keyof typeof CALLS }} Instance */
+
+export class Site {
+  /** Those that are meant to run, oldest first. @type {Instance[]} */
+  instances = []
+  /** @type {Network} */
+  network
+  #harness
+  #directory
+  #ledger
+  #onLog
+  #join = { cluster: 'shop', dns: NAME, scheme: 'tls', clusterSecret: newSecret() }
+  /** @type {Set<Host>} */
+  #listed = new Set()
+  /** @type {Child} */
+  #nameServer
+  #lastNumber = 0
+
+  /**
+   * @param {{ start(...details: unknown[]): Promise<Child> }} harness
+   * @param {string} directory
+   * @param {import('./ledger.js').Ledger} ledger
+   * @param {(line: string) => void} onLog
+   */
+  constructor(harness, directory, ledger, onLog) {
+    this.#harness = harness
+    this.#directory = directory
+    this.#ledger = ledger
+    this.#onLog = onLog
+    this.network = new Network(directory)
+  }
+
+  async open() {
+    const { network } = this
+    const hosts = STORE.members.map((pid) => network.add(`store-${pid}`))
+    const settings = { name: NAME, address: network.hub.address }
+    const through = network.through(network.hub)
+    this.#nameServer = await this.#harness.start('dns', 'week/name-server.js', settings, undefined, through)
+    for (const [index, host] of hosts.entries()) {
+      const folder = join(this.#directory, host.name)
+      await this.#run(host, 'week/store-member.js', { pid: STORE.members[index], folder })
+    }
+    await Promise.all(['orders', 'mailer', 'orders', 'mailer'].map((service) => this.#add(service)))
+    for (const { child } of this.instances) await child.ask('start')
+  }
+
+  /** Starts a further instance of the same service, on a new host. @param {Instance} instance */
+  async addTwinOf({ service }) {
+    const { child } = await this.#add(service)
+    await child.ask('start')
+  }
+
+  /** @param {Instance} instance @param {'SIGTERM' | 'SIGKILL'} signal */
+  async end(instance, signal) {
+    const life = this.#ledger.lives.get(instance.host.name)
+    Object.assign(life, { toMs: Date.now(), isKilled: signal === 'SIGKILL' })
+    this.instances = this.instances.filter((one) => one !== instance)
+    await instance.child.kill(signal)
+  }
+
+  /** @param {Instance} instance */
+  async unlist({ host }) {
+    this.#listed.delete(host)
+    await this.#list()
+  }
+
+  /** @param {Instance['service']} service @returns {Promise<Instance>} */
+  async #add(service) {
+    const name = `${service}-${++this.#lastNumber}`
+    const host = this.network.add(name)
+    const socketPath = join(this.#directory, name)
+    const child = await this.#run(host, 'week/instance.js', { name, service, calls: CALLS[service], socketPath })
+    child.follow('begun', (operation) => this.#ledger.begun({ ...operation, sender: name }))
+    child.follow('ended', (outcome) => this.#ledger.ended(outcome))
+    child.follow('heard', (id) => this.#ledger.heard(name, id))
+    child.follow('log', (line) => this.#onLog(`${name} (${child.hello.pid}) ${line}`))
+    // A Unix socket reaches into the namespace, and no fault of the network touches it.
+    const agent = Object.assign(new Agent(), { createConnection: () => connect(socketPath) })
+    const client = io('http://localhost', { agent, transports: ['websocket'], forceNew: true, reconnection: false })
+    client.on('news', (id) => this.#ledger.heard(name, id))
+    client.on('ask', (answer) => answer(name))
+    await once(client, 'connect')
+    this.#ledger.lives.set(name, { fromMs: Date.now(), toMs: Infinity, isKilled: false })
+    const instance = { host, child, service }
+    this.instances.push(instance)
+    return instance
+  }
+
+  /** @param {Host} host @param {string} file @param {object} more @returns {Promise<Child>} */
+  async #run(host, file, more) {
+    this.#listed.add(host)
+    await this.#list()
+    const variables = [`NAME_SERVER=${this.#nameServer.hello}`, `NODE_OPTIONS=--import=${PRELOAD}`]
+    const through = [...this.network.through(host), 'env', `POD_IP=${host.address}`, ...variables]
+    return this.#harness.start(host.name, file, { join: this.#join, store: STORE, ...more }, undefined, through)
+  }
+
+  #list() {
+    return this.#nameServer.ask('list', [...this.#listed].map(({ address }) => address))
+  }
+}
