@@ -23,7 +23,7 @@ import type { CallMeter } from '../services/flow/call-meters.ts'
 import { type Flow, flowOf } from '../services/flow/flow.ts'
 import { withoutStack } from '../services/flow/streams/calls.ts'
 import { topicBufBytesOf } from '../services/flow/topics/topic-queue.ts'
-import { RESET_MS, RETURN_MS } from '../services/flow/tuning.ts'
+import { RESET_MS } from '../services/flow/tuning.ts'
 import { DroppedEvents } from './dropped-events.ts'
 import { EVENT_BYTES, type EventWindow, type Sending } from './event-window.ts'
 import { type HeldEvents, NO_ROOM } from './held-events.ts'
@@ -149,7 +149,7 @@ export class DecoupledEvents {
 
   /** Undefined while this node cannot tell, because it has just started or woken. */
   get #instances(): readonly Pid[] | undefined {
-    if (!this.#syncing.closed || this.#flow.mesh.clock.awakeMs < RETURN_MS) return undefined
+    if (!this.#syncing.closed || this.#flow.mesh.clock.expectsPeersBack) return undefined
     let found: readonly Pid[] | undefined
     this.#providers.subscribe((pids) => (found = pids)).unsubscribe()
     return found

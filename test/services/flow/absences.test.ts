@@ -1,14 +1,16 @@
 /** What a node tells a peer that it had lost. */
 import { expect, it } from 'vitest'
+import type { Environment } from '../../../src/common/ports/environment.ts'
 import { Absences } from '../../../src/services/flow/association/absences.ts'
 import type { Association, Loss } from '../../../src/services/flow/association/association.ts'
-import type { StallClock } from '../../../src/services/flow/association/stall-clock.ts'
+import { StallClock } from '../../../src/services/flow/association/stall-clock.ts'
 
 it.each([
   [0, true],
   [1, false],
 ])('a node that has woken, and then made %i retained writes, says that it was frozen: %s', (writes, wasFrozen) => {
-  const clock = { runningMs: 1_100, wokenMs: 1_000, awakeMs: 100 } as StallClock
+  const clock = new StallClock({ monotonicMs: () => 1_100 } as Environment, () => {})
+  clock.wokenMs = 1_000
   const peer = { pid: 2, incarnation: 'a', carrier: { wasSilent: false } } as Association
   const absences = new Absences(1, clock, new Set())
   absences.lost(peer, { reason: 'peer-timeout' } as Loss)

@@ -2,7 +2,7 @@
 import { remember } from '../../../common/base/remember.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { ABSENCE_MS, CATCH_UP_MS, LATE_MS } from '../tuning.ts'
+import { ABSENCE_MS } from '../tuning.ts'
 import type { Association, Greeting, Loss } from './association.ts'
 import type { StallClock } from './stall-clock.ts'
 
@@ -13,7 +13,9 @@ const ABSENT_MAX = 1_024
  * Lasts from a loss until the records of that process are in again. Further associations may open and
  * end in between.
  */
-export interface Absence {
+export type Absence = Readonly<Entry>
+
+interface Entry {
   readonly incarnation: Incarnation
   /** If this node had stalled just before the loss: the `StallClock.runningMs` at which it woke. */
   readonly wokenMs: number | undefined
@@ -29,7 +31,8 @@ export interface Absence {
 
 /** The lost processes that may still be running. */
 export class Absences {
-  readonly all = new Map<Pid, Absence>()
+  readonly #all = new Map<Pid, Entry>()
+  readonly all: ReadonlyMap<Pid, Absence> = this.#all
   /** Counts the retained writes of this node, except while it catches up and starts no call. */
   writes = 0
   readonly #pid: Pid
@@ -59,9 +62,9 @@ export class Absences {
 
   lost(association: Association, { reason }: Loss): void {
     const { pid, incarnation } = association
-    if (reason === 'closed' || reason === 'peer-restarted') this.all.delete(pid)
+    if (reason === 'closed' || reason === 'peer-restarted') this.#all.delete(pid)
     else if (this.of(association) === undefined) {
-      const wokenMs = this.#clock.awakeMs < LATE_MS ? this.#clock.wokenMs : undefined
+      const wokenMs = this.#clock.explainsLoss ? this.#clock.wokenMs : undefined
       const isSilent = association.carrier.wasSilent || wokenMs !== undefined
       const silentMs = isSilent ? this.#clock.runningMs : undefined
       const absence = {
@@ -72,10 +75,29 @@ export class Absences {
         wasAlone: false,
         offers: undefined,
       }
-      remember(this.all, pid, absence, ABSENT_MAX)
+      remember(this.#all, pid, absence, ABSENT_MAX)
     }
     for (const other of this.#associations) if (other.pid !== this.#pid) return
-    for (const absence of this.all.values()) absence.wasAlone = true
+    for (const absence of this.#all.values()) absence.wasAlone = true
+  }
+
+  /** Keeps the offers of the first loss: in a later association, the peer may have hidden them. */
+  noteOffers(association: Association, offers: readonly string[]): void {
+    const absence: Entry | undefined = this.of(association)
+    if (absence !== undefined) absence.offers ??= offers
+  }
+
+  /** One catch-up serves all absences. @param ended those whose peers are still being taken back */
+  noteCatchUp(ended: Iterable<Absence>): void {
+    const absences: Entry[] = [...this.#all.values(), ...ended]
+    for (const absence of absences) absence.wasAlone = false
+  }
+
+  /** The records of a peer are in. @returns the absence of that process, if it had one */
+  end(association: Association): Absence | undefined {
+    const absence = this.of(association)
+    this.#all.delete(association.pid)
+    return absence
   }
 
   /** Returns undefined unless this node had lost that process. */
@@ -86,7 +108,7 @@ export class Absences {
     const absence = this.of(association)
     if (absence === undefined) return undefined
     // A node that has run for longer may have served the peer's keys meanwhile.
-    const hasWoken = this.#clock.runningMs - (absence.wokenMs ?? -Infinity) < CATCH_UP_MS
+    const hasWoken = this.#clock.isWithinCatchUp(absence.wokenMs)
     const company = [...this.#associations]
       .filter((one) => !one.carrier.isAway && !(hasWoken && isInDoubt(one)))
       .map(({ pid }) => pid)

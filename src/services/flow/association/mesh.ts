@@ -16,7 +16,7 @@ import { FEATURES, MESSAGE, type Message, PacketWriter, readPacket } from './pac
 import { StallClock } from './stall-clock.ts'
 import { Pace } from '../pace.ts'
 import { TopicLosses } from '../topics/topic-losses.ts'
-import { LONG_STALL_MS, TICK_MS } from '../tuning.ts'
+import { TICK_MS } from '../tuning.ts'
 
 /** What a mesh needs of its node. */
 export interface MeshParts {
@@ -64,7 +64,7 @@ export class Mesh implements PeerHost, FlowHandler {
     this.incarnation = parts.incarnation
     this.isOnDemand = isOnDemand
     this.pace = new Pace(parts.environment)
-    this.clock = new StallClock(parts.environment, (stalledMs) => this.#onStalled(stalledMs))
+    this.clock = new StallClock(parts.environment, (isLong) => this.#onStalled(isLong))
     this.absences = new Absences(parts.pid, this.clock, this.associations)
     this.losses = new TopicLosses(parts.pid, parts.environment, () => this.connect())
     this.environment = parts.environment
@@ -158,9 +158,8 @@ export class Mesh implements PeerHost, FlowHandler {
     this.clock.notice(nowMs)
   }
 
-  #onStalled(stalledMs: number): void {
+  #onStalled(isLong: boolean): void {
     if (this.#isClosed) return
-    const isLong = stalledMs >= LONG_STALL_MS
     // The reverse order lets the directory put its associations in doubt before retained topics
     // begin to catch up.
     for (const feature of this.features.toReversed()) feature.stalled?.(isLong)

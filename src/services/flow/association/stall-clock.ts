@@ -2,7 +2,7 @@
 import { type Observable, defer, first, repeat } from 'rxjs'
 import type { Environment } from '../../../common/ports/environment.ts'
 import { delayOf } from '../../../common/ports/long-timer.ts'
-import { STALL_MS } from '../tuning.ts'
+import { CATCH_UP_MS, LATE_MS, LONG_STALL_MS, RETURN_MS, STALL_MS } from '../tuning.ts'
 
 /** Notices a stall by a tick that is overdue. */
 export class StallClock {
@@ -11,10 +11,12 @@ export class StallClock {
   /** The `runningMs` at the end of the last stall. */
   wokenMs = -Infinity
   readonly #environment: Environment
-  readonly #onStalled: (stalledMs: number) => void
+  readonly #onStalled: (isLong: boolean) => void
   #stalledMs = 0
+  /** The `runningMs` at the end of the last stall of `LONG_STALL_MS` or more. */
+  #longWokenMs = -Infinity
 
-  constructor(environment: Environment, onStalled: (stalledMs: number) => void) {
+  constructor(environment: Environment, onStalled: (isLong: boolean) => void) {
     this.#environment = environment
     this.#onStalled = onStalled
   }
@@ -26,9 +28,24 @@ export class StallClock {
     return nowMs - this.#stalledMs
   }
 
-  /** For how long the process has run since its last stall; Infinity if it has had none. */
-  get awakeMs(): number {
-    return this.runningMs - this.wokenMs
+  /** Whether this process has woken so recently that its peers may still be reconnecting. */
+  get expectsPeersBack(): boolean {
+    return this.runningMs - this.wokenMs < RETURN_MS
+  }
+
+  /** Whether the last stall may be the cause of a loss that this process notices now. */
+  get explainsLoss(): boolean {
+    return this.runningMs - this.wokenMs < LATE_MS
+  }
+
+  /** Whether a recent stall was so long that peers may have gone on without this process. */
+  get mayHaveBeenLost(): boolean {
+    return this.runningMs - this.#longWokenMs < LATE_MS
+  }
+
+  /** Returns whether calls may still be waiting for the catch-up that began at this `wokenMs`. */
+  isWithinCatchUp(wokenMs: number = -Infinity): boolean {
+    return this.runningMs - wokenMs < CATCH_UP_MS
   }
 
   notice(nowMs: number): void {
@@ -37,7 +54,9 @@ export class StallClock {
     this.tickedMs = nowMs
     this.#stalledMs += stalledMs
     this.wokenMs = nowMs - this.#stalledMs
-    this.#onStalled(stalledMs)
+    const isLong = stalledMs >= LONG_STALL_MS
+    if (isLong) this.#longWokenMs = this.wokenMs
+    this.#onStalled(isLong)
   }
 
   /** Emits once the process has run for this long. */

@@ -191,8 +191,7 @@ export class Directory implements Feature, Emitter, OwnRecords {
       if (mustConfirm === true) association.send([MESSAGE.confirm, number])
       if (isLoading(view)) {
         association.greeting = greetingOf(message.fields.slice(4))
-        const absence = this.#mesh.absences.of(association)
-        this.#mesh.absences.all.delete(association.pid)
+        const absence = this.#mesh.absences.end(association)
         this.#setState(view, 'shown')
         for (const index of Object.values(this.indexes)) index.loaded?.(association, absence)
       }

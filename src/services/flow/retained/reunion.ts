@@ -66,12 +66,10 @@ export class Reunion {
 
   lost(association: Association): void {
     const { mesh, directory } = this.#shared.flow
-    const absence = mesh.absences.of(association)
-    if (absence !== undefined) {
-      absence.offers ??=
-        this.#unfetched.get(association)?.offers ??
-        directory.recordsOf(association, 'offer').map(({ name }) => name)
-    }
+    const offers =
+      this.#unfetched.get(association)?.offers ??
+      directory.recordsOf(association, 'offer').map(({ name }) => name)
+    mesh.absences.noteOffers(association, offers)
     if (this.#changes.observed) this.#shared.later(() => this.#changes.next())
   }
 
@@ -135,8 +133,7 @@ export class Reunion {
       this.#endFetch(association)
       return this.#whenBack(company).pipe(takeUntil(this.#limits(association)))
     }
-    for (const other of [...mesh.absences.all.values(), ...this.#unfetched.values()])
-      other.wasAlone = false
+    mesh.absences.noteCatchUp(this.#unfetched.values())
     if (wasAlone) this.#shared.wakeUp.beginAlone()
     // A gateway has no values, and the nodes behind it may have restarted, and so have no reunion.
     const behindGateway = defer(() => [...this.#topics.values()]).pipe(

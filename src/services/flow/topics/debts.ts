@@ -19,7 +19,7 @@ import type { Mesh } from '../association/mesh.ts'
 import { FEATURE, type Fields, MESSAGE, type Message } from '../association/packet.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord, RecordOwner } from '../directory/record.ts'
-import { LAST_RETURN_MS, LATE_MS, RETURN_MS, TICK_MS } from '../tuning.ts'
+import { LAST_RETURN_MS, RETURN_MS, TICK_MS } from '../tuning.ts'
 import type { Publishers } from './publishers.ts'
 import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts'
 
@@ -75,7 +75,7 @@ export class Debts implements Feature {
 
   reachOf(owner: RecordOwner): Reach {
     if (owner.pid === this.#mesh.pid) return 'up'
-    const hasWoken = this.#mesh.clock.awakeMs < RETURN_MS
+    const { expectsPeersBack } = this.#mesh.clock
     const debt = this.#debtOf(owner)
     if (debt !== undefined) return debt.reports === undefined ? 'silent' : 'expected'
     const association = this.#associationOf(owner)
@@ -83,7 +83,7 @@ export class Debts implements Feature {
     const { carrier, canResume } = association
     if (!carrier.isAway) return this.#directory.isCurrent(association) ? 'up' : 'expected'
     if (canResume && carrier.wasSilent) return 'silent'
-    return canResume && hasWoken ? 'expected' : 'gone'
+    return canResume && expectsPeersBack ? 'expected' : 'gone'
   }
 
   /** Calls back at once, unless this node has woken: then only if the peer does not resume in time. */
@@ -134,15 +134,15 @@ export class Debts implements Feature {
   lost(association: Association, { reason, isByPeer, message }: Loss): void {
     const { pid, carrier, canResume } = association
     if (reason !== 'peer-timeout' && reason !== 'peer-removed') return this.#end(pid, message)
-    const { awakeMs } = this.#mesh.clock
+    const { explainsLoss, expectsPeersBack } = this.#mesh.clock
     // A connection that has ended without a silence before it means a crash.
-    const mayReturn = isByPeer === true || carrier.wasSilent || awakeMs < LATE_MS
+    const mayReturn = isByPeer === true || carrier.wasSilent || explainsLoss
     const debt = this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)
     if (debt === undefined) return
     debt.state = 'kept'
-    debt.hasStalled ||= awakeMs < LATE_MS
+    debt.hasStalled ||= explainsLoss
     // Unless the peer's own silence has used up its grace period.
-    if (awakeMs < RETURN_MS && (isByPeer || !carrier.isBusy)) debt.reports ??= []
+    if (expectsPeersBack && (isByPeer || !carrier.isBusy)) debt.reports ??= []
     // Counting, unlike a clock, does not blame the peer for a further stall of this node.
     const ticks = interval(TICK_MS, this.#mesh.environment.scheduler)
     debt.timer = ticks.subscribe((index) => this.#onTick(debt, (index + 1) * TICK_MS))

@@ -11,7 +11,6 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { RecordOwner } from '../directory/record.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
-import { LATE_MS } from '../tuning.ts'
 import { Backlog } from './backlog.ts'
 import type { Debts } from './debts.ts'
 import { copierOf } from './message-copies.ts'
@@ -62,8 +61,6 @@ export class Listeners implements Feature, Emitter {
   readonly #notices: Backlog
   /** The bytes of this node's own messages that were delivered. */
   #ownPosition = 0
-  /** The `StallClock.runningMs` after the last stall in which peers may have lost this node. */
-  #wokenMs = -Infinity
   /** The last subject that was found valid, which saves checking it again. */
   #lastSubject: string | undefined
 
@@ -166,10 +163,6 @@ export class Listeners implements Feature, Emitter {
     return type === MESSAGE.publish ? Infinity : (this.#backlogs.get(pid)?.sinceMs ?? Infinity)
   }
 
-  stalled(isLong: boolean): void {
-    if (isLong) this.#wokenMs = this.#mesh.clock.wokenMs
-  }
-
   lost(association: Association, loss: Loss): void {
     const { pid, incarnation } = association
     const published = this.#published.get(association) ?? []
@@ -181,11 +174,11 @@ export class Listeners implements Feature, Emitter {
     if (loss.reason === 'peer-removed') this.#cutOff.delete(pid)
     else this.#cutOff.set(pid, incarnation)
     const members = this.#membersOf(published)
-    const hasWoken = this.#hasWoken
+    const { mayHaveBeenLost } = this.#mesh.clock
     const tell = (some: readonly Member[]): void => {
       for (const { told } of some) told.add(pid)
       this.#reportLost(some, pid)
-      if (hasWoken && some.some(isUnaware)) this.#warnOfStall()
+      if (mayHaveBeenLost && some.some(isUnaware)) this.#warnOfStall()
     }
     if (this.#debts === undefined) return tell(members)
     tell(members.filter(isFeed))
@@ -213,14 +206,10 @@ export class Listeners implements Feature, Emitter {
 
   /** A publisher that has started during a stall of this node did not know its listeners. */
   #onMet(owner: Association): void {
-    if (!this.#hasWoken) return
+    if (!this.#mesh.clock.mayHaveBeenLost) return
     const members = this.#membersOf(this.#published.get(owner) ?? []).filter((one) => !isFeed(one))
     if (this.#debts !== undefined) this.#reportLost(members, owner.pid)
     if (members.some(isUnaware)) this.#warnOfStall()
-  }
-
-  get #hasWoken(): boolean {
-    return this.#mesh.clock.runningMs - this.#wokenMs < LATE_MS
   }
 
   #membersOf(topics: Iterable<string>): Member[] {
