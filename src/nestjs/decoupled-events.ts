@@ -184,7 +184,7 @@ export class DecoupledEvents {
     })
   }
 
-  /** The balancer may prefer a frozen instance to one that it has found slow, until its link fails. */
+  /** A burst can fill the window at a frozen instance before the balancer notices its silence. */
   #findJam(): Jam | undefined {
     const stuck = this.#window.takers
     const free = this.#instances?.filter((pid) => !stuck.has(pid) && this.#answers(pid)) ?? []

@@ -87,13 +87,25 @@ export class CallResults {
     if (errand !== undefined && !isKeyed)
       errand.waitedMs = Math.max(errand.waitedMs, call.priorMs + (placement.waitedMs ?? 0))
     if (service.kind === 'stream' && !isKeyed && this.#offers.size > 1) this.#open.add(placement)
+    offer.asked(nowMs)
     return placement
+  }
+
+  /**
+   * Returns whether a provider may be dead or frozen, which its link notices only after seconds. A
+   * living one accepts a stream at once, but answers a request only when its handler has.
+   */
+  isSilent(offer: Offer, { service }: CallSetup, nowMs: number): boolean {
+    const silenceMs = offer.silenceMs(nowMs)
+    if (silenceMs < JUDGED_MS_MIN) return false
+    return service.kind === 'stream' || silenceMs >= this.#outliers.silentMs
   }
 
   /** Notes that a stream is accepted, and perhaps that its first value has come. */
   progressed(placement: Placement, hasAnswered: boolean, nowMs: number): void {
     this.#learn(placement, 'answered', nowMs)
     placement.isAccepted = true
+    placement.offer.answered()
     if (!hasAnswered || placement.isKeyed) return
     const durationMs = nowMs - placement.startMs
     if (placement.isTimed) this.#outliers.answeredLate(durationMs)
@@ -104,6 +116,10 @@ export class CallResults {
     const { offer, startMs, isAccepted } = placement
     const ageMs = nowMs - startMs
     if (this.#open.size > 0) this.#open.delete(placement)
+    if (!isAccepted) {
+      if (outcome === 'cancelled' || outcome === 'timed-out') offer.abandoned(startMs)
+      else offer.answered()
+    }
     if (outcome === 'full' || outcome === 'refused') return
     if (outcome !== 'cancelled')
       this.#learn(placement, outcome === 'done' ? 'answered' : outcome, nowMs)

@@ -7,6 +7,9 @@ import { Reputation } from './outliers.ts'
 /** A provider that fails at once would otherwise always have the fewest pending calls. */
 export const PENALTY_MS = 100
 
+/** One call without an answer may just be a long one. The next tells. */
+const SILENT_CALLS_MIN = 2
+
 /** The headers of an offer whose calls must not be shed. */
 export const NEVER_SHED = { shed: 'no' } as const
 
@@ -29,6 +32,9 @@ export class Offer {
   /** When the provider was last chosen, as a count of choices. Zero or less before the first. */
   order: number
   readonly #failedAtMs = new RingQueue<number>()
+  /** The open calls that have left since the provider's last answer, and when the first of them did. */
+  #unanswered = 0
+  #askedMs = 0
 
   constructor(record: DirectoryRecord, order: number) {
     this.record = record
@@ -50,6 +56,24 @@ export class Offer {
   get freeSlots(): number {
     if (!this.hasFreeSlot) return 0
     return this.isFull || this.askedTurns > 0 ? this.turns : this.concurrency - this.pending
+  }
+
+  asked(nowMs: number): void {
+    if (this.#unanswered++ === 0) this.#askedMs = nowMs
+  }
+
+  answered(): void {
+    this.#unanswered = 0
+  }
+
+  /** Notes that a call has ended without an answer. */
+  abandoned(startMs: number): void {
+    if (this.#unanswered > 0 && startMs >= this.#askedMs) this.#unanswered--
+  }
+
+  /** Returns for how long the provider has answered none of its calls. */
+  silenceMs(nowMs: number): number {
+    return this.#unanswered < SILENT_CALLS_MIN ? 0 : nowMs - this.#askedMs
   }
 
   failed(nowMs: number): void {
