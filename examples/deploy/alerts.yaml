@@ -37,7 +37,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'A peer of node {{ $labels.pid }} is connected, but does not respond'
+          summary: 'A peer of node {{ $labels.pid }} does not respond'
       - alert: PathDown
         expr: rx_cluster_paths_down > 0
         for: 30s

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Logger } from '@nestjs/common'
-import { defineTopic, joinCluster, listen, logTo, publishOne } from 'rx-cluster'
+import { defineTopic, joinCluster, listen, publishOne } from 'rx-cluster'
 import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { connectStore } from 'rx-cluster/raft'
 import { createAdapter } from 'rx-cluster/socket.io'
@@ -21,18 +21,20 @@ const CALL_TIMEOUT_MS = 15_000
 /** Longer than the stall, so that the client stays. */
 const PING_TIMEOUT_MS = 120_000
 
-/** @param {string} level @returns {(...parts: unknown[]) => void} */
-const logAs = (level) => (...parts) => emit('log', `${level} ${JSON.stringify(parts)}`)
-const logger = { info: logAs('info'), log: logAs('info'), warn: logAs('warn'), error: logAs('error') }
-Logger.overrideLogger(logger)
-process.on('warning', ({ message }) => logAs('process')(message))
+/** The parent follows this process only from `start` on. @type {[string, unknown][] | undefined} */
+let unreported = []
+/** @param {string} signal @param {unknown} value */
+const report = (signal, value) => void (unreported ? unreported.push([signal, value]) : emit(signal, value))
+
+/** @param {string} level @returns {(text: string) => void} */
+const logAs = (level) => (text) => report('log', `${level} ${text}`)
+Logger.overrideLogger({ log: logAs('info'), warn: logAs('warn'), error: logAs('error') })
 
 const node = await joinCluster({ ...settings.join, maxStallMs: 300_000, topicBufBytes: 32 * 2 ** 20 })
-logTo(node, logger)
 
 const server = new ClusterServer({ node, service: settings.service })
 server.addHandler(`${settings.service}.get`, (id) => sleep(2 + 18 * Math.random(), id))
-server.addHandler(`${settings.service}.placed`, async (id) => emit('heard', id), true)
+server.addHandler(`${settings.service}.placed`, async (id) => report('heard', id), true)
 await new Promise((resolve) => server.listen(resolve))
 const client = new ClusterClient({ node, decoupled: true })
 
@@ -45,7 +47,7 @@ io.on('connection', (socket) => {
 await once(http.listen(settings.socketPath), 'listening')
 
 const News = defineTopic({ name: 'news', value: z.string() })
-await new Promise((ready) => listen(node, News, 'all', { ready }).subscribe(({ msg }) => emit('heard', msg)))
+await new Promise((ready) => listen(node, News, 'all', { ready }).subscribe(({ msg }) => report('heard', msg)))
 
 const stock = connectStore(node, settings.store).view('stock/', { schema: z.number() })
 
@@ -76,15 +78,17 @@ let count = 0
 /** @param {string} kind @param {(id: string) => unknown} run */
 async function perform(kind, run) {
   const id = `${settings.name}/${++count}`
-  emit('begun', { id, kind, number: count, atMs: Date.now() })
+  report('begun', { id, kind, number: count, atMs: Date.now() })
   try {
-    emit('ended', { id, result: await run(id) })
+    report('ended', { id, result: await run(id) })
   } catch (error) {
-    emit('ended', { id, error: String(error?.message ?? error) })
+    report('ended', { id, error: String(error?.message ?? error) })
   }
 }
 
 function start() {
+  for (const [signal, value] of unreported) emit(signal, value)
+  unreported = undefined
   for (const [kind, [perSecond, run]] of Object.entries(OPERATIONS)) {
     const step = () => {
       const done = perform(kind, run).finally(() => pending.delete(done))

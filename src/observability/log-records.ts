@@ -71,6 +71,9 @@ export function recordOfCall(
   return { level: 'warn', text: 'call failed', fields }
 }
 
+/** It takes back the warnings about a lost peer. */
+export const ALL_ARRIVED = 'peer is back, and all topic messages and broadcasts have arrived'
+
 const TALLY_TEXTS: Partial<Record<TallyType, string>> = {
   rejected: 'a value does not match its schema',
   'job-failed': 'job failed',

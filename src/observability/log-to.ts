@@ -12,6 +12,7 @@ import {
 import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
 import { defaultScheduler, systemEnvironment } from '../common/runtime/system.ts'
 import {
+  ALL_ARRIVED,
   type LogRecord,
   recordOfCall,
   recordOfDeadLetter,
@@ -106,6 +107,11 @@ export function logRecords(
   const log = new Subscription(() => limit.end())
   log.add(events.subscribe((event) => limit.add(recordOfEvent(event))))
   log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
+  log.add(
+    findFlow(node)?.debts?.replays.complete.subscribe((peer) =>
+      limit.add({ level: 'info', text: ALL_ARRIVED, fields: { peer } }),
+    ),
+  )
   for (const meters of [findFlow(node)?.meters, storeMetersOf(node)]) {
     log.add(
       meters?.failures.subscribe(({ meter, code, error }) =>

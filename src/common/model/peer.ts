@@ -39,7 +39,7 @@ export type Peers = ReadonlyMap<Pid, Peer>
  *
  * - `connecting`: not connected yet, and no attempt has failed yet
  * - `up`: the peer has accepted the session and is responding
- * - `unresponsive`: the socket is connected, but the peer's event loop is not responding
+ * - `unresponsive`: the socket is open, but the peer is silent: it is blocked, frozen or cut off
  * - `down`: the connection was refused or lost, or the peer does not list this node as a member;
  *   the node retries with backoff
  * - `idle`: no session is open, and the next envelope opens one (only with `connect: 'lazy'`)

@@ -23,7 +23,7 @@ export function wordNode({ pids, detail }: Diagnosis<NodeDetail>, nodes: NodesTe
       return says(`is down${because}`)
     case 'unresponsive':
       return says(
-        'is connected but is not responding: its event loop is blocked, its process is frozen, ' +
+        'is not responding: its event loop is blocked, its process is frozen, ' +
           'or the network is dropping its traffic',
       )
     case 'hidden':

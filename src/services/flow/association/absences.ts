@@ -55,6 +55,13 @@ export class Absences {
     return [...new Set([...lost.map(([pid]) => pid), ...away.map(({ pid }) => pid)])]
   }
 
+  /** Whether this node reaches no peer, although some may be running. */
+  get isCutOff(): boolean {
+    for (const { pid, carrier } of this.#associations)
+      if (pid !== this.#pid && !carrier.isAway) return false
+    return this.silent.length > 0
+  }
+
   of({ pid, incarnation }: Association): Absence | undefined {
     const absence = this.all.get(pid)
     return absence?.incarnation === incarnation ? absence : undefined

@@ -80,6 +80,9 @@ export class Losses {
   #warnOfClock(ignored: Entry, kept: Entry): void {
     // In a simulation, wrong clocks are injected on purpose.
     if (this.#retention.count > 1 || this.#isSimulated) return
+    // The value may have waited in a socket while either node was frozen or cut off.
+    const { clock, peers } = this.#shared.flow.mesh
+    if (clock.explainsLoss || peers.get(ignored.pid)?.wasSilent === true) return
     this.#warn(
       'clock',
       `ignores a new value of subject "${ignored.subject}" from node ${ignored.pid}, which is dated ` +

@@ -74,7 +74,7 @@ export class Reunion {
   }
 
   opened(association: Association): void {
-    const { mesh, directory, providers } = this.#shared.flow
+    const { mesh, directory } = this.#shared.flow
     const absence = mesh.absences.of(association)
     if (absence === undefined || this.#topics.size === 0) return
     association.isReturning = true
@@ -87,7 +87,7 @@ export class Reunion {
       takeUntil(this.#when(() => association.isEnded)),
       finalize(() => {
         directory.showOffers(association)
-        providers.welcome(association)
+        this.#welcome(association)
         this.#endFetch(association)
       }),
     )
@@ -243,6 +243,11 @@ export class Reunion {
     )
   }
 
+  #welcome(association: Association): void {
+    this.#shared.flow.providers.welcome(association)
+    this.#shared.flow.debts?.replays.admit(association)
+  }
+
   #endFetch(association: Association): void {
     this.#fetching.delete(association)
     if (this.#unfetched.delete(association)) this.#changes.next()
@@ -250,11 +255,11 @@ export class Reunion {
 
   /** First shows the services that the other side lacks, and emits when the others are due too. */
   #limits(association: Association): Observable<unknown> {
-    const { mesh, directory, providers } = this.#shared.flow
+    const { mesh, directory } = this.#shared.flow
     const showUnrivalled = (): void => {
       const rivalled = new Set([...this.#unfetched.values()].flatMap(({ offers = [] }) => offers))
       directory.showOffers(association, rivalled)
-      providers.welcome(association)
+      this.#welcome(association)
     }
     const warn = (): void =>
       mesh.environment.warn?.(

@@ -354,7 +354,9 @@ export class Calls implements Feature, CallSender {
     if (setup.policy?.outlastsTimeout === true) return call.stopTimeout()
     const { pid, carrier } = association
     if (carrier.isAway) {
-      const state = carrier.isBusy ? 'is connected, but blocked or frozen' : 'is unreachable'
+      const state = carrier.isBusy
+        ? 'is silent: it is cut off, blocked or frozen'
+        : 'is unreachable'
       const problem = `peer ${pid} did not answer within ${setup.timeoutMs} ms and ${state}`
       return this.#onLost(call, problem, true)
     }

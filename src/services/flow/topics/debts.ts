@@ -7,7 +7,8 @@
  *               ▲─────────────────────────┴────────── a further loss ─────────┘
  *
  * Both ends count the cells of topics, and begin their next association with `resume`. From these two
- * messages each reaches the same verdict. If neither has stalled, it was a partition, and nothing resumes.
+ * messages each reaches the same verdict. One of them must have stalled, or have been cut off alone.
+ * Groups do not resume, because both serve calls at once, and a replay would delay their retained writes.
  * A debt that ends in any other way, or runs out of time or memory, leaves a gap.
  */
 import { type Observable, Subject, Subscription, first, interval } from 'rxjs'
@@ -19,8 +20,9 @@ import type { Mesh } from '../association/mesh.ts'
 import { FEATURE, type Fields, MESSAGE, type Message } from '../association/packet.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord, RecordOwner } from '../directory/record.ts'
-import { LAST_RETURN_MS, RETURN_MS, TICK_MS } from '../tuning.ts'
+import { LAST_RETURN_MS, LATE_MS, RETURN_MS, TICK_MS } from '../tuning.ts'
 import type { Publishers } from './publishers.ts'
+import { Replays } from './replays.ts'
 import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts'
 
 /** All debts together may take this many times `topicBufBytes`: the full queues of two peers. */
@@ -40,7 +42,7 @@ interface Debt {
   holder: Association
   readonly queue: TopicQueue
   readonly listeners: readonly DirectoryRecord[]
-  /** Whether this node had stalled before a loss. It does not change while the debt is `offered`. */
+  /** Whether this node had stalled or was cut off alone. It does not change while the debt is `offered`. */
   hasStalled: boolean
   /** Defined while the peer is `expected`: the reports of a gap that wait for its return. */
   reports: (() => void)[] | undefined
@@ -52,11 +54,14 @@ interface Debt {
 export class Debts implements Feature {
   /** Emits when a result of `reachOf` may have changed, possibly in the middle of that change. */
   readonly changes = new Subject<void>()
+  readonly replays = new Replays()
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #publishers: Publishers
   /** The oldest first. */
   readonly #all = new Map<Pid, Debt>()
+  /** The `StallClock.runningMs` until which this node has reached nobody. Infinity while that lasts. */
+  #aloneUntilMs = -Infinity
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
     this.#mesh = mesh
@@ -66,6 +71,11 @@ export class Debts implements Feature {
     publishers.onKept = () => this.#limitMemory()
     // The peer's own records replace those that were kept.
     publishers.onLoaded = ({ pid }) => this.#end(pid)
+  }
+
+  /** Whether this node is cut off alone, or just was: it may learn of a loss when other peers are back. */
+  get wasCutOff(): boolean {
+    return this.#mesh.clock.runningMs - this.#aloneUntilMs < LATE_MS
   }
 
   /** Returns whether a process has `maxStallMs` too, as far as it is still known. */
@@ -117,17 +127,22 @@ export class Debts implements Feature {
     debt.state = 'offered'
     debt.timer.unsubscribe()
     const counts = [holder.series, holder.heard, queue.sent.first]
-    association.send([MESSAGE.resume, ...counts, lastRef, hasStalled])
+    const defersReplay = association.isReturning && !this.#wasFrozen(association)
+    if (defersReplay) this.replays.defer(association)
+    association.send([MESSAGE.resume, ...counts, lastRef, hasStalled, defersReplay])
   }
 
   received(association: Association, { fields }: Message): boolean {
     const debt = this.#all.get(association.pid)
     if (debt?.state === 'offered' && !this.#resume(debt, association, fields))
       this.#end(association.pid, 'it was cut off, or no longer expects them')
-    return fields[0] === MESSAGE.resume
+    if (fields[0] !== MESSAGE.resume) return false
+    if (fields.length === 1) this.replays.arrived(association)
+    return true
   }
 
   changed(): void {
+    this.#noteIfAlone()
     this.changes.next()
   }
 
@@ -140,7 +155,8 @@ export class Debts implements Feature {
     const debt = this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)
     if (debt === undefined) return
     debt.state = 'kept'
-    debt.hasStalled ||= explainsLoss
+    this.#noteIfAlone()
+    debt.hasStalled ||= explainsLoss || this.wasCutOff
     // Unless the peer's own silence has used up its grace period.
     if (expectsPeersBack && (isByPeer || !carrier.isBusy)) debt.reports ??= []
     // Counting, unlike a clock, does not blame the peer for a further stall of this node.
@@ -150,6 +166,16 @@ export class Debts implements Feature {
 
   close(): void {
     for (const pid of this.#all.keys()) this.#end(pid, 'this node is closing')
+  }
+
+  /** After a stall no replay need wait: only the woken node fetches, and it starts no call meanwhile. */
+  #wasFrozen(association: Association): boolean {
+    return this.#mesh.absences.of(association)?.wokenMs !== undefined
+  }
+
+  #noteIfAlone(): void {
+    if (this.#mesh.absences.isCutOff) this.#aloneUntilMs = Infinity
+    else if (this.#aloneUntilMs === Infinity) this.#aloneUntilMs = this.#mesh.clock.runningMs
   }
 
   #debtOf({ pid, incarnation }: RecordOwner): Debt | undefined {
@@ -179,7 +205,7 @@ export class Debts implements Feature {
 
   /** @returns false unless the message is a `resume` with which neither direction has a gap */
   #resume(debt: Debt, association: Association, fields: Fields): boolean {
-    const [type, series, heard, firstKept, lastRef, hasStalled] = fields
+    const [type, series, heard, firstKept, lastRef, hasStalled, defersReplay] = fields
     const { holder, queue, listeners } = debt
     if (type !== MESSAGE.resume || series !== holder.series) return false
     if (!isCount(heard) || !isCount(firstKept) || !isCount(lastRef)) return false
@@ -194,7 +220,9 @@ export class Debts implements Feature {
     debt.holder = association
     this.#publishers.release(holder, listeners)
     this.#publishers.keep(association, queue, listeners)
-    queue.resume(association, heard)
+    this.replays.expect(association)
+    queue.resume(association, heard, () => this.replays.delivered(association))
+    if (defersReplay === true && !this.#wasFrozen(association)) queue.holdReplay()
     return true
   }
 

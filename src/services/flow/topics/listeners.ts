@@ -84,7 +84,7 @@ export class Listeners implements Feature, Emitter {
         this.#onBack(owner)
         if (absence === undefined) this.#onMet(owner)
         else if (absence.wokenMs !== undefined && owner.resumedRef === undefined)
-          this.#warnOfStall()
+          this.#onNotResumed(owner)
       },
     }
   }
@@ -201,15 +201,23 @@ export class Listeners implements Feature, Emitter {
         (one) => !one.told.delete(pid) && (isFeed(one) || one.ref > resumedRef),
       )
       if (isGap) this.#reportLost(untold, pid)
+      if (isGap && !untold.every(isFeed)) this.#debts?.replays.noteGap(owner)
     }
   }
 
-  /** A publisher that has started during a stall of this node did not know its listeners. */
+  /** A publisher that has started during a stall or an outage of this node did not know its listeners. */
   #onMet(owner: Association): void {
-    if (!this.#mesh.clock.mayHaveBeenLost) return
+    const { mayHaveBeenLost } = this.#mesh.clock
+    if (!mayHaveBeenLost && this.#debts?.wasCutOff !== true) return
     const members = this.#membersOf(this.#published.get(owner) ?? []).filter((one) => !isFeed(one))
     if (this.#debts !== undefined) this.#reportLost(members, owner.pid)
-    if (members.some(isUnaware)) this.#warnOfStall()
+    if (mayHaveBeenLost && members.some(isUnaware)) this.#warnOfStall()
+  }
+
+  /** A peer that publishes nothing here, such as a member of a store, needs no `maxStallMs`. */
+  #onNotResumed(owner: Association): void {
+    const members = this.#membersOf(this.#published.get(owner) ?? [])
+    if (this.#debts === undefined || members.some(isUnaware)) this.#warnOfStall()
   }
 
   #membersOf(topics: Iterable<string>): Member[] {
@@ -220,7 +228,7 @@ export class Listeners implements Feature, Emitter {
     const unaware = [...this.#topics]
       .filter(([, { listeners }]) => [...listeners].some(isUnaware))
       .map(([name]) => name)
-    this.#mesh.losses.warnOfStall(unaware, this.#mesh.isOnDemand)
+    this.#mesh.losses.warnOfStall(unaware, !this.#mesh.isOnDemand && !this.#mesh.keepsDebts)
   }
 
   /** A retained message reaches its history at once, however long the listeners need for a replay. */

@@ -61,9 +61,9 @@ export class TopicLosses {
   }
 
   /** Warns once that the listeners of these topics do not know of a gap. */
-  warnOfStall(topics: readonly string[], isOnBus: boolean): void {
+  warnOfStall(topics: readonly string[], lacksMaxStallMs: boolean): void {
     if (topics.length === 0) return
-    const advice = isOnBus ? '' : 'set maxStallMs above the longest stall on all nodes, or '
+    const advice = lacksMaxStallMs ? 'set maxStallMs above the longest stall on all nodes, or ' : ''
     const warning =
       `node ${this.#pid} stalled for so long that its peers gave it up, and may have missed messages ` +
       `of ${quoteTopics(topics)}: ${advice}pass a \`missed\` sink to listen`

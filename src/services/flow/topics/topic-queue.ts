@@ -44,6 +44,9 @@ export class TopicQueue implements OrderedWriter {
   #association: Association
   /** A replay lasts until the peer has got this many cells. Infinity until the queue has run empty. */
   #replayEnd = 0
+  #onReplayed: (() => void) | undefined
+  /** Whether a message was dropped since the peer has last been up to date. */
+  #hasGap = false
   /** A retained topic repairs its gaps itself, and so is not replayed. */
   readonly #retained: Pick<ReadonlySet<string>, 'has'>
   readonly #mesh: Mesh
@@ -119,6 +122,7 @@ export class TopicQueue implements OrderedWriter {
   /** Tells the peer that it misses messages. */
   drop(topic: string, count: number): void {
     countIn(this.#dropped, topic, count)
+    this.#hasGap = true
     this.written()
   }
 
@@ -126,6 +130,11 @@ export class TopicQueue implements OrderedWriter {
   hold(isHeld: boolean): void {
     this.#isHeld = isHeld
     this.written()
+  }
+
+  /** Waits for the peer's word. A replay of one packet delays nothing, and stays ahead of later calls. */
+  holdReplay(): void {
+    if (this.keptBytes > PACKET_BYTES) this.hold(true)
   }
 
   write(packet: PacketWriter): void {
@@ -153,7 +162,7 @@ export class TopicQueue implements OrderedWriter {
   /** Notes that the peer's listeners have got this many cells. */
   confirm(count: number): void {
     this.sent.received = count
-    if (count >= this.#replayEnd) this.#topicsInDoubt.clear()
+    if (count >= this.#replayEnd) this.#endReplay()
     this.#trim()
   }
 
@@ -178,8 +187,12 @@ export class TopicQueue implements OrderedWriter {
     if (!isDebt) this.sent.rewind(this.sent.count)
   }
 
-  /** Goes on over a new association, with the first cell that the peer has not heard. */
-  resume(association: Association, heard: number): void {
+  /**
+   * Goes on over a new association, with the first cell that the peer has not heard.
+   *
+   * @param onReplayed called once the peer's listeners have got everything, unless there is a gap
+   */
+  resume(association: Association, heard: number, onReplayed: () => void): void {
     const lacking = this.sent.rewind(heard)
     while (this.#repeats.length > 0) lacking.push(this.#repeats.shift())
     this.#topicsInDoubt.clear()
@@ -200,6 +213,8 @@ export class TopicQueue implements OrderedWriter {
     this.isQueued = false
     association.onAcknowledged = () => this.#trim()
     this.hold(false)
+    this.#onReplayed = onReplayed
+    if (this.#replayEnd === 0) this.#endReplay()
   }
 
   warnOfDiscarded(reason: string): void {
@@ -216,7 +231,14 @@ export class TopicQueue implements OrderedWriter {
     return this.#association.controlBytes < this.#topicBufBytes
   }
 
+  #endReplay(): void {
+    this.#topicsInDoubt.clear()
+    if (!this.#hasGap) this.#onReplayed?.()
+    this.#onReplayed = undefined
+  }
+
   #trim(): void {
+    this.#hasGap &&= this.#onReplayed !== undefined || this.#queue.length + this.#dropped.size > 0
     this.sent.trim(this.#association.window.acknowledged, this.#association.canResume)
   }
 

@@ -1,4 +1,4 @@
-/** Counters with one owner per key, through one outage. Only the side that stays makes calls. */
+/** Counters with one owner per key, through one outage. Meanwhile, only the side that stays makes calls. */
 import * as t from 'io-ts'
 import { firstValueFrom, of } from 'rxjs'
 import * as rx from '../../../../src/index.ts'
@@ -20,6 +20,8 @@ export interface Outage {
   network?: 'joined' | 'bus'
   /** Whether node 1 only calls, and is back a second before the rest of its side. */
   hasGateway?: boolean
+  /** How long after its link is back a node that was out takes over the calls of every second key. */
+  ownCallsMs?: number
   crashBefore?: number[]
   crashDuring?: number[]
   /** What is written during the outage, beside the counters. */
@@ -47,6 +49,9 @@ export async function runOutage(outage: Outage, seed = 1) {
   const result = { confirmed: 0, undone: 0, failed: 0, delayMs: 0, unoffered: 0 }
   let phase: 'before' | 'after' | 'over' = 'before'
   const isOver = () => phase === 'over'
+  const addAt = (node: rx.ClusterNode, key: number) =>
+    firstValueFrom(rx.request(node, rx.oneOf({ key: `key-${key}` }), Add, key))
+  let addAtReturned: ((key: number) => ReturnType<typeof addAt>) | undefined
 
   async function protocol(given: rx.ClusterNode, { pid }: { pid: number }) {
     const node =
@@ -70,9 +75,7 @@ export async function runOutage(outage: Outage, seed = 1) {
     for (let last = 0; !isOver(); await sleep(phase === 'after' ? 70 : 700)) {
       const counts = phase === 'after'
       try {
-        const { msg } = await firstValueFrom(
-          rx.request(node, rx.oneOf({ key: `key-${key}` }), Add, key),
-        )
+        const { msg } = await (addAtReturned && key % 2 === 0 ? addAtReturned(key) : addAt(node, key))
         result.confirmed++
         result.undone += Math.max(0, last + 1 - msg)
         last = msg
@@ -126,6 +129,10 @@ export async function runOutage(outage: Outage, seed = 1) {
     phase = 'after'
     if (outage.isFrozen) for (const pid of out) world.resume(pid)
     else world.heal()
+    if (outage.ownCallsMs !== undefined) {
+      const takeOver = () => (addAtReturned = (key) => world.as(out[0]!, (node) => addAt(node, key)))
+      world.as(out[0]!, (node) => node.links.subscribe((links) => links.get(1)?.state === 'up' && setTimeout(takeOver, outage.ownCallsMs)))
+    }
     if (outage.hasGateway) {
       for (const one of stay.slice(1)) for (const other of out) world.inject(`cut ${one}-${other}`)
       await world.sleep(1_000)

@@ -16,6 +16,7 @@ const BACKLOG: Partial<Outage> = {
     if (pid === 1) setInterval(() => publishOne(node, AnyNews, 'photo', 'x'.repeat(50_000)), 200)
   },
 }
+const CUT_BACKLOG = { ...BACKLOG, isFrozen: false, ms: 15_000, ownCallsMs: 1_200 }
 const ROWS: Record<string, Outage> = {
   '1 of 2 cut off': { nodes: 2, out: [2] },
   '1 of 3 cut off for 30 s': { nodes: 3, out: [3], ms: 30_000 },
@@ -68,6 +69,10 @@ const ROWS: Record<string, Outage> = {
   },
   '1 of 3 frozen, with a backlog': { nodes: 3, out: [3], ...BACKLOG },
   '3 of 5 frozen, with a backlog': { nodes: 5, out: [3, 4, 5], ...BACKLOG },
+  '1 of 2 cut off, with a backlog': { nodes: 2, out: [2], ...CUT_BACKLOG },
+  '1 of 4 cut off for 9.5 s, with a backlog': { nodes: 4, out: [4], ...CUT_BACKLOG, ms: 9_500 },
+  '2 of 3 cut off, with a backlog': { nodes: 3, out: [2, 3], ...CUT_BACKLOG },
+  '2 of 4 cut off, with a backlog': { ...PAIR, ...CUT_BACKLOG },
   '1 of 3 cut off on a bus': { nodes: 3, out: [3], network: 'bus' },
   '2 of 4 cut off on a bus': { ...PAIR, network: 'bus' },
   '2 of 4 cut off on a bus for 40 s': { ...PAIR, network: 'bus', ms: 40_000 },

@@ -99,10 +99,11 @@ it('a listener whose pattern the publisher never got learns of its gap', () =>
 
 it.each([
   ['stall beyond maxStallMs', 'pause 2', 'resume 2', /longer than maxStallMs \(60000\)/, 90_000],
-  ['partition', 'partition 1|2', 'heal', /it was cut off/, 20_000],
+  ['partition into groups', 'partition 1,3|2,4', 'heal', /it was cut off/, 20_000],
 ])('a %s leaves a gap, and the publisher says so', (_, fault, end, reason, ms) =>
-  run(({ world, hear, count, warnings }) => {
+  run(({ on, world, hear, count, warnings }) => {
     const heard = hear(2)
+    for (const pid of [3, 4]) on(pid, (node) => rx.synced(node))
     count(80)
     world.inject(fault)
     world.run(ms)
@@ -110,7 +111,7 @@ it.each([
     world.run(10_000)
     expect([heard.gaps, heard.values.includes(79)]).toEqual([[LOST], false])
     expect(warnings).toEqual([expect.stringMatching(reason)])
-  }),
+  }, {}, 4),
 )
 
 it.each([
