@@ -32,6 +32,7 @@ const NAMES = [
   'dashboard/dashboard',
   'resources/start',
   'resources/scale',
+  'instances/instances',
   'resources/memory',
   'resources/paused',
   'resources/idle',

@@ -50,6 +50,16 @@ export function loadRaft() {
   return load('raft.js')
 }
 
+/** Loads `rx-cluster/nestjs` and `rx-cluster/socket.io`. */
+export async function loadIntegrations() {
+  return { ...(await load('nestjs.js')), ...(await load('socket.io.js')) }
+}
+
+/** Loads the function that makes a seeded source of random numbers. */
+export async function loadSeededRandom() {
+  return (await load('base/seeded-random.js')).seededRandom
+}
+
 /** Loads the class of the virtual clock. */
 export async function loadVirtualClock() {
   return (await load('testing/simulation/time/virtual-clock.js')).VirtualClock

@@ -1,0 +1,72 @@
+/** What the events in the life of an application cost all its instances together. */
+import { deepStrictEqual } from 'node:assert'
+import { startInstance } from './application.js'
+import { VirtualWorld } from './virtual-world.js'
+
+/** Heartbeats come every 3 and 5 s, so each such window has the same number. It outlasts a crash's repair. */
+const WINDOW_MS = 15_000
+const PUBLISHES = 150
+const TEXT = 'x'.repeat(100)
+
+/** @typedef {{ messages: number, bytes: number, cpuMs: number }} Cost */
+
+/** @type {Cost} */
+const NOTHING = { messages: 0, bytes: 0, cpuMs: 0 }
+
+/**
+ * The cost of an event is that of its window, less an idle window of the cluster that it leaves behind.
+ *
+ * @param {{ size: number, subjects: number, bus?: boolean }} settings
+ * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close' | 'crash', Cost>>}
+ */
+export async function costsOf({ size, subjects, bus = false }) {
+  const world = new VirtualWorld(bus)
+  const instances = []
+  let started = 0
+  const start = async () => instances.push(await startInstance(world.spawn(), started++))
+
+  /** @type {(event?: () => unknown, times?: number) => Promise<Cost>} */
+  async function windowOf(event = () => undefined, times = 1) {
+    const before = totalsOf(world)
+    for (let time = 0; time < times; time++)
+      await Promise.all([event(), world.run(WINDOW_MS / times)])
+    return beyond(totalsOf(world), before)
+  }
+
+  async function check() {
+    const expected = { subjects, servers: instances.length, isComplete: true }
+    for (const one of instances) deepStrictEqual(await one.view(), expected)
+  }
+
+  while (instances.length < size) await world.settle(start())
+  for (let device = 0; device < subjects; device++) instances[device % size].write(device)
+  await windowOf()
+  const idle = await windowOf()
+  const publish = await windowOf(() => instances[0].publish(TEXT), PUBLISHES)
+  const close = await windowOf(() => instances.pop().close())
+  await check()
+  const idleWithoutOne = await windowOf()
+  const join = await windowOf(start)
+  await check()
+  const crash = await windowOf(() => instances.splice(1, 1)[0].kill())
+  await windowOf()
+  await check()
+  return {
+    idle: beyond(idle, NOTHING, WINDOW_MS / 1_000),
+    publish: beyond(publish, idle, PUBLISHES),
+    join: beyond(join, idle),
+    close: beyond(close, idleWithoutOne),
+    crash: beyond(crash, idleWithoutOne),
+  }
+}
+
+/** @type {(world: VirtualWorld) => Cost} */
+function totalsOf({ messages, bytes }) {
+  const { user, system } = process.cpuUsage()
+  return { messages, bytes, cpuMs: (user + system) / 1_000 }
+}
+
+/** @type {(cost: Cost, base: Cost, times?: number) => Cost} */
+function beyond(cost, base, times = 1) {
+  return Object.fromEntries(Object.keys(cost).map((name) => [name, (cost[name] - base[name]) / times]))
+}

@@ -1,0 +1,159 @@
+/**
+ * Processes on one virtual clock, and a network that counts their messages. `simulate` has no bus, and
+ * its checks and its trace would be part of the measured CPU time.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { library, loadSeededRandom, loadVirtualClock, rxjs } from '../runner/adapters.js'
+
+const VirtualClock = await loadVirtualClock()
+const seededRandom = await loadSeededRandom()
+
+const HOP_MS = 1
+/** Promises get their turn after this much virtual time. */
+const TURN_MS = 10
+/** Far longer than any join or close. */
+const SETTLE_MS_MAX = 60_000
+/** Stamps take as many bytes as on a real clock. */
+const START_MS = Date.UTC(2026, 0)
+
+/** @typedef {(delayMs: number, work: () => void) => { cancel(): void }} After */
+
+class Action extends rxjs.Subscription {
+  #after
+  #work
+  #timer
+
+  /** @param {After} after @param {(state: unknown) => void} work */
+  constructor(after, work) {
+    super(() => this.#timer?.cancel())
+    this.#after = after
+    this.#work = work
+  }
+
+  /** @type {(state: unknown, delayMs?: number) => this} */
+  schedule(state, delayMs = 0) {
+    this.#timer?.cancel()
+    if (!this.closed) this.#timer = this.#after(delayMs, () => this.#work(state))
+    return this
+  }
+}
+
+export class VirtualWorld {
+  /** Frames, and deliveries of the bus. */
+  messages = 0
+  bytes = 0
+  #clock = new VirtualClock()
+  #random = seededRandom(1)
+  #network = library.memoryTransport({ microtask: (work) => this.#after(HOP_MS, work) })
+  /** @type {(() => void)[]} */
+  #microtasks = []
+  /** @type {Map<string, Set<object>> | undefined} The subscribers of the bus, by subject. */
+  #subjects
+
+  /** @param {boolean} hasBus */
+  constructor(hasBus) {
+    if (hasBus) this.#subjects = new Map()
+  }
+
+  /** @param {number} durationMs */
+  async run(durationMs) {
+    for (let leftMs = durationMs; leftMs > 0; leftMs -= TURN_MS) {
+      const untilMs = this.#clock.nowMs + Math.min(leftMs, TURN_MS)
+      do this.#runMicrotasks()
+      while (this.#clock.step(untilMs))
+      this.#clock.advanceTo(untilMs)
+      await nextTurn()
+    }
+  }
+
+  /** Runs until a promise has settled. @type {<T>(promise: Promise<T>) => Promise<T>} */
+  async settle(promise) {
+    let isSettled = false
+    void Promise.allSettled([promise]).then(() => (isSettled = true))
+    for (let waitedMs = 0; waitedMs < SETTLE_MS_MAX; waitedMs += TURN_MS) {
+      if (isSettled) return promise
+      await this.run(TURN_MS)
+    }
+    throw new Error(`a step has not ended within ${SETTLE_MS_MAX} ms of virtual time`)
+  }
+
+  /** Returns the options of one more node, and what kills it. @returns {{ options: object, kill(): void }} */
+  spawn() {
+    const life = new rxjs.Subscription()
+    /** @type {After} */
+    const after = (delayMs, work) => this.#after(delayMs, () => life.closed || work())
+    const environment = {
+      scheduler: {
+        now: () => START_MS + this.#clock.nowMs,
+        schedule: (work, delayMs, state) => new Action(after, work).schedule(state, delayMs),
+      },
+      random: this.#random,
+      monotonicMs: () => this.#clock.nowMs,
+      microtask: (work) => void this.#microtasks.push(work),
+    }
+    const opener = (method) => (endpoint, options, handler) => {
+      const socket = this.#network[method](endpoint, options, this.#counted(handler, life))
+      life.add(() => socket.close(0))
+      return socket
+    }
+    const transport = { name: 'virtual', bind: opener('bind'), connect: opener('connect') }
+    if (this.#subjects !== undefined) transport.bus = ({ pid }) => this.#busOf(pid, life)
+    return { options: { environment, transport }, kill: () => life.unsubscribe() }
+  }
+
+  /** @type {After} */
+  #after(delayMs, work) {
+    return this.#clock.at(this.#clock.nowMs + delayMs, work)
+  }
+
+  #runMicrotasks() {
+    for (const work of this.#microtasks) work()
+    this.#microtasks.length = 0
+  }
+
+  /** @param {readonly Uint8Array[]} parts */
+  #count(parts) {
+    this.messages++
+    for (const { length } of parts) this.bytes += length
+  }
+
+  /** Makes each callback a task of its own. @type {(handler: object, life: { closed: boolean }) => object} */
+  #counted(handler, life) {
+    const counted = {}
+    for (const name of ['bound', 'failed', 'opened', 'frame', 'disconnected', 'closed']) {
+      counted[name] = (...values) => {
+        if (life.closed) return
+        if (name === 'frame') this.#count(values.at(-1))
+        handler[name](...values)
+        this.#runMicrotasks()
+      }
+    }
+    return counted
+  }
+
+  /** A bus without wildcards. @type {(pid: number, life: import('rxjs').Subscription) => object} */
+  #busOf(pid, life) {
+    const deliver = (subject, bytes) => {
+      for (const handler of [...(this.#subjects.get(subject) ?? [])]) {
+        this.#count([bytes])
+        handler.message(pid, bytes)
+        this.#runMicrotasks()
+      }
+    }
+    return {
+      maxBytes: 2 ** 20,
+      publish: (subject, bytes) => {
+        const copy = Buffer.from(bytes)
+        this.#after(HOP_MS, () => deliver(subject, copy))
+      },
+      subscribe: (subject, handler) => {
+        const handlers = this.#subjects.get(subject) ?? new Set()
+        const unsubscribe = () => void handlers.delete(handler)
+        this.#subjects.set(subject, handlers.add(handler))
+        this.#after(2 * HOP_MS, () => handlers.has(handler) && handler.subscribed())
+        life.add(unsubscribe)
+        return unsubscribe
+      },
+    }
+  }
+}
