@@ -5,8 +5,8 @@
  * client, and would miss broadcasts until the other nodes know its listener. The wire hears
  * everything, so it also knows at once which other servers have a new adapter's namespace.
  */
-import { EMPTY, NEVER, Subject, type Subscription, catchError, filter, interval } from 'rxjs'
-import { merge, noop, pairwise, switchMap, tap } from 'rxjs'
+import { NEVER, Subject, type Subscription, auditTime, filter, interval } from 'rxjs'
+import { merge, noop, pairwise, tap } from 'rxjs'
 import * as base from 'socket.io-adapter'
 import { messageOf } from '../common/base/thrown-text.ts'
 import type { Link } from '../common/model/peer.ts'
@@ -15,13 +15,12 @@ import { runTask } from '../common/ports/environment.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { TopicDefinition } from '../services/flow/definitions.ts'
 import { type Flow, flowOf } from '../services/flow/flow.ts'
-import { synced } from '../services/flow/one-of.ts'
 import { listen, publish, publishOne } from '../services/flow/publish.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
 import type { KnownServers } from './known-servers.ts'
 import { type Packed, isPacked } from './packing.ts'
 
-/** The subject of all messages but responses, whose subject is the pid of the requester. */
+/** The subject of the messages for all nodes. A message for one node has its pid as the subject. */
 const ALL = 'all'
 /** A sender with this uid does not count as a server that answers. */
 export const EMITTER_UID = 'emitter'
@@ -60,6 +59,8 @@ export class Wire {
   readonly #host: WireHost
   /** From the start of listening, until the running servers are presumed to have answered. */
   #search: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
+  /** The peers that have come up or were lost. A greeting reaches them once their listeners are known. */
+  readonly #ungreeted = new Set<Pid>()
 
   constructor(node: ClusterNode, name: string, host: WireHost) {
     this.flow = flowOf('createAdapter', node)
@@ -96,8 +97,8 @@ export class Wire {
   }
 
   /** Tells the other servers that an adapter exists. */
-  announce([nsp, uid]: Name, roster: Roster = {}): void {
-    this.send([nsp, uid, base.MessageType.HEARTBEAT, JSON.stringify(roster), []])
+  announce([nsp, uid]: Name, roster: Roster = {}, subject: string = ALL): void {
+    this.send([nsp, uid, base.MessageType.HEARTBEAT, JSON.stringify(roster), []], subject)
   }
 
   listen(): Subscription {
@@ -126,13 +127,18 @@ export class Wire {
       // A request that waits for a dead node then ends at once, and not at its timeout.
       tap((links) => servers.forget(({ pid }) => isGone(node, links, pid))),
       pairwise(),
-      filter(([before, links]) =>
-        [...links.keys()].some((pid) => isUp(links, pid) && !isUp(before, pid)),
-      ),
-      switchMap(() => synced(node).pipe(catchError(() => EMPTY))),
+      tap(([before, links]) => {
+        for (const pid of links.keys())
+          if (isUp(links, pid) && !isUp(before, pid)) this.#ungreeted.add(pid)
+      }),
+    )
+    const chances = merge(returns, gaps, this.flow.directory.answers).pipe(
+      filter(() => this.#ungreeted.size > 0),
+      // The directory emits while it is still taking in a peer.
+      auditTime(0, this.flow.mesh.environment.scheduler),
     )
     const beats = interval(HEARTBEAT_MS, this.flow.mesh.environment.scheduler)
-    life.add(returns.subscribe(() => this.#greet()))
+    life.add(chances.subscribe(() => this.#greetReturned()))
     life.add(beats.subscribe((index) => this.#beat(index)))
     life.add(
       messages.subscribe({
@@ -149,10 +155,21 @@ export class Wire {
     return life
   }
 
-  /** Asks all hubs for their rosters. This node hears that too. */
-  #greet(): void {
-    if (!this.flow.isEnded)
-      this.send(['', EMITTER_UID, base.MessageType.INITIAL_HEARTBEAT, '{}', []])
+  /** Asks hubs for their rosters, and gives them its own: a loss may have been noticed at one end only. */
+  #greet(subject: string = ALL): void {
+    if (this.flow.isEnded) return
+    this.send(['', EMITTER_UID, base.MessageType.INITIAL_HEARTBEAT, '{}', []], subject)
+    this.#sendRoster(false, subject)
+  }
+
+  #greetReturned(): void {
+    const { mesh, directory } = this.flow
+    for (const pid of this.#ungreeted) {
+      const association = mesh.peers.get(pid)?.association
+      const isKnown = association !== undefined && directory.isCurrent(association)
+      if (isKnown) this.#greet(`${pid}`)
+      if (isKnown || !this.node.links.value.has(pid)) this.#ungreeted.delete(pid)
+    }
   }
 
   #beat(index: number): void {
@@ -163,19 +180,20 @@ export class Wire {
     this.#host.onHeartbeat()
   }
 
-  #sendRoster(isAlsoForOlder: boolean): void {
+  #sendRoster(isAlsoForOlder: boolean, subject: string = ALL): void {
     const rest = this.#host.names()
-    if (isAlsoForOlder) for (const name of rest) this.announce(name)
+    if (isAlsoForOlder) for (const name of rest) this.announce(name, {}, subject)
     do {
       const names = rest.splice(-ROSTER_LENGTH)
-      this.announce(['', EMITTER_UID], { names, isLast: rest.length === 0 })
+      this.announce(['', EMITTER_UID], { names, isLast: rest.length === 0 }, subject)
     } while (rest.length > 0)
   }
 
   #receive(pid: Pid, packed: Packed): void {
     const [nsp, uid, type, json] = packed
     const { servers } = this.#host
-    if (type === base.MessageType.INITIAL_HEARTBEAT) return this.#sendRoster(json === 'null')
+    if (type === base.MessageType.INITIAL_HEARTBEAT)
+      return this.#sendRoster(json === 'null', `${pid}`)
     if (type === base.MessageType.ADAPTER_CLOSE) return servers.remove(nsp, uid, false)
     const isHeartbeat = type === base.MessageType.HEARTBEAT
     if (uid !== EMITTER_UID) servers.heard(nsp, uid, pid, isHeartbeat && json !== 'null')
@@ -202,7 +220,7 @@ export class Wire {
     if (gap.reason === 'lost' && gap.count !== 0) {
       // Messages that waited here until after the link was down have made the node known again.
       this.#host.servers.forget(({ pid }) => pid === gap.pid)
-      this.#greet()
+      this.#ungreeted.add(gap.pid)
     }
     this.#host.onGap(gap)
   }

@@ -1,0 +1,66 @@
+/** How servers learn of each other between their heartbeats, and what that costs the others. */
+import { defineTopic, listen, publishOne } from 'rx-cluster'
+import { createAdapter } from 'rx-cluster/socket.io'
+import { type AsyncWorld, simulateAsync } from 'rx-cluster/testing'
+import { noop } from 'rxjs'
+import { Server } from 'socket.io'
+import { MessageType } from 'socket.io-adapter'
+import { describe, expect, it } from 'vitest'
+import { flowOf } from '../../src/services/flow/flow.ts'
+import { isPacked } from '../../src/socket-io/packing.ts'
+import { withBus } from '../services/flow/simulated-bus.ts'
+import { allowWarnings } from '../warnings.ts'
+
+const Topic = defineTopic({ name: 'socket.io', value: isPacked })
+
+const serve = (world: AsyncWorld, pid: number) =>
+  world.as(pid, (node) => new Server({ adapter: createAdapter(node, { missed: noop }) }))
+const countsOf = (servers: Server[]) => Promise.all(servers.map((io) => io.sockets.adapter.serverCount()))
+
+describe.each(['mesh', 'bus'])('on a %s', (fabric) => {
+  /** Returns how many messages node 1 hears of an event, after which all servers must know each other. */
+  async function heardOf(peers: number, event: (world: AsyncWorld, servers: Server[]) => unknown) {
+    let count = 0
+    await simulateAsync({ peers, connected: true }, async (world) => {
+      const servers = Array.from({ length: peers - 1 }, (_, at) => serve(world, at + 1))
+      await world.sleep(1_000)
+      const before = world.node(1).stats().flow!.heard
+      await event(world, servers)
+      await world.sleep(1_500)
+      expect(await countsOf(servers)).toEqual(servers.map(() => servers.length))
+      count = world.node(1).stats().flow!.heard - before
+    })
+    return count
+  }
+
+  it('a new server costs another one the same in a larger cluster', async () => {
+    if (fabric === 'bus') withBus()
+    const join = (world: AsyncWorld, servers: Server[]) => servers.push(serve(world, servers.length + 1))
+    expect(await heardOf(6, join)).toBe(await heardOf(3, join))
+  })
+
+  it('two servers meet again after a reset, and a third hears nothing of it', async () => {
+    if (fabric === 'bus') withBus()
+    expect(await heardOf(4, (world) => world.inject('reset 2-3'))).toBe(0)
+  })
+
+  it('two servers meet again after a loss that leaves their link up', async () => {
+    if (fabric === 'bus') withBus()
+    allowWarnings()
+    const lose = (world: AsyncWorld) => world.as(2, (node) => flowOf('test', node).mesh.settled(3, true))
+    expect(await heardOf(4, lose)).toBe(0)
+  })
+})
+
+it('a node that reads no roster gets a heartbeat of each namespace when it greets', () =>
+  simulateAsync({ peers: 2, connected: true }, async (world) => {
+    serve(world, 1).of('/admin')
+    await world.sleep(500)
+    const namespaces: string[] = []
+    world.as(2, (node) => {
+      listen(node, Topic, '2').subscribe(({ msg }) => namespaces.push(msg[0]))
+      publishOne(node, Topic, 'all', ['', 'emitter', MessageType.INITIAL_HEARTBEAT, 'null', []])
+    })
+    await world.sleep(500)
+    expect(namespaces).toEqual(['/', '/admin', ''])
+  }))
