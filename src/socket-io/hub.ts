@@ -34,10 +34,13 @@ const CLOSE_SHARE = 0.8
 
 /** Listens while it has a member or a request. */
 export class Hub implements WireHost {
-  readonly servers: KnownServers = new KnownServers((uid, isLost) => {
-    for (const request of this.#requests.values()) request.excuse(uid, isLost)
-    this.#checkRequests?.()
-  })
+  readonly servers: KnownServers = new KnownServers(
+    (uid, isLost) => {
+      for (const request of this.#requests.values()) request.excuse(uid, isLost)
+      this.#checkRequests?.()
+    },
+    () => this.#onBreak(),
+  )
   readonly #topic: string
   readonly #reports = new ErrorReports({ warn: (text) => this.#environment.warn?.(text) })
   /** By namespace, the adapters here. One hub may serve several servers. */
@@ -109,7 +112,7 @@ export class Hub implements WireHost {
     const id = `${question.uid}-${++this.#lastRequest}`
     // Each request keeps its caller's context, because one goodbye can end many of them.
     const context = contextForOneRun()
-    const request = new Request(question, (outcome) => {
+    const request = new Request(question, this.servers, (outcome) => {
       this.#requests.delete(id)
       this.#checkRequests?.()
       // One that has timed out in the queue must not hold up the messages behind it.
@@ -196,6 +199,15 @@ export class Hub implements WireHost {
   readonly #hasLeft = (pid: Pid): boolean => {
     const mesh = this.#wire?.flow.mesh
     return pid !== mesh?.pid && mesh?.peers.get(pid)?.association === undefined
+  }
+
+  /** A close does not wait for a link to return. */
+  #onBreak(): void {
+    for (const request of this.#requests.values()) {
+      if (this.#checkRequests === undefined) request.waitOutBreaks()
+      else request.excuseBroken()
+    }
+    this.#checkRequests?.()
   }
 
   /** A rejection would end the process in the middle of its shutdown. */
@@ -297,6 +309,7 @@ export class Hub implements WireHost {
       // The code behind the `await` of the last request may still broadcast.
       runTask(this.#environment, () => subscriber.complete())
     }
+    this.#onBreak()
     if (this.#isOverdue) this.onClosed()
   })
 }

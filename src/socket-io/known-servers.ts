@@ -16,8 +16,12 @@ interface Known {
 export class KnownServers {
   readonly #namespaces = new Map<string, Map<ServerId, Known>>()
   readonly #onRemoved: (uid: ServerId, isLost: boolean) => void
+  readonly #onBreak: () => void
+  /** The nodes whose links have just gone down. */
+  readonly #broken = new Set<Pid>()
 
-  constructor(onRemoved: (uid: ServerId, isLost: boolean) => void) {
+  constructor(onRemoved: (uid: ServerId, isLost: boolean) => void, onBreak: () => void) {
+    this.#onBreak = onBreak
     this.#onRemoved = onRemoved
   }
 
@@ -30,6 +34,26 @@ export class KnownServers {
   /** Returns the adapters of a namespace, except the one that asks. */
   beside(nsp: string, uid: ServerId): ServerId[] {
     return [...(this.#namespaces.get(nsp)?.keys() ?? [])].filter((other) => other !== uid)
+  }
+
+  /** Returns the adapters of a namespace whose links have just gone down. */
+  brokenIn(nsp: string): ServerId[] {
+    if (this.#broken.size === 0) return []
+    const servers = [...(this.#namespaces.get(nsp) ?? [])]
+    return servers.filter(([, { pid }]) => this.isBroken(pid)).map(([uid]) => uid)
+  }
+
+  isBroken(pid: Pid): boolean {
+    return this.#broken.has(pid)
+  }
+
+  noteBreak(pid: Pid): void {
+    this.#broken.add(pid)
+    this.#onBreak()
+  }
+
+  endBreak(pid: Pid): void {
+    this.#broken.delete(pid)
   }
 
   /** Returns whether a node that sends no roster has announced a namespace. */

@@ -6,13 +6,14 @@ import { Subscription, timer } from 'rxjs'
 import * as base from 'socket.io-adapter'
 import type { Pid } from '../common/model/pid.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
+import type { KnownServers } from './known-servers.ts'
 
 /** What an adapter asks. */
 export interface Question {
   readonly nsp: string
   readonly uid: base.ServerId
   readonly timeoutMs: number
-  /** Whether a server that counts as lost may still answer, as it does after a reset connection. */
+  /** Whether it waits until its timeout for a server that is lost after the question has left. */
   readonly outlastsLoss: boolean
   readonly onResponse: (response: base.ClusterResponse) => void
   /** Called at once, so that no later message of the last server passes its answer. */
@@ -32,7 +33,11 @@ export class Request {
   readonly question: Question
   /** Closed when the request has ended. */
   readonly life: Subscription = new Subscription()
+  readonly #servers: KnownServers
   readonly #onEnded: (outcome: Outcome) => void
+  readonly #startMs = defaultScheduler.now()
+  /** The servers whose links were down when it was sent. */
+  #unreached: readonly base.ServerId[] = []
   /** Undefined until it has been sent. */
   #missing: Set<base.ServerId> | undefined
   /** Those of the missing servers that count as lost. */
@@ -42,8 +47,9 @@ export class Request {
   /** Each server's share of `#owed`, while it has one and has not closed. */
   readonly #owedBy = new Map<base.ServerId, { readonly pid: Pid; readonly count: number }>()
 
-  constructor(question: Question, onEnded: (outcome: Outcome) => void) {
+  constructor(question: Question, servers: KnownServers, onEnded: (outcome: Outcome) => void) {
     this.question = question
+    this.#servers = servers
     this.#onEnded = onEnded
     this.life.add(timer(question.timeoutMs, defaultScheduler).subscribe(() => this.#onTimeout()))
   }
@@ -60,7 +66,20 @@ export class Request {
 
   sentTo(servers: readonly base.ServerId[]): void {
     this.#missing = new Set(servers)
+    this.#unreached = this.#servers.brokenIn(this.question.nsp)
+    if (this.#unreached.length > 0) this.waitOutBreaks()
     this.#check()
+  }
+
+  /** Gives the servers whose links are down half of the timeout, so that the others' answers count. */
+  waitOutBreaks(): void {
+    const leftMs = this.question.timeoutMs / 2 - Math.max(0, defaultScheduler.now() - this.#startMs)
+    if (leftMs <= 0) return this.excuseBroken()
+    this.life.add(timer(leftMs, defaultScheduler).subscribe(() => this.excuseBroken()))
+  }
+
+  excuseBroken(): void {
+    for (const uid of this.#servers.brokenIn(this.question.nsp)) this.excuse(uid, true)
   }
 
   receive(pid: Pid, response: base.ClusterResponse): void {
@@ -73,7 +92,7 @@ export class Request {
 
   /** Goes on without a server. */
   excuse(uid: base.ServerId, isLost: boolean): void {
-    if (isLost && this.question.outlastsLoss) {
+    if (isLost && this.question.outlastsLoss && !this.#unreached.includes(uid)) {
       if (this.#missing?.has(uid)) this.#lost.add(uid)
       return
     }

@@ -18,6 +18,7 @@ import { type Flow, flowOf } from '../services/flow/flow.ts'
 import { listen, publish, publishOne } from '../services/flow/publish.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
 import type { KnownServers } from './known-servers.ts'
+import { followBreaks } from './link-breaks.ts'
 import { type Packed, isPacked } from './packing.ts'
 
 /** The subject of the messages for all nodes. A message for one node has its pid as the subject. */
@@ -124,8 +125,6 @@ export class Wire {
       NEVER.pipe(publish(node, this.#topic, ALL)),
     )
     const returns = node.links.pipe(
-      // A request that waits for a dead node then ends at once, and not at its timeout.
-      tap((links) => servers.forget(({ pid }) => isGone(node, links, pid))),
       pairwise(),
       tap(([before, links]) => {
         for (const pid of links.keys())
@@ -138,6 +137,7 @@ export class Wire {
       auditTime(0, this.flow.mesh.environment.scheduler),
     )
     const beats = interval(HEARTBEAT_MS, this.flow.mesh.environment.scheduler)
+    life.add(followBreaks(node, servers, this.flow.mesh.environment.scheduler).subscribe())
     life.add(chances.subscribe(() => this.#greetReturned()))
     life.add(beats.subscribe((index) => this.#beat(index)))
     life.add(
@@ -228,9 +228,4 @@ export class Wire {
 
 function isUp(links: ReadonlyMap<Pid, Link>, pid: Pid): boolean {
   return links.get(pid)?.state === 'up'
-}
-
-/** An unresponsive node may still answer. A request without its sockets would be wrong in silence. */
-function isGone(node: ClusterNode, links: ReadonlyMap<Pid, Link>, pid: Pid): boolean {
-  return pid !== node.pid && (links.get(pid)?.state ?? 'down') === 'down'
 }

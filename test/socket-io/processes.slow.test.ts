@@ -1,11 +1,12 @@
 /** Three processes with a client each act as one server, as Socket.IO expects of a cluster adapter. */
+import type { ClusterNode } from 'rx-cluster'
 import type { Server } from 'socket.io'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { Child } from '../../harness/child.js'
 import { freePorts } from '../../harness/ports.js'
 import { connect, eventually, next } from './clients.ts'
 
-type Scope = { io: Server; notes: unknown[]; warnings: string[] }
+type Scope = { io: Server; node: ClusterNode; notes: unknown[]; warnings: string[] }
 type Instance = Awaited<ReturnType<typeof start>>
 
 async function start(settings: object) {
@@ -236,7 +237,12 @@ it('goes on after a kill, warns once for all namespaces, and takes the server ba
   await knowEachOther([first, second, third])
   await second.run(({ io }) => void io.on('hello', (reply) => reply(1)))
   await third.run(({ io }) => void io.on('hello', () => process.kill(process.pid, 'SIGKILL')))
+  const afterBreak = first.run(async ({ io, node }) => {
+    await new Promise((resolve) => node.links.subscribe((links) => links.get(2)?.state === 'down' && resolve(null)))
+    return io.timeout(30_000).emitWithAck('ask')
+  })
   expect(await first.run(({ io }) => io.serverSideEmitWithAck('hello'))).toEqual([1])
+  expect(await afterBreak).toEqual([])
 
   const restarted = await open(2)
   await knowEachOther([first, second, restarted], '/b')

@@ -20,7 +20,7 @@ await once(http.listen(0, '127.0.0.1'), 'listening')
 
 serveCommands(
   {
-    run: ({ source, args }) => new Function(`return ${source}`)()({ io, notes, warnings }, ...args),
+    run: ({ source, args }) => new Function(`return ${source}`)()({ io, node, notes, warnings }, ...args),
     close: async () => {
       await io.close()
       await node.close()

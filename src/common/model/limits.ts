@@ -77,8 +77,9 @@ export interface Limits {
    */
   readonly topicBufBytes?: number | undefined
   /**
-   * How long a process may stall without losing topic messages, Socket.IO broadcasts or NestJS events,
-   * in milliseconds. Both nodes need it. Default: 0, with which nothing is kept for a lost peer.
+   * How long a process may stall, or be cut off alone, without losing topic messages, Socket.IO
+   * broadcasts or NestJS events, in milliseconds. Both nodes need it.
+   * Default: 0, with which nothing is kept for a lost peer.
    */
   readonly maxStallMs?: number | undefined
 }

@@ -286,6 +286,115 @@ it('retained writes pass a replay, and keep their place again after it', () =>
     expect([before[1]! < 70, before[2]]).toEqual([true, 201])
   }))
 
+describe('a node that is cut off alone', () => {
+  /** All publish and listen. Node 3 meets node 1 again `lateMs` after node 2. */
+  it.each([[20_000, 0], [7_000, 2_000], [7_000, 3_000], [7_000, 4_000]])(
+    'for %i ms, and %i more from one peer, loses nothing in either direction', { tags: 'slow' },
+    (ms, lateMs) =>
+      run(({ on, world, warnings }) => {
+        const heard = world.pids.map((pid) => on(pid, (node) => rx.listen(node, News)).values)
+        for (const pid of world.pids) on(pid, (node) => interval(200).pipe(take(150), rx.publish(node, News, 'a')), 500)
+        world.inject('partition 1,2|3')
+        world.run(ms)
+        world.inject('heal; cut 1-3')
+        world.run(lateMs)
+        world.heal()
+        world.run(30_000)
+        for (const values of heard)
+          for (const from of world.pids)
+            expect(values.filter(({ pid }) => pid === from).map(({ msg }) => msg)).toEqual(upTo(150))
+        expect(warnings).toEqual([])
+      }, {}, 3),
+  )
+
+  it('reports the gap of a publisher that it had never met', () =>
+    run(({ world, hear, count }) => {
+      const [heard] = [hear(2), hear(3)]
+      world.run(500)
+      world.inject('partition 1,3|2')
+      count(5)
+      world.run(20_000)
+      world.heal()
+      world.run(10_000)
+      expect(heard).toEqual({ values: [], gaps: [LOST] })
+    }, {}, 3))
+
+  it('gets a long replay behind the retained values that it has missed', () =>
+    run(({ on, world, hear, count, send }) => {
+      const { values } = hear(2)
+      const before = on(2, (node) => rx.listen(node, Prices).pipe(map(() => values.length))).values
+      count(1)
+      on(1, (node) => rx.listen(node, Prices), 500)
+      world.inject('partition 1|2')
+      world.run(15_000)
+      for (const _ of upTo(10)) send('x'.repeat(50_000))
+      world.as(1, (node) => rx.publishOne(node, Prices, 'a', 1))
+      world.heal()
+      world.run(4_000)
+      expect([before, values.length]).toEqual([[1], 11])
+    }))
+})
+
+describe('the log', () => {
+  /** Returns `node<peer` for each line that says so. */
+  function arrivals(world: World) {
+    const lines: string[] = []
+    const info = ({ node, peer }: { node?: number; peer?: number }, text: string) =>
+      void (text.endsWith('have arrived') && lines.push(`${node}<${peer}`))
+    for (const pid of world.pids) world.as(pid, (node) => rx.logTo(node, { info, warn() {}, error() {} }))
+    return lines
+  }
+
+  it.each([
+    ['pause 1', 'resume 1', 100_000, ['1<2', '2<1']],
+    ['pause 2', 'resume 2', 100_000, ['1<2', '2<1']],
+    ['partition 1|2', 'heal', 100_000, ['1<2', '2<1']],
+    ['pause 2', 'resume 2', 500, []],
+    ['crash 2', 'restart 2', 100_000, []],
+  ])('after "%s; %s" with %i bytes says that all has arrived at %j', (fault, end, topicBufBytes, expected) =>
+    run(({ world, hear, count }) => {
+      const lines = arrivals(world)
+      hear(2)
+      count(150)
+      world.inject(fault)
+      world.run(30_000)
+      world.inject(end)
+      world.run(20_000)
+      expect(lines.toSorted()).toEqual(expected)
+    }, { topicBufBytes }),
+  )
+
+  it('says so despite an earlier overflow, but not beside a listener that has a gap', () =>
+    run(({ world, hear, count, send, stall }) => {
+      const lines = arrivals(world)
+      hear(2, 'a')
+      count(1)
+      world.as(1, (node) => upTo(200).forEach(() => rx.publishOne(node, AnyNews, 'a', 'x'.repeat(1_000))))
+      world.run(1_000)
+      stall(2, 15_000, 0)
+      hear(2, 'b')
+      send(1, 'b')
+      world.run(5_000)
+      expect(lines).toEqual(['1<2'])
+    }, { topicBufBytes: 1_000 }))
+
+  it('does not advise maxStallMs to a node that has it', () =>
+    run(({ on, count, stall, warnings }) => {
+      on(2, (node) => rx.listen(node, News))
+      count(1)
+      stall(2, 90_000)
+      expect(warnings).toEqual([expect.stringMatching(/of topic "news": pass a `missed` sink/)])
+    }))
+
+  it('does not warn of a peer that has kept nothing, and publishes nothing', () =>
+    run(({ on, stall, warnings }) => {
+      on(2, (node) => rx.listen(node, News))
+      on(1, (node) => rx.synced(node), 500)
+      stall(2, 90_000)
+      expect(warnings).toEqual([])
+    }))
+})
+
 describe('without maxStallMs', () => {
   const OFF = { maxStallMs: 0 }
 
