@@ -46,7 +46,8 @@ export class Network {
     process.once('exit', this.close)
     const namespace = this.#addNamespace()
     this.hub = { name: 'hub', namespace, port: 'br0', address: this.#nextAddress() }
-    ip(`-n ${namespace} link add br0 type bridge`)
+    // Without an address of its own, a bridge takes that of a new port, and hosts lose the hub.
+    ip(`-n ${namespace} link add br0 address 02:00:00:00:00:01 type bridge`)
     ip(`-n ${namespace} address add ${this.hub.address}/24 dev br0`)
     ip(`-n ${namespace} link set br0 up`)
   }

@@ -44,7 +44,7 @@ describe.each(Object.entries(CALLS))('of 50 %s a second', (_, call) => {
     run((load, world) => {
       load(1, undefined, 4_000)
       world.run(300)
-      expect(countOf(load(40), 3)).toBeLessThanOrEqual(2)
+      expect(countOf(upTo(10).flatMap(() => load(1)), 3)).toBeLessThanOrEqual(2)
       world.pause(2)
       load(30)
       world.resume(2)

@@ -1,5 +1,5 @@
 /** `maxStallMs`: what is kept for a process that stalls, and what is said without it. */
-import { interval, map, take } from 'rxjs'
+import { interval, map, take, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
@@ -377,6 +377,19 @@ describe('the log', () => {
       world.run(5_000)
       expect(lines).toEqual(['1<2'])
     }, { topicBufBytes: 1_000 }))
+
+  it('does not blame the clocks for a value that has waited through a stall', () =>
+    run(({ on, world, stall, warnings }) => {
+      const write = (pid: number) => world.as(pid, (node) => rx.publishOne(node, Prices, 'a', pid))
+      for (const pid of [1, 2]) on(pid, (node) => rx.retainedMap(node, Prices), 500)
+      write(1)
+      on(2, (node) => timer(1_000).pipe(rx.publish(node, Prices, 'a')), 999)
+      world.pause(2)
+      world.run(10)
+      write(1)
+      stall(2, 30_000)
+      expect(warnings).toEqual([])
+    }))
 
   it('does not advise maxStallMs to a node that has it', () =>
     run(({ on, count, stall, warnings }) => {
