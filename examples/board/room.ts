@@ -1,7 +1,6 @@
 import { type ClusterNode, definePresence, defineTopic, listen, onOneNode } from 'rx-cluster'
 import { presenceList, publish, retryBackoff, track } from 'rx-cluster'
-import { auditTime, ignoreElements, interval, map, merge, of } from 'rxjs'
-import { shareReplay, startWith, withLatestFrom } from 'rxjs'
+import { auditTime, ignoreElements, interval, map, merge, of, shareReplay } from 'rxjs'
 import { z } from 'zod'
 
 const Room = z.enum(['lobby', 'help', 'random'])
@@ -12,15 +11,10 @@ export const Chat = defineTopic({ name: 'chat', value: Line, retain: 100 })
 export const Prices = defineTopic({ name: 'prices', value: z.number(), retain: 60 })
 export const Online = definePresence({ name: 'online', value: z.string() })
 
-/** Publishes a price twice a second, on one node. The next node goes on from the last price. */
+/** Publishes a made-up price twice a second, on one node. */
 export function priceFeed(node: ClusterNode) {
-  const last = listen(node, Prices).pipe(
-    map(({ msg }) => msg),
-    startWith(100),
-  )
   const feed = interval(500).pipe(
-    withLatestFrom(last),
-    map(([, price]) => price + Math.random() - 0.5),
+    map(() => 100 + 3 * Math.sin(Date.now() / 5_000) + Math.random()),
     publish(node, Prices, 'ACME'),
   )
   return onOneNode(node, 'prices', () => feed).pipe(

@@ -1,5 +1,4 @@
-/** The recipes of the manual that keep state in a retained topic, as they stand there. */
-import { readFileSync } from 'node:fs'
+/** The recipes of the manual that keep state in a retained topic, as they stand there, and one of earlier releases. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cron } from 'croner'
 import { type Observable, firstValueFrom } from 'rxjs'
@@ -8,17 +7,10 @@ import { z } from 'zod'
 import { type ClusterNode, defineTopic, joinCluster, publishOne, retainedMap } from '../../src/index.ts'
 import { simulateAsync } from '../../src/testing.ts'
 import { cluster } from '../services/flow/cluster.ts'
-import { removeBlocks, writeBlocks } from './code-blocks.ts'
-import { absolute } from './documents.ts'
-
-async function recipeOf(page: string, name: string) {
-  const blocks = writeBlocks(readFileSync(absolute(`docs/how-to/${page}.md`), 'utf8'), name)
-  const { file } = blocks.find((block) => readFileSync(block.file, 'utf8').includes(`function ${name}`))!
-  return import(/* @vite-ignore */ file).finally(() => removeBlocks(name))
-}
+import { Devices, deviceStates, report } from './one-owner-per-key.ts'
+import { recipeOf } from './recipes.ts'
 
 const { onSchedule } = await recipeOf('instances', 'onSchedule')
-const { Devices, deviceStates, report } = await recipeOf('shared-state', 'deviceStates')
 
 it.each(['0 6 * * *', '0 6 1 * *'].flatMap((schedule) => ['fails', 'hangs', 'succeeds'].map((outcome) => [schedule, outcome])))(
   'each tick of "%s" runs once, if a deploy follows a run that %s',
@@ -98,7 +90,7 @@ it('the owner of a device keeps all its readings, also through each step of a de
 it('an owner that was frozen overwrites no confirmed report', () =>
   cluster((on, world) => {
     for (const pid of world.pids) on(pid, deviceStates, 500)
-    const send = (pid: number, readings: object) => on(pid, (node): Observable<{ pid: number; msg: boolean }> => report(node, 'pump', readings), 500).values[0]
+    const send = (pid: number, readings: Record<string, number>) => on(pid, (node): Observable<{ pid: number; msg: boolean }> => report(node, 'pump', readings), 500).values[0]
     const owner = send(1, { a: 1 })!.pid
     const other = (owner % 3) + 1
     world.pause(owner)
@@ -136,7 +128,7 @@ it.each(['is behind a partition', 'cannot read the values'])('an instance that %
     world.crash(2)
     world.restart(2)
     await world.sleep(80_000)
-    expect(await world.as(2, () => firstValueFrom(report(nodes.get(2), 'pump', { b: 2 })))).toMatchObject({ msg: false })
+    expect(await world.as(2, () => firstValueFrom(report(nodes.get(2)!, 'pump', { b: 2 })))).toMatchObject({ msg: false })
     const ownRuns = await world.as(2, () => firstValueFrom(retainedMap(nodes.get(2)!, AnyRuns, 'report')))
     expect([ownRuns.values.get('report'), await valueOf(AnyDevices, 'pump')]).toEqual([isApart ? undefined : lastRun, state])
     await world.sleep(200_000)

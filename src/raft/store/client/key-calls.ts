@@ -278,8 +278,8 @@ export class KeyCalls implements StoreView {
     conflicts.hasWarned = true
     access.warn(
       `an update of "${key}" has met conflicts for ${CONFLICTS_MS / 1_000} s, because other ` +
-        'writers keep changing that key first: give the key one owner with oneOf({ key }), ' +
-        'or use one key per node',
+        'writers keep changing that key first: send its requests to one node with oneOf({ key }) ' +
+        'and call update there, or use one key per node',
     )
   }
 

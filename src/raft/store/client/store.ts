@@ -241,7 +241,7 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
    *
    * Like `put`, it writes only once, no matter how often you subscribe. It fails with the errors of
    * `get` and `put`, with whatever `change` throws, or with `INVALID_ARGUMENT` if `change` returns
-   * undefined.
+   * undefined. It may still take effect after a `timeout`, so a second call can apply a change twice.
    *
    * It does not suit a key that several nodes change all the time: the node nearest to the leader
    * wins every conflict, and the others wait.
