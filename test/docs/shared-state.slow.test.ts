@@ -149,8 +149,8 @@ describe('store.update', () => {
 describe('updateOnce', () => {
   it('applies a request once that is repeated after a timeout, where update can apply it twice', () =>
     withShop(async ({ world, at, read, once }) => {
-      const plain = (pid: number, item: string) => at(pid, ({ add }) => add(item, 1))
-      const marked = (pid: number, item: string) => once(pid, `stock/${item}`, 'order')
+      const plain = (pid: number, item: string): Promise<unknown> => at(pid, ({ add }) => add(item, 1))
+      const marked = (pid: number, item: string): Promise<unknown> => once(pid, `stock/${item}`, 'order')
       for (const [sell, expected] of [[plain, [1, 2]], [marked, [1]]] as const) {
         const counts = new Set()
         for (const ms of upTo(10).map((step) => 2 * step)) {

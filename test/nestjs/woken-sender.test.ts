@@ -4,8 +4,8 @@ import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { simulateAsync } from 'rx-cluster/testing'
 import { lastValueFrom } from 'rxjs'
 import { expect, it } from 'vitest'
-import { upTo } from '../services/flow/cluster.ts'
 
+const upTo = (length: number) => Array.from({ length }, (_, index) => index)
 const limits = { maxStallMs: 60_000, topicBufBytes: 4_900 }
 
 it.each([
