@@ -53,6 +53,11 @@ function lineOf({ text, fields }: LogRecord): string {
 
 /** The stack of a `ClusterError` leads into the library, and its message says it all. */
 function stackOf(error: unknown): string {
-  const isOwn = isClusterError(error) && error.cause === undefined
-  return isOwn || throwSiteOf(error) === '' ? '' : `\n${describeThrown(error)}`
+  return saysAll(error) || throwSiteOf(error) === '' ? '' : `\n${describeThrown(error)}`
+}
+
+function saysAll(error: unknown): boolean {
+  if (!isClusterError(error)) return false
+  const { cause, message } = error
+  return cause === undefined || (isClusterError(cause) && message.includes(cause.message))
 }

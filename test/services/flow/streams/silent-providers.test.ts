@@ -42,6 +42,8 @@ describe.each(Object.entries(CALLS))('of 50 %s a second', (_, call) => {
 
   it('the slow provider gets only probes beside a long call, and after a pause', () =>
     run((load, world) => {
+      // The long call must not be a probe.
+      while (load(1)[0] !== 3);
       load(1, undefined, 4_000)
       world.run(300)
       expect(countOf(upTo(10).flatMap(() => load(1)), 3)).toBeLessThanOrEqual(2)

@@ -1,11 +1,11 @@
 /** `maxStallMs`: what is kept for a process that stalls, and what is said without it. */
-import { interval, map, take, timer } from 'rxjs'
+import { NEVER, interval, map, take, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
 import { onBus } from '../bus/on-bus.ts'
-import { AnyNews, News, type On, cluster, upTo } from '../cluster.ts'
+import { AnyNews, News, Numbers, type On, cluster, upTo } from '../cluster.ts'
 
 const Prices = rx.defineTopic({ name: 'prices', value: AnyNews.value, retain: 1 })
 const LOST = { pid: 1, reason: 'lost' }
@@ -383,9 +383,11 @@ describe('the log', () => {
       const write = (pid: number) => world.as(pid, (node) => rx.publishOne(node, Prices, 'a', pid))
       for (const pid of [1, 2]) on(pid, (node) => rx.retainedMap(node, Prices), 500)
       write(1)
-      on(2, (node) => timer(1_000).pipe(rx.publish(node, Prices, 'a')), 999)
+      on(2, (node) => timer(1_000).pipe(rx.publish(node, Prices, 'a')), 500)
+      // A stream keeps the two associated, so that the value does arrive.
+      on(1, (node) => rx.serve(node, Numbers, () => NEVER), 0)
+      on(2, (node) => rx.observe(node, 1, Numbers, 0, { graceMs: 60_000 }))
       world.pause(2)
-      world.run(10)
       write(1)
       stall(2, 30_000)
       expect(warnings).toEqual([])

@@ -1,0 +1,26 @@
+/** What Nest's logger gets of a node. */
+import 'reflect-metadata'
+import { Logger } from '@nestjs/common'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { synced } from '../../src/index.ts'
+import { logToNest } from '../../src/nestjs/log-to-nest.ts'
+import { cluster } from '../services/flow/cluster.ts'
+
+it('after a stall, one line says that all has arrived', () => {
+  const [log] = (['log', 'warn'] as const).map((level) => vi.spyOn(Logger.prototype, level).mockReturnValue())
+  onTestFinished(() => void vi.restoreAllMocks())
+  cluster(
+    (on, world) => {
+      world.as(1, logToNest)
+      for (const pid of [1, 2]) on(pid, (node) => synced(node), 500)
+      world.pause(2)
+      world.run(15_000)
+      world.resume(2)
+      world.run(5_000)
+      world.as(1, (node) => void node.close())
+      world.run(1_000)
+    },
+    { peers: 2, limits: { maxStallMs: 60_000 } },
+  )
+  expect(log!.mock.calls).toEqual([['node 1: peer is back, and all topic messages and broadcasts have arrived (peer: 2)']])
+})
