@@ -1,6 +1,7 @@
 /** `maxStallMs`: what is kept for a process that stalls, and what is said without it. */
 import { NEVER, interval, map, take, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { simulation } from '../../../../src/common/ports/stand-ins.ts'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
@@ -381,7 +382,11 @@ describe('the log', () => {
   it('does not blame the clocks for a value that has waited through a stall', () =>
     run(({ on, world, stall, warnings }) => {
       const write = (pid: number) => world.as(pid, (node) => rx.publishOne(node, Prices, 'a', pid))
+      // A topic that knows it is simulated never warns of clocks.
+      const { folders } = simulation
+      simulation.folders = undefined
       for (const pid of [1, 2]) on(pid, (node) => rx.retainedMap(node, Prices), 500)
+      simulation.folders = folders
       write(1)
       on(2, (node) => timer(1_000).pipe(rx.publish(node, Prices, 'a')), 500)
       // A stream keeps the two associated, so that the value does arrive.
