@@ -20,6 +20,9 @@ const BUCKETS_MAX = 64
 const FINE = { entriesMin: 16 * BUCKETS_MAX, entriesPerBucket: 8, bucketsMax: 4_096 }
 /** The bytes that a fetched entry needs in addition to its cell. */
 const FETCHED_EXTRA_BYTES = 96
+/** An entry never changes, and neither does a list of them. A list keeps only its last checksums. */
+const HASHES = new WeakMap<Entry, number>()
+const SUMS = new WeakMap<readonly Entry[], readonly number[]>()
 
 /**
  * `sums` describes what the caller has, so that equal parts are not sent. `more` has further
@@ -99,7 +102,8 @@ export function retainableCell(
 export function entriesOfAll(
   topic: { entriesOf(pattern: string): readonly Entry[] },
   patterns: readonly string[],
-): Entry[] {
+): readonly Entry[] {
+  if (patterns.length === 1) return topic.entriesOf(patterns[0] as string)
   return [...new Set(patterns.flatMap((pattern) => topic.entriesOf(pattern)))]
 }
 
@@ -107,12 +111,18 @@ export function entriesOfAll(
 export function sumsOf(
   entries: readonly Entry[],
   count: number = Math.min(BUCKETS_MAX, Math.ceil(entries.length / 16)),
-): number[] {
+): readonly number[] {
+  const known = SUMS.get(entries)
+  if (known?.length === count) return known
   const sums = Array.from({ length: count }, () => 0)
-  for (const { subject, stamp, incarnation } of count === 0 ? [] : entries) {
-    const at = fnv1a(subject) % count
-    sums[at] = ((sums[at] as number) + fnv1a(`${incarnation} ${stamp}`)) >>> 0
+  for (const entry of count === 0 ? [] : entries) {
+    const at = fnv1a(entry.subject) % count
+    let hash = HASHES.get(entry)
+    if (hash === undefined)
+      HASHES.set(entry, (hash = fnv1a(`${entry.incarnation} ${entry.stamp}`) | 0))
+    sums[at] = ((sums[at] as number) + hash) >>> 0
   }
+  SUMS.set(entries, sums)
   return sums
 }
 
@@ -137,5 +147,6 @@ export function sumsIn([, , sums, , fine]: Question): readonly number[] {
 export function differing(entries: readonly Entry[], sums: readonly number[]): readonly Entry[] {
   if (sums.length === 0) return entries
   const differs = sumsOf(entries, sums.length).map((sum, at) => sum !== sums[at])
+  if (!differs.includes(true)) return []
   return entries.filter(({ subject }) => differs[fnv1a(subject) % sums.length])
 }

@@ -1,4 +1,5 @@
 /** The last entries of each subject. Within their limits, histories of the same entries are equal. */
+import { remember } from '../../../common/base/remember.ts'
 import { Chain, Link } from './chain.ts'
 import { type Entry, compareEntries, sizeOf } from './entry.ts'
 import { SubjectIndex } from './subject-index.ts'
@@ -10,6 +11,8 @@ const SUBJECT_BYTES = 768
  * has yet to confirm them itself, and needs the rest for what is published meanwhile.
  */
 const CLEARINGS_SHARE = 0.75
+/** The instances of an application ask for the same few patterns. A list takes 8 bytes per entry. */
+const LISTS_MAX = 8
 
 /** The limits of a history. */
 export interface Retention {
@@ -59,6 +62,8 @@ export class History {
   readonly #slots = new Map<string, Slot>()
   /** Built for the first pattern that needs it, since most topics have none. */
   #index: SubjectIndex | undefined
+  /** By pattern, the recent results of `of`, until the next change. In a repair, every peer asks. */
+  readonly #lists = new Map<string, readonly Entry[]>()
   readonly #written = new Chain<Slot>()
   readonly #clearings: Record<Need, Chain<Slot>> = {
     unconfirmed: new Chain(),
@@ -102,12 +107,16 @@ export class History {
   }
 
   /** Returns the entries that match a pattern and have not expired, in their order. */
-  of(pattern: string, nowMs: number): Entry[] {
+  of(pattern: string, nowMs: number): readonly Entry[] {
+    const known = this.#lists.get(pattern)
+    const isYoung = (entry: Entry): boolean => this.#expiryOf(entry) > nowMs
+    if (known !== undefined && (nowMs < this.nextExpiryMs || known.every(isYoung))) return known
     const found: Entry[] = []
     for (const subject of this.subjects(pattern)) {
       for (const entry of this.#slots.get(subject)?.entries ?? [])
-        if (this.#expiryOf(entry) > nowMs) found.push(entry)
+        if (isYoung(entry)) found.push(entry)
     }
+    if (found.length > this.#retention.count) remember(this.#lists, pattern, found, LISTS_MAX)
     return found.sort(compareEntries)
   }
 
@@ -123,6 +132,7 @@ export class History {
     if (before === undefined ? entries[0]?.isClearing : compareEntries(before, entry) === 0) return
     this.#written.append(slot.written)
     entries.splice(at, 0, entry)
+    if (this.#lists.size > 0) this.#lists.clear()
     this.bytes += sizeOf(entry)
     this.nextExpiryMs = Math.min(this.nextExpiryMs, this.#expiryOf(entry))
     if (entry.isClearing) {
@@ -189,6 +199,7 @@ export class History {
 
   #remove(slot: Slot, at: number, count: number): void {
     if (count <= 0) return
+    if (this.#lists.size > 0) this.#lists.clear()
     for (const entry of slot.entries.splice(at, count)) {
       this.bytes -= sizeOf(entry)
       if (entry.isClearing) slot.cleared?.unlink()

@@ -19,7 +19,10 @@ export function ownerOfKey(key: string, pids: Iterable<Pid>): Pid | undefined {
 /** Returns the unsigned 32-bit FNV-1a hash of a text in UTF-8. */
 export function fnv1a(text: string): number {
   let hash = 0x811c9dc5
-  for (const byte of Buffer.from(text)) hash = Math.imul(hash ^ byte, 0x01000193)
+  // ASCII is its own UTF-8, and encoding would take most of the time.
+  const bytes = /^[ -~]*$/.test(text) ? text : Buffer.from(text).toString('latin1')
+  for (let at = 0; at < bytes.length; at++)
+    hash = Math.imul(hash ^ bytes.charCodeAt(at), 0x01000193)
   return hash >>> 0
 }
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
 import { compareEntries, entryOf } from '../../../../src/services/flow/retained/entry.ts'
 import type { Entry } from '../../../../src/services/flow/retained/entry.ts'
-import { FETCH, differing, sumsOf } from '../../../../src/services/flow/retained/fetch.ts'
+import { FETCH, differing, entriesOfAll, sumsOf } from '../../../../src/services/flow/retained/fetch.ts'
 import { History } from '../../../../src/services/flow/retained/history.ts'
 import { Marks } from '../../../../src/services/flow/retained/marks.ts'
 import { diceOf, upTo } from '../manual-time.ts'
@@ -122,6 +122,17 @@ describe('a fetch', () => {
   ])('brings the subject, and few others, to a node that %s', (_, own) => {
     const sent = differing(all, sumsOf(own))
     expect([sent.filter(({ subject }) => subject === last.subject).length, sent.length < 50]).toEqual([2, true])
+  })
+
+  it('lists and hashes a history once for all who ask, until it changes or an entry expires', () => {
+    const history = new History({ count: 2, bytes: Infinity, ageMs: 10 })
+    for (const one of all) history.add(one)
+    const listAt = (nowMs: number) => entriesOfAll({ entriesOf: (pattern) => history.of(pattern, nowMs) }, ['>'])
+    expect(sumsOf(listAt(1))).toBe(sumsOf(listAt(2)))
+    history.add(entry('new', 500, { bornMs: 5 }))
+    expect(listAt(5)).toHaveLength(161)
+    history.forget('s0')
+    expect([listAt(5).length, listAt(10).length]).toEqual([159, 1])
   })
 
   it('asks a question that is accepted, however much the node has', () =>
