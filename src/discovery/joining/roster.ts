@@ -40,6 +40,8 @@ export class Roster {
   readonly #unreached = new Map<Pid, 'connecting' | 'failed'>()
   /** When the peer at each endpoint said goodbye, unless there is a new one. */
   readonly #departedMs = new Map<string, number>()
+  /** After a peer has left, the hosts of all members are read at every tick. */
+  readonly #hosts = new WeakMap<Peer, string | undefined>()
   readonly #nowMs: () => number
 
   /** Runs until the node has closed, so that `close` does not wait for a peer that has left. */
@@ -59,7 +61,10 @@ export class Roster {
   }
 
   get memberHosts(): readonly (string | undefined)[] {
-    return this.members.map(({ endpoint }) => parseHostEndpoint(endpoint)?.host)
+    return this.members.map((peer) => {
+      if (!this.#hosts.has(peer)) this.#hosts.set(peer, parseHostEndpoint(peer.endpoint)?.host)
+      return this.#hosts.get(peer)
+    })
   }
 
   /** The endpoints whose processes have lately said goodbye, which a newcomer cannot know. */
