@@ -55,7 +55,13 @@ export class Flow {
   readonly listeners: Listeners
   readonly meters: CallMeters
   /** Present once a topic is retained: what the close waits for after the last message. */
-  handover: { whenDone(onDone: () => void): void; end(): void } | undefined
+  handover:
+    | {
+        whenDone(onDone: () => void): void
+        sayFarewell(leftMs: number, onDone: () => void): void
+        end(): void
+      }
+    | undefined
   readonly #topics: TopicCarrier
   readonly #fanOut: TopicCarrier
   readonly #rendezvous: Rendezvous
@@ -155,7 +161,9 @@ export class Flow {
   closeWith(work: RunningWork): void {
     const { providers, mesh } = this
     const { environment } = mesh
+    let deadlineMs = 0
     const drain = new Observable<never>((subscriber) => {
+      deadlineMs = environment.monotonicMs() + work.limit.timeoutMs
       const done = (): void => subscriber.complete()
       // Later than the application's own reactions to `node.closing`, such as `until`.
       environment.microtask(() => {
@@ -165,7 +173,10 @@ export class Flow {
       })
     })
     const leave = new Observable<never>((subscriber) => {
-      const flush = (): void => mesh.whenFlushed(() => subscriber.complete())
+      const end = (): void => mesh.whenFlushed(() => subscriber.complete())
+      const sayFarewell = (): void =>
+        this.handover?.sayFarewell(deadlineMs - environment.monotonicMs(), end)
+      const flush = (): void => (this.handover ? mesh.whenFlushed(sayFarewell) : end())
       const finish = (): void =>
         this.debts
           ? subscriber.add(this.debts.whenSettled().subscribe({ complete: flush }))

@@ -64,12 +64,14 @@ export const MESSAGE = {
   resume: 17,
   /** the cells that listeners have got; without a field, it asks for that */
   receipt: 18,
+  /** topic, version, the pids of the keepers that have all its messages: the node closes */
+  farewell: 19,
 } as const
 
 /** The messages that a peer may send only after a `mark` has named them. */
-export const FEATURE = { hold: 1, part: 2, resume: 4 } as const
+export const FEATURE = { hold: 1, part: 2, resume: 4, farewell: 8 } as const
 /** The features that every node of this release has. */
-export const FEATURES = FEATURE.hold | FEATURE.part
+export const FEATURES = FEATURE.hold | FEATURE.part | FEATURE.farewell
 
 /** A packet takes nothing more from this size on; its last value may be of any size. */
 export const PACKET_BYTES = 64 * 1024

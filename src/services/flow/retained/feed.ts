@@ -49,6 +49,8 @@ export class Feed {
   readonly pattern: string
   /** The nodes that the next round asks. While `needsRound`, a round is due or running. */
   readonly wanted = new Set<Pid>()
+  /** The keepers of which the history has got an entry ahead of this feed. */
+  readonly bypassed = new Set<Pid>()
   /** The nodes that the running round asks. It is defined exactly while the feed is in a round. */
   #asking: ReadonlySet<Pid> | undefined
   /** It never turns false again. Until it is true, the feed has no listener and no mark. */
@@ -87,14 +89,17 @@ export class Feed {
 
   /** The keepers whose answer is outstanding. */
   get unanswered(): Pid[] {
-    return [...this.#host.keepers.keys()].filter(
-      (pid) => this.wanted.has(pid) || this.#asking?.has(pid) || this.#progress.silent.has(pid),
-    )
+    return [...this.#host.keepers.keys()].filter((pid) => this.#awaits(pid))
   }
 
   /** The retained entries that have come live, and wait for a round. */
   get heldEntries(): Entry[] {
     return entriesAmong(this.#held).filter(({ stamp }) => stamp > 0)
+  }
+
+  /** Returns whether whatever it lacks of a keeper will come live. */
+  hasAllOf(pid: Pid): boolean {
+    return !this.#holds(pid) && !this.#awaits(pid) && !this.bypassed.has(pid)
   }
 
   /** Loads without a round, by copying the matching part of a loaded feed that covers this one. */
@@ -220,6 +225,10 @@ export class Feed {
       if (stamp > 0 && stamp <= (stamps.get(incarnation) ?? 0)) yield 'it holds out of order'
       if (stamp > 0) stamps.set(incarnation, stamp)
     }
+  }
+
+  #awaits(pid: Pid): boolean {
+    return this.wanted.has(pid) || this.#asking?.has(pid) || this.#progress.silent.has(pid)
   }
 
   #holds(pid: Pid): boolean {

@@ -6,13 +6,21 @@
  * that began later. It goes on answering while it closes, and waits for that. This needs nothing new
  * of the peer. A peer that closes withdraws its listeners and its presence, and so is owed nothing.
  */
-import { Subscription, first, interval } from 'rxjs'
+import { Subscription, first, interval, race, timer } from 'rxjs'
 import type { Association, Loss } from '../association/association.ts'
+import { FEATURE, MESSAGE } from '../association/packet.ts'
 import type { Flow } from '../flow.ts'
+import type { Origin } from './entry.ts'
+import type { FeedHost } from './feed.ts'
 import { KEEPERS } from './fetch.ts'
 
 /** Small beside any `closeTimeoutMs`. Only a node that owes something polls. */
 const POLL_MS = 10
+/** How long one silent keeper holds up the goodbye to the others. Above a round trip between regions. */
+const CONFIRM_MS = 500
+
+/** What the handover needs of a topic. The keepers are those at the beginning of the handover. */
+type Topic = Pick<FeedHost, 'keepers'> & { versionOfAnswer(): number }
 
 /** The dropped messages of one subject. */
 interface Debt {
@@ -27,7 +35,7 @@ type Debts = Map<string, Debt>
 /** The debts of all retained topics of a node. */
 export class Handover {
   readonly #flow: Flow
-  readonly #topics: ReadonlyMap<string, unknown>
+  readonly #topics: ReadonlyMap<string, Topic>
   /** By peer and topic. No `Debts` is empty. */
   readonly #debts = new Map<Association, Map<string, Debts>>()
   /** The peers that were reachable when the handover began. No other is waited for. */
@@ -36,7 +44,7 @@ export class Handover {
   readonly #lacking = new Map<Association, readonly string[]>()
   readonly #life = new Subscription()
 
-  constructor(flow: Flow, topics: ReadonlyMap<string, unknown>) {
+  constructor(flow: Flow, topics: ReadonlyMap<string, Topic>) {
     this.#flow = flow
     this.#topics = topics
     // On a bus, this keeps the keepers known after the topics have ended.
@@ -89,6 +97,38 @@ export class Handover {
       [...this.#check()].every(([to, topics]) => !topics.some((one) => this.#isOwed(to, one)))
     if (isDone()) onDone()
     else this.#poll(isDone, onDone)
+  }
+
+  /** Returns the association with a process, if both ends know farewells. */
+  partnerOf({ pid, incarnation }: Origin): Association | undefined {
+    const to = this.#flow.mesh.peers.get(pid)?.association
+    return to?.incarnation === incarnation && to.features & FEATURE.farewell ? to : undefined
+  }
+
+  /** Lets the keepers confirm what was sent, and tells them who has. @param leftMs of `closeTimeoutMs` */
+  sayFarewell(leftMs: number, onDone: () => void): void {
+    const { mesh, directory } = this.#flow
+    const topics = [...this.#topics].map(([name, topic]) => {
+      const partners = [...topic.keepers]
+        .flatMap(([pid, incarnation]) => this.partnerOf({ pid, incarnation }) ?? [])
+        .filter((to) => !this.#isQueued(to, name) && !this.#isOwed(to, name))
+      return { name, topic, partners }
+    })
+    const asked = new Set(topics.flatMap(({ partners }) => partners))
+    if (asked.size === 0) return onDone()
+    for (const { pid } of asked) mesh.reach(pid)
+    const expired = timer(Math.min(CONFIRM_MS, leftMs / 2), mesh.environment.scheduler)
+    const confirmed = race(directory.confirmed(), expired)
+    const { version } = directory
+    const tell = (): void => {
+      for (const { name, topic, partners } of topics) {
+        const served = partners.filter((to) => directory.hasConfirmed(to, version))
+        const pids = served.map(({ pid }) => pid).join(' ')
+        for (const to of served) to.send([MESSAGE.farewell, name, topic.versionOfAnswer(), pids])
+      }
+      onDone()
+    }
+    this.#life.add(confirmed.subscribe(tell))
   }
 
   /** Stops waiting, and warns of what is still owed or queued. */

@@ -6,6 +6,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { observe } from '../observe.ts'
 import { type PresenceUpdate, presence, track } from '../track.ts'
 import { ABSENCE_MS } from '../tuning.ts'
+import type { Origin } from './entry.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
 import type { Shared } from './shared.ts'
 
@@ -13,11 +14,14 @@ import type { Shared } from './shared.ts'
 const ANNOUNCE_MS = 500
 const SURVEY_MS = 1_000
 
+/** A keeper whose entry has gone, with the last version that it has announced. */
+export type Leave = Origin & { readonly version: number; readonly isWithdrawn: boolean }
+
 /** The changes of one update of the presence. */
 export interface KeepersChange {
   readonly joined: Pid[]
   readonly announced: [Pid, version: number][]
-  hasLeft: boolean
+  readonly left: Leave[]
 }
 
 /**
@@ -28,6 +32,8 @@ export class Keepers {
   readonly present = new Map<Pid, Incarnation>()
   /** Emits once the reachable keepers are known. */
   readonly listed = new ReplaySubject<void>()
+  /** Since when a keeper is lost. An orderly leave ends that, unless the lost ones may still run. */
+  lostSinceMs = Infinity
   readonly #shared: Shared
   readonly #life: Subscription
   readonly #name: string
@@ -117,7 +123,7 @@ export class Keepers {
 
   #apply(update: PresenceUpdate<number>): KeepersChange {
     const { mesh } = this.#shared.flow
-    const change: KeepersChange = { joined: [], announced: [], hasLeft: false }
+    const change: KeepersChange = { joined: [], announced: [], left: [] }
     for (const entry of update.type === 'state' ? update.entries : update.changes) {
       const { pid, incarnation, value } = entry
       const type = 'type' in entry ? entry.type : 'join'
@@ -128,14 +134,17 @@ export class Keepers {
         this.present.set(pid, incarnation)
         this.#empty.delete(pid)
         this.#lost.delete(pid)
+        if (this.#lost.size === 0) this.lostSinceMs = Infinity
       } else {
-        change.hasLeft = true
+        change.left.push({ pid, incarnation, version: value, isWithdrawn: this.#empty.has(pid) })
         if (this.present.get(pid) !== incarnation) continue
         this.present.delete(pid)
-        if (!this.#empty.has(pid)) this.#lost.set(pid, mesh.pace.nowMs + ABSENCE_MS)
+        if (!this.#empty.has(pid)) {
+          this.#lost.set(pid, mesh.pace.nowMs + ABSENCE_MS)
+          this.lostSinceMs = Math.min(this.lostSinceMs, mesh.pace.nowMs)
+        } else if (mesh.absences.silent.length === 0) this.lostSinceMs = Infinity
       }
     }
-    if (change.hasLeft) this.announce()
     return change
   }
 

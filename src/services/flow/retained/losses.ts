@@ -6,6 +6,7 @@ import { type Tallies, Tally } from '../../../common/ports/tallies.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Entry } from './entry.ts'
 import type { Cause, History, Retention } from './history.ts'
+import type { Keepers } from './keepers.ts'
 import { LATE_MS } from '../tuning.ts'
 import type { Shared } from './shared.ts'
 
@@ -75,6 +76,24 @@ export class Losses {
     if (last === undefined || entry.stamp === 0 || entry.stamp >= last.stamp) return
     const isLate = entry.stamp / 1_000 < this.#shared.wallMs() - LATE_MS
     if (isLate && entry.pid !== last.pid) this.#warnOfClock(entry, last)
+  }
+
+  /** Warns of the own writes that no reachable keeper follows, and that a missing one may lack. */
+  closing(history: History, { present, lostSinceMs }: Keepers): void {
+    const { mesh, publishers } = this.#shared.flow
+    const { name } = this.#definition
+    const reachable = [...present.keys()].filter((pid) => mesh.peers.get(pid)?.state !== 'away')
+    if (lostSinceMs === Infinity && reachable.length === present.size) return
+    const sinceMs = Math.min(lostSinceMs, mesh.pace.nowMs) - LATE_MS
+    const lone = history.of('>', mesh.pace.nowMs).filter(({ incarnation, bornMs, subject }) => {
+      if (incarnation !== mesh.incarnation || bornMs < sinceMs) return false
+      return !publishers.listenersOf(name, subject).some(({ pid }) => reachable.includes(pid))
+    })
+    if (lone.length === 0) return
+    mesh.environment.warn?.(
+      `node ${mesh.pid} is closing with the only copy of up to ${lone.length} of its retained messages of ` +
+        `topic "${name}", because it has lost the nodes that followed it: publish them again`,
+    )
   }
 
   #warnOfClock(ignored: Entry, kept: Entry): void {

@@ -13,6 +13,7 @@ import { copierOf } from '../topics/message-copies.ts'
 import { SubjectTrie } from '../topics/subjects.ts'
 import { type Listener, type TopicMessage, reportUnsent } from '../topics/topic-carrier.ts'
 import { type Entry, type Origin, entryOf } from './entry.ts'
+import { Farewells } from './farewells.ts'
 import { Feed } from './feed.ts'
 import { FETCH, type Fetched, type Question, retainableCell } from './fetch.ts'
 import { type Cause, History, type Retention } from './history.ts'
@@ -51,6 +52,7 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
   readonly losses: Losses
   readonly shared: Shared
   readonly sharing: Sharing
+  readonly farewells: Farewells
   readonly life = new Subscription()
   users = 0
   readonly #keepers: Keepers
@@ -84,11 +86,12 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
     this.#keepers = new Keepers(shared, this.life, this.name, (change) => this.#onKeepers(change))
     this.#upkeep = new Upkeep(this, this.#keepers)
     this.sharing = new Sharing(this, this.#keepers)
+    this.farewells = new Farewells(this, this.#keepers)
     listeners.taps.set(this.name, (origin, fields, cell) => this.#onCell(origin, fields, cell))
     publishers.dropTaps.set(this.name, (to, subject) => this.#onDropped(to, subject))
     this.life.add(() => {
       // A closing node may still drop its first messages.
-      if (shared.flow.isEnded) return
+      if (shared.flow.isEnded) return this.losses.closing(this.history, this.#keepers)
       listeners.taps.delete(this.name)
       publishers.dropTaps.delete(this.name)
     })
@@ -98,6 +101,10 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
   /** The patterns that this node follows. */
   get patterns(): readonly string[] {
     return [...this.#followed.keys()]
+  }
+
+  get feeds(): Feed[] {
+    return [...this.#followed.values()].map(({ feed }) => feed)
   }
 
   get keepers(): ReadonlyMap<Pid, Incarnation> {
@@ -151,16 +158,15 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
   /** Fetches from the keepers that `isAwaited` names, and completes once they have answered. */
   fetchAll(isAwaited: (pid: Pid) => boolean): Observable<never> {
     return new Observable((subscriber) => {
-      const feeds = (): Feed[] => [...this.#followed.values()].map(({ feed }) => feed)
       // On a bus, a keeper's entry does not depend on its association.
       const { isOnDemand } = this.shared.flow.mesh
       const check = (): void => {
         const unknown = isOnDemand ? [] : this.#keepers.unknown
-        const pids = feeds().flatMap(({ unanswered }) => [...unanswered, ...unknown])
+        const pids = this.feeds.flatMap(({ unanswered }) => [...unanswered, ...unknown])
         if (!pids.some(isAwaited)) subscriber.complete()
       }
       const asked = [...this.keepers.keys()].filter(isAwaited)
-      for (const feed of feeds()) for (const pid of asked) feed.want(pid)
+      for (const feed of this.feeds) for (const pid of asked) feed.want(pid)
       subscriber.add(this.#finished.subscribe(check))
       if (!isOnDemand) subscriber.add(this.#keepers.survey(check))
       check()
@@ -215,8 +221,11 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
     this.history.add(entry)
     this.#upkeep.afterWrite()
     // Listeners get it in its publisher's order, unless that node has left already.
-    if (this.keepers.has(entry.pid)) return
-    for (const { feed } of this.#matching.match(entry.subject)) feed.want(this.self.pid)
+    const isNew = this.entriesOf(entry.subject).includes(entry)
+    for (const { feed } of this.#matching.match(entry.subject)) {
+      if (!this.keepers.has(entry.pid)) feed.want(this.self.pid)
+      else if (isNew) feed.bypassed.add(entry.pid)
+    }
   }
 
   entriesOf(pattern: string): readonly Entry[] {
@@ -278,6 +287,7 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
   }
 
   versionOfAnswer(): number {
+    this.farewells.covered.clear()
     return this.#keepers.revealVersion()
   }
 
@@ -375,7 +385,8 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
     if (entry === undefined) return mesh.reportMalformed(origin.pid, MESSAGE.publish)
     this.witness(entry.stamp)
     // A publisher that has left meanwhile cannot give the entry to the others.
-    if (entry.stamp > 0 && !this.keepers.has(entry.pid)) this.#keepers.announce()
+    const isOrphan = !this.keepers.has(entry.pid) && !this.farewells.covered.has(entry.incarnation)
+    if (entry.stamp > 0 && isOrphan) this.#keepers.announce()
     this.losses.arrived(entry, this.history.last(entry.subject))
     for (const { feed } of this.#matching.match(entry.subject)) feed.receive(entry)
     this.#upkeep.afterWrite()
@@ -410,13 +421,12 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
     }
   }
 
-  #onKeepers({ joined, announced, hasLeft }: KeepersChange): void {
-    // The last entries of a node that has left may have reached only some nodes, or only some feeds.
-    const pids = hasLeft ? [this.self.pid, ...this.keepers.keys()] : joined
-    for (const { feed } of this.#followed.values()) {
-      for (const pid of pids) feed.want(pid)
+  #onKeepers({ joined, announced, left }: KeepersChange): void {
+    for (const feed of this.feeds) {
+      for (const pid of joined) feed.want(pid)
       for (const [pid, version] of announced)
         if (!this.#rounds.hasFetched(feed, pid, version)) feed.want(pid)
     }
+    for (const leave of left) this.farewells.left(leave)
   }
 }

@@ -1,5 +1,6 @@
 /** The retained topics of a node, built on plain topics, one stream and one presence. */
 import { BehaviorSubject, Subscription } from 'rxjs'
+import { isCount } from '../../../common/base/fields.ts'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { delayOf } from '../../../common/ports/long-timer.ts'
@@ -7,7 +8,7 @@ import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { runtime, runtimeScheduler } from '../../../common/runtime/runtime.ts'
 import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
-import { MESSAGE } from '../association/packet.ts'
+import { MESSAGE, type Message } from '../association/packet.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Flow } from '../flow.ts'
 import { serve } from '../serve.ts'
@@ -105,13 +106,20 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.#reunion.opened(association)
   }
 
-  received(association: Association): boolean {
+  received(association: Association, { fields }: Message): boolean {
     if (association.isReturning) this.#reunion.heard.next(association)
-    return false
+    if (fields[0] !== MESSAGE.farewell) return false
+    const [, name, version, pids] = fields
+    if (typeof name !== 'string' || !isCount(version) || typeof pids !== 'string') return false
+    const served = new Set(pids.split(' ').map(Number))
+    this.#topics.get(name)?.farewells.received(association, { version, served })
+    return true
   }
 
   lost(association: Association, loss: Loss): void {
     this.handover.lost(association, loss)
+    for (const topic of this.#topics.values())
+      topic.farewells.awaited.get(association.incarnation)?.unsubscribe()
     this.wakeUp.lost(association, loss)
     this.#reunion.lost(association)
   }

@@ -234,7 +234,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
         world.heal()
         expect(after(20_000).at(-1)).toBe('complete')
         world.as(2, (node) => void node.close())
-        expect(after(2_000).at(-1)).toBe('complete')
+        expect(after(2_000)).toEqual([])
         world.crash(3)
         expect(after(20_000).at(-1)).toBe('3?')
         world.as(1, (node) => node.removePeer(3))
@@ -299,7 +299,7 @@ describe('a listener that a loaded pattern covers', () => {
     }))
 })
 
-it('a node that comes or goes causes one exchange with each peer, and a new one a count, however many patterns there are', { tags: 'slow' }, () =>
+it('a node that comes or crashes causes one exchange with each peer, and a new one a count, however many patterns there are', { tags: 'slow' }, () =>
   lots(({ on, world, Topic, set }) => {
     const asked = vi.fn()
     const { request } = FETCH
@@ -320,7 +320,7 @@ it('a node that comes or goes causes one exchange with each peer, and a new one 
     world.run(5_000)
     expect(exchanges(() => expect(listen(2, '*').values).toHaveLength(100))).toBe(0)
     expect(exchanges(() => listen(3))).toBe(6)
-    expect(exchanges(() => world.as(3, (node) => void node.close()))).toBe(2)
+    expect(exchanges(() => (world.crash(3), world.run(3_000)))).toBe(2)
   }))
 
 describe('a new node among ten', () => {

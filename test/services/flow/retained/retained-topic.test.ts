@@ -192,8 +192,9 @@ it('a message that cannot be encoded, or fetched later, is a dead letter and is 
     { peers: 1, limits: { maxMessageBytes: 4_096 } },
   ))
 
-it('a node knows the other keepers, and announces once, after 500 ms, that some have left', () =>
+it('a node knows the other keepers, and announces once, after 500 ms, that some have left without a farewell', () =>
   retaining(({ world, topic, hear, say, announcements }) => {
+    Object.defineProperty(flowOf('test', world.node(1)).directory, 'features', { value: 0 })
     for (const pid of [1, 2, 3]) hear(pid)
     const announced = announcements()
     say(2, ['a'])

@@ -1,0 +1,74 @@
+/**
+ * Decides whether a keeper's leave needs a repair.
+ *
+ * Its last entries may have reached only some nodes, so all the others would compare their histories.
+ * A closing node spares them that with a *farewell*. It withdraws its entry before it hands over, so
+ * the repair waits for the farewell, but no longer than it would after a crash.
+ */
+import { type Subscription, noop } from 'rxjs'
+import type { Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { GRACE_MS } from '../tuning.ts'
+import type { Origin } from './entry.ts'
+import type { Feed } from './feed.ts'
+import type { Keepers, Leave } from './keepers.ts'
+import type { UpkeepHost } from './upkeep.ts'
+
+/** A closing keeper's last version, and the keepers that have confirmed all that it has sent them. */
+type Farewell = { readonly version: number; readonly served: ReadonlySet<Pid> }
+type Host = Pick<UpkeepHost, 'shared' | 'life'> & { readonly feeds: readonly Feed[] }
+
+/** The leaving keepers of one topic. */
+export class Farewells {
+  /** The awaited keepers whose late entries are no news, because no peer has fetched without them. */
+  readonly covered = new Set<Incarnation>()
+  /** The keepers that have left and may yet say farewell. Unsubscribing decides on the repair. */
+  readonly awaited = new Map<Incarnation, Subscription>()
+  /** Of present and awaited keepers. On a bus, a farewell can pass the withdrawal. */
+  readonly #said = new Map<Incarnation, Farewell>()
+  readonly #host: Host
+  readonly #keepers: Keepers
+
+  constructor(host: Host, keepers: Keepers) {
+    this.#host = host
+    this.#keepers = keepers
+  }
+
+  left(leave: Leave): void {
+    const { shared, life, feeds } = this.#host
+    const { pid, incarnation, isWithdrawn } = leave
+    const current = new Set(feeds.filter((feed) => feed.hasAllOf(pid)))
+    for (const feed of feeds) feed.bypassed.delete(pid)
+    const isBehind = (feed: Feed): boolean => !current.has(feed) || !feed.hasAllOf(pid)
+    const wait = shared.after(life, GRACE_MS, noop)
+    this.awaited.set(incarnation, wait)
+    this.covered.add(incarnation)
+    wait.add(() => life.closed || this.#decide(leave, isBehind))
+    const mayCome = isWithdrawn && shared.handover.partnerOf(leave) !== undefined
+    if (mayCome && !this.#said.has(incarnation)) this.#repair(isBehind)
+    else wait.unsubscribe()
+  }
+
+  received({ pid, incarnation }: Origin, farewell: Farewell): void {
+    const isKnown = this.awaited.has(incarnation) || this.#keepers.present.get(pid) === incarnation
+    // This node may not have fetched from that keeper, and no other will announce its entries.
+    if (!isKnown) return this.#repair(() => true)
+    this.#said.set(incarnation, farewell)
+    this.awaited.get(incarnation)?.unsubscribe()
+  }
+
+  #decide({ incarnation, version }: Leave, isBehind: (feed: Feed) => boolean): void {
+    const said = this.#said.get(incarnation)
+    for (const all of [this.#said, this.awaited, this.covered]) all.delete(incarnation)
+    const others = [...this.#keepers.present.keys()]
+    const isComplete = said?.version === version && others.every((pid) => said.served.has(pid))
+    if (!isComplete) this.#keepers.announce()
+    this.#repair((feed) => !isComplete || isBehind(feed))
+  }
+
+  /** A feed asks its own node too, where an entry may have reached only other feeds. */
+  #repair(isDue: (feed: Feed) => boolean): void {
+    const pids = [this.#host.shared.flow.mesh.pid, ...this.#keepers.present.keys()]
+    for (const feed of this.#host.feeds.filter(isDue)) for (const pid of pids) feed.want(pid)
+  }
+}

@@ -1,0 +1,193 @@
+/** When the close of a keeper makes the others compare their histories, and when it warns. */
+import * as t from 'io-ts'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { seededRandom } from '../../../../src/common/base/seeded-random.ts'
+import * as rx from '../../../../src/index.ts'
+import { FEATURE, FEATURES } from '../../../../src/services/flow/association/packet.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
+import { FETCH } from '../../../../src/services/flow/retained/fetch.ts'
+import { retainedTopicOf } from '../../../../src/services/flow/retained/retained-topics.ts'
+import type { SimulationOptions, World } from '../../../../src/testing.ts'
+import { type On, cluster, upTo } from '../cluster.ts'
+import { withBus } from '../simulated-bus.ts'
+
+const Stock = rx.defineTopic({ name: 'stock', value: t.string, retain: 1 })
+const { request } = FETCH
+const SLOW = { tags: 'slow' }
+
+function tools(on: On, world: World) {
+  const maps = new Map<number, rx.RetainedMap<string>>()
+  const warnings: string[] = []
+  let questions = 0
+  Object.assign(FETCH, { request: (value: unknown) => (questions++, request(value)) })
+  onTestFinished(() => void Object.assign(FETCH, { request }))
+  const flow = (pid: number) => world.as(pid, (node) => flowOf('test', node))
+  const open = (pid: number, pattern = '>') => {
+    Object.assign(flow(pid).mesh.environment, { warn: (text: string) => text.includes('only copy') && warnings.push(text) })
+    on(pid, (node) => maps.set(pid, rx.retainedMap(node, Stock, pattern)).get(pid)!, 0)
+  }
+  const write = (pid: number, subject: string, value = '') => world.as(pid, (node) => rx.publishOne(node, Stock, subject, value))
+  const close = (pid: number) => world.as(pid, (node) => void node.close())
+  return {
+    on,
+    world,
+    warnings,
+    flow,
+    open,
+    write,
+    close,
+    subjects: (pid: number) => [...maps.get(pid)!.values.keys()].toSorted(),
+    /** Opens the maps, and lets node 1 write. */
+    start(pids = [1, 2, 3]) {
+      for (const pid of pids) open(pid)
+      write(1, 'first')
+      world.run(3_000)
+    },
+    questionsAfter(closing: number[], ms = 7_000) {
+      questions = 0
+      closing.forEach(close)
+      world.run(ms)
+      return questions
+    },
+  }
+}
+
+describe.each(['all to all', 'on a bus'])('%s', (kind) => {
+  function run(body: (all: ReturnType<typeof tools>) => void, options: Partial<SimulationOptions> = {}) {
+    if (kind === 'on a bus') withBus()
+    const lazy = kind === 'on a bus' ? ({ connect: 'lazy', idleMs: 400 } as const) : {}
+    cluster((on, world) => body(tools(on, world)), { strict: false, ...options, limits: { ...lazy, ...options.limits } })
+  }
+
+  it.each([[[1]], [[3]], [[1, 2]]])('the close of %j causes no repair', (pids) =>
+    run(
+      ({ start, questionsAfter }) => {
+        start([1, 2, 3, 4])
+        expect(questionsAfter(pids)).toBe(0)
+      },
+      { peers: 4 },
+    ),
+  )
+
+  it('neither does a close whose last writes arrive after its withdrawal', SLOW, () =>
+    run(({ world, start, write, subjects, questionsAfter }) => {
+      start()
+      world.inject('delay 10ms')
+      for (const id of upTo(300)) write(1, `sku.${id}`, 'x'.repeat(5_000))
+      world.run(1)
+      expect([questionsAfter([1]), subjects(2).length, subjects(3).length]).toEqual([0, 301, 301])
+    }))
+
+  it.each([1, 3])('a close causes a repair at once if node %i knows no farewell', (older) =>
+    run(({ on, flow, start, questionsAfter }) => {
+      Object.defineProperty(flow(older).directory, 'features', { value: FEATURES & ~FEATURE.farewell })
+      start()
+      const versions = on(2, (node) => rx.presenceList(node, { kind: 'presence', name: FETCH.name, value: t.number })).values
+      expect(questionsAfter([1], 1_000)).toBeGreaterThanOrEqual(2)
+      expect(versions.at(-1)!.map(({ value }) => value > 0)).toEqual([true, true])
+    }),
+  )
+
+  it.each([0, 200, 5_000])('a keeper that a close of %i ms has missed gets the last write from another', (closeTimeoutMs) =>
+    run(
+      ({ world, start, write, questionsAfter, subjects }) => {
+        start()
+        world.inject('cut 1-3')
+        write(1, 'last')
+        world.run(10)
+        expect(questionsAfter([1], closeTimeoutMs === 0 ? 5_500 : 1_000)).toBeGreaterThan(0)
+        world.run(15_000)
+        expect(subjects(3)).toEqual(['first', 'last'])
+      },
+      { limits: { closeTimeoutMs } },
+    ),
+  )
+
+  it('a close causes a repair if its node had news to announce', () =>
+    run(({ world, flow, start, questionsAfter }) => {
+      start()
+      world.as(1, (node) => {
+        const topic = retainedTopicOf('test', node, flow(1), Stock)
+        topic.onFinished(topic.feeds[0]!, true)
+      })
+      expect(questionsAfter([1], 400)).toBe(2)
+    }))
+
+  it('the others agree after closes that race with writes, new maps and slow links', SLOW, () => {
+    for (const seed of upTo(Number(process.env['SEEDS'] ?? 30))) {
+      const random = seededRandom(seed)
+      const pick = <T>(...values: T[]) => values[Math.floor(random() * values.length)]!
+      run(
+        ({ world, start, open, write, close, subjects }) => {
+          start()
+          for (const to of [2, 3, 4]) world.inject(`delay ${pick(1, 1, 30, 200, 450)}ms 1>${to}`)
+          const fault = pick('reset 1-2', 'reset 1-4', 'cut 1-3', 'cut 1-4', 'delay 40ms 4>1', 'delay 1ms 4>1')
+          const at = (ms: number, work: () => void) => world.at(world.nowMs + ms, work)
+          at(pick(0, 400, 700, 940, 990, 997, 1_000, 1_010, 1_100), () => open(4))
+          at(pick(0, 900, 1_001, 1_050), () => world.inject(fault))
+          for (const id of upTo(3)) at(pick(600, 900, 990, 1_000), () => write(1, `sku.${id}`))
+          at(1_000, () => close(1))
+          world.run(20_000)
+          expect([subjects(3), subjects(4)]).toEqual([subjects(2), subjects(2)])
+        },
+        { peers: 4, seed },
+      )
+    }
+  })
+
+  it.each([7_500, 30_000, 700_000])('a node that has been cut off for %i ms warns of its writes', SLOW, (ms) =>
+    run(({ world, warnings, start, write, questionsAfter }) => {
+      start()
+      world.inject('partition 1,2|3')
+      world.run(ms)
+      for (const subject of ['a', 'b']) write(3, subject)
+      questionsAfter([3])
+      expect(warnings).toEqual([expect.stringMatching(/^node 3 is closing with the only copy of up to 2 .* "stock"/)])
+    }),
+  )
+
+  it('a node that is cut off stays quiet about its earlier writes', SLOW, () =>
+    run(({ world, warnings, start, questionsAfter }) => {
+      start()
+      world.run(15_000)
+      world.inject('partition 1|2,3')
+      world.run(15_000)
+      questionsAfter([1])
+      expect(warnings).toEqual([])
+    }))
+
+  it.each(['nothing', 'a crash', 'an outage'])('the last of an orderly shutdown stays quiet, after %s', SLOW, (event) =>
+    run(({ world, warnings, start, write, questionsAfter }) => {
+      start()
+      if (event !== 'nothing') world.inject(event === 'a crash' ? 'crash 3' : 'partition 1|2,3')
+      world.run(15_000)
+      world.heal()
+      world.run(10_000)
+      questionsAfter(event === 'a crash' ? [2] : [2, 3])
+      write(1, 'last')
+      questionsAfter([1])
+      expect(warnings).toEqual([])
+    }),
+  )
+
+  it('a lone keeper stays quiet, also if it has lost other peers', () =>
+    run(({ world, warnings, start, write, questionsAfter }) => {
+      start([1])
+      world.crash(2)
+      world.run(15_000)
+      write(1, 'last')
+      questionsAfter([1])
+      expect(warnings).toEqual([])
+    }))
+})
+
+it('of two nodes that are cut off together, the last one warns', () =>
+  cluster((on, world) => {
+    const { warnings, start, write, questionsAfter } = tools(on, world)
+    start()
+    world.inject('partition 1|2,3')
+    world.run(15_000)
+    for (const pid of [2, 3]) write(pid, `of.${pid}`)
+    for (const pid of [2, 3]) questionsAfter([pid], 3_000)
+    expect(warnings).toEqual([expect.stringMatching(/^node 3 /)])
+  }))
