@@ -15,6 +15,7 @@ const NOTHING = { messages: 0, bytes: 0, cpuMs: 0 }
 
 /**
  * The cost of an event is that of its window, less an idle window of the cluster that it leaves behind.
+ * Pings count only as idling: they drift against the heartbeats by more than a close costs.
  *
  * @param {{ size: number, subjects: number, bus?: boolean }} settings
  * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close' | 'crash', Cost>>}
@@ -28,8 +29,11 @@ export async function costsOf({ size, subjects, bus = false }) {
   /** @type {(event?: () => unknown, times?: number) => Promise<Cost>} */
   async function windowOf(event = () => undefined, times = 1) {
     const before = totalsOf(world)
-    for (let time = 0; time < times; time++)
-      await Promise.all([event(), world.run(WINDOW_MS / times)])
+    for (let time = 0; time < times; time++) {
+      const untilMs = world.nowMs + WINDOW_MS / times
+      await world.settle(event())
+      await world.run(untilMs - world.nowMs)
+    }
     return beyond(totalsOf(world), before)
   }
 
@@ -41,7 +45,10 @@ export async function costsOf({ size, subjects, bus = false }) {
   while (instances.length < size) await world.settle(start())
   for (let device = 0; device < subjects; device++) instances[device % size].write(device)
   await windowOf()
+  const pingsBefore = { ...world.pings }
   const idle = await windowOf()
+  const pings = beyond(world.pings, pingsBefore)
+  const idling = { ...idle, messages: idle.messages + pings.messages, bytes: idle.bytes + pings.bytes }
   const publish = await windowOf(() => instances[0].publish(TEXT), PUBLISHES)
   const close = await windowOf(() => instances.pop().close())
   await check()
@@ -49,10 +56,11 @@ export async function costsOf({ size, subjects, bus = false }) {
   const join = await windowOf(start)
   await check()
   const crash = await windowOf(() => instances.splice(1, 1)[0].kill())
+  // The maps wait for the dead instance until it is no peer any more.
   await windowOf()
   await check()
   return {
-    idle: beyond(idle, NOTHING, WINDOW_MS / 1_000),
+    idle: beyond(idling, NOTHING, WINDOW_MS / 1_000),
     publish: beyond(publish, idle, PUBLISHES),
     join: beyond(join, idle),
     close: beyond(close, idleWithoutOne),
@@ -61,9 +69,9 @@ export async function costsOf({ size, subjects, bus = false }) {
 }
 
 /** @type {(world: VirtualWorld) => Cost} */
-function totalsOf({ messages, bytes }) {
+function totalsOf({ traffic }) {
   const { user, system } = process.cpuUsage()
-  return { messages, bytes, cpuMs: (user + system) / 1_000 }
+  return { ...traffic, cpuMs: (user + system) / 1_000 }
 }
 
 /** @type {(cost: Cost, base: Cost, times?: number) => Cost} */

@@ -9,8 +9,10 @@ const VirtualClock = await loadVirtualClock()
 const seededRandom = await loadSeededRandom()
 
 const HOP_MS = 1
-/** Promises get their turn after this much virtual time. */
+/** While a promise is awaited, it gets a turn after this much virtual time. */
 const TURN_MS = 10
+/** The first byte of a frame. */
+const PING = 8
 /** Far longer than any join or close. */
 const SETTLE_MS_MAX = 60_000
 /** Stamps take as many bytes as on a real clock. */
@@ -39,9 +41,11 @@ class Action extends rxjs.Subscription {
 }
 
 export class VirtualWorld {
-  /** Frames, and deliveries of the bus. */
-  messages = 0
-  bytes = 0
+  /** Frames, and deliveries of the bus, except those of `pings`. */
+  traffic = { messages: 0, bytes: 0 }
+  /** The PINGs of silent links, and their answers. */
+  pings = { messages: 0, bytes: 0 }
+  #isAnsweringPing = false
   #clock = new VirtualClock()
   #random = seededRandom(1)
   #network = library.memoryTransport({ microtask: (work) => this.#after(HOP_MS, work) })
@@ -55,15 +59,18 @@ export class VirtualWorld {
     if (hasBus) this.#subjects = new Map()
   }
 
+  /** @returns {number} */
+  get nowMs() {
+    return this.#clock.nowMs
+  }
+
   /** @param {number} durationMs */
   async run(durationMs) {
-    for (let leftMs = durationMs; leftMs > 0; leftMs -= TURN_MS) {
-      const untilMs = this.#clock.nowMs + Math.min(leftMs, TURN_MS)
-      do this.#runMicrotasks()
-      while (this.#clock.step(untilMs))
-      this.#clock.advanceTo(untilMs)
-      await nextTurn()
-    }
+    const untilMs = this.nowMs + durationMs
+    do this.#runMicrotasks()
+    while (this.#clock.step(untilMs))
+    this.#clock.advanceTo(untilMs)
+    await nextTurn()
   }
 
   /** Runs until a promise has settled. @type {<T>(promise: Promise<T>) => Promise<T>} */
@@ -92,9 +99,14 @@ export class VirtualWorld {
       microtask: (work) => void this.#microtasks.push(work),
     }
     const opener = (method) => (endpoint, options, handler) => {
-      const socket = this.#network[method](endpoint, options, this.#counted(handler, life))
+      const socket = this.#network[method](endpoint, options, this.#inTasks(handler, life))
       life.add(() => socket.close(0))
-      return socket
+      const send = (...values) => {
+        const frame = values.at(-1)
+        count(this.#isAnsweringPing || frame[0][0] === PING ? this.pings : this.traffic, frame)
+        socket.send(...values)
+      }
+      return { send, close: (lingerMs) => socket.close(lingerMs) }
     }
     const transport = { name: 'virtual', bind: opener('bind'), connect: opener('connect') }
     if (this.#subjects !== undefined) transport.bus = ({ pid }) => this.#busOf(pid, life)
@@ -111,31 +123,26 @@ export class VirtualWorld {
     this.#microtasks.length = 0
   }
 
-  /** @param {readonly Uint8Array[]} parts */
-  #count(parts) {
-    this.messages++
-    for (const { length } of parts) this.bytes += length
-  }
-
   /** Makes each callback a task of its own. @type {(handler: object, life: { closed: boolean }) => object} */
-  #counted(handler, life) {
-    const counted = {}
+  #inTasks(handler, life) {
+    const tasks = {}
     for (const name of ['bound', 'failed', 'opened', 'frame', 'disconnected', 'closed']) {
-      counted[name] = (...values) => {
+      tasks[name] = (...values) => {
         if (life.closed) return
-        if (name === 'frame') this.#count(values.at(-1))
+        this.#isAnsweringPing = name === 'frame' && values.at(-1)[0][0] === PING
         handler[name](...values)
         this.#runMicrotasks()
+        this.#isAnsweringPing = false
       }
     }
-    return counted
+    return tasks
   }
 
   /** A bus without wildcards. @type {(pid: number, life: import('rxjs').Subscription) => object} */
   #busOf(pid, life) {
     const deliver = (subject, bytes) => {
       for (const handler of [...(this.#subjects.get(subject) ?? [])]) {
-        this.#count([bytes])
+        count(this.traffic, [bytes])
         handler.message(pid, bytes)
         this.#runMicrotasks()
       }
@@ -156,4 +163,10 @@ export class VirtualWorld {
       },
     }
   }
+}
+
+/** @type {(counts: { messages: number, bytes: number }, parts: readonly Uint8Array[]) => void} */
+function count(counts, parts) {
+  counts.messages++
+  for (const { length } of parts) counts.bytes += length
 }

@@ -1,0 +1,24 @@
+/** How the counts of `bench -- instances` grow. It runs the built package, in a process of its own. */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { expect, it } from 'vitest'
+
+const COSTS = new URL('../../bench/instances/costs.js', import.meta.url)
+const PROGRAM = `
+  import { costsOf } from ${JSON.stringify(COSTS)}
+  const costs = []
+  for (const size of [4, 7]) costs.push(await costsOf({ size, subjects: 20 }))
+  process.stdout.write(JSON.stringify(costs), () => process.exit())`
+
+it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', async () => {
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', PROGRAM])
+  const [small, large] = JSON.parse(stdout)
+  // Twice the peers make 3.5 times the pairs, and 5 times the pairs of survivors.
+  // Bytes grow a little faster, because some messages list the members.
+  for (const [event, factorMax] of Object.entries({ publish: 2.6, join: 2.6, close: 2.6, idle: 4, crash: 5.5 })) {
+    const growthOf = (count: string) => large[event][count] / small[event][count]
+    expect.soft(growthOf('messages'), event).toBeGreaterThan(1)
+    expect.soft(growthOf('messages'), event).toBeLessThan(factorMax)
+    expect.soft(growthOf('bytes'), event).toBeLessThan(1.3 * factorMax)
+  }
+})
