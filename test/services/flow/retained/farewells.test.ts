@@ -181,6 +181,20 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
     }))
 })
 
+it('a map that opens during a close gets a write that its source had yet to receive', () =>
+  cluster((on, world) => {
+    const { start, open, write, close, subjects } = tools(on, world)
+    open(3, 'other')
+    start([1, 2])
+    world.inject('delay 200ms 1>2')
+    write(1, 'last')
+    close(1)
+    world.run(10)
+    open(3)
+    world.run(1_000)
+    expect(subjects(3)).toEqual(['first', 'last'])
+  }))
+
 it('of two nodes that are cut off together, the last one warns', () =>
   cluster((on, world) => {
     const { warnings, start, write, questionsAfter } = tools(on, world)
