@@ -4,6 +4,9 @@ const COLUMN_WIDTH = 11
 
 export const about = 'an idle second, a publish, a join, a close and a crash among many instances'
 
+/** Takes several minutes. */
+export const onlyByName = true
+
 export const options = {
   size: { default: 0, min: 0, about: `the number of instances, from 3; 0 for ${SIZES.join(', ')}` },
   subjects: { default: 5_000, about: 'subjects of the retained map' },
