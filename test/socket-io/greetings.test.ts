@@ -9,7 +9,6 @@ import { describe, expect, it } from 'vitest'
 import { flowOf } from '../../src/services/flow/flow.ts'
 import { isPacked } from '../../src/socket-io/packing.ts'
 import { withBus } from '../services/flow/simulated-bus.ts'
-import { allowWarnings } from '../warnings.ts'
 
 const Topic = defineTopic({ name: 'socket.io', value: isPacked })
 
@@ -46,7 +45,6 @@ describe.each(['mesh', 'bus'])('on a %s', (fabric) => {
 
   it('two servers meet again after a loss that leaves their link up', async () => {
     if (fabric === 'bus') withBus()
-    allowWarnings()
     const lose = (world: AsyncWorld) => world.as(2, (node) => flowOf('test', node).mesh.settled(3, true))
     expect(await heardOf(4, lose)).toBe(0)
   })

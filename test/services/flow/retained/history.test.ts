@@ -42,7 +42,7 @@ describe('History', () => {
           model = model.map(([name, all]) => [name, young(all.slice(-1), nowMs).length === 0 ? [] : young(all, nowMs)])
           prune()
         }
-        const text = (name: string, all: Entry[]) => `${name}:${all.map(({ stamp }) => stamp)}`
+        const text = (name: string, all: readonly Entry[]) => `${name}:${all.map(({ stamp }) => stamp)}`
         seen.push(`${history.bytes} ${history.size === 0} ${history.has(subject)} ${[...history.subjects()].map((name) => text(name, history.of(name, nowMs)))}`)
         expected.push(`${bytes()} ${model.length === 0} ${model.some(([name]) => name === subject)} ${model.map(([name, all]) => text(name, young(all, nowMs)))}`)
       }
