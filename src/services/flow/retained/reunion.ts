@@ -125,7 +125,7 @@ export class Reunion {
   }
 
   #catchUp(association: Association, { wasAlone }: Absence): Observable<unknown> {
-    const { mesh, directory } = this.#shared.flow
+    const { mesh, directory, debts } = this.#shared.flow
     const { company: named = [], wasFrozen = false } = association.greeting ?? {}
     // Only the named nodes: waiting for a dead one would prolong the time with two owners.
     const company = mesh.isOnDemand ? [] : named
@@ -156,7 +156,14 @@ export class Reunion {
       behindGateway,
       this.#when(() => this.#fetching.size === 0),
     )
-    const early = answered.pipe(mergeMap(() => this.#serveEarly(association, company)))
+    const early = answered.pipe(
+      // Live messages wait behind a replay, so it must not wait for a node that is still away.
+      tap(
+        () =>
+          company.some((pid) => mesh.absences.all.has(pid)) && debts?.replays.admit(association),
+      ),
+      mergeMap(() => this.#serveEarly(association, company)),
+    )
     return concat(merge(early, fetching.pipe(last())).pipe(take(1)), offering).pipe(
       takeUntil(this.#limits(association)),
     )

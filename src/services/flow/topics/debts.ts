@@ -11,8 +11,8 @@
  * Groups do not resume, because both serve calls at once, and a replay would delay their retained writes.
  * A debt that ends in any other way, or runs out of time or memory, leaves a gap.
  */
-import { type Observable, Subject, Subscription, first, interval } from 'rxjs'
-import { observeOn, startWith, takeUntil } from 'rxjs'
+import { type Observable, ReplaySubject, Subject, Subscription, first, interval } from 'rxjs'
+import { filter, observeOn, startWith, take, takeUntil } from 'rxjs'
 import { isCount } from '../../../common/base/fields.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Feature, Loss } from '../association/association.ts'
@@ -62,6 +62,8 @@ export class Debts implements Feature {
   readonly #all = new Map<Pid, Debt>()
   /** The `StallClock.runningMs` until which this node has reached nobody. Infinity while that lasts. */
   #aloneUntilMs = -Infinity
+  /** The `StallClock.runningMs` at which a peer has last resumed. */
+  readonly #returns = new ReplaySubject<number>(1)
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
     this.#mesh = mesh
@@ -70,11 +72,14 @@ export class Debts implements Feature {
     directory.answers.subscribe(this.changes)
     publishers.onKept = () => this.#limitMemory()
     // The peer's own records replace those that were kept.
-    publishers.onLoaded = ({ pid }) => this.#end(pid)
+    publishers.onLoaded = ({ pid, resumedRef }) => {
+      this.#end(pid)
+      if (resumedRef !== undefined) this.#returns.next(mesh.clock.runningMs)
+    }
   }
 
   /** Whether this node is cut off alone, or just was: it may learn of a loss when other peers are back. */
-  get wasCutOff(): boolean {
+  get #wasCutOff(): boolean {
     return this.#mesh.clock.runningMs - this.#aloneUntilMs < LATE_MS
   }
 
@@ -101,6 +106,14 @@ export class Debts implements Feature {
     const reports = this.#debtOf(association)?.reports
     if (reports === undefined) report()
     else reports.push(report)
+  }
+
+  /** Calls back if this node was just cut off. Until a lost process returns, all may have died instead. */
+  ifOutage(report: () => void): void {
+    if (!this.#wasCutOff) return
+    const { clock } = this.#mesh
+    const recent = this.#returns.pipe(filter((atMs) => clock.runningMs - atMs < LATE_MS))
+    recent.pipe(take(1), takeUntil(clock.after(LATE_MS))).subscribe(report)
   }
 
   /** Completes at once, unless this node has woken and a peer may yet ask for its last messages. */
@@ -156,7 +169,7 @@ export class Debts implements Feature {
     if (debt === undefined) return
     debt.state = 'kept'
     this.#noteIfAlone()
-    debt.hasStalled ||= explainsLoss || this.wasCutOff
+    debt.hasStalled ||= explainsLoss || this.#wasCutOff
     // Unless the peer's own silence has used up its grace period.
     if (expectsPeersBack && (isByPeer || !carrier.isBusy)) debt.reports ??= []
     // Counting, unlike a clock, does not blame the peer for a further stall of this node.
@@ -165,6 +178,7 @@ export class Debts implements Feature {
   }
 
   close(): void {
+    this.#returns.complete()
     for (const pid of this.#all.keys()) this.#end(pid, 'this node is closing')
   }
 

@@ -82,6 +82,7 @@ export class Listeners implements Feature, Emitter {
       removed: ({ owner, name }) => void this.#published.get(owner)?.delete(name),
       loaded: (owner, absence) => {
         this.#onBack(owner)
+        debts?.replays.arrived(owner)
         if (absence === undefined) this.#onMet(owner)
         else if (absence.wokenMs !== undefined && owner.resumedRef === undefined)
           this.#onNotResumed(owner)
@@ -201,17 +202,18 @@ export class Listeners implements Feature, Emitter {
         (one) => !one.told.delete(pid) && (isFeed(one) || one.ref > resumedRef),
       )
       if (isGap) this.#reportLost(untold, pid)
-      if (isGap && !untold.every(isFeed)) this.#debts?.replays.noteGap(owner)
+      const isUnknown = (one: Member): boolean => !isFeed(one) && one.ref > resumedRef
+      if (isGap && [...listeners].some(isUnknown)) this.#debts?.replays.noteGap(owner)
     }
   }
 
   /** A publisher that has started during a stall or an outage of this node did not know its listeners. */
   #onMet(owner: Association): void {
-    const { mayHaveBeenLost } = this.#mesh.clock
-    if (!mayHaveBeenLost && this.#debts?.wasCutOff !== true) return
     const members = this.#membersOf(this.#published.get(owner) ?? []).filter((one) => !isFeed(one))
-    if (this.#debts !== undefined) this.#reportLost(members, owner.pid)
-    if (mayHaveBeenLost && members.some(isUnaware)) this.#warnOfStall()
+    const report = (): void => this.#reportLost(members, owner.pid)
+    if (!this.#mesh.clock.mayHaveBeenLost) return this.#debts?.ifOutage(report)
+    if (this.#debts !== undefined) report()
+    if (members.some(isUnaware)) this.#warnOfStall()
   }
 
   /** A peer that publishes nothing here, such as a member of a store, needs no `maxStallMs`. */

@@ -8,7 +8,7 @@ import { MESSAGE } from '../association/packet.ts'
 export class Replays {
   /** Emits a peer once both have arrived without a gap. Until then, a log reads as after a loss. */
   readonly complete = new Subject<Pid>()
-  /** How many of the two have not arrived. */
+  /** How many have not arrived of the two replays and the peer's records, which may show a gap. */
   readonly #awaited = new WeakMap<Association, number>()
   readonly #deferred = new WeakSet<Association>()
 
@@ -23,7 +23,7 @@ export class Replays {
   }
 
   expect(association: Association): void {
-    this.#awaited.set(association, 2)
+    this.#awaited.set(association, 3)
   }
 
   /** Tells the peer that it has got all of this node's replay. */

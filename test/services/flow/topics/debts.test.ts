@@ -320,6 +320,30 @@ describe('a node that is cut off alone', () => {
       expect(heard).toEqual({ values: [], gaps: [LOST] })
     }, {}, 3))
 
+  it('reports none if its only peer has vanished instead', () =>
+    run(({ world, hear, count }) => {
+      const [heard] = [hear(2), hear(3)]
+      world.run(500)
+      world.inject('partition 1,2|3')
+      world.run(20_000)
+      count(5)
+      world.run(20_000)
+      expect(heard).toEqual({ values: upTo(5), gaps: [] })
+    }, {}, 3))
+
+  it('gets a long replay while another peer is still away', () =>
+    run(({ on, world, hear, count, send }) => {
+      const { values } = hear(2)
+      for (const pid of world.pids) on(pid, (node) => rx.listen(node, Prices))
+      count(1)
+      world.inject('partition 1,3|2')
+      world.run(15_000)
+      for (const _ of upTo(10)) send('x'.repeat(50_000))
+      world.inject('heal; cut 2-3')
+      world.run(3_000)
+      expect(values).toHaveLength(11)
+    }, {}, 3))
+
   it('gets a long replay behind the retained values that it has missed', () =>
     run(({ on, world, hear, count, send }) => {
       const { values } = hear(2)
@@ -378,6 +402,19 @@ describe('the log', () => {
       world.run(5_000)
       expect(lines).toEqual(['1<2'])
     }, { topicBufBytes: 1_000 }))
+
+  it('does not say so beside a listener that has subscribed before the loss, but too late', () =>
+    run(({ world, hear, count, stall }) => {
+      const lines = arrivals(world)
+      hear(2, 'a')
+      count(1)
+      world.inject('partition 1|2')
+      hear(2, 'b')
+      stall(1, 20_000, 0)
+      world.heal()
+      world.run(5_000)
+      expect(lines).toEqual(['1<2'])
+    }))
 
   it('does not blame the clocks for a value that has waited through a stall', () =>
     run(({ on, world, stall, warnings }) => {
