@@ -54,6 +54,8 @@ serve(
     open: async (end) => {
       // The library needs its own copy of Nest, and a broker the copy beside its driver.
       const load = end.broker === undefined ? requireOfBuild : createRequire(import.meta.url)
+      // Nest writes its warnings to stdout, where they would break the output of --json.
+      load('@nestjs/common').Logger.overrideLogger(['error'])
       const [Server, Client, options] = await transportOf(load, end)
       if (end.pid > 0) return void (client = new Client(options))
       // oxlint-disable-next-line typescript/no-extraneous-class

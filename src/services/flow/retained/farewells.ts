@@ -16,14 +16,17 @@ import type { UpkeepHost } from './upkeep.ts'
 
 /** A closing keeper's last version, and the keepers that have confirmed all that it has sent them. */
 type Farewell = { readonly version: number; readonly served: ReadonlySet<Pid> }
-type Host = Pick<UpkeepHost, 'shared' | 'life'> & { readonly feeds: readonly Feed[] }
+type Host = Pick<UpkeepHost, 'shared' | 'life'> & {
+  readonly feeds: readonly Feed[]
+  refreshAll(): void
+}
 
 /** The leaving keepers of one topic. */
 export class Farewells {
   /** The awaited keepers whose late entries are no news, because no peer has fetched without them. */
   readonly covered = new Set<Incarnation>()
-  /** The keepers that have left and may yet say farewell. Unsubscribing decides on the repair. */
-  readonly awaited = new Map<Incarnation, Subscription>()
+  /** The keepers that have left and may yet say farewell. Ending `wait` decides on the repair. */
+  readonly #awaited = new Map<Incarnation, { readonly pid: Pid; readonly wait: Subscription }>()
   /** Of present and awaited keepers. On a bus, a farewell can pass the withdrawal. */
   readonly #said = new Map<Incarnation, Farewell>()
   readonly #host: Host
@@ -34,6 +37,15 @@ export class Farewells {
     this.#keepers = keepers
   }
 
+  /** The keepers that have left, and whose last entries may still be on their way. */
+  get awaited(): Pid[] {
+    return [...this.#awaited.values()].map(({ pid }) => pid)
+  }
+
+  stopAwaiting(incarnation: Incarnation): void {
+    this.#awaited.get(incarnation)?.wait.unsubscribe()
+  }
+
   left(leave: Leave): void {
     const { shared, life, feeds } = this.#host
     const { pid, incarnation, isWithdrawn } = leave
@@ -41,7 +53,7 @@ export class Farewells {
     for (const feed of feeds) feed.bypassed.delete(pid)
     const isBehind = (feed: Feed): boolean => !current.has(feed) || !feed.hasAllOf(pid)
     const wait = shared.after(life, GRACE_MS, noop)
-    this.awaited.set(incarnation, wait)
+    this.#awaited.set(incarnation, { pid, wait })
     this.covered.add(incarnation)
     wait.add(() => life.closed || this.#decide(leave, isBehind))
     const mayCome = isWithdrawn && shared.handover.partnerOf(leave) !== undefined
@@ -50,16 +62,16 @@ export class Farewells {
   }
 
   received({ pid, incarnation }: Origin, farewell: Farewell): void {
-    const isKnown = this.awaited.has(incarnation) || this.#keepers.present.get(pid) === incarnation
+    const isKnown = this.#awaited.has(incarnation) || this.#keepers.present.get(pid) === incarnation
     // This node may not have fetched from that keeper, and no other will announce its entries.
     if (!isKnown) return this.#repair(() => true)
     this.#said.set(incarnation, farewell)
-    this.awaited.get(incarnation)?.unsubscribe()
+    this.stopAwaiting(incarnation)
   }
 
   #decide({ incarnation, version }: Leave, isBehind: (feed: Feed) => boolean): void {
     const said = this.#said.get(incarnation)
-    for (const all of [this.#said, this.awaited, this.covered]) all.delete(incarnation)
+    for (const all of [this.#said, this.#awaited, this.covered]) all.delete(incarnation)
     const others = [...this.#keepers.present.keys()]
     const isComplete = said?.version === version && others.every((pid) => said.served.has(pid))
     if (!isComplete) this.#keepers.announce()
@@ -70,5 +82,6 @@ export class Farewells {
   #repair(isDue: (feed: Feed) => boolean): void {
     const pids = [this.#host.shared.flow.mesh.pid, ...this.#keepers.present.keys()]
     for (const feed of this.#host.feeds.filter(isDue)) for (const pid of pids) feed.want(pid)
+    this.#host.refreshAll()
   }
 }

@@ -92,7 +92,7 @@ export class Losses {
     if (lone.length === 0) return
     mesh.environment.warn?.(
       `node ${mesh.pid} is closing with the only copy of up to ${lone.length} of its retained messages of ` +
-        `topic "${name}", because it has lost the nodes that followed it: publish them again`,
+        `topic "${name}", and has lost a node that retained it: publish them again if others need them`,
     )
   }
 

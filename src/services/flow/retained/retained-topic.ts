@@ -152,7 +152,7 @@ export class RetainedTopic implements RoundsHost, SharingHost, UpkeepHost {
     const feed = this.#followed.get(pattern)?.feed
     if (feed === undefined || feed.state === 'loading') return undefined
     const pids = [...this.shared.wakeUp.awaited, ...feed.unanswered, ...this.#keepers.unknown]
-    return [...new Set(pids)].sort((one, other) => one - other)
+    return [...new Set([...pids, ...this.farewells.awaited])].sort((one, other) => one - other)
   }
 
   /** Fetches from the keepers that `isAwaited` names, and completes once they have answered. */

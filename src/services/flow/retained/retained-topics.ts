@@ -118,8 +118,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
 
   lost(association: Association, loss: Loss): void {
     this.handover.lost(association, loss)
-    for (const topic of this.#topics.values())
-      topic.farewells.awaited.get(association.incarnation)?.unsubscribe()
+    for (const topic of this.#topics.values()) topic.farewells.stopAwaiting(association.incarnation)
     this.wakeUp.lost(association, loss)
     this.#reunion.lost(association)
   }

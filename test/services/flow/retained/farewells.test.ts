@@ -195,6 +195,21 @@ it('a map that opens during a close gets a write that its source had yet to rece
     expect(subjects(3)).toEqual(['first', 'last'])
   }))
 
+it('a map is not complete while a closing node is handing over', SLOW, () =>
+  cluster((on, world) => {
+    const { start, write, close } = tools(on, world)
+    start()
+    const map = world.as(3, (node) => rx.retainedMap(node, Stock))
+    const updates = on(3, () => map).values
+    world.inject('delay 50ms 1>3')
+    for (const id of upTo(600)) write(1, `sku.${id}`, 'x'.repeat(5_000))
+    close(1)
+    world.run(120)
+    expect([map.values.size < 601, updates.at(-1)!.waitingFor]).toEqual([true, [1]])
+    world.run(2_000)
+    expect([map.values.size, updates.at(-1)!.complete]).toEqual([601, true])
+  }))
+
 it('of two nodes that are cut off together, the last one warns', () =>
   cluster((on, world) => {
     const { warnings, start, write, questionsAfter } = tools(on, world)

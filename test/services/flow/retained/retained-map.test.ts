@@ -234,7 +234,7 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
         world.heal()
         expect(after(20_000).at(-1)).toBe('complete')
         world.as(2, (node) => void node.close())
-        expect(after(2_000)).toEqual([])
+        expect(after(2_000).at(-1)).toBe('complete')
         world.crash(3)
         expect(after(20_000).at(-1)).toBe('3?')
         world.as(1, (node) => node.removePeer(3))

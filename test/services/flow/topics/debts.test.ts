@@ -404,13 +404,13 @@ describe('the log', () => {
     }, { topicBufBytes: 1_000 }))
 
   it('does not say so beside a listener that has subscribed before the loss, but too late', () =>
-    run(({ world, hear, count, stall }) => {
+    run(({ world, hear, count }) => {
       const lines = arrivals(world)
       hear(2, 'a')
       count(1)
       world.inject('partition 1|2')
       hear(2, 'b')
-      stall(1, 20_000, 0)
+      world.run(20_000)
       world.heal()
       world.run(5_000)
       expect(lines).toEqual(['1<2'])
