@@ -179,16 +179,21 @@ export class DecoupledEvents {
     this.#polling = interval(POLL_MS, this.#flow.mesh.environment.scheduler).subscribe(() => {
       this.#quietPolls++
       if (this.#slowed.length === 0) return this.#polling.unsubscribe()
-      if (this.#isStuck) this.#jam ??= this.#findJam()
+      this.#jam ??= this.#findJam()
       this.#admitSlowed(!this.#isAnswering || this.#mayBeCircle())
     })
   }
 
   /** A burst can fill the window at a frozen instance before the balancer notices its silence. */
   #findJam(): Jam | undefined {
-    const stuck = this.#window.takers
+    const nowMs = this.#flow.mesh.environment.monotonicMs()
+    // Through the rest of the window, a few events may still trickle to another instance.
+    const stuck = this.#window.takers(
+      ({ placement }) => this.#isStuck || (placement?.offer.silenceMs(nowMs) ?? 0) >= STUCK_MS,
+    )
+    if (stuck.size === 0) return undefined
     const free = this.#instances?.filter((pid) => !stuck.has(pid) && this.#answers(pid)) ?? []
-    if (stuck.size === 0 || free.length === 0) return undefined
+    if (free.length === 0) return undefined
     // Later events can move, so the window applies to them again.
     this.#quietPolls = 0
     const events = new Set([...this.#pending].filter(({ isQueued }) => isQueued))

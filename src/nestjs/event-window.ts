@@ -44,10 +44,14 @@ export class EventWindow {
     return this.#inFlight.size === 0
   }
 
-  /** The instances that owe a confirmation, for events with `attempts`. */
-  get takers(): ReadonlySet<Pid> {
-    const pids = [...this.#inFlight].flatMap(({ attempts }) => attempts?.latest?.takenBy?.pid ?? [])
-    return new Set(pids)
+  /** Returns the instances that owe a confirmation for such a call, of an event with `attempts`. */
+  takers(matches: (call: Call) => boolean): ReadonlySet<Pid> {
+    const pids = new Set<Pid>()
+    for (const { attempts } of this.#inFlight) {
+      const call = attempts?.latest
+      if (call?.takenBy !== undefined && matches(call)) pids.add(call.takenBy.pid)
+    }
+    return pids
   }
 
   /** Subscribes to `call` in its turn, and ends as it does. */

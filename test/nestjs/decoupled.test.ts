@@ -306,7 +306,7 @@ it('gives code that was written for NATS its values', () =>
     }
   }))
 
-it('events pass a frozen instance, although the other one counts as slow', { tags: 'slow' }, () =>
+it.each([80, 100, 300])('events pass a frozen instance, although the other one counts as slow, in bursts of %i', { tags: 'slow' }, (burst) =>
   runWith({})(KEY, async ({ world, logged, serve, emit }) => {
     const [frozen, slow] = [await serve(2), await serve(3)]
     world.inject('delay 20ms 1-3')
@@ -314,12 +314,12 @@ it('events pass a frozen instance, although the other one counts as slow', { tag
     world.pause(2)
     const before = slow.heard.length
     let waitedMs = 0
-    for (const _ of upTo(40)) waitedMs += (await Promise.all([emit(100), world.sleep(50)]))[0]
-    expect(slow.heard.length - before).toBeGreaterThan(3_000)
+    for (const _ of upTo(40)) waitedMs += (await Promise.all([emit(burst), world.sleep(50)]))[0]
+    expect(slow.heard.length - before).toBeGreaterThan(30 * burst)
     expect(waitedMs).toBeLessThan(500)
     world.resume(2)
     await world.sleep(1_000)
-    expect([[...frozen.heard, ...slow.heard].toSorted((a, b) => a - b), logged]).toEqual([upTo(4_100), []])
+    expect([[...frozen.heard, ...slow.heard].toSorted((a, b) => a - b), logged]).toEqual([upTo(100 + 40 * burst), []])
   }))
 
 it.each(['client', 'node'] as const)('a loop that awaits its fan-out events lets them leave before the %s closes', (closing) =>
