@@ -59,5 +59,5 @@ function stackOf(error: unknown): string {
 function saysAll(error: unknown): boolean {
   if (!isClusterError(error)) return false
   const { cause, message } = error
-  return cause === undefined || (isClusterError(cause) && message.includes(cause.message))
+  return cause === undefined || (saysAll(cause) && message.includes(messageOf(cause)))
 }

@@ -1,8 +1,9 @@
 /** What Nest's logger gets of a node. */
 import 'reflect-metadata'
 import { Logger } from '@nestjs/common'
+import { throwError } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { synced } from '../../src/index.ts'
+import { ClusterError, synced } from '../../src/index.ts'
 import { logToNest } from '../../src/nestjs/log-to-nest.ts'
 import { cluster } from '../services/flow/cluster.ts'
 
@@ -23,4 +24,25 @@ it('after a stall, one line says that all has arrived', () => {
     { peers: 2, limits: { maxStallMs: 60_000 } },
   )
   expect(log!.mock.calls).toEqual([['node 1: peer is back, and all topic messages and broadcasts have arrived (peer: 2)']])
+})
+
+it.each([
+  [undefined, false],
+  [new Error('a bug'), true],
+])('an error of the library that quotes another, whose cause is %s, has a stack: %s', (root, hasStack) => {
+  const error = vi.spyOn(Logger.prototype, 'error').mockReturnValue()
+  onTestFinished(() => void vi.restoreAllMocks())
+  const cause = new ClusterError('DISCOVERY_FAILED', 'no answer', { cause: root })
+  const failure = new ClusterError('DISCOVERY_FAILED', 'cannot look up: no answer', { cause })
+  cluster(
+    (on, world) => {
+      world.as(1, logToNest)
+      on(1, (node) => node.events)
+      world.as(1, (node) => throwError(() => failure).subscribe(node.outbox))
+      world.as(1, (node) => void node.close())
+      world.run(1_000)
+    },
+    { peers: 1 },
+  )
+  expect(error.mock.calls.map(([line]) => line.includes('\n'))).toEqual([hasStack])
 })
