@@ -22,6 +22,8 @@ export interface BusHandler {
 export interface Bus {
   /** The maximum message size in bytes, which is at least 16 KiB. */
   readonly maxBytes: number
+  /** @internal Why there is no connection to a server, if so. */
+  readonly outage?: string | undefined
   /**
    * Publishes a copy of the bytes.
    *

@@ -48,6 +48,11 @@ export class Hosts {
     remember(this.#places, pid, { ...place, host }, REMEMBERED_MEMBERS_MAX)
   }
 
+  /** Notes the host of an instance that has no port. */
+  name(pid: Pid, host: string): void {
+    if (pid > PORT_MAX) remember(this.#places, pid, { host, port: 0 }, REMEMBERED_MEMBERS_MAX)
+  }
+
   /** Returns the host of each pid, with the port if that host has had instances on several. */
   names(): Map<Pid, string> {
     const places = [...this.#places.values()]

@@ -4,6 +4,7 @@ import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
 import type { DiscoveringNode } from './discovering-node.ts'
 import type { ErrorReports } from './error-reports.ts'
+import type { BusMembers } from './bus-members.ts'
 import type { InstanceView } from './instance-view.ts'
 import type { LateEnds } from './late-ends.ts'
 import type { Loopback } from './loopback.ts'
@@ -30,6 +31,8 @@ export interface NodeServices {
   readonly errors: ErrorReports
   /** Present once `joinCluster` has returned the node, until it closes. */
   instance?: InstanceView | undefined
+  /** Present for `joinCluster` on a bus. */
+  readonly busMembers?: BusMembers | undefined
   /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
   readonly hasChosenPid: boolean
   /** Returns whether DNS, a seed or `admit` has brought a peer, and the config does not list it. */

@@ -6,6 +6,8 @@ import type { DeadLetter } from '../../common/model/dead-letter.ts'
 import type { Envelope, OutgoingEnvelope, ReplyError } from '../../common/model/envelope.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Link } from '../../common/model/peer.ts'
+import { namingOutage } from '../../common/ports/bus-members.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
 import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
 import { contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 import { keepFirstValue } from './first-value.ts'
@@ -152,7 +154,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
   #fail(error: unknown): void {
     const current = this.#current
     this.#endAttempt()
-    this.#context.runInAsyncScope(() => current?.error(error))
+    const named = namingOutage(error, servicesOf(this.#mailbox)?.busMembers)
+    this.#context.runInAsyncScope(() => current?.error(named))
   }
 
   #endAttempt(): void {

@@ -11,6 +11,7 @@ import {
   type Rendezvous,
   type TopicSender,
 } from '../topics/rendezvous.ts'
+import { BUSY_MS } from '../tuning.ts'
 import type { BusDirectory } from './bus-directory.ts'
 
 const POLL_MS = 10
@@ -124,17 +125,20 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   #begin(name: string): Search {
+    const { members, peers } = this.#mesh
+    // A member that has just answered is only busy, or its link is about to return.
+    const isExpected = (pid: Pid): boolean =>
+      members !== undefined || peers.get(pid)?.isReachable === true
     const isSettled = (pid: Pid): boolean =>
-      this.#connected.has(`${pid} ${name}`) || this.#mesh.peers.get(pid)?.isReachable !== true
+      this.#connected.has(`${pid} ${name}`) || !isExpected(pid)
+    const pollsMax = members === undefined ? POLLS_MAX : BUSY_MS / POLL_MS
     const life = new Subscription(() => this.#searches.delete(name))
     const search: Search = { topic: name, life, kept: [], dropped: 0, isWanted: true }
     this.#searches.set(name, search)
     life.add(this.#bus.follow('listener', name, this))
     const found = this.#bus.loaded({ kind: 'listener', name }).pipe(
       switchMap(() => timer(0, POLL_MS, this.#mesh.environment.scheduler)),
-      filter(
-        (polls) => polls >= POLLS_MAX || this.#bus.ownersOf('listener', name).every(isSettled),
-      ),
+      filter((polls) => polls >= pollsMax || this.#bus.ownersOf('listener', name).every(isSettled)),
       take(1),
     )
     life.add(found.subscribe(() => this.#release(search)))

@@ -10,6 +10,8 @@ export type Definition = Pick<Content, 'kind' | 'name'>
 export interface Lookup {
   /** Returns whether associations carry the records of a kind. */
   needsAssociations(kind: Kind): boolean
+  /** @throws ClusterError `OVERLOADED` if it cannot carry the records of a further definition */
+  checkRoom?(definition: Definition): void
   /** Publishes a change of an own record. */
   set(ref: number, content: Content, isRemoved: boolean): void
   /** Feeds the records of other nodes to an index. @returns stops that, for this caller */

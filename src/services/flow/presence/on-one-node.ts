@@ -1,12 +1,15 @@
 /** The creation function `onOneNode`. */
 import {
   BehaviorSubject,
+  EMPTY,
   type Observable,
   type ObservableInput,
+  Subject,
   type Subscriber,
   Subscription,
   concat,
   defer,
+  exhaustMap,
   repeat,
   timer,
 } from 'rxjs'
@@ -82,6 +85,8 @@ class Candidate<T> {
   readonly #queue = new JobQueue()
   /** The presence entry. It outlives the subscriber until the job has ended. */
   readonly #entry = new Subscription()
+  /** Emits when it seems to be the turn of a candidate on a bus. */
+  readonly #turns = new Subject<void>()
   #place: BehaviorSubject<Place> | undefined
   /** Whether the candidate knows the places of all rivals that queued without seeing its own. */
   #isSettled = false
@@ -109,6 +114,10 @@ class Candidate<T> {
     const subscriber = this.#subscriber
     const jobs = this.#services.tallies?.jobs
     this.#entry.add(jobs?.add(this.#name, '', () => this.#state()))
+    const { confirmed = EMPTY } = this.#flow.mesh.members?.reception ?? {}
+    subscriber.add(
+      this.#turns.pipe(exhaustMap(() => confirmed)).subscribe(() => this.#decide(true)),
+    )
     subscriber.add(() => this.#leave())
     subscriber.add(this.#services.work.stopping.subscribe(() => this.#leave()))
     subscriber.add(
@@ -147,13 +156,16 @@ class Candidate<T> {
     subscriber.add(settled.subscribe({ complete }))
   }
 
-  #decide(): void {
+  /** @param isConfirmed whether the queue is current. On a bus, it may date from before an outage */
+  #decide(isConfirmed = this.#flow.mesh.members === undefined): void {
     const place = this.#place
     if (place === undefined || !this.#isSettled) return
     if (place.value.isRunning) this.#publishTimes(place)
     if (this.#isLeaving) return
-    if (!this.#queue.isTurnOf(place.value)) this.#run?.unsubscribe()
-    else if (this.#run === undefined) this.#context.runInAsyncScope(() => this.#runJob(place))
+    if (!this.#queue.isTurnOf(place.value)) return this.#run?.unsubscribe()
+    if (this.#run !== undefined) return
+    if (isConfirmed) this.#context.runInAsyncScope(() => this.#runJob(place))
+    else this.#turns.next()
   }
 
   /** A job that is only winding down has no claim to stay. */
