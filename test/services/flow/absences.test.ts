@@ -15,5 +15,5 @@ it.each([
   const absences = new Absences(1, clock, new Set())
   absences.lost(peer, { reason: 'peer-timeout' } as Loss)
   absences.writes += writes
-  expect(absences.greetingFor(peer, () => false)).toEqual({ company: [], wasFrozen })
+  expect(absences.greetingFor(peer, () => false)).toEqual({ reachablePeers: [], wasFrozen })
 })

@@ -116,10 +116,10 @@ export class Absences {
     if (absence === undefined) return undefined
     // A node that has run for longer may have served the peer's keys meanwhile.
     const hasWoken = this.#clock.isWithinCatchUp(absence.wokenMs)
-    const company = [...this.#associations]
+    const reachablePeers = [...this.#associations]
       .filter((one) => !one.carrier.isAway && !(hasWoken && isInDoubt(one)))
       .map(({ pid }) => pid)
       .filter((pid) => pid !== this.#pid && pid !== association.pid)
-    return { company, wasFrozen: hasWoken && absence.writes === this.writes }
+    return { reachablePeers, wasFrozen: hasWoken && absence.writes === this.writes }
   }
 }

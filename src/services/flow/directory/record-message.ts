@@ -27,14 +27,18 @@ function isText(value: unknown): value is string {
   return typeof value === 'string' && value.length <= 2 * TEXT_BYTES_MAX
 }
 
-/** Returns the last fields of a first `mark`. The company is a text, since a list may exceed `maxMessageValues`. */
+/** Returns the last fields of a first `mark`. The peers are a text, since a list may exceed `maxMessageValues`. */
 export function fieldsOfGreeting(greeting: Greeting | undefined): unknown[] {
-  if (greeting === undefined || (greeting.company.length === 0 && !greeting.wasFrozen)) return []
-  return [greeting.company.join(' '), greeting.wasFrozen]
+  if (greeting === undefined || (greeting.reachablePeers.length === 0 && !greeting.wasFrozen))
+    return []
+  return [greeting.reachablePeers.join(' '), greeting.wasFrozen]
 }
 
 /** The reverse of `fieldsOfGreeting`. */
-export function greetingOf([company, wasFrozen]: readonly unknown[]): Greeting | undefined {
-  if (typeof company !== 'string') return undefined
-  return { company: company.match(/\d+/g)?.map(Number) ?? [], wasFrozen: wasFrozen === true }
+export function greetingOf([reachablePeers, wasFrozen]: readonly unknown[]): Greeting | undefined {
+  if (typeof reachablePeers !== 'string') return undefined
+  return {
+    reachablePeers: reachablePeers.match(/\d+/g)?.map(Number) ?? [],
+    wasFrozen: wasFrozen === true,
+  }
 }
