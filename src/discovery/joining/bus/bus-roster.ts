@@ -63,6 +63,8 @@ export class BusRoster implements BusMembers {
   /** When this node was last without the server, without any member, or frozen. */
   #aloneMs = -Infinity
   #beatMs = 0
+  /** Whether a note for all has come back. Permissions may deny those, and still allow the echo. */
+  #isAudible = false
 
   constructor(bus: Bus, pid: Pid, environment: Environment, host: string) {
     this.reception = new Echo(bus, subjectOfNotes(pid))
@@ -172,7 +174,8 @@ export class BusRoster implements BusMembers {
 
   #onMessage(pid: Pid, bytes: Uint8Array): void {
     const isOwn = pid === this.#node.pid
-    if (isOwn) this.reception.heard()
+    this.#isAudible ||= isOwn && bytes.length > 0
+    if (isOwn && this.#isAudible) this.reception.heard()
     if (isOwn && bytes.length === 0) return
     const note = parseNote(bytes)
     if (note === undefined) this.#warn('ignores a malformed heartbeat on NATS')

@@ -1,11 +1,12 @@
 /** Follows the NATS guide with the packed package and the shipped server config. */
-import { exec } from 'node:child_process'
+import { exec, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect, promisify } from 'node:util'
 import { nkeys } from '@nats-io/transport-node'
 import { firstValueFrom } from 'rxjs'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { natsTransport } from 'rx-cluster/nats'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 import type { Transport } from '../../../../src/common/ports/transport.ts'
@@ -50,7 +51,7 @@ withNats('the NATS guide', () => {
 
   beforeAll(async () => {
     folder = createPackedProject(['@nats-io/transport-node'])
-    const exported = await run(`${blocks('sh')[0]}\nenv | grep '^NODE_[0-9]*_PASSWORD'`)
+    const exported = await run(`${blocks('sh')[0]}\n${blocks('sh')[1]}\nenv | grep '^NODE_[0-9]*_PASSWORD'`)
     const env = Object.fromEntries(
       exported
         .trim()
@@ -65,10 +66,25 @@ withNats('the NATS guide', () => {
     rmSync(folder, { recursive: true })
   })
 
+  it('runs two instances, which SIGTERM ends', { timeout: 120_000 }, async () => {
+    const shop = await startNats(blocks('text')[0], { cwd: folder, env: { SHOP_PASSWORD: read('shop.password') } })
+    onTestFinished(() => shop.close())
+    writeFileSync(path('instance.mjs'), blocks('ts no-run')[0]!.replace('4222', new URL(shop.url).port))
+    const children = []
+    for (const peers of [0, 1]) {
+      const child = spawn(process.execPath, ['--no-addons', 'instance.mjs'], { cwd: folder })
+      onTestFinished(() => void child.kill('SIGKILL'))
+      expect(`${await once(child.stdout, 'data')}`).toContain(`has ${peers} peers`)
+      children.push(child)
+    }
+    const exits = children.map((child) => (child.kill('SIGTERM'), once(child, 'exit')))
+    expect((await Promise.all(exits)).map(([code]) => code)).toEqual([0, 0])
+  })
+
   it('runs check, up and store', { timeout: 120_000 }, async () => {
     const two = await open(path('cluster.json'), 2)
     const received = collect(two.inbox)
-    expect(await run(blocks('sh')[1]!)).toContain('Nodes connect through NATS, with TLS')
+    expect(await run(blocks('sh')[2]!)).toContain('Nodes connect through NATS, with TLS')
     expect(received).toMatchObject([{ pid: 1, msg: 'hello' }])
     const nodes = [await open(path('cluster.json'), 1), two, await open(path('cluster.json'), 3)]
     const stores = nodes.map((node) =>

@@ -1,0 +1,96 @@
+/** `joinCluster` on a real NATS server, with the integrations and the commands. */
+import 'reflect-metadata'
+import { execFile, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { promisify } from 'node:util'
+import * as rx from 'rx-cluster'
+import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
+import { fileStorage, openStore } from 'rx-cluster/raft'
+import { createAdapter } from 'rx-cluster/socket.io'
+import { firstValueFrom } from 'rxjs'
+import { Server } from 'socket.io'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
+import { withDirectory } from '../../../../harness/temp-folder.js'
+import { authorization, eventually, failure, server, withNats } from '../../../node/transports/nats/servers.ts'
+
+const optionsOf = (url: string) => ({ cluster: 'shop', nats: { servers: [url] }, closeTimeoutMs: 500 })
+
+async function join(url: string, options: Partial<rx.JoinOptions> = {}) {
+  const node = await rx.joinCluster({ ...optionsOf(url), ...options })
+  onTestFinished(() => node.close())
+  return node
+}
+
+withNats('instances on NATS', { timeout: 90_000 }, () => {
+  it('warns once that maxStallMs has no effect', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+    onTestFinished(() => warn.mockRestore())
+    await join((await server()).url, { maxStallMs: 300_000 })
+    expect(warn.mock.calls.map(([text]) => `${text}`)).toEqual([expect.stringContaining('maxStallMs has no effect')])
+  })
+
+  it('names the subjects that its user must be allowed', async () => {
+    const { url } = await server(authorization('shop', { one: [1] }, 'secret'))
+    vi.stubEnv('RX_CLUSTER_NATS_PASSWORD', 'secret')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const joined = join(url, { cluster: 'shop.eu', nats: { servers: [url], user: 'one' } })
+    await expect(joined).rejects.toMatchObject(failure('BIND_FAILED', 'subscribe to rxc.shop%2eeu.>$'))
+  })
+
+  it('reads the variables only with the option', async () => {
+    vi.stubEnv('RX_CLUSTER_NATS_SERVERS', (await server()).url)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const transport = rx.memoryTransport({ microtask: queueMicrotask })
+    const nodes = [await join('', { nats: {} }), await join('', { nats: undefined, host: '127.0.0.1', transport })]
+    const bound = await Promise.all(nodes.map((node) => firstValueFrom(node.bound())))
+    expect(bound.map((endpoint) => endpoint.split(':')[0])).toEqual(['nats', 'tcp'])
+  })
+
+  it('hosts a store, which a command reads, and refuses the twin of its member', () =>
+    withDirectory(async (folder: string) => {
+      const { url } = await server()
+      const node = await join(url, { pid: 1 })
+      const store = await openStore(node, { group: 'store', members: [1], storage: fileStorage(folder) })
+      await firstValueFrom(store.put('colour', 'green'))
+      const command = ['dist/cli/main.js', 'store', 'get', 'join+nats:shop', 'colour']
+      const env = { ...process.env, RX_CLUSTER_NATS_SERVERS: url }
+      expect((await promisify(execFile)(process.execPath, command, { env })).stdout).toContain('green')
+      await expect(join(url, { pid: 1 })).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' })
+      await node.close()
+    }))
+
+  it('gives its first messages and Nest events to an instance that is busy for 3 s', async () => {
+    const { url } = await server()
+    const child = fork(new URL('busy-mailer.js', import.meta.url), [JSON.stringify(optionsOf(url))], { execArgv: [] })
+    onTestFinished(() => void child.kill('SIGKILL'))
+    await once(child, 'message')
+    const node = await join(url)
+    child.send('work')
+    await once(child, 'message')
+    const heard: unknown[] = []
+    child.on('message', (what) => heard.push(what))
+    rx.publishOne(node, rx.defineTopic({ name: 'news', value: z.number() }), 'a', 1)
+    for (const options of [{}, { decoupled: true }, { service: 'mailer' }])
+      new ClusterClient({ node, ...options }).emit('order.placed', 1)
+    await eventually(() => expect(heard.toSorted()).toEqual(['event', 'event', 'event', 'message']))
+  })
+
+  it('names NATS when a Nest call or fetchSockets fails in an outage, and recovers', async () => {
+    const nats = await server()
+    const [node, other] = await Promise.all([join(nats.url), join(nats.url)])
+    const mailer = new ClusterServer({ node: other, service: 'mailer' })
+    mailer.addHandler('count', async () => 3)
+    await new Promise((resolve) => mailer.listen(resolve))
+    const client = new ClusterClient({ node, timeoutMs: 2_000 })
+    const [io] = [node, other].map((one) => new Server({ adapter: createAdapter(one) }))
+    await firstValueFrom(rx.synced(node))
+    expect(await io!.fetchSockets()).toEqual([])
+    await nats.kill()
+    await expect(firstValueFrom(client.send('count', 1))).rejects.toMatchObject(failure('NOT_SERVED', /NATS/))
+    await expect(io!.fetchSockets()).rejects.toThrow('no connection to the NATS server')
+    await nats.start()
+    await eventually(async () => expect(await firstValueFrom(client.send('count', 1))).toBe(3))
+    expect(await io!.fetchSockets()).toEqual([])
+  })
+})

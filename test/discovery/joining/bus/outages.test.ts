@@ -1,0 +1,139 @@
+/** Instances on a simulated bus whose server is away, for all of them or for some. */
+import { describe, expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import type { Replica } from '../deployment.ts'
+import { type BusDeployment, onBus } from './on-bus.ts'
+import { Add, KEYS, News, Shop, add, record } from './shop.ts'
+
+/** The first instance runs the job, and the others queue in their order. */
+function open(bus: BusDeployment, count: number) {
+  const shop = new Shop()
+  const all = Array.from({ length: count }, (_, index) => {
+    const replica = bus.join(index + 1, { main: shop.main })
+    bus.world.run(1_700)
+    return replica
+  })
+  return { shop, all }
+}
+
+function load(bus: BusDeployment, callers: Replica[], ms: number) {
+  return Array.from({ length: ms / 50 }, (_, index) => {
+    bus.world.run(50)
+    return add(callers[index % callers.length]!, KEYS[index % 11]!)
+  })
+}
+
+const confirmed = (calls: { values: unknown[] }[]) => calls.filter(({ values }) => values.length > 0).length
+
+describe.each(['down', 'hanging'] as const)('while the server is %s', (how) => {
+  it('jobs, keys and presence stay, also if the clients return one by one', () =>
+    onBus((bus, world) => {
+      const { shop, all } = open(bus, 4)
+      bus.cut(how, ...all)
+      const calls = load(bus, all, 40_000)
+      expect([...shop.online.values()]).toEqual([4, 4, 4, 4])
+      for (const one of all.toReversed()) {
+        bus.reconnect(one)
+        calls.push(...load(bus, all, 3_000))
+      }
+      world.run(15_000)
+      expect([shop.starts, bus.areOneCluster()]).toEqual([[1], true])
+      for (const one of all) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
+      const owners = calls.flatMap(({ values }, index) =>
+        index < 800 ? values.map(({ msg }) => `${index % 11} ${msg}`) : [],
+      )
+      expect(new Set(owners).size).toBe(11)
+    }))
+
+  it('an instance serves its own first calls, and the errors of the others name NATS', () =>
+    onBus((bus, world) => {
+      const { all } = open(bus, 2)
+      const [one, other, gateway] = [all[0]!, all[1]!, bus.join(3)]
+      bus.cut(how, one, other, gateway)
+      const calls = KEYS.map((key) => add(one, key))
+      const hopeless = [
+        add(gateway, 'a'),
+        record(gateway, (node) => rx.request(node, rx.oneOf(), Add, 'a')),
+        record(one, (node) => rx.request(node, other.node.pid, Add, 'a')),
+      ]
+      world.run(20_000)
+      const failed = calls.filter(({ error }) => error)
+      expect(Math.min(confirmed(calls), failed.length)).toBeGreaterThan(5)
+      expect(hopeless.map(({ error }) => error?.code)).toEqual(['REQUEST_TIMEOUT', 'NOT_SERVED', 'REQUEST_TIMEOUT'])
+      for (const { error } of [...failed, ...hopeless]) expect(error?.message).toContain('NATS')
+    }))
+
+  it('calls without a key go to the own instance', () =>
+    onBus((bus, world) => {
+      const { all } = open(bus, 4)
+      bus.cut(how, ...all)
+      world.run(3_100)
+      const calls = KEYS.map((key) => record(all[0]!, (node) => rx.request(node, rx.oneOf(), Add, key)))
+      world.run(100)
+      expect(confirmed(calls)).toBe(KEYS.length)
+    }))
+
+  it('a new job waits, and then starts on one instance', () =>
+    onBus((bus, world) => {
+      const [{ all }, late] = [open(bus, 3), new Shop()]
+      bus.cut(how, ...all)
+      for (const one of all) record(one, (node) => late.job(node, one.host, 'late'))
+      world.run(30_000)
+      expect(late.starts).toEqual([])
+      for (const one of all) {
+        bus.reconnect(one)
+        world.run(1_200)
+      }
+      world.run(5_000)
+      expect(late.starts).toHaveLength(1)
+    }))
+
+  it('the first messages of a topic wait', () =>
+    onBus((bus, world) => {
+      const [listener, sender] = bus.joinAll([1, 2])
+      const heard = record(listener, (node) => rx.listen(node, News))
+      world.run(1_000)
+      bus.cut(how, listener, sender)
+      sender.process.runAs(() => rx.publishOne(sender.node, News, 'a', 1))
+      world.run(30_000)
+      bus.reconnect(listener, sender)
+      world.run(6_000)
+      expect(heard.values).toHaveLength(1)
+    }))
+
+  it('for some clients, these start no job that runs elsewhere', () =>
+    onBus((bus, world) => {
+      const { shop, all } = open(bus, 4)
+      bus.cut(how, all[0]!, all[1]!)
+      world.run(14_000)
+      for (const one of [all[1]!, all[0]!]) {
+        bus.reconnect(one)
+        world.run(8_000)
+      }
+      expect([shop.starts, [...shop.running], bus.areOneCluster()]).toEqual([[1, 3], [1], true])
+    }))
+})
+
+describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s alone', (how) => {
+  it.each([7_000, 12_000, 14_000, 40_000])('for %i ms undoes no update', (awayMs) =>
+    onBus((bus, world) => {
+      const { shop, all } = open(bus, 4)
+      const [victim, leaver, ...others] = all as [Replica, Replica, ...Replica[]]
+      const calls = load(bus, others, 2_000)
+      world.run(100)
+      if (how === 'frozen') bus.block(victim, awayMs)
+      else bus.cut(how, victim)
+      if (awayMs > 20_000) {
+        world.run(22_000)
+        bus.close(leaver)
+      }
+      calls.push(...load(bus, others, awayMs > 20_000 ? 18_000 : awayMs))
+      if (how !== 'frozen') bus.reconnect(victim)
+      calls.push(...load(bus, others, 10_000))
+      world.run(10_000)
+      expect([shop.running.size, bus.areOneCluster()]).toEqual([1, true])
+      expect(victim.warnings.join()).not.toContain('has not caught up')
+      for (const one of bus.replicas) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
+      expect(calls.slice(-22).map(({ values }) => values[0]?.msg)).toContain(victim.host)
+    }))
+})
