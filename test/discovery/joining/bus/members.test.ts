@@ -2,9 +2,11 @@
 import { NEVER, interval, mergeMap, of, startWith, take } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
+import { Hosts } from '../../../../src/common/ports/instance-view.ts'
 import { parseNote } from '../../../../src/discovery/joining/bus/notes.ts'
 import { joinSettings } from '../../../../src/discovery/joining/join-options.ts'
 import { internalsOf } from '../../../../src/node/node-internals.ts'
+import { simulateAsync } from '../../../../src/testing.ts'
 import { onBus } from './on-bus.ts'
 import { Add, News, Online, Shop, add, anything, record } from './shop.ts'
 
@@ -19,6 +21,12 @@ it('starts alone after 3 s, and joins a running cluster at once', () =>
     expect([...internalsOf(first.node).instance!.hosts.names()]).toEqual([[second.node.pid, 'pod-2']])
     expect([...first.warnings, ...second.warnings]).toEqual([])
   }))
+
+it('tells two instances on one host apart by the ends of their pids', () => {
+  const hosts = new Hosts()
+  for (const pid of [1_000_000_017, 1_000_004_711]) hosts.name(pid, 'vm')
+  expect([...hosts.names().values()]).toEqual(['vm#0017', 'vm#4711'])
+})
 
 it('draws another pid if the first is taken, but refuses the twin of a permanent member', () =>
   onBus((bus) => {
@@ -217,3 +225,33 @@ it('holds a first call for a frozen provider only if the call has a key', () =>
     world.run(4_000)
     expect(keyed.error?.message).toContain('not all providers have answered')
   }))
+
+it('stops waiting for the offer of a member whose link stays down', () =>
+  onBus((bus, world) => {
+    const [victim] = bus.joinAll([1, 2], { main: new Shop().main })
+    const caller = bus.join(3)
+    world.run(2_000)
+    bus.kill(victim)
+    const call = add(caller, 'a')
+    world.run(3_500)
+    expect(call.values).toMatchObject([{ msg: 2 }])
+  }))
+
+it('shares the first retained write of a handler no later than its reply', () =>
+  onBus((bus, world) => {
+    const shop = new Shop()
+    const [caller, owner] = bus.joinAll([1, 2], { main: shop.main })
+    world.run(2_000)
+    const call = record(caller, (node) => rx.request(node, owner.node.pid, Add, 'a'))
+    world.run(10)
+    expect([call.values.length, shop.totalOf(caller)]).toEqual([1, 1])
+  }))
+
+it('joins in a simulation, where maxStallMs has no effect either', async () => {
+  const nodes: rx.ClusterNode[] = []
+  const protocol = async () => void nodes.push(await rx.joinCluster({ cluster: 'shop', nats: {}, maxStallMs: 60_000 }))
+  await simulateAsync({ peers: 2, protocol }, async (world) => {
+    await world.sleep(5_000)
+    expect(nodes.map((node) => [node.peers.value.size, internalsOf(node).limits.maxStallMs])).toEqual([[1, 0], [1, 0]])
+  })
+})

@@ -137,3 +137,38 @@ describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s a
       expect(calls.slice(-22).map(({ values }) => values[0]?.msg)).toContain(victim.host)
     }))
 })
+
+it('lets the own calls of an instance that was given up wait for its catch-up', () =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 3)
+    const [victim, ...others] = all as [Replica, ...Replica[]]
+    bus.cut('down', victim)
+    world.run(15_000)
+    const calls = load(bus, others, 2_000)
+    bus.reconnect(victim)
+    world.run(7)
+    calls.push(...KEYS.map((key) => add(victim, key)))
+    world.run(15_000)
+    expect([confirmed(calls), shop.totalOf(victim)]).toEqual([80, 80])
+  }))
+
+it('withholds the offers of a frozen instance that has lost its keys, but not its sessions', () =>
+  onBus((bus, world) => {
+    const { all } = open(bus, 3)
+    const [own, seen] = all.map((one) => record(one, (node) => rx.providers(node, Add)))
+    all[0]!.process.pause()
+    world.runUntil(() => seen!.values.at(-1)?.length === 2, 15_000)
+    all[0]!.process.resume()
+    world.run(5_000)
+    expect(own!.values.map(({ length }) => length)).toEqual([3, 2, 3])
+  }))
+
+it('checks the links to a member that has reconnected', () =>
+  onBus((bus, world) => {
+    const [, other] = bus.joinAll([1, 2])
+    world.run(10_000)
+    bus.frames = 0
+    bus.reconnect(other)
+    world.run(4_000)
+    expect(bus.frames).toBeGreaterThan(0)
+  }))
