@@ -28,7 +28,7 @@ describe('a node with keys under attack', { concurrent: true, timeout: 60_000 },
     expect(code).toBe(0)
   })
 
-  it('has not passed a spoof that was never tried', async ({ expect }) => {
+  it('fails the run if no spoof was attempted', async ({ expect }) => {
     const { code, err } = await start(['attacks', 'spoofed-pid', '--as', 'member', '--seconds', '0.000000001', '--no-control']).ended
     expect({ code, err }).toEqual({ code: 1, err: expect.stringContaining('only 0 of 1 tries') })
   })

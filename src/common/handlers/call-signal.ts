@@ -7,7 +7,7 @@ import { remainingMsOf } from './handler-context.ts'
 export const A_SIGNAL: Rule = withMethods('an AbortSignal', 'throwIfAborted')
 
 /** The calls of one signal share a listener, because Node.js warns of more than ten. */
-const abortions = new WeakMap<AbortSignal, ObservableInput<never>>()
+const abortErrors = new WeakMap<AbortSignal, ObservableInput<never>>()
 
 /** Returns the timeout of an attempt that begins now. */
 export function timeoutWithin(timeoutMs: number, signal: AbortSignal | undefined): number {
@@ -23,20 +23,20 @@ export function untilAborted<T>(
   if (signal === undefined) return call
   return defer(() => {
     signal.throwIfAborted()
-    if (remainingMsOf(signal) !== 0) return call.pipe(takeUntil(abortionOf(signal)))
+    if (remainingMsOf(signal) !== 0) return call.pipe(takeUntil(errorOnAbort(signal)))
     const message = `the call was not ${verb}, because the deadline of its signal has passed`
     throw new ClusterError('REQUEST_TIMEOUT', message)
   })
 }
 
-function abortionOf(signal: AbortSignal): ObservableInput<never> {
-  const abortion =
-    abortions.get(signal) ??
+function errorOnAbort(signal: AbortSignal): ObservableInput<never> {
+  const abortError =
+    abortErrors.get(signal) ??
     new Observable<never>((subscriber) => {
       const onAbort = (): void => subscriber.error(signal.reason)
       signal.addEventListener('abort', onAbort)
       return () => signal.removeEventListener('abort', onAbort)
     }).pipe(share())
-  abortions.set(signal, abortion)
-  return abortion
+  abortErrors.set(signal, abortError)
+  return abortError
 }

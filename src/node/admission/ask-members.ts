@@ -28,7 +28,10 @@ import { LinkPool } from '../links/link-pool.ts'
 import { systemError } from '../../common/base/system-error.ts'
 import { provesPids } from '../../common/model/endpoint.ts'
 
-/** A question that is not answered fails after this. Counted, so that a local stall is no silence. */
+/**
+ * How long a question waits for its answer. Counted in ticks, so that a blocked event loop here
+ * does not cause a timeout.
+ */
 const TIMEOUT_SECONDS = 5
 
 /** Members that are checked at once: thousands, with several keys each, take half a second. */

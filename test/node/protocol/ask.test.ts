@@ -114,7 +114,7 @@ describe('a question for the members', () => {
     ])
   })
 
-  it('of no member is refused where the application does not decide, and learns no peer', () => {
+  it('is refused by a node without `admit`, which lists no peers to a stranger', () => {
     expect(exchange(seed(false), asker(3))).toEqual([
       expect.objectContaining({ type: 'refused-peer', pid: 3, reason: 'not-a-member' }),
       { type: 'refused', detail: 'not-a-member: node 1 does not admit node 3' },

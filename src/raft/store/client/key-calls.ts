@@ -94,7 +94,7 @@ import type { ExpiringWrites } from './expiring-writes.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
-/** Prefixes may be made from data. */
+/** How many prefixes to remember as warned. Applications can generate any number of them. */
 const LOSSY_VIEWS_MAX = 256
 /** Far longer than the few rounds that an update loses to writers who take turns. */
 const CONFLICTS_MS = 5_000

@@ -42,7 +42,7 @@ export class DiskCalls {
     disk.processStarted()
   }
 
-  /** Performs a call beside all others. */
+  /** Starts a disk call without waiting for earlier ones. */
   add<Value>(call: DiskCall<Value>, done: FilesCallback<Value>): void {
     new CallQueue(this).add(call, done)
   }
