@@ -60,14 +60,21 @@ function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
     const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
     return { [PART]: parts.push(bytes) - 1 }
   }
-  if ('toJSON' in value && typeof value.toJSON === 'function') return value
+
   let copy: object | undefined
   for (const key of Object.keys(value)) {
     const count = parts.length
-    const one = withoutBinaries(Reflect.get(value, key), parts)
+    const one = withoutBinaries(jsonFormOf(Reflect.get(value, key), key), parts)
     if (parts.length === count) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
     Reflect.set(copy, key, one)
   }
   return copy ?? value
+}
+
+/** Applies a value's `toJSON`, because Socket.IO's parser also finds binary values in its result. */
+function jsonFormOf(value: unknown, key: string): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (!('toJSON' in value) || typeof value.toJSON !== 'function') return value
+  return ArrayBuffer.isView(value) || value instanceof Date ? value : value.toJSON(key)
 }

@@ -143,6 +143,24 @@ it('still broadcasts after the server has closed, but no request waits for it', 
   expect(await countsOf([other])).toEqual([1])
 })
 
+it('sends a Buffer in the result of a toJSON as bytes, to remote clients as to local ones', async () => {
+  const [one, other] = [await serve(0), await serve(1)]
+  const clients = [await connect(one.port), await connect(other.port)]
+  await knowEachOther(one, other)
+  const bytes = Buffer.of(1, 2)
+  const file = { secret: Buffer.of(3), toJSON: () => ({ bytes }) }
+  class Itself {
+    bytes = bytes
+    toJSON() {
+      return this
+    }
+  }
+  one.emit('files', file, { toJSON: () => [file] }, { toJSON: () => bytes }, new Itself(), { toJSON: () => null }, new Date(0))
+  await Promise.all(clients.map((client) => next(client, 'files')))
+  const event = ['files', { bytes }, [{ bytes }], bytes, { bytes }, null, new Date(0).toJSON()]
+  expect(clients.map(({ heard }) => heard)).toEqual([[event], [event]])
+})
+
 it('serves its own clients during the join, and sends their messages afterwards, in order', async () => {
   let join!: () => void
   const [early, other] = [await serve(0, {}, new Promise<void>((resolve) => (join = resolve))), await serve(1)]
