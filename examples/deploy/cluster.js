@@ -51,9 +51,12 @@ async function reload() {
   }
 }
 
-function stop() {
+async function stop() {
   isStopping = true
-  for (const worker of Object.values(cluster.workers)) worker.process.kill('SIGTERM')
+  const workers = Object.values(cluster.workers).filter((worker) => !worker.isDead())
+  for (const worker of workers) worker.process.kill('SIGTERM')
+  await Promise.allSettled(workers.map((worker) => once(worker, 'exit')))
+  process.exit()
 }
 
 cluster.setupPrimary({ exec: fileURLToPath(new URL('express.js', import.meta.url)) })

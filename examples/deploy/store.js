@@ -56,6 +56,7 @@ async function stop(exitCode) {
   server.close()
   server.closeAllConnections()
   console.log(JSON.stringify({ type: 'closed', pid: node.pid }))
+  process.exit()
 }
 
 onSignal = () => stop(0)

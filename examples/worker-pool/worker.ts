@@ -15,5 +15,5 @@ const [pid, configJson = ''] = process.argv.slice(2)
 const node = await createNode(JSON.parse(configJson), Number(pid))
 const options = { concurrency: 4, until: node.closing }
 serve(node, Render, ({ msg: frames }, { signal }) => render(frames, signal), options).subscribe()
-process.once('SIGTERM', () => node.close())
+process.once('SIGTERM', () => node.close().then(() => process.exit()))
 process.send?.('ready')

@@ -120,6 +120,22 @@ it('the Socket.IO servers hear a worker, and count the lobby at SIGTERM', { time
   await eventually(() => expect(members).toBe(1))
 })
 
+it('a Socket.IO server ends at SIGTERM beside an open handle and an unanswered request', { timeout: 60_000 }, async () => {
+  const application = `
+    setInterval(() => {}, 1_000)
+    http.on('request', () => console.log('asked'))
+    joining.then((node) => {
+      node.closed.subscribe(() => console.log('closed'))
+      console.log('joined')
+    })`
+  writeFileSync(join(cwd, 'busy.cjs'), readFileSync(join(cwd, 'server.cjs'), 'utf8') + application)
+  const server = start('busy.cjs', ['busy'], { CLUSTER_DNS: 'busy', RX_CLUSTER_SECRET_FILE: 'cluster.secret', PORT: 'd.sock' })
+  await server.line((line) => line === 'joined')
+  connect(join(cwd, 'd.sock')).resume().write('GET / HTTP/1.1\r\nHost: chat\r\n\r\n')
+  await server.line((line) => line === 'asked')
+  expect(await server.kill('SIGTERM')).toMatchObject({ code: 0, out: 'joined\nasked\nclosed\n' })
+})
+
 it('a Socket.IO server whose join fails ends with the reason', async () => {
   const { ended } = start('server.cjs', [], { CLUSTER_DNS: 'chat', RX_CLUSTER_SECRET_FILE: 'missing.secret', PORT: 'c.sock' })
   expect(await ended).toMatchObject({ code: 1, err: expect.stringContaining('missing.secret') })
