@@ -1,6 +1,7 @@
 /** Socket.IO gives its clients JSON and binary parts, so the clients of other nodes get the same. */
 import * as base from 'socket.io-adapter'
 import type { ClusterMessage, ClusterResponse, MessageType, ServerId } from 'socket.io-adapter'
+import { isDate } from '../common/base/built-ins.ts'
 
 /** What the adapters of a namespace send each other. */
 export type Message = ClusterMessage | ClusterResponse
@@ -76,5 +77,5 @@ function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
 function jsonFormOf(value: unknown, key: string): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (!('toJSON' in value) || typeof value.toJSON !== 'function') return value
-  return ArrayBuffer.isView(value) || value instanceof Date ? value : value.toJSON(key)
+  return ArrayBuffer.isView(value) || isDate(value) ? value : value.toJSON(key)
 }
