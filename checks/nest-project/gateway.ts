@@ -1,4 +1,4 @@
-/** A hybrid application: HTTP calls its own service, which validates a DTO and calls the guide's. */
+/** A hybrid application: HTTP calls its own service, which validates a DTO and calls that of `main.ts`. */
 import { deepStrictEqual } from 'node:assert'
 import { Body, Controller, Inject, Module, Post, ValidationPipe } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'

@@ -20,7 +20,11 @@ const COMPILER_OPTIONS = {
   outDir: 'dist',
 }
 const COPIES = {
+  'clients.ts': 'src/clients.ts',
+  'cluster.ts': 'src/cluster.ts',
   'gateway.ts': 'src/gateway.ts',
+  'main.ts': 'src/main.ts',
+  'math.module.ts': 'src/math.module.ts',
   'store.spec.ts': 'src/store.spec.ts',
   '../../test/nestjs': 'esm/test/nestjs',
   '../../test/warnings.ts': 'esm/test/warnings.ts',
@@ -59,7 +63,8 @@ async function run({ execute, start }, cwd) {
 /** @type {(cwd: string) => Promise<void>} */
 async function writeProject(cwd) {
   mkdirSync(join(cwd, 'src'))
-  const guide = readFileSync(join(cwd, 'node_modules/rx-cluster/docs/how-to/nestjs.md'), 'utf8')
+  const pages = ['how-to', 'reference'].map((folder) => join(cwd, 'node_modules/rx-cluster/docs', folder, 'nestjs.md'))
+  const guide = pages.map((page) => readFileSync(page, 'utf8')).join('')
   for (const [, path, code] of guide.matchAll(/^```\w+\n\/\/ (\S+)\n([^]*?)^```/gm)) {
     writeFileSync(join(cwd, path), code)
   }
