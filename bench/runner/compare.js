@@ -78,7 +78,7 @@ function bars(title, rates) {
     y: { domain: rows.map(({ name }) => name), label: null, tickSize: 0, padding: 0.2 },
     marks: [
       Plot.barX(rows, { ...at, fill: ({ name }) => (name.startsWith(OURS) ? BLUE : FAINT) }),
-      Plot.text(rows, { ...at, ...text, dx: 6, text: ({ rate }) => rate.toLocaleString('en-US') }),
+      Plot.text(rows, { ...at, ...text, dx: 6, text: ({ rate }) => rate.toLocaleString('en-US', { maximumSignificantDigits: 2 }) }),
       Plot.text([title], { ...text, frameAnchor: 'top-left', dx: -144, dy: -22, fontWeight: 600 }),
     ],
   })

@@ -56,6 +56,10 @@ export interface ExploreOptions<Explored = Scenario> {
    * Receives a progress line every five seconds, one for each run that has taken 20 s, and the lines
    * of the report at the end. By default they go to stderr. `false` disables them, and makes the
    * report's warnings and hints a process warning.
+   *
+   * On one core, the line about a long run comes inside that run, where `Date` is virtual and no
+   * real timer fires, so write it at once. The default does, but a test runner holds back
+   * `console.log` until the run has ended.
    */
   readonly progress?: (((line: string) => void) | false) | undefined
   /**

@@ -134,6 +134,8 @@ export interface Scenario<
   readonly spared?: readonly Pid[] | undefined
   /**
    * Generates the commands to send to the processes. Their times should be before `plan.healedMs`.
+   * Each run gets its own copy of each command, and the checks see these copies in `plan.commands`.
+   * Instances of classes and functions are not copied.
    */
   readonly commands?:
     ((random: Random, plan: Plan) => readonly (PlanCommand & Command)[]) | undefined
