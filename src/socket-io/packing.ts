@@ -1,6 +1,7 @@
 /** Socket.IO gives its clients JSON and binary parts, so the clients of other nodes get the same. */
 import * as base from 'socket.io-adapter'
 import type { ClusterMessage, ClusterResponse, MessageType, ServerId } from 'socket.io-adapter'
+import { isDate } from '../common/base/built-ins.ts'
 
 /** What the adapters of a namespace send each other. */
 export type Message = ClusterMessage | ClusterResponse
@@ -60,14 +61,21 @@ function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
     const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
     return { [PART]: parts.push(bytes) - 1 }
   }
-  if ('toJSON' in value && typeof value.toJSON === 'function') return value
+
   let copy: object | undefined
   for (const key of Object.keys(value)) {
     const count = parts.length
-    const one = withoutBinaries(Reflect.get(value, key), parts)
+    const one = withoutBinaries(jsonFormOf(Reflect.get(value, key), key), parts)
     if (parts.length === count) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
     Reflect.set(copy, key, one)
   }
   return copy ?? value
+}
+
+/** Applies a value's `toJSON`, because Socket.IO's parser also finds binary values in its result. */
+function jsonFormOf(value: unknown, key: string): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (!('toJSON' in value) || typeof value.toJSON !== 'function') return value
+  return ArrayBuffer.isView(value) || isDate(value) ? value : value.toJSON(key)
 }
