@@ -3,7 +3,8 @@ import { expect, it } from 'vitest'
 import { filesBelow } from '../guards/sources.ts'
 import { documents } from './documents.ts'
 
-const FILES = [...documents(), ...['.ts', '.js', '.md'].flatMap((suffix) => filesBelow('examples', suffix))]
+const DOCSTRINGS = filesBelow('src', '.ts').map(({ path, text }) => ({ path, text: text.match(/(?<=^ +\* ).*/gm)?.join('\n') ?? '' }))
+const FILES = [...documents(), ...DOCSTRINGS, ...['.ts', '.js', '.md'].flatMap((suffix) => filesBelow('examples', suffix))]
 /** A call of one line, or one that ends at the indentation of its first line. */
 const LISTENER = /^( *).*process\.on(?:ce)?\((?:'SIGTERM'|'SIGINT'|signal), (.*\{\n[^]*?^\1\}\)|.*)/gm
 const STOP = /^(?:async )?function stop\([^]*?^\}/m
