@@ -40,6 +40,8 @@ interface Member {
   heardMs: number
   /** When it last connected to a server. It has dropped its links then, which only a PING finds. */
   helloMs: number
+  /** When it last returned after either side had given the other up. */
+  reunitedMs?: number
 }
 
 export class BusRoster implements BusMembers {
@@ -83,7 +85,7 @@ export class BusRoster implements BusMembers {
     const subscribed = (): void => this.#onConnected()
     const life = new Subscription()
     life.add(this.#bus.subscribe(subjectOfNotes(node.pid), { message, subscribed: noop }))
-    life.add(this.#bus.subscribe(subjectOfNotes('all'), { message, subscribed }))
+    const stopHearingAll = this.#bus.subscribe(subjectOfNotes('all'), { message, subscribed })
     const ticks = interval(TICK_MS, scheduler).pipe(takeUntil(node.closed))
     ticks.subscribe(() => this.#tick(graceMs))
     const changes = this.#changes.pipe(
@@ -101,7 +103,10 @@ export class BusRoster implements BusMembers {
     internals.awaitRelease(released)
     life.add(() => released.complete())
     node.closed.subscribe(() => {
-      this.#send('all', { type: 'bye' })
+      // Before the last round trip. If a connection ends during an unsubscription, nats-server 2.9
+      // can withdraw that subject from its routes, although other clients still subscribe.
+      stopHearingAll()
+      for (const to of ['all', node.pid] as const) this.#send(to, { type: 'bye' })
       const wait = timer(this.reception.outage === undefined ? DELAY_MS : 0, scheduler)
       wait.pipe(takeUntil(this.#byeEchoed)).subscribe({ complete: () => life.unsubscribe() })
     })
@@ -115,6 +120,11 @@ export class BusRoster implements BusMembers {
     const member = this.#members.get(pid)
     const sinceMs = this.#environment.monotonicMs() - PING_MS - DELAY_MS
     return member !== undefined && member.heardMs > sinceMs && member.helloMs < sinceMs
+  }
+
+  wasApartFrom(pid: Pid): boolean {
+    const { reunitedMs = -Infinity } = this.#members.get(pid) ?? {}
+    return this.#lost.has(pid) || this.#environment.monotonicMs() - reunitedMs < RETURN_MS
   }
 
   ownersOf(hash: string): readonly Pid[] {
@@ -203,6 +213,7 @@ export class BusRoster implements BusMembers {
     member.silentMs = member.downMs = 0
     member.heardMs = this.#environment.monotonicMs()
     if (type === 'hello') member.helloMs = member.heardMs
+    if (wasGivenUp || note.wasGivenUp === true) member.reunitedMs = member.heardMs
     if (host !== undefined) this.hosts.name(pid, host)
     if (note.wasGivenUp === true) this.#onGivenUp([pid, ...(members ?? [])])
     if (members !== undefined && !this.hasJoined) {

@@ -255,3 +255,13 @@ it('joins in a simulation, where maxStallMs has no effect either', async () => {
     expect(nodes.map((node) => [node.peers.value.size, internalsOf(node).limits.maxStallMs])).toEqual([[1, 0], [1, 0]])
   })
 })
+
+it('ends its shared subscriptions a round trip before its connection may close', () =>
+  onBus((bus, world) => {
+    const [one] = bus.joinAll([1, 2], { main: new Shop().main })
+    world.run(2_000)
+    bus.close(one)
+    world.run(10)
+    const lastMs = Math.max(...bus.unsubscribedMs.values())
+    expect([...bus.unsubscribedMs].filter(([, atMs]) => atMs === lastMs)).toEqual([[`m.${one.node.pid}`, lastMs]])
+  }))

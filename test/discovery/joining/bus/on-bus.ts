@@ -22,11 +22,13 @@ type Options = Partial<JoinOptions> & {
 
 export class BusDeployment extends Deployment {
   readonly published: { host: number; subject: string }[] = []
+  readonly unsubscribedMs = new Map<string, number>()
   frames = 0
   drops = (_subject: string) => false
   readonly #subscriptions = new Set<{ replica: Replica; subject: string; handler: BusHandler }>()
   readonly #away = new Map<Replica, 'hanging' | 'down'>()
   readonly #hosts = new Map<string, number>()
+  #apart: number[] = []
 
   get subscriptions(): number {
     return [...this.#subscriptions].filter(({ replica }) => replica.process.alive).length
@@ -82,6 +84,12 @@ export class BusDeployment extends Deployment {
       if (replicas.includes(replica)) this.#deliver(replica, () => handler.subscribed())
   }
 
+  /** Cuts the routes of the server that these hosts use. */
+  split(hosts: number[]): void {
+    this.#apart = hosts
+    this.#route()
+  }
+
   /** Blocks the thread of a process from now on. */
   block({ process }: Replica, ms: number): void {
     process.pause()
@@ -90,7 +98,8 @@ export class BusDeployment extends Deployment {
 
   #route(): void {
     const away = new Set([...this.#away.keys()].map(({ host }) => host))
-    this.partition(Array.from({ length: 100 }, (_, host) => host).filter((host) => !away.has(host)))
+    const hosts = Array.from({ length: 100 }, (_, host) => host)
+    this.partition(this.#apart, hosts.filter((host) => !away.has(host) && !this.#apart.includes(host)))
   }
 
   #deliver(to: Replica, work: () => void): void {
@@ -111,6 +120,7 @@ export class BusDeployment extends Deployment {
         const copy = Buffer.from(bytes)
         for (const one of this.#subscriptions) {
           if (one.subject !== subject) continue
+          if (this.#apart.includes(replica.host) !== this.#apart.includes(one.replica.host)) continue
           this.#deliver(one.replica, () => this.#subscriptions.has(one) && one.handler.message(pid, copy))
         }
         return undefined
@@ -119,7 +129,9 @@ export class BusDeployment extends Deployment {
         const one = { replica, subject, handler }
         this.#subscriptions.add(one)
         this.#deliver(replica, () => this.#subscriptions.has(one) && handler.subscribed())
-        return () => void this.#subscriptions.delete(one)
+        return () => {
+          if (this.#subscriptions.delete(one)) this.unsubscribedMs.set(subject, this.world.nowMs)
+        }
       },
     }
   }

@@ -172,3 +172,31 @@ it('checks the links to a member that has reconnected', () =>
     world.run(4_000)
     expect(bus.frames).toBeGreaterThan(0)
   }))
+
+it('serves the first instance that returns from an outage, without waiting for the others', () =>
+  onBus((bus, world) => {
+    const { all } = open(bus, 4)
+    const [one, other] = all as [Replica, Replica]
+    const probes = KEYS.map((key) => add(one, key))
+    world.run(1_000)
+    bus.cut('down', ...all)
+    world.run(30_000)
+    bus.reconnect(one, other)
+    world.runUntil(() => one.node.links.value.get(other.node.pid)?.state === 'up', 5_000)
+    const call = add(one, KEYS[probes.findIndex(({ values }) => values[0]?.msg === other.host)]!)
+    world.run(300)
+    expect(call.values).toHaveLength(1)
+  }))
+
+it('undoes no update when the sides of a partition meet, if only one has written', () =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 4)
+    bus.split([1, 2])
+    world.run(25_000)
+    const calls = load(bus, all.slice(2), 2_000)
+    bus.split([])
+    calls.push(...load(bus, all.slice(2), 10_000))
+    world.run(10_000)
+    expect([shop.running.size, bus.areOneCluster()]).toEqual([1, true])
+    for (const one of all) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
+  }))
