@@ -213,7 +213,11 @@ export class BusRoster implements BusMembers {
     member.silentMs = member.downMs = 0
     member.heardMs = this.#environment.monotonicMs()
     if (type === 'hello') member.helloMs = member.heardMs
-    if (wasGivenUp || note.wasGivenUp === true) member.reunitedMs = member.heardMs
+    if (wasGivenUp || note.wasGivenUp === true) {
+      member.reunitedMs = member.heardMs
+      // The whole other side must learn of this node at once, or its keys have two owners there.
+      this.beatSoon()
+    }
     if (host !== undefined) this.hosts.name(pid, host)
     if (note.wasGivenUp === true) this.#onGivenUp([pid, ...(members ?? [])])
     if (members !== undefined && !this.hasJoined) {

@@ -188,11 +188,11 @@ it('serves the first instance that returns from an outage, without waiting for t
     expect(call.values).toHaveLength(1)
   }))
 
-it('undoes no update when the sides of a partition meet, if only one has written', () =>
+it.each([25_000, 26_100])('undoes no update when two sides meet after %i ms, if only one has written', (ms) =>
   onBus((bus, world) => {
     const { shop, all } = open(bus, 4)
     bus.split([1, 2])
-    world.run(25_000)
+    world.run(ms)
     const calls = load(bus, all.slice(2), 2_000)
     bus.split([])
     calls.push(...load(bus, all.slice(2), 10_000))
