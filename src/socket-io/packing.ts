@@ -53,7 +53,7 @@ export function unpack([nsp, uid, type, json, parts]: Packed): Message {
   return { nsp, uid, type, data } as Message
 }
 
-/** Moves the binary values to `parts`, and copies only the objects that hold one. */
+/** Moves the binary values to `parts`, and copies only the objects that hold one, or a `toJSON`. */
 function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (value instanceof ArrayBuffer) return withoutBinaries(new Uint8Array(value), parts)
@@ -64,18 +64,25 @@ function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
 
   let copy: object | undefined
   for (const key of Object.keys(value)) {
-    const count = parts.length
-    const one = withoutBinaries(jsonFormOf(Reflect.get(value, key), key), parts)
-    if (parts.length === count) continue
+    const field: unknown = Reflect.get(value, key)
+    const one = hasJsonForm(field)
+      ? fixedJsonForm(withoutBinaries(field.toJSON(key), parts))
+      : withoutBinaries(field, parts)
+    if (one === field) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
     Reflect.set(copy, key, one)
   }
   return copy ?? value
 }
 
-/** Applies a value's `toJSON`, because Socket.IO's parser also finds binary values in its result. */
-function jsonFormOf(value: unknown, key: string): unknown {
-  if (typeof value !== 'object' || value === null) return value
-  if (!('toJSON' in value) || typeof value.toJSON !== 'function') return value
-  return ArrayBuffer.isView(value) || isDate(value) ? value : value.toJSON(key)
+/** Returns whether a value has a `toJSON`, in whose result Socket.IO's parser also finds binaries. */
+function hasJsonForm(value: unknown): value is { toJSON(key: string): unknown } {
+  if (typeof value !== 'object' || value === null) return false
+  if (!('toJSON' in value) || typeof value.toJSON !== 'function') return false
+  return !ArrayBuffer.isView(value) && !isDate(value)
+}
+
+/** Wraps the result of a `toJSON`, so that `JSON.stringify` does not convert it a second time. */
+function fixedJsonForm(result: unknown): object {
+  return { toJSON: () => result }
 }

@@ -143,6 +143,22 @@ it('still broadcasts after the server has closed, but no request waits for it', 
   expect(await countsOf([other])).toEqual([1])
 })
 
+it('applies each toJSON once for the other servers', async () => {
+  const [one, other] = [await serve(0), await serve(1)]
+  await knowEachOther(one, other)
+  const queue = [1, 2]
+  const price = {
+    cents: 500,
+    bytes: Buffer.of(1),
+    toJSON() {
+      return { ...this, cents: this.cents / 100 }
+    },
+  }
+  const heard = new Promise((resolve) => other.on('order', (...values) => resolve(values)))
+  one.serverSideEmit('order', price, { toJSON: () => queue.splice(0) })
+  expect(await heard).toEqual([{ cents: 5, bytes: Buffer.of(1) }, [1, 2]])
+})
+
 it('sends a Buffer in the result of a toJSON as bytes, to remote clients as to local ones', async () => {
   const [one, other] = [await serve(0), await serve(1)]
   const clients = [await connect(one.port), await connect(other.port)]
