@@ -62,6 +62,7 @@ export class DecoupledEvents {
   readonly #node: ClusterNode
   readonly #flow: Flow
   readonly #service: string
+  readonly #offerName: string
   readonly #providers: Observable<readonly Pid[]>
   readonly #window: EventWindow
   readonly #held: HeldEvents | undefined
@@ -85,7 +86,7 @@ export class DecoupledEvents {
     this.#node = node
     this.#flow = flowOf('ClusterClient', node)
     this.#service = service
-    const name = defineService(service).id.wire
+    const name = (this.#offerName = defineService(service).id.wire)
     this.#providers = this.#flow.calls.router.providers(name)
     this.#syncing = this.#flow.directory
       .synced({ kind: 'offer', name })
@@ -152,7 +153,7 @@ export class DecoupledEvents {
     if (!this.#syncing.closed || this.#flow.mesh.clock.expectsPeersBack) return undefined
     let found: readonly Pid[] | undefined
     this.#providers.subscribe((pids) => (found = pids)).unsubscribe()
-    return found
+    return this.#flow.calls.router.lacksOffers(this.#offerName) ? undefined : found
   }
 
   get #isAnswering(): boolean {

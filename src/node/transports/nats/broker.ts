@@ -94,10 +94,14 @@ export class Broker {
     return this.#send(subject, bytes, reply)
   }
 
-  /** Publishes a copy of bytes that no credit bounds, unless too many wait for the server. */
-  publishBounded(subject: string, bytes: Uint8Array): string | undefined {
+  /**
+   * Publishes a copy of bytes that no credit bounds, unless too many wait for the server.
+   *
+   * @param isHeartbeat whether it queues even then, so that a flood does not look like a crash
+   */
+  publishBounded(subject: string, bytes: Uint8Array, isHeartbeat = false): string | undefined {
     if (this.outage !== undefined) return this.outage
-    if (this.#backlogBytes + this.uplink.unconfirmedBytes >= UNFLUSHED_BYTES_MAX) {
+    if (!isHeartbeat && this.#backlogBytes + this.uplink.unconfirmedBytes >= UNFLUSHED_BYTES_MAX) {
       return `${UNFLUSHED_BYTES_MAX / 2 ** 20} MiB is already queued for the NATS server`
     }
     const size = sizeOf(subject, bytes)

@@ -27,6 +27,8 @@ interface Search {
   /** The number of messages for which there was no room. */
   dropped: number
   isWanted: boolean
+  /** Among members: how many of the kept messages each connected listener has got. */
+  readonly served: Map<Pid, number> | undefined
 }
 
 /** Keeps the first messages of each topic until its listeners are connected. */
@@ -77,7 +79,9 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     countIn(this.#partners, owner.pid, -1)
   }
 
-  loaded(): void {}
+  loaded(): void {
+    for (const search of this.#searches.values()) this.#serve(search)
+  }
 
   countListener(topic: string, pid: Pid, by: 1 | -1): void {
     countIn(this.#connected, `${pid} ${topic}`, by)
@@ -100,14 +104,18 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   keep(message: Published): boolean {
     const search = this.#searches.get(message.topic)
     if (this.#keptBytes >= this.#mesh.limits.bufBytes) {
-      if (search !== undefined) search.dropped++
-      return false
+      if (search === undefined) return false
+      this.#serve(search)
+      search.dropped++
+      if (search.served !== undefined) this.#sender.send(message)
+      return search.served !== undefined
     }
     this.#keptBytes += sizeOf(message)
     const entry = { message, isHeard: false }
     search?.kept?.push(entry)
     // The own listeners are known, and one that subscribes later must not get it.
     entry.isHeard = this.#sender.send(message, this.#mesh.self)
+    if (search !== undefined) this.#serve(search)
     return true
   }
 
@@ -133,7 +141,8 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
       this.#connected.has(`${pid} ${name}`) || !isExpected(pid)
     const pollsMax = members === undefined ? POLLS_MAX : BUSY_MS / POLL_MS
     const life = new Subscription(() => this.#searches.delete(name))
-    const search: Search = { topic: name, life, kept: [], dropped: 0, isWanted: true }
+    const served = members && new Map<Pid, number>()
+    const search: Search = { topic: name, life, kept: [], dropped: 0, isWanted: true, served }
     this.#searches.set(name, search)
     life.add(this.#bus.follow('listener', name, this))
     const found = this.#bus.loaded({ kind: 'listener', name }).pipe(
@@ -145,14 +154,34 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     return search
   }
 
+  /** Sends the connected listeners what they lack, because a silent member prolongs the search. */
+  #serve({ topic, kept, dropped, served }: Search): void {
+    if (served === undefined || kept === undefined) return
+    for (const association of this.#mesh.associations) {
+      const { pid } = association
+      if (pid === this.#mesh.pid || !this.#connected.has(`${pid} ${topic}`)) continue
+      const isNew = !served.has(pid)
+      if (isNew) served.set(pid, 0)
+      // The position is read each time, because a subscriber of dead letters may publish meanwhile.
+      for (let at = served.get(pid) ?? 0; at < kept.length; at = served.get(pid) ?? 0) {
+        served.set(pid, at + 1)
+        const entry = kept[at]
+        if (entry && this.#sender.send(entry.message, association)) entry.isHeard = true
+      }
+      if (isNew && dropped > 0) this.#sender.reportDropped(topic, dropped, association)
+    }
+  }
+
   #release(search: Search): void {
+    this.#serve(search)
+    const isServed = search.served !== undefined
     // A subscriber of dead letters may add to the list meanwhile, which keeps the order.
     for (const { message, isHeard } of search.kept ?? []) {
       this.#keptBytes -= sizeOf(message)
-      const isSent = this.#sender.send(message, 'peers')
+      const isSent = !isServed && this.#sender.send(message, 'peers')
       if (!isSent && !isHeard) this.#counters.unheard++
     }
-    if (search.dropped > 0) this.#sender.reportDropped(search.topic, search.dropped)
+    if (!isServed && search.dropped > 0) this.#sender.reportDropped(search.topic, search.dropped)
     search.dropped = 0
     search.kept = undefined
     if (!search.isWanted) search.life.unsubscribe()

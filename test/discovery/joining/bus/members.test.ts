@@ -1,5 +1,5 @@
 /** Instances come and go on a simulated bus. */
-import { NEVER, interval, mergeMap, of, startWith, take } from 'rxjs'
+import { NEVER, interval, map, mergeMap, of, startWith, take } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { Hosts } from '../../../../src/common/ports/instance-view.ts'
@@ -264,4 +264,20 @@ it('ends its shared subscriptions a round trip before its connection may close',
     world.run(10)
     const lastMs = Math.max(...bus.unsubscribedMs.values())
     expect([...bus.unsubscribedMs].filter(([, atMs]) => atMs === lastMs)).toEqual([[`m.${one.node.pid}`, lastMs]])
+  }))
+
+it('sends its first messages to the other listeners at once, and tells a late one what had no room', () =>
+  onBus((bus, world) => {
+    const all = bus.joinAll([1, 2, 3], { bufBytes: 2 ** 20, maxMessageBytes: 2 ** 18 })
+    const gaps: unknown[] = []
+    const heard = all.map((one) => record(one, (node) => rx.listen(node, News, '>', { missed: (gap) => gaps.push(gap) })))
+    world.run(1_000)
+    bus.block(all[0], 2_500)
+    const texts = interval(50).pipe(take(20), map(() => 'x'.repeat(100_000)))
+    record(all[2], (node) => texts.pipe(rx.publish(node, News, 'a')))
+    world.run(1_100)
+    expect(heard.map(({ values }) => values.length)).toEqual([0, 20, 20])
+    world.run(5_000)
+    expect(heard.map(({ values }) => values.length)).toEqual([11, 20, 20])
+    expect(gaps).toMatchObject([{ count: 9 }])
   }))

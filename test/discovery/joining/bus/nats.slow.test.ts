@@ -71,12 +71,14 @@ withNats('instances on NATS', { timeout: 90_000 }, () => {
     const heard: unknown[] = []
     child.on('message', (what) => heard.push(what))
     rx.publishOne(node, rx.defineTopic({ name: 'news', value: z.number() }), 'a', 1)
-    for (const options of [{}, { decoupled: true }, { service: 'mailer' }])
-      new ClusterClient({ node, ...options }).emit('order.placed', 1)
+    for (const options of [{}, { decoupled: true }, { service: 'mailer', decoupled: true }]) {
+      const client = new ClusterClient({ node, ...options })
+      client.emit('order.placed', 1).subscribe({ complete: () => void client.close() })
+    }
     await eventually(() => expect(heard.toSorted()).toEqual(['event', 'event', 'event', 'message']))
   })
 
-  it('names NATS when a Nest call or fetchSockets fails in an outage, and recovers', async () => {
+  it('names NATS for a Nest call and for fetchSockets in an outage, and recovers', async () => {
     const nats = await server()
     const [node, other] = await Promise.all([join(nats.url), join(nats.url)])
     const mailer = new ClusterServer({ node: other, service: 'mailer' })
@@ -88,7 +90,10 @@ withNats('instances on NATS', { timeout: 90_000 }, () => {
     expect(await io!.fetchSockets()).toEqual([])
     await nats.kill()
     await expect(firstValueFrom(client.send('count', 1))).rejects.toMatchObject(failure('NOT_SERVED', /NATS/))
-    await expect(io!.fetchSockets()).rejects.toThrow('no connection to the NATS server')
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+    onTestFinished(() => warn.mockRestore())
+    expect(await io!.fetchSockets()).toEqual([])
+    expect(warn.mock.calls.join()).toContain('while NATS is away, Socket.IO requests')
     await nats.start()
     await eventually(async () => expect(await firstValueFrom(client.send('count', 1))).toBe(3))
     expect(await io!.fetchSockets()).toEqual([])

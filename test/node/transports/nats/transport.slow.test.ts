@@ -149,6 +149,7 @@ withNats('NATS', () => {
     const bytes = Buffer.alloc(MIB)
     const results = Array.from({ length: 20 }, (_, n) => bus.publish('t.a', bytes.fill(n)))
     expect(results.indexOf('16 MiB is already queued for the NATS server')).toBe(16)
+    expect(bus.publish('m.all', Buffer.from('a heartbeat'))).toBeUndefined()
     own.resume()
     await eventually(() =>
       expect(bus.publish('t.a', bytes.fill(16).subarray(0, 1))).toBeUndefined(),
