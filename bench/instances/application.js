@@ -24,18 +24,18 @@ requireOfBuild('@nestjs/common').Logger.overrideLogger(['error'])
  * @property {() => void} kill
  */
 
-/** Instance 0 is the seed. @type {(process: { options: object, kill(): void }, index: number) => Promise<Instance>} */
+/** Instance 0 is the mesh's seed. @type {(process: { options: object, kill(): void }, index: number) => Promise<Instance>} */
 export async function startInstance({ options, kill }, index) {
-  const node = await rx.joinCluster({
-    cluster: 'shop',
+  const onMesh = {
     host: '127.0.0.1',
     port: FIRST_PORT + index,
     portCount: 1,
-    minPeers: 0,
     seeds: [`tcp://127.0.0.1:${FIRST_PORT}`],
     maxStallMs: 300_000,
-    ...options,
-  })
+  }
+  // The virtual transport does not authenticate pids, as a NATS server does.
+  const joining = options.transport.bus === undefined ? onMesh : { nats: {}, insecure: true }
+  const node = await rx.joinCluster({ cluster: 'shop', minPeers: 0, ...joining, ...options })
   rx.handle(node, Price, () => 1, { offer: true }).subscribe()
   rx.listen(node, News).subscribe()
   const devices = rx.retainedMap(node, Devices)

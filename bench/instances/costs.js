@@ -5,6 +5,8 @@ import { VirtualWorld } from './virtual-world.js'
 
 /** Heartbeats come every 3 and 5 s, so each such window has the same number. It outlasts a crash's repair. */
 const WINDOW_MS = 15_000
+/** A quiet link on a bus sends a PING every 45 s, which a shorter measurement could miss. */
+const IDLE_WINDOWS = 3
 const PUBLISHES = 150
 const TEXT = 'x'.repeat(100)
 
@@ -46,8 +48,10 @@ export async function costsOf({ size, subjects, bus = false }) {
   for (let device = 0; device < subjects; device++) instances[device % size].write(device)
   await windowOf()
   const pingsBefore = { ...world.pings }
-  const idle = await windowOf()
-  const pings = beyond(world.pings, pingsBefore)
+  const beforeIdling = totalsOf(world)
+  for (let count = 0; count < IDLE_WINDOWS; count++) await windowOf()
+  const idle = beyond(totalsOf(world), beforeIdling, IDLE_WINDOWS)
+  const pings = beyond(world.pings, pingsBefore, IDLE_WINDOWS)
   const idling = { ...idle, messages: idle.messages + pings.messages, bytes: idle.bytes + pings.bytes }
   const publish = await windowOf(() => instances[0].publish(TEXT), PUBLISHES)
   const close = await windowOf(() => instances.pop().close())

@@ -1,6 +1,7 @@
 /** How the costs of a whole application grow with the number of its instances. */
 const SIZES = [10, 30, 100]
-const COLUMN_WIDTH = 11
+const TRANSPORTS = ['mesh', 'nats']
+const COLUMN_WIDTH = 15
 
 export const about = 'an idle second, a publish, a join, a close and a crash among many instances'
 
@@ -10,31 +11,34 @@ export const onlyByName = true
 export const options = {
   size: { default: 0, min: 0, about: `the number of instances, from 3; 0 for ${SIZES.join(', ')}` },
   subjects: { default: 5_000, about: 'subjects of the retained map' },
-  bus: { default: false, about: 'find each other over a bus, as on NATS' },
+  transport: { default: 'both', choices: ['both', ...TRANSPORTS], about: 'how the instances join' },
 }
 
-/** @type {(settings: { size: number, subjects: number, bus: boolean }, log: (line: string) => void) => Promise<object>} */
-export async function run({ size: only, subjects, bus }, log) {
+/** @type {(settings: { size: number, subjects: number, transport: string }, log: (line: string) => void) => Promise<object>} */
+export async function run({ size: only, subjects, transport: chosen }, log) {
   // Every other benchmark loads this file too, and needs neither Nest nor Socket.IO.
   const { costsOf } = await import('./costs.js')
   const rows = []
   for (const size of only === 0 ? SIZES : [Math.max(3, only)]) {
-    log(`measuring ${size} instances`)
-    const costs = await costsOf({ size, subjects, bus })
-    for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, ...cost })
+    for (const transport of chosen === 'both' ? TRANSPORTS : [chosen]) {
+      log(`measuring ${size} instances (${transport})`)
+      const costs = await costsOf({ size, subjects, bus: transport === 'nats' })
+      for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, transport, ...cost })
+    }
   }
-  return { name: 'instances', subjects, bus, rows }
+  return { name: 'instances', subjects, rows }
 }
 
 /** @type {(result: { rows: object[] }) => string[]} */
 export function lines({ rows }) {
-  const figures = rows.map(({ size, event, messages, bytes, cpuMs }) => [
-    `${size}`,
-    event,
-    messages.toFixed(0),
-    (bytes / 1_000).toFixed(1),
-    cpuMs.toFixed(1),
-  ])
-  const head = ['instances', 'event', 'messages', 'kB', 'CPU ms']
-  return [head, ...figures].map((row) => row.map((text) => text.padStart(COLUMN_WIDTH)).join(''))
+  const transports = [...new Set(rows.map(({ transport }) => transport))]
+  const head = ['instances', 'event', ...transports.flatMap((name) => [`${name} messages`, 'kB', 'CPU ms'])]
+  /** The transports stand side by side. @type {Map<string, string[]>} */
+  const figures = new Map()
+  for (const { size, event, messages, bytes, cpuMs } of rows) {
+    const key = `${size} ${event}`
+    const cells = figures.get(key) ?? [`${size}`, event]
+    figures.set(key, [...cells, messages.toFixed(0), (bytes / 1_000).toFixed(1), cpuMs.toFixed(1)])
+  }
+  return [head, ...figures.values()].map((row) => row.map((text) => text.padStart(COLUMN_WIDTH)).join(''))
 }

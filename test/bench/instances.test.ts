@@ -1,18 +1,32 @@
 /** How the counts of `bench -- instances` grow. It runs the built package, in a process of its own. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { expect, it } from 'vitest'
+import { beforeAll, expect, it } from 'vitest'
 
 const COSTS = new URL('../../bench/instances/costs.js', import.meta.url)
 const PROGRAM = `
   import { costsOf } from ${JSON.stringify(COSTS)}
   const costs = []
   for (const size of [4, 7]) costs.push(await costsOf({ size, subjects: 20 }))
+  costs.push(await costsOf({ size: 7, subjects: 20, bus: true }))
   process.stdout.write(JSON.stringify(costs), () => process.exit())`
 
-it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', async () => {
+let costs: any[]
+
+beforeAll(async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', PROGRAM])
-  const [small, large] = JSON.parse(stdout)
+  costs = JSON.parse(stdout)
+}, 60_000)
+
+it('idle instances have fewer messages on a bus than on the mesh', () => {
+  const [, onMesh, onBus] = costs
+  // Each of the seven gets the heartbeats of all, every 3 s.
+  expect(onBus.idle.messages).toBeGreaterThan((7 * 7) / 3)
+  expect(onBus.idle.messages).toBeLessThan(onMesh.idle.messages)
+})
+
+it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', () => {
+  const [small, large] = costs
   // Twice the peers make 3.5 times the pairs, and 5 times the pairs of survivors.
   // Bytes grow a little faster, because some messages list the members.
   for (const [event, factorMax] of Object.entries({ publish: 2.6, join: 2.6, close: 2.6, idle: 4, crash: 5.5 })) {
