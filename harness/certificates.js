@@ -22,9 +22,10 @@ export async function nodeCertificates(folder, cluster, pids) {
 
 /**
  * @param {string} folder
+ * @param {string[]} [addresses] further IP addresses that it is valid for
  * @returns {Promise<Files>} one certificate for the servers and clients of other products
  */
-export async function loopbackCertificate(folder) {
+export async function loopbackCertificate(folder, addresses = []) {
   const { caFile } = await nodeCertificates(folder, 'default', [])
   const own = { certFile: join(folder, 'loopback.crt'), keyFile: join(folder, 'loopback.key') }
   await createCertificate({
@@ -33,7 +34,7 @@ export async function loopbackCertificate(folder) {
     days: 1,
     extensions: [
       'extendedKeyUsage=serverAuth,clientAuth',
-      'subjectAltName=DNS:localhost,IP:127.0.0.1',
+      `subjectAltName=DNS:localhost,IP:${['127.0.0.1', ...addresses].join(',IP:')}`,
     ],
     issuer: { certFile: caFile, keyFile: join(folder, 'ca.key') },
   })

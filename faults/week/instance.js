@@ -18,6 +18,8 @@ import { emit, serveCommands, settings } from '../../harness/child-commands.js'
 const KEYS = 40
 const TIMEOUT_MS = 5_000
 const CALL_TIMEOUT_MS = 15_000
+/** The recipe for NATS lets a call outlast the change to another server. */
+const NATS_GRACE_MS = 5_000
 /** Longer than the stall, so that the client stays. */
 const PING_TIMEOUT_MS = 120_000
 
@@ -36,7 +38,7 @@ const server = new ClusterServer({ node, service: settings.service })
 server.addHandler(`${settings.service}.get`, (id) => sleep(2 + 18 * Math.random(), id))
 server.addHandler(`${settings.service}.placed`, async (id) => report('heard', id), true)
 await new Promise((resolve) => server.listen(resolve))
-const client = new ClusterClient({ node, decoupled: true })
+const client = new ClusterClient({ node, decoupled: true, graceMs: settings.join.nats && NATS_GRACE_MS })
 
 const http = createServer()
 const io = new Server(http, { adapter: createAdapter(node), pingTimeout: PING_TIMEOUT_MS })

@@ -6,7 +6,8 @@ const IN_FLIGHT_MS = 2_000
 
 /** @typedef {'event' | 'call' | 'broadcast' | 'fetchSockets' | 'emitWithAck' | 'topic' | 'update'} Kind */
 /** @typedef {'lost' | 'repeated' | 'reordered' | 'incomplete' | 'failed' | 'undone'} Symptom */
-/** @typedef {{ fromMs: number, toMs: number, isKilled: boolean }} Life */
+/** @typedef {{ fromMs: number, toMs: number, isKilled: boolean, service: string, calls: string }} Life */
+/** @typedef {[operation: Operation, symptom: Symptom, receiver?: string | undefined]} Finding */
 
 /**
  * @typedef {object} Operation
@@ -25,6 +26,7 @@ const IN_FLIGHT_MS = 2_000
  * @property {number} fromMs
  * @property {boolean} kills whether a process dies, and with it the events that were sent to it
  * @property {boolean} needsWholeAnswers
+ * @property {string[]} unprotected the instances that may lose what they exchange with others
  */
 
 /** @typedef {{ name: string, operations: number, symptoms: Record<string, number> }} Row */
@@ -65,13 +67,15 @@ export class Ledger {
       const operations = [...this.#operations.values()].filter(isInside)
       /** @type {Record<string, number>} */
       const symptoms = {}
-      const forbidden = new Set()
-      for (const [{ kind }, symptom] of findings.filter(([one]) => isInside(one))) {
-        const label = `${kind} ${symptom}`
+      /** @type {Map<string, number>} */
+      const forbidden = new Map()
+      for (const [operation, symptom, receiver] of findings.filter(([one]) => isInside(one))) {
+        const label = `${operation.kind} ${symptom}`
         symptoms[label] = (symptoms[label] ?? 0) + 1
-        if (isForbidden(kind, symptom, period)) forbidden.add(label)
+        if (symptom === 'lost' && this.#mayBeLost(operation, receiver, period)) continue
+        if (isForbidden(operation.kind, symptom, period)) forbidden.set(label, (forbidden.get(label) ?? 0) + 1)
       }
-      for (const label of forbidden) problems.push(`${period.name}: ${label} (${symptoms[label]})`)
+      for (const [label, count] of forbidden) problems.push(`${period.name}: ${label} (${count})`)
       for (const kind of new Set(operations.map((one) => one.kind))) {
         const works = operations.some((one) => one.kind === kind && 'result' in one)
         if (!works) problems.push(`${period.name}: no ${kind} has succeeded`)
@@ -81,7 +85,20 @@ export class Ledger {
     return { rows, problems }
   }
 
-  /** @returns {Iterable<[Operation, Symptom]>} */
+  /**
+   * @param {Operation} operation
+   * @param {string | undefined} receiver undefined for an event, which any instance of its service may take
+   * @param {Period} period
+   * @returns {boolean} whether it was on its way to or from an unprotected instance
+   */
+  #mayBeLost({ sender }, receiver, { unprotected }) {
+    if (receiver === sender) return false
+    if (unprotected.includes(sender)) return true
+    if (receiver !== undefined) return unprotected.includes(receiver)
+    return unprotected.some((name) => this.lives.get(name)?.service === this.lives.get(sender)?.calls)
+  }
+
+  /** @returns {Iterable<Finding>} */
   *#judgeDeliveries() {
     const arrived = new Set()
     /** @type {Map<string, number>} */
@@ -100,20 +117,22 @@ export class Ledger {
       arrived.add(copy)
     }
     for (const operation of this.#operations.values()) {
-      for (const copy of this.#copiesOf(operation)) if (!arrived.has(copy)) yield [operation, 'lost']
+      for (const { copy, receiver } of this.#copiesOf(operation)) {
+        if (!arrived.has(copy)) yield [operation, 'lost', receiver]
+      }
     }
   }
 
-  /** @param {Operation} operation @returns {string[]} the deliveries that it must cause */
+  /** @param {Operation} operation @returns {{ copy: string, receiver?: string }[]} the deliveries that it must cause */
   #copiesOf({ id, kind, sender, atMs, error }) {
     const life = this.lives.get(sender)
     if (error !== undefined || (life?.isKilled && life.toMs < atMs + IN_FLIGHT_MS)) return []
-    if (kind === 'event') return [id]
+    if (kind === 'event') return [{ copy: id }]
     if (kind !== 'topic' && kind !== 'broadcast') return []
-    return this.#runningAt(atMs).map((receiver) => `${id} ${receiver}`)
+    return this.#runningAt(atMs).map((receiver) => ({ copy: `${id} ${receiver}`, receiver }))
   }
 
-  /** @returns {Iterable<[Operation, Symptom]>} */
+  /** @returns {Iterable<Finding>} */
   *#judgeOutcomes() {
     /** Each update adds one, so a value that comes again has undone the first. @type {Map<string, Operation>} */
     const written = new Map()

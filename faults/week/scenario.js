@@ -1,5 +1,6 @@
 /** An application from the recipes meets the events of a week in production, one after another. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { natsAbsence } from '../../harness/nats.js'
 import { withDirectory } from '../../harness/temp-folder.js'
 import { withHarness } from '../common/run-harness.js'
 import { networkAbsence } from '../hosts/network.js'
@@ -21,6 +22,8 @@ const RESET_EVERY_MS = 4_000
  * @property {(site: Site, victim: Instance) => Promise<void>} cause
  * @property {boolean} [kills]
  * @property {boolean} [needsWholeAnswers]
+ * @property {'victim' | 'all'} [silences] who is silent for so long that only `maxStallMs` keeps its messages
+ * @property {boolean} [needsNats]
  */
 
 /** @type {Record<string, Event>} */
@@ -29,24 +32,29 @@ const EVENTS = {
   kill: { cause: kill, kills: true },
   vanish: { cause: vanish, kills: true },
   resets: { cause: resets, needsWholeAnswers: true },
-  'stall-30': { cause: (_, victim) => stall(victim, 30_000) },
-  'outage-8': { cause: (site, victim) => outage(site, victim, 8_000) },
-  'outage-40': { cause: (site, victim) => outage(site, victim, 40_000) },
+  'stall-30': { cause: (_, victim) => stall(victim, 30_000), silences: 'victim' },
+  'outage-8': { cause: (site, victim) => outage(site, victim, 8_000), silences: 'victim' },
+  'outage-40': { cause: (site, victim) => outage(site, victim, 40_000), silences: 'victim' },
+  'no-nats-30': { cause: ({ nats }) => nats.outage(30_000), silences: 'all', needsNats: true },
+  'lame-duck': { cause: ({ nats }) => nats.restartInTurn(), needsNats: true },
 }
 
 export const about = 'Nest, Socket.IO, a topic and the store meet a deploy, crashes, a stall and outages'
 
 export const options = {
+  transport: { default: 'mesh', choices: ['mesh', 'nats'], about: 'how the instances join' },
   event: { default: 'all', choices: ['all', ...Object.keys(EVENTS)], about: 'what happens' },
   logs: { default: 'hide', choices: ['hide', 'show'], about: 'whether to print what the instances log' },
 }
 
-export const variants = [{}]
+export const variants = natsAbsence() === undefined ? [{}, { transport: 'nats' }] : [{}]
 
 export const absence = networkAbsence
 
-/** @param {{ event: string, logs: string }} settings */
-export async function run({ event, logs }) {
+/** @param {{ transport: 'mesh' | 'nats', event: string, logs: string }} settings */
+export async function run({ transport, event, logs }) {
+  const possible = Object.keys(EVENTS).filter((name) => transport === 'nats' || !EVENTS[name].needsNats)
+  if (event !== 'all' && !possible.includes(event)) throw new Error(`--event ${event} needs --transport nats`)
   const startMs = Date.now()
   const ledger = new Ledger()
   const say = (text) => console.error(`  ${((Date.now() - startMs) / 1_000).toFixed(1)} s: ${text}`)
@@ -54,18 +62,22 @@ export async function run({ event, logs }) {
     withHarness(600, async (harness) => {
       const site = new Site(harness, directory, ledger, (line) => logs === 'show' && say(line))
       try {
-        await site.open()
-        for (const [index, name] of (event === 'all' ? Object.keys(EVENTS) : [event]).entries()) {
-          const { cause, kills = false, needsWholeAnswers = false } = EVENTS[name]
-          ledger.periods.push({ name, fromMs: Date.now(), kills, needsWholeAnswers })
+        await site.open(transport)
+        for (const [index, name] of (event === 'all' ? possible : [event]).entries()) {
+          const { cause, kills = false, needsWholeAnswers = false, silences } = EVENTS[name]
+          const victim = site.instances[index % site.instances.length]
+          const silent = { victim: [victim], all: site.instances }[silences] ?? []
+          // `maxStallMs` has no effect on NATS.
+          const unprotected = transport === 'nats' ? silent.map(({ host }) => host.name) : []
+          ledger.periods.push({ name, fromMs: Date.now(), kills, needsWholeAnswers, unprotected })
           await sleep(BEFORE_MS)
           say(name)
-          await cause(site, site.instances[index % site.instances.length])
+          await cause(site, victim)
           await sleep(AFTER_MS)
         }
         await finish(site)
       } finally {
-        site.network.close()
+        site.close()
       }
     }),
   )

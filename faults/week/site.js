@@ -1,4 +1,4 @@
-/** The hosts of an application: a name server, the members of a store, and instances with a client each. */
+/** The hosts of an application: a name server or NATS, the members of a store, and instances with a client each. */
 import { once } from 'node:events'
 import { Agent } from 'node:http'
 import { connect } from 'node:net'
@@ -7,6 +7,7 @@ import { io } from 'socket.io-client'
 import { NAME, PRELOAD } from '../deploys/pods.js'
 import { newSecret } from '../deploys/troubles.js'
 import { Network } from '../hosts/network.js'
+import { NatsServers } from './nats-servers.js'
 
 const STORE = { group: 'store', members: [1, 2, 3] }
 /** Each of two Nest services calls the other. */
@@ -21,6 +22,8 @@ export class Site {
   instances = []
   /** @type {Network} */
   network
+  /** Undefined on the mesh. @type {NatsServers | undefined} */
+  nats
   #harness
   #directory
   #ledger
@@ -28,7 +31,7 @@ export class Site {
   #join = { cluster: 'shop', dns: NAME, scheme: 'tls', clusterSecret: newSecret() }
   /** @type {Set<Host>} */
   #listed = new Set()
-  /** @type {Child} */
+  /** Undefined on NATS. @type {Child | undefined} */
   #nameServer
   #lastNumber = 0
 
@@ -46,18 +49,22 @@ export class Site {
     this.network = new Network(directory)
   }
 
-  async open() {
+  /** @param {'mesh' | 'nats'} transport */
+  async open(transport) {
     const { network } = this
     const hosts = STORE.members.map((pid) => network.add(`store-${pid}`))
-    const settings = { name: NAME, address: network.hub.address }
-    const through = network.through(network.hub)
-    this.#nameServer = await this.#harness.start('dns', 'week/name-server.js', settings, undefined, through)
+    await (transport === 'nats' ? this.#startNats() : this.#startNameServer())
     for (const [index, host] of hosts.entries()) {
       const folder = join(this.#directory, host.name)
       await this.#run(host, 'week/store-member.js', { pid: STORE.members[index], folder })
     }
     await Promise.all(['orders', 'mailer', 'orders', 'mailer'].map((service) => this.#add(service)))
     for (const { child } of this.instances) await child.ask('start')
+  }
+
+  close() {
+    this.nats?.close()
+    this.network.close()
   }
 
   /** Starts a further instance of the same service, on a new host. @param {Instance} instance */
@@ -80,6 +87,19 @@ export class Site {
     await this.#list()
   }
 
+  async #startNameServer() {
+    const { network } = this
+    const settings = { name: NAME, address: network.hub.address }
+    const through = network.through(network.hub)
+    this.#nameServer = await this.#harness.start('dns', 'week/name-server.js', settings, undefined, through)
+  }
+
+  async #startNats() {
+    const { cluster } = this.#join
+    this.nats = new NatsServers()
+    this.#join = { cluster, nats: await this.nats.open(this.network, this.#directory, cluster) }
+  }
+
   /** @param {Instance['service']} service @returns {Promise<Instance>} */
   async #add(service) {
     const name = `${service}-${++this.#lastNumber}`
@@ -96,7 +116,7 @@ export class Site {
     client.on('news', (id) => this.#ledger.heard(name, id))
     client.on('ask', (answer) => answer(name))
     await once(client, 'connect')
-    this.#ledger.lives.set(name, { fromMs: Date.now(), toMs: Infinity, isKilled: false })
+    this.#ledger.lives.set(name, { fromMs: Date.now(), toMs: Infinity, isKilled: false, service, calls: CALLS[service] })
     const instance = { host, child, service }
     this.instances.push(instance)
     return instance
@@ -106,12 +126,12 @@ export class Site {
   async #run(host, file, more) {
     this.#listed.add(host)
     await this.#list()
-    const variables = [`NAME_SERVER=${this.#nameServer.hello}`, `NODE_OPTIONS=--import=${PRELOAD}`]
+    const variables = this.nats ? [] : [`NAME_SERVER=${this.#nameServer.hello}`, `NODE_OPTIONS=--import=${PRELOAD}`]
     const through = [...this.network.through(host), 'env', `POD_IP=${host.address}`, ...variables]
     return this.#harness.start(host.name, file, { join: this.#join, store: STORE, ...more }, undefined, through)
   }
 
   #list() {
-    return this.#nameServer.ask('list', [...this.#listed].map(({ address }) => address))
+    return this.#nameServer?.ask('list', [...this.#listed].map(({ address }) => address))
   }
 }
