@@ -11,7 +11,9 @@ const PROGRAM = `
   costs.push(await costsOf({ size: 7, subjects: 20, bus: true }))
   process.stdout.write(JSON.stringify(costs), () => process.exit())`
 
-let costs: any[]
+/** By event, and then by what is counted. */
+type Costs = Record<string, Record<string, number>>
+let costs: [small: Costs, large: Costs, largeOnBus: Costs]
 
 beforeAll(async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', PROGRAM])
@@ -21,8 +23,8 @@ beforeAll(async () => {
 it('idle instances have fewer messages on a bus than on the mesh', () => {
   const [, onMesh, onBus] = costs
   // Each of the seven gets the heartbeats of all, every 3 s.
-  expect(onBus.idle.messages).toBeGreaterThan((7 * 7) / 3)
-  expect(onBus.idle.messages).toBeLessThan(onMesh.idle.messages)
+  expect(onBus['idle']!['messages']!).toBeGreaterThan((7 * 7) / 3)
+  expect(onBus['idle']!['messages']!).toBeLessThan(onMesh['idle']!['messages']!)
 })
 
 it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', () => {
@@ -30,7 +32,7 @@ it('a publish, a join and a close grow with the peers, and idling and a crash wi
   // Twice the peers make 3.5 times the pairs, and 5 times the pairs of survivors.
   // Bytes grow a little faster, because some messages list the members.
   for (const [event, factorMax] of Object.entries({ publish: 2.6, join: 2.6, close: 2.6, idle: 4, crash: 5.5 })) {
-    const growthOf = (count: string) => large[event][count] / small[event][count]
+    const growthOf = (count: string) => large[event]![count]! / small[event]![count]!
     expect.soft(growthOf('messages'), event).toBeGreaterThan(1)
     expect.soft(growthOf('messages'), event).toBeLessThan(factorMax)
     expect.soft(growthOf('bytes'), event).toBeLessThan(1.3 * factorMax)
