@@ -15,7 +15,7 @@ import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
 
-const FENCES = ['nestjs', 'socket-io'].flatMap((name) => fencesOf(readFileSync(absolute(`docs/how-to/${name}.md`), 'utf8')))
+const FENCES = ['how-to/nestjs', 'reference/nestjs', 'how-to/socket-io'].flatMap((name) => fencesOf(readFileSync(absolute(`docs/${name}.md`), 'utf8')))
 const COMPOSE = parse(FENCES.find(({ info }) => info === 'yaml')!.body, { merge: true })
 /** The second service of the Compose file. It places an order, and prints what it hears. */
 const MAILER = `
@@ -118,6 +118,22 @@ it('the Socket.IO servers hear a worker, and count the lobby at SIGTERM', { time
   await reports
   expect(await leaving!.kill('SIGTERM')).toMatchObject({ code: 0 })
   await eventually(() => expect(members).toBe(1))
+})
+
+it('a Socket.IO server ends at SIGTERM beside an open handle and an unanswered request', { timeout: 60_000 }, async () => {
+  const application = `
+    setInterval(() => {}, 1_000)
+    http.on('request', () => console.log('asked'))
+    joining.then((node) => {
+      node.closed.subscribe(() => console.log('closed'))
+      console.log('joined')
+    })`
+  writeFileSync(join(cwd, 'busy.cjs'), readFileSync(join(cwd, 'server.cjs'), 'utf8') + application)
+  const server = start('busy.cjs', ['busy'], { CLUSTER_DNS: 'busy', RX_CLUSTER_SECRET_FILE: 'cluster.secret', PORT: 'd.sock' })
+  await server.line((line) => line === 'joined')
+  connect(join(cwd, 'd.sock')).resume().write('GET / HTTP/1.1\r\nHost: chat\r\n\r\n')
+  await server.line((line) => line === 'asked')
+  expect(await server.kill('SIGTERM')).toMatchObject({ code: 0, out: 'joined\nasked\nclosed\n' })
 })
 
 it('a Socket.IO server whose join fails ends with the reason', async () => {

@@ -137,3 +137,66 @@ describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s a
       expect(calls.slice(-22).map(({ values }) => values[0]?.msg)).toContain(victim.host)
     }))
 })
+
+it('lets the own calls of an instance that was given up wait for its catch-up', () =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 3)
+    const [victim, ...others] = all as [Replica, ...Replica[]]
+    bus.cut('down', victim)
+    world.run(15_000)
+    const calls = load(bus, others, 2_000)
+    bus.reconnect(victim)
+    world.run(7)
+    calls.push(...KEYS.map((key) => add(victim, key)))
+    world.run(15_000)
+    expect([confirmed(calls), shop.totalOf(victim)]).toEqual([80, 80])
+  }))
+
+it('withholds the offers of a frozen instance that has lost its keys, but not its sessions', () =>
+  onBus((bus, world) => {
+    const { all } = open(bus, 3)
+    const [own, seen] = all.map((one) => record(one, (node) => rx.providers(node, Add)))
+    all[0]!.process.pause()
+    world.runUntil(() => seen!.values.at(-1)?.length === 2, 15_000)
+    all[0]!.process.resume()
+    world.run(5_000)
+    expect(own!.values.map(({ length }) => length)).toEqual([3, 2, 3])
+  }))
+
+it('checks the links to a member that has reconnected', () =>
+  onBus((bus, world) => {
+    const [, other] = bus.joinAll([1, 2])
+    world.run(10_000)
+    bus.frames = 0
+    bus.reconnect(other)
+    world.run(4_000)
+    expect(bus.frames).toBeGreaterThan(0)
+  }))
+
+it('serves the first instance that returns from an outage, without waiting for the others', () =>
+  onBus((bus, world) => {
+    const { all } = open(bus, 4)
+    const [one, other] = all as [Replica, Replica]
+    const probes = KEYS.map((key) => add(one, key))
+    world.run(1_000)
+    bus.cut('down', ...all)
+    world.run(30_000)
+    bus.reconnect(one, other)
+    world.runUntil(() => one.node.links.value.get(other.node.pid)?.state === 'up', 5_000)
+    const call = add(one, KEYS[probes.findIndex(({ values }) => values[0]?.msg === other.host)]!)
+    world.run(300)
+    expect(call.values).toHaveLength(1)
+  }))
+
+it('undoes no update when the sides of a partition meet, if only one has written', () =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 4)
+    bus.split([1, 2])
+    world.run(25_000)
+    const calls = load(bus, all.slice(2), 2_000)
+    bus.split([])
+    calls.push(...load(bus, all.slice(2), 10_000))
+    world.run(10_000)
+    expect([shop.running.size, bus.areOneCluster()]).toEqual([1, true])
+    for (const one of all) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
+  }))
