@@ -26,7 +26,7 @@ const IN_FLIGHT_MS = 2_000
  * @property {number} fromMs
  * @property {boolean} kills whether a process dies, and with it the events that were sent to it
  * @property {boolean} needsWholeAnswers
- * @property {string[]} unprotected the instances that may lose what they exchange with others
+ * @property {readonly string[]} unprotected the instances that may lose what they exchange with others
  */
 
 /** @typedef {{ name: string, operations: number, symptoms: Record<string, number> }} Row */
