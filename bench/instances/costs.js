@@ -19,10 +19,10 @@ const NOTHING = { messages: 0, bytes: 0, cpuMs: 0 }
  * The cost of an event is that of its window, less an idle window of the cluster that it leaves behind.
  * Pings count only as idling: they drift against the heartbeats by more than a close costs.
  *
- * @param {{ size: number, subjects: number, bus?: boolean, crashes?: boolean }} settings
- * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close', Cost> & { crash?: Cost }>}
+ * @param {{ size: number, subjects: number, bus?: boolean }} settings
+ * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close' | 'crash', Cost>>}
  */
-export async function costsOf({ size, subjects, bus = false, crashes = true }) {
+export async function costsOf({ size, subjects, bus = false }) {
   const world = new VirtualWorld(bus)
   const instances = []
   let started = 0
@@ -59,18 +59,17 @@ export async function costsOf({ size, subjects, bus = false, crashes = true }) {
   const idleWithoutOne = await windowOf()
   const join = await windowOf(start)
   await check()
-  const costs = {
-    idle: beyond(idling, NOTHING, WINDOW_MS / 1_000),
-    publish: beyond(publish, idle, PUBLISHES),
-    join: beyond(join, idle),
-    close: beyond(close, idleWithoutOne),
-  }
-  if (!crashes) return costs
   const crash = await windowOf(() => instances.splice(1, 1)[0].kill())
   // The maps wait for the dead instance until it is no peer any more.
   await windowOf()
   await check()
-  return { ...costs, crash: beyond(crash, idleWithoutOne) }
+  return {
+    idle: beyond(idling, NOTHING, WINDOW_MS / 1_000),
+    publish: beyond(publish, idle, PUBLISHES),
+    join: beyond(join, idle),
+    close: beyond(close, idleWithoutOne),
+    crash: beyond(crash, idleWithoutOne),
+  }
 }
 
 /** @type {(world: VirtualWorld) => Cost} */

@@ -1,8 +1,6 @@
 /** How the costs of a whole application grow with the number of its instances. */
 const SIZES = [10, 30, 100]
 const TRANSPORTS = ['mesh', 'nats']
-/** Instances times subjects. At 500,000, the repair of a crash on a bus takes more than 4 GB. */
-const BUS_CRASH_ENTRIES_MAX = 150_000
 const COLUMN_WIDTH = 15
 
 export const about = 'an idle second, a publish, a join, a close and a crash among many instances'
@@ -24,10 +22,7 @@ export async function run({ size: only, subjects, transport: chosen }, log) {
   for (const size of only === 0 ? SIZES : [Math.max(3, only)]) {
     for (const transport of chosen === 'both' ? TRANSPORTS : [chosen]) {
       log(`measuring ${size} instances (${transport})`)
-      const bus = transport === 'nats'
-      const crashes = !bus || size * subjects <= BUS_CRASH_ENTRIES_MAX
-      if (!crashes) log('the crash is left out, as it needs too much memory: lower --subjects')
-      const costs = await costsOf({ size, subjects, bus, crashes })
+      const costs = await costsOf({ size, subjects, bus: transport === 'nats' })
       for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, transport, ...cost })
     }
   }

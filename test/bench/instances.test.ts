@@ -27,6 +27,11 @@ it('idle instances have fewer messages on a bus than on the mesh', () => {
   expect(onBus['idle']!['messages']!).toBeLessThan(onMesh['idle']!['messages']!)
 })
 
+it('a crash causes one repair on a bus, as on the mesh', () => {
+  const [, onMesh, onBus] = costs
+  expect(onBus['crash']!['bytes']!).toBeLessThan(1.3 * onMesh['crash']!['bytes']!)
+})
+
 it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', () => {
   const [small, large] = costs
   // Twice the peers make 3.5 times the pairs, and 5 times the pairs of survivors.

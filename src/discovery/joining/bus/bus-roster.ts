@@ -180,6 +180,16 @@ export class BusRoster implements BusMembers {
     const isOver = hasEnded || isRemoved || member.silentMs > SILENT_MS + graceMs
     if (isOver || member.silentMs > LOSS_MS) this.#lose(pid, member)
     if (isOver) this.#forget(pid)
+    else if (member.silentMs === LOSS_MS) this.#loseOnTime(pid, member)
+  }
+
+  /** Loses a member between two ticks, when the others do, so that keys move and maps repair once. */
+  #loseOnTime(pid: Pid, member: Member): void {
+    const { monotonicMs, scheduler } = this.#environment
+    const due = timer(Math.max(0, member.heardMs + LOSS_MS - monotonicMs()), scheduler)
+    due.pipe(takeUntil(this.#node.closed)).subscribe(() => {
+      if (this.#members.get(pid) === member && member.silentMs >= LOSS_MS) this.#lose(pid, member)
+    })
   }
 
   #onMessage(pid: Pid, bytes: Uint8Array): void {

@@ -281,3 +281,14 @@ it('sends its first messages to the other listeners at once, and tells a late on
     expect(heard.map(({ values }) => values.length)).toEqual([11, 20, 20])
     expect(gaps).toMatchObject([{ count: 9 }])
   }))
+
+it('moves the keys of a crashed member on all instances at the same time', () =>
+  onBus((bus, world) => {
+    const shop = new Shop()
+    const [victim, ...others] = [1, 2, 3, 4].map((host) => (world.run(300), bus.join(host, { main: shop.main })))
+    world.run(5_000)
+    bus.kill(victim!)
+    world.runUntil(() => others.some((one) => shop.online.get(one) === 3), 11_100)
+    world.run(5)
+    expect(others.map((one) => shop.online.get(one))).toEqual([3, 3, 3])
+  }))

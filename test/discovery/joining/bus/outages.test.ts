@@ -200,3 +200,17 @@ it.each([25_000, 26_100])('undoes no update when two sides meet after %i ms, if 
     expect([shop.running.size, bus.areOneCluster()]).toEqual([1, true])
     for (const one of all) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
   }))
+
+it.each(['kill', 'close'] as const)('spreads a write that only one instance had got before its writer\'s %s', (end) =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 3)
+    const [writer, , behind] = all as [Replica, Replica, Replica]
+    bus.cut('down', behind)
+    world.run(100)
+    record(writer, (node) => rx.request(node, node.pid, Add, 'a'))
+    world.run(100)
+    bus[end](writer)
+    bus.reconnect(behind)
+    world.run(15_000)
+    expect(shop.totalOf(behind)).toBe(1)
+  }))
