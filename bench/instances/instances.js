@@ -1,4 +1,10 @@
 /** How the costs of a whole application grow with the number of its instances. */
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+
+const COSTS = new URL('costs.js', import.meta.url)
+/** A hundred instances keep about 3 GB, and a crash needs more for a moment. */
+const HEAP_MB = 8_192
 const SIZES = [10, 30, 100]
 const TRANSPORTS = ['mesh', 'nats']
 const COLUMN_WIDTH = 15
@@ -16,17 +22,25 @@ export const options = {
 
 /** @type {(settings: { size: number, subjects: number, transport: string }, log: (line: string) => void) => Promise<object>} */
 export async function run({ size: only, subjects, transport: chosen }, log) {
-  // Every other benchmark loads this file too, and needs neither Nest nor Socket.IO.
-  const { costsOf } = await import('./costs.js')
   const rows = []
   for (const size of only === 0 ? SIZES : [Math.max(3, only)]) {
     for (const transport of chosen === 'both' ? TRANSPORTS : [chosen]) {
       log(`measuring ${size} instances (${transport})`)
-      const costs = await costsOf({ size, subjects, bus: transport === 'nats' })
+      const costs = await costsInOwnProcess({ size, subjects, bus: transport === 'nats' })
       for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, transport, ...cost })
     }
   }
   return { name: 'instances', subjects, rows }
+}
+
+/** A measured cluster is never closed, and would burden the next. @type {(settings: object) => Promise<object>} */
+async function costsInOwnProcess(settings) {
+  const program = `
+    import { costsOf } from ${JSON.stringify(COSTS)}
+    process.stdout.write(JSON.stringify(await costsOf(${JSON.stringify(settings)})), () => process.exit())`
+  const flags = [`--max-old-space-size=${HEAP_MB}`, '--input-type=module', '--eval', program]
+  const { stdout } = await promisify(execFile)(process.execPath, flags)
+  return JSON.parse(stdout)
 }
 
 /** @type {(result: { rows: object[] }) => string[]} */

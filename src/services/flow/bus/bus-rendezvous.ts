@@ -107,8 +107,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
       if (search === undefined) return false
       this.#serve(search)
       search.dropped++
-      if (search.served !== undefined) this.#sender.send(message)
-      return search.served !== undefined
+      return search.served !== undefined && this.#sender.send(message)
     }
     this.#keptBytes += sizeOf(message)
     const entry = { message, isHeard: false }
