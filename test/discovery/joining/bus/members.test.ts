@@ -8,7 +8,7 @@ import { joinSettings } from '../../../../src/discovery/joining/join-options.ts'
 import { internalsOf } from '../../../../src/node/node-internals.ts'
 import { simulateAsync } from '../../../../src/testing.ts'
 import { onBus } from './on-bus.ts'
-import { Add, News, Online, Shop, add, anything, record } from './shop.ts'
+import { Add, Counts, News, Online, Shop, add, anything, record } from './shop.ts'
 
 const topic = (index: number) => rx.defineTopic({ name: `topic-${index}`, value: anything })
 
@@ -291,4 +291,17 @@ it('moves the keys of a crashed member on all instances at the same time', () =>
     world.runUntil(() => others.some((one) => shop.online.get(one) === 3), 11_100)
     world.run(5)
     expect(others.map((one) => shop.online.get(one))).toEqual([3, 3, 3])
+  }))
+
+it('keeps no record of a map that does not fit its heartbeat', () =>
+  onBus((bus, world) => {
+    const one = bus.join(1)
+    record(one, (node) => rx.retainedMap(node, Counts))
+    world.run(1_000)
+    const { digest } = internalsOf(one.node).busMembers!
+    // A further map needs two definitions, and there is room for one.
+    for (let index = Object.keys(digest()).length; index < 340; index++) record(one, (node) => rx.listen(node, topic(index)))
+    const map = record(one, (node) => rx.retainedMap(node, rx.defineTopic({ name: 'late', value: anything, retain: 1 })))
+    world.run(1_000)
+    expect([map.error?.code, Object.keys(digest()).length]).toEqual(['OVERLOADED', 340])
   }))

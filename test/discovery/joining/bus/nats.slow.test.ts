@@ -60,6 +60,19 @@ withNats('instances on NATS', { timeout: 90_000 }, () => {
       await node.close()
     }))
 
+  it('warns of a twin that was frozen at its start', async () => {
+    const { url } = await server()
+    const twin = fork(new URL('busy-mailer.js', import.meta.url), [JSON.stringify({ ...optionsOf(url), pid: 1 })], { execArgv: [] })
+    onTestFinished(() => void twin.kill('SIGKILL'))
+    await once(twin, 'message')
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+    onTestFinished(() => warn.mockRestore())
+    twin.kill('SIGSTOP')
+    await join(url, { pid: 1 })
+    twin.kill('SIGCONT')
+    await eventually(() => expect(warn.mock.calls.join()).toContain('another process with its pid'))
+  })
+
   it('gives its first messages and Nest events to an instance that is busy for 3 s', async () => {
     const { url } = await server()
     const child = fork(new URL('busy-mailer.js', import.meta.url), [JSON.stringify(optionsOf(url))], { execArgv: [] })
