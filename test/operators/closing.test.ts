@@ -1,7 +1,7 @@
 /** How operators on the inbox end when their node closes. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import * as t from 'io-ts'
-import { EMPTY, type Observable, bufferTime, mergeAll, of, retry, takeUntil } from 'rxjs'
+import { EMPTY, type Observable, bufferTime, catchError, mergeAll, of, retry, switchMap, takeUntil, tap } from 'rxjs'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import * as rx from '../../src/index.ts'
 import { World } from '../node/world.ts'
@@ -34,6 +34,7 @@ const PENDING = Object.entries<() => Observable<unknown>>({
   quorum: () => node.inbox.pipe(rx.quorum(2)),
   majority: () => node.inbox.pipe(rx.majority(node.peers)),
   'majority that is retried': () => node.inbox.pipe(rx.majority(node.peers), retry(3)),
+  'majority in a tapped round': () => of(1).pipe(switchMap(() => node.inbox.pipe(rx.majority(node.peers))), tap({ error() {} })),
   'majority on a channel': () => node.channel('votes').inbox.pipe(rx.majority([1, 2, 3])),
   'majority on a typed mailbox': () => rx.withSelf(rx.typed(node, t.string)).inbox.pipe(rx.majority(node.peers)),
 })
@@ -44,6 +45,16 @@ it.each(PENDING)('takeUntil(closed) ends a pending %s quietly', (_, pending) => 
 
 it.each(PENDING)('without takeUntil, a pending %s fails after closed', (_, pending) => {
   expect(eventsAtClose(pending())).toEqual(['closed', 'QUORUM_UNREACHABLE'])
+})
+
+it.each(PENDING)('the fallback of a pending %s comes before closed', (_, pending) => {
+  const outcome = pending().pipe(catchError(() => of('lost')), takeUntil(node.closed))
+  expect(eventsAtClose(outcome)).toEqual(['value', 'complete', 'closed'])
+})
+
+it('a catchError behind takeUntil(closed) gets the error too', () => {
+  const outcome = node.inbox.pipe(rx.quorum(2), takeUntil(node.closed), catchError(() => of('lost')))
+  expect(eventsAtClose(outcome)).toEqual(['value', 'complete', 'closed'])
 })
 
 it('the rest of a buffer can still form a quorum', () => {

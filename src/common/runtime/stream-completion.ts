@@ -5,7 +5,7 @@
  * error in between would come too early for `takeUntil(node.closed)`. An operator does not know the
  * node behind its source, but both steps happen in one call, so one variable serves all nodes.
  */
-import { EMPTY, type Observable, Subject, defer } from 'rxjs'
+import { Observable, Subject } from 'rxjs'
 import { inSubscriberContext } from './subscriber-context.ts'
 
 /** Exists during the outermost call of `completeStreams`, and completes at its end. */
@@ -24,7 +24,25 @@ export function completeStreams(work: () => void): void {
   }
 }
 
-/** Completes after `closed` if a node is completing its streams, and otherwise at once. */
+/**
+ * Completes after `closed` if a node is completing its streams, and otherwise at once. It does not
+ * wait if a `catchError` follows, because `takeUntil(node.closed)` would then cut off its fallback.
+ */
 export function afterStreamCompletion(): Observable<never> {
-  return defer(() => (completion === undefined ? EMPTY : inSubscriberContext(completion)))
+  return new Observable((subscriber) => {
+    if (completion === undefined || leadsToCatchError(subscriber)) return subscriber.complete()
+    return inSubscriberContext(completion).subscribe(subscriber)
+  })
+}
+
+/** In RxJS 7, the subscriber of `catchError` replaces the method for errors, but not that for values. */
+function leadsToCatchError(subscriber: object | null | undefined): boolean {
+  for (let link = subscriber; link; link = Reflect.get(link, 'destination')) {
+    if (overrides(link, '_error') && !overrides(link, '_next')) return true
+  }
+  return false
+}
+
+function overrides(object: object, method: string): boolean {
+  return Reflect.get(object, method) !== Object.getPrototypeOf(object)?.[method]
 }
