@@ -30,8 +30,10 @@ export function orFake<S extends AnySchema>(schema: S, fake: Mailbox<OutputOf<S>
 }
 export const explicit = typed<typeof AsType>(node, AsType)
 export const ofType = <A>(type: t.Type<A>): Mailbox<A, A> => typed(node, type)
-export const decodedOnly = typed<typeof AsCodec>(node, AsCodec)
-export const fake: typeof decodedOnly = same
+export const wrapper: typeof typed = <S extends AnySchema>(mailbox: Mailbox, schema: S) => typed(mailbox, schema)
+export const declared: typeof typed = <S extends AnySchema>(_: Mailbox, schema: S): Mailbox<OutputOf<S>, InputOf<S>> => ofSchema(schema)
+const plain = typed(node, C.struct({ id: C.number }))
+export const fake = (given: Mailbox<{ id: number }, { id: number }>): typeof plain => given
 export function orZodFake<S extends ZodType>(schema: S, given: Mailbox<OutputOf<S>, InputOf<S>>) {
   const mailbox = typed(node, schema)
   return given satisfies typeof mailbox

@@ -17,6 +17,16 @@ import { InboxReaders } from './inbox-readers.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
 
+/**
+ * The encoded form of an `io-ts/Codec`, and `never` for any other schema. The test of keys and the
+ * tuple make it count as `never` for a generic schema too, so that wrappers need only `InputOf`.
+ */
+type EncodedOf<S> = (S extends unknown
+  ? [Extract<keyof S, '_O' | '~standard'>, 'encode'] extends [never, keyof S]
+    ? [S extends { encode(value: never): infer Encoded } ? Encoded : never]
+    : [never]
+  : never)[0]
+
 /** Options for `typed`. */
 export type TypedOptions = DecodeMessageOptions
 
@@ -71,28 +81,17 @@ export type TypedOptions = DecodeMessageOptions
  * ```
  * @see {@link decodeMessage} is the operator form of this function.
  */
-export function typed<
-  S extends AnySchema,
-  // Only an `io-ts/Codec` meets this bound. Any other schema, also a generic one, infers the bound itself.
-  Codec extends {
-    encode(value: never): unknown
-    readonly validate?: undefined
-    readonly '~standard'?: undefined
-  } = never,
->(
+export function typed<S extends AnySchema>(
   mailbox: Mailbox,
-  schema: S & ([Codec] extends [unknown] ? unknown : Codec),
+  schema: S,
   options: TypedOptions = {},
-): Mailbox<
-  OutputOf<S>,
-  InputOf<S> | ('validate' extends keyof Codec ? never : ReturnType<Codec['encode']>)
-> {
+): Mailbox<OutputOf<S>, InputOf<S> | EncodedOf<S>> {
   checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('typed', 'schema', schema, A_SCHEMA)
   checkOptions('typed', options, OPTIONS)
   const tallies = servicesOf(mailbox)?.tallies
   const readers = InboxReaders.of(mailbox)
-  const decode = decodeMessage<S>(schema, {
+  const decode = decodeMessage(schema, {
     rejected: (message) => {
       tallies?.add('rejected', 'mailbox inbox')
       readers.reject(message, options.rejected !== undefined)
