@@ -39,7 +39,8 @@ export function isResponse(type: MessageType): boolean {
 /** @throws if JSON cannot hold the message */
 export function pack(message: Message): Packed {
   const parts: Uint8Array[] = []
-  const data = 'data' in message ? withoutBinaries(message.data, parts) : null
+  const isForClients = message.type === base.MessageType.BROADCAST
+  const data = 'data' in message ? withoutBinaries(message.data, parts, isForClients) : null
   return [message.nsp, message.uid, message.type, JSON.stringify(data), parts]
 }
 
@@ -53,21 +54,27 @@ export function unpack([nsp, uid, type, json, parts]: Packed): Message {
   return { nsp, uid, type, data } as Message
 }
 
-/** Moves the binary values to `parts`, and copies only the objects that hold one, or a `toJSON`. */
-function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
+/**
+ * Moves the binary values to `parts`, and copies only the objects that hold one, or a `toJSON`.
+ *
+ * @param isForClients whether it looks into the result of a `toJSON`, as Socket.IO does for local clients
+ */
+function withoutBinaries(value: unknown, parts: Uint8Array[], isForClients: boolean): unknown {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof ArrayBuffer) return withoutBinaries(new Uint8Array(value), parts)
+  if (value instanceof ArrayBuffer)
+    return withoutBinaries(new Uint8Array(value), parts, isForClients)
   if (ArrayBuffer.isView(value)) {
     const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
     return { [PART]: parts.push(bytes) - 1 }
   }
-
+  if (!isForClients && hasJsonForm(value)) return value
   let copy: object | undefined
   for (const key of Object.keys(value)) {
     const field: unknown = Reflect.get(value, key)
-    const one = hasJsonForm(field)
-      ? fixedJsonForm(withoutBinaries(field.toJSON(key), parts))
-      : withoutBinaries(field, parts)
+    const one =
+      isForClients && hasJsonForm(field)
+        ? fixedJsonForm(withoutBinaries(field.toJSON(key), parts, isForClients))
+        : withoutBinaries(field, parts, isForClients)
     if (one === field) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
     Reflect.set(copy, key, one)
@@ -75,7 +82,7 @@ function withoutBinaries(value: unknown, parts: Uint8Array[]): unknown {
   return copy ?? value
 }
 
-/** Returns whether a value has a `toJSON`, in whose result Socket.IO's parser also finds binaries. */
+/** Returns whether a value has a `toJSON` whose result may hold binaries. */
 function hasJsonForm(value: unknown): value is { toJSON(key: string): unknown } {
   if (typeof value !== 'object' || value === null) return false
   if (!('toJSON' in value) || typeof value.toJSON !== 'function') return false

@@ -143,8 +143,9 @@ it('still broadcasts after the server has closed, but no request waits for it', 
   expect(await countsOf([other])).toEqual([1])
 })
 
-it('applies each toJSON once for the other servers', async () => {
+it('applies each toJSON once, and gives other servers its result as JSON', async () => {
   const [one, other] = [await serve(0), await serve(1)]
+  const client = await connect(other.port)
   await knowEachOther(one, other)
   const queue = [1, 2]
   const price = {
@@ -156,7 +157,10 @@ it('applies each toJSON once for the other servers', async () => {
   }
   const heard = new Promise((resolve) => other.on('order', (...values) => resolve(values)))
   one.serverSideEmit('order', price, { toJSON: () => queue.splice(0) })
-  expect(await heard).toEqual([{ cents: 5, bytes: Buffer.of(1) }, [1, 2]])
+  expect(await heard).toEqual([{ cents: 5, bytes: { type: 'Buffer', data: [1] } }, [1, 2]])
+  one.emit('price', price)
+  await next(client, 'price')
+  expect(client.heard).toEqual([['price', { cents: 5, bytes: Buffer.of(1) }]])
 })
 
 it('sends a Buffer in the result of a toJSON as bytes, to remote clients as to local ones', async () => {
