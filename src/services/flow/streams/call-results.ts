@@ -108,6 +108,7 @@ export class CallResults {
     placement.offer.answered()
     if (!hasAnswered || placement.isKeyed) return
     const durationMs = nowMs - placement.startMs
+    placement.offer.reputation.lastMs = durationMs
     if (placement.isTimed) this.#outliers.answeredLate(durationMs)
     else this.#time(placement, durationMs, 'answered')
   }

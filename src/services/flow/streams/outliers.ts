@@ -64,6 +64,8 @@ export class Reputation {
   probedCalls = 0
   quickProbes = 0
   isProbing = false
+  /** How long its last call took, at least. */
+  lastMs = 0
 }
 
 /** The providers of one service, as one caller sees them. */
@@ -118,6 +120,7 @@ export class Outliers {
   /** Notes the time to a first value, or how long it has not come. */
   timed(one: Reputation, result: CallResult, timing: Timing, providers: number): void {
     const score = scoreOf(result.durationMs)
+    one.lastMs = Math.max(result.durationMs, timing === 'answered' ? 0 : one.lastMs)
     if (one.ejectedAs !== undefined) return this.#judgeSpeed(one, result, timing)
     const isSlow = score - this.#typical > CRITERIA.slow.excess / 3
     // A cancelled call would have taken at least as long.

@@ -13,10 +13,10 @@ const CALLS = {
 describe.each(Object.entries(CALLS))('of 50 %s a second', (_, call) => {
   /** Makes calls, and returns who has answered each within 200 ms of the last. */
   type Load = (count: number, to?: (at: number) => rx.OneOf, ms?: number) => (number | undefined)[]
-  const run = (body: (load: Load, world: World) => void) =>
+  const run = (body: (load: Load, world: World) => void, slowMs = 30) =>
     cluster((on, world) => {
       for (const pid of [2, 3]) {
-        const work = (ms: unknown) => timer(Number(ms) || (pid === 2 ? 2 : 30)).pipe(map(() => pid))
+        const work = (ms: unknown) => timer(Number(ms) || (pid === 2 ? 2 : slowMs)).pipe(map(() => pid))
         on(pid, (node) => rx.handle(node, Work, ({ msg }) => work(msg), { offer: true }))
         on(pid, (node) => rx.serve(node, Numbers, ({ msg }) => concat(work(msg), NEVER)))
       }
@@ -25,7 +25,7 @@ describe.each(Object.entries(CALLS))('of 50 %s a second', (_, call) => {
         world.run(200)
         return calls.map(({ values }) => values[0])
       }
-      load(60)
+      load(Math.max(60, slowMs / 2))
       expect(world.node(1).stats().flow?.providersEjected).toBe(1)
       body(load, world)
     })
@@ -39,6 +39,13 @@ describe.each(Object.entries(CALLS))('of 50 %s a second', (_, call) => {
       expect(countOf(load(75), undefined)).toBeLessThanOrEqual(13)
       expect(load(10, byKey)).toEqual(owners.map((pid) => (pid === 3 ? 3 : undefined)))
     }))
+
+  it('a provider that needs 3 s gets only probes during a hiccup of the other', { tags: 'slow' }, () =>
+    run((load, world) => {
+      world.pause(2)
+      world.schedule(1_000, () => world.resume(2))
+      expect(countOf(load(50), 2)).toBeGreaterThanOrEqual(48)
+    }, 3_000))
 
   it('the slow provider gets only probes beside a long call, and after a pause', () =>
     run((load, world) => {
