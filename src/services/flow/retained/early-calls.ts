@@ -1,11 +1,11 @@
 /**
  * Lets the calls of a returning peer start while other nodes of its side are still missing.
  *
- * A missing node may be frozen, or may run and write behind a link that returns late. The peer gets
- * those writes, and this node does not. So each call waits for a fetch from the peer that has begun
- * after the call arrived, and its handler sees what its caller has seen.
+ * A missing node may be frozen, or may run and write behind a link that returns late. It and this node
+ * would then miss each other's writes. So each call waits for a fetch from the peer that has begun after
+ * the call arrived. Once either node turns out to write, the calls wait for the missing node instead.
  */
-import { type Observable, Subject, concatMap, defer, finalize, tap } from 'rxjs'
+import { type Observable, Subject, concatMap, defer, finalize, takeUntil, tap } from 'rxjs'
 import type { Association } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
 
@@ -13,14 +13,17 @@ import type { Flow } from '../flow.ts'
  * Shows the peer the services without a rival, and starts their calls until it is unsubscribed.
  *
  * @param fetch fetches from the peer at each subscription
+ * @param hasWriter returns whether this node or a missing one writes
  */
 export function serveEarly(
   { directory, providers, mesh }: Flow,
   association: Association,
   rivalled: ReadonlySet<string>,
   fetch: Observable<never>,
+  hasWriter: () => boolean,
 ): Observable<never> {
   return defer(() => {
+    const stops = new Subject<void>()
     const batches = new Subject<Set<number>>()
     /** The ids of the calls that share the next fetch. */
     let waiting: Set<number> | undefined
@@ -37,6 +40,7 @@ export function serveEarly(
     const fetchFor = (batch: ReadonlySet<number>): Observable<never> => {
       waiting = undefined
       const complete = (): void => {
+        if (hasWriter()) return stops.next()
         for (const id of batch) isFetched.set(id, true)
         providers.release()
       }
@@ -46,6 +50,7 @@ export function serveEarly(
     providers.release()
     return batches.pipe(
       concatMap(fetchFor),
+      takeUntil(stops),
       finalize(() => (association.mayStartEarly = undefined)),
     )
   })

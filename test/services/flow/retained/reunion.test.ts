@@ -152,7 +152,7 @@ it('a new incarnation sees the offers with the first records', () =>
   }))
 
 /** Node 1 meets node 3 again, while node 4 of that side is missing. Only 1 has `Numbers`. */
-function returnWithoutStraggler(on: On, world: World, own: string, ofPeer: string | undefined, rival = 4, fault = 'pause 4') {
+function returnWithoutStraggler(on: On, world: World, own: string, ofPeer: string | undefined, rival = 4, fault = 'pause 4', { writer = 4, quietMs = 15_100 } = {}) {
   const notes = world.as(1, (node) => rx.retainedMap(node, Notes, own))
   on(1, () => notes)
   for (const pid of [2, 4]) on(pid, (node) => rx.retainedMap(node, Notes))
@@ -162,8 +162,8 @@ function returnWithoutStraggler(on: On, world: World, own: string, ofPeer: strin
   const providers = on(3, (node) => rx.providers(node, Work), 1_000).values
   world.partition([1, 2], [3, 4])
   world.run(15_000)
-  world.as(4, (node) => rx.publishOne(node, Notes, 'a.b', 'new'))
-  world.run(100)
+  world.as(writer, (node) => rx.publishOne(node, Notes, 'a.b', 'new'))
+  world.run(quietMs)
   world.inject(`heal; ${fault}`)
   const answers = on(3, (node) => rx.observe(node, rx.oneOf(), Numbers, 0), 2_500).values
   return { answers, providers }
@@ -207,16 +207,36 @@ it("once a straggler has answered, the calls of a peer that was served early wai
     { peers: 4 },
   ))
 
-it('a sole provider sees what its caller has got from a straggler that still writes', () =>
+it.each([
+  [{ writer: 1, quietMs: 15_100 }, []],
+  [{ writer: 4, quietMs: 100 }, []],
+  [{ writer: 3, quietMs: 100 }, [1]],
+])('after the write %j, a sole provider has the answers %j before a late link is back', (write, early) =>
   cluster(
     (on, world) => {
-      returnWithoutStraggler(on, world, '>', '>', 4, 'cut 1-4; cut 2-4')
-      const sizes = upTo(3).flatMap((at) => {
+      const { answers } = returnWithoutStraggler(on, world, '>', '>', 4, 'cut 1-4; cut 2-4', write)
+      expect(answers).toEqual(early)
+      world.heal()
+      world.run(2_400)
+      expect(answers).toEqual([1])
+    },
+    { peers: 4 },
+  ),
+)
+
+it('a sole provider waits for a straggler that begins to write, and sees its writes', () =>
+  cluster(
+    (on, world) => {
+      expect(returnWithoutStraggler(on, world, '>', '>', 4, 'cut 1-4; cut 2-4').answers).toEqual([1])
+      const sizes = upTo(3).map((at) => {
         world.as(4, (node) => rx.publishOne(node, Notes, `${at}`, 'later'))
         world.run(10)
         return on(3, (node) => rx.observe(node, rx.oneOf(), Numbers, 0)).values
       })
-      expect(sizes).toEqual([2, 3, 4])
+      expect(sizes.flat()).toEqual([])
+      world.heal()
+      world.run(3_000)
+      expect(sizes.flat()).toEqual([4, 4, 4])
     },
     { peers: 4 },
   ))
