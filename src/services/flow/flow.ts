@@ -8,6 +8,7 @@ import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
 import type { Sink } from '../../common/handlers/sink.ts'
 import type { Bus } from '../../common/ports/bus.ts'
 import { runTask } from '../../common/ports/environment.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import { ErrorReports } from '../../common/ports/error-reports.ts'
 import type { Channel } from '../../common/ports/mailbox.ts'
 import { otherCopyAdvice, servicesOf } from '../../common/ports/node-services.ts'
@@ -57,6 +58,7 @@ export class Flow {
   /** Present once a topic is retained: what the close waits for after the last message. */
   handover:
     | {
+        readonly keepers: ReadonlySet<Pid>
         whenDone(onDone: () => void): void
         sayFarewell(leftMs: number, onDone: () => void): void
         end(): void
@@ -176,7 +178,8 @@ export class Flow {
       const end = (): void => mesh.whenFlushed(() => subscriber.complete())
       const sayFarewell = (): void =>
         this.handover?.sayFarewell(deadlineMs - environment.monotonicMs(), end)
-      const flush = (): void => (this.handover ? mesh.whenFlushed(sayFarewell) : end())
+      const flush = (): void =>
+        this.handover ? mesh.whenFlushed(sayFarewell, this.handover.keepers) : end()
       const finish = (): void =>
         this.debts
           ? subscriber.add(this.debts.whenSettled().subscribe({ complete: flush }))

@@ -3,16 +3,18 @@
  *
  * Its last entries may have reached only some nodes, so all the others would compare their histories.
  * A closing node spares them that with a *farewell*. It withdraws its entry before it hands over, so
- * the repair waits for the farewell, but no longer than it would after a crash.
+ * the repair waits briefly for the farewell.
  */
 import { type Subscription, noop } from 'rxjs'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { GRACE_MS } from '../tuning.ts'
 import type { Origin } from './entry.ts'
 import type { Feed } from './feed.ts'
 import type { Keepers, Leave } from './keepers.ts'
 import type { UpkeepHost } from './upkeep.ts'
+
+/** Twice what a closing node waits for confirmations. After that, another keeper is the faster source. */
+const FAREWELL_MS = 1_000
 
 /** A closing keeper's last version, and the keepers that have confirmed all that it has sent them. */
 type Farewell = { readonly version: number; readonly served: ReadonlySet<Pid> }
@@ -52,7 +54,7 @@ export class Farewells {
     const current = new Set(feeds.filter((feed) => feed.hasAllOf(pid)))
     for (const feed of feeds) feed.bypassed.delete(pid)
     const isBehind = (feed: Feed): boolean => !current.has(feed) || !feed.hasAllOf(pid)
-    const wait = shared.after(life, GRACE_MS, noop)
+    const wait = shared.after(life, FAREWELL_MS, noop)
     this.#awaited.set(incarnation, { pid, wait })
     this.covered.add(incarnation)
     wait.add(() => life.closed || this.#decide(leave, isBehind))
@@ -72,8 +74,8 @@ export class Farewells {
   #decide({ incarnation, version }: Leave, isBehind: (feed: Feed) => boolean): void {
     const said = this.#said.get(incarnation)
     for (const all of [this.#said, this.#awaited, this.covered]) all.delete(incarnation)
-    const others = [...this.#keepers.present.keys()]
-    const isComplete = said?.version === version && others.every((pid) => said.served.has(pid))
+    const pids = [this.#host.shared.flow.mesh.pid, ...this.#keepers.present.keys()]
+    const isComplete = said?.version === version && pids.every((pid) => said.served.has(pid))
     if (!isComplete) this.#keepers.announce()
     this.#repair((feed) => !isComplete || isBehind(feed))
   }

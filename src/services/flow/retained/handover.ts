@@ -6,7 +6,8 @@
  * that began later. It goes on answering while it closes, and waits for that. This needs nothing new
  * of the peer. A peer that closes withdraws its listeners and its presence, and so is owed nothing.
  */
-import { Subscription, first, interval, race, timer } from 'rxjs'
+import { Subscription, filter, first, interval, race, take, timer } from 'rxjs'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Loss } from '../association/association.ts'
 import { FEATURE, MESSAGE } from '../association/packet.ts'
 import type { Flow } from '../flow.ts'
@@ -99,6 +100,20 @@ export class Handover {
     else this.#poll(isDone, onDone)
   }
 
+  /** The keepers of all topics. Their maps wait for the farewell, so no other node may delay it. */
+  get keepers(): ReadonlySet<Pid> {
+    return new Set([...this.#topics.values()].flatMap(({ keepers }) => [...keepers.keys()]))
+  }
+
+  /** A running node hands no topic over. A farewell that names nobody lets the others repair at once. */
+  released(name: string, { keepers }: Topic): void {
+    for (const [pid, incarnation] of keepers) {
+      const to = this.partnerOf({ pid, incarnation })
+      if (to !== undefined) this.#flow.mesh.reach(pid)
+      to?.send([MESSAGE.farewell, name, 0, ''])
+    }
+  }
+
   /** Returns the association with a process, if both ends know farewells. */
   partnerOf({ pid, incarnation }: Origin): Association | undefined {
     const to = this.#flow.mesh.peers.get(pid)?.association
@@ -117,9 +132,13 @@ export class Handover {
     const asked = new Set(topics.flatMap(({ partners }) => partners))
     if (asked.size === 0) return onDone()
     for (const { pid } of asked) mesh.reach(pid)
-    const expired = timer(Math.min(CONFIRM_MS, leftMs / 2), mesh.environment.scheduler)
-    const confirmed = race(directory.confirmed(), expired)
+    const expired = timer(Math.min(CONFIRM_MS, leftMs / 4), mesh.environment.scheduler)
+    const byAll = directory.confirmed()
     const { version } = directory
+    const byAsked = directory.answers.pipe(
+      filter(() => [...asked].every((to) => directory.hasConfirmed(to, version))),
+    )
+    const confirmed = race(byAll, byAsked, expired).pipe(take(1))
     const tell = (): void => {
       for (const { name, topic, partners } of topics) {
         const served = partners.filter((to) => directory.hasConfirmed(to, version))

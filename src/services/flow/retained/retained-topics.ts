@@ -111,7 +111,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     if (fields[0] !== MESSAGE.farewell) return false
     const [, name, version, pids] = fields
     if (typeof name !== 'string' || !isCount(version) || typeof pids !== 'string') return false
-    const served = new Set(pids.split(' ').map(Number))
+    const served = new Set(pids.match(/\d+/g)?.map(Number))
     this.#topics.get(name)?.farewells.received(association, { version, served })
     return true
   }

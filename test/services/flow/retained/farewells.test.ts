@@ -1,5 +1,6 @@
 /** When the close of a keeper makes the others compare their histories, and when it warns. */
 import * as t from 'io-ts'
+import { map } from 'rxjs'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { seededRandom } from '../../../../src/common/base/seeded-random.ts'
 import * as rx from '../../../../src/index.ts'
@@ -8,7 +9,7 @@ import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { FETCH } from '../../../../src/services/flow/retained/fetch.ts'
 import { retainedTopicOf } from '../../../../src/services/flow/retained/retained-topics.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
-import { type On, cluster, upTo } from '../cluster.ts'
+import { AnyNews, type On, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 
 const Stock = rx.defineTopic({ name: 'stock', value: t.string, retain: 1 })
@@ -69,7 +70,47 @@ describe.each(['all to all', 'on a bus'])('%s', (kind) => {
     ),
   )
 
-  it('neither does a close whose last writes arrive after its withdrawal', SLOW, () =>
+  it.each(['frozen', 'slow'])('a %s node without the topic keeps no map incomplete at a close', (state) =>
+    run(
+      ({ on, world, start, questionsAfter }) => {
+        on(4, (node) => rx.listen(node, AnyNews))
+        const send = () => world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 'x'.repeat(50_000)))
+        send()
+        start()
+        const updates = on(2, (node) => rx.retainedMap(node, Stock)).values
+        world.inject(state === 'frozen' ? 'pause 4' : 'bandwidth 100000 1>4')
+        upTo(state === 'frozen' ? 1 : 60).forEach(send)
+        expect([questionsAfter([1], 100), updates.at(-1)?.complete]).toEqual([0, true])
+      },
+      { peers: 4 },
+    ),
+  )
+
+  it('a node that stops reading keeps no map incomplete', SLOW, () =>
+    run(({ on, world, start }) => {
+      const reader = world.as(3, (node) => rx.retainedMap(node, Stock).subscribe())
+      start([1, 2])
+      const updates = on(2, (node) => rx.retainedMap(node, Stock).pipe(map(({ complete }) => ({ complete, atMs: world.nowMs })))).values
+      updates.length = 0
+      world.as(3, () => reader.unsubscribe())
+      world.run(200_000)
+      const waits = updates.flatMap(({ complete, atMs }, at) => (complete ? [] : updates[at + 1]!.atMs - atMs))
+      expect(waits).not.toEqual([])
+      expect(Math.max(...waits)).toBeLessThan(50)
+    }))
+
+  it('another keeper supplies what a closing node is slow to send', SLOW, () =>
+    run(({ world, start, write, close, subjects }) => {
+      start()
+      world.inject('bandwidth 300000 1>3')
+      for (const at of upTo(600)) write(1, `${at}`, 'x'.repeat(5_000))
+      world.run(20)
+      close(1)
+      world.run(2_500)
+      expect(subjects(3)).toHaveLength(601)
+    }))
+
+  it('a close whose last writes arrive after its withdrawal causes no repair', SLOW, () =>
     run(({ world, start, write, subjects, questionsAfter }) => {
       start()
       world.inject('delay 10ms')
