@@ -87,7 +87,11 @@ export async function operate(plan, history) {
   }
   await world.sleep(1_000)
   history.isQuiet = true
+  const updates = history.calls.filter(({ step }) => step.kind === 'update')
   await world.sleep(4_000)
+  // Unawaited updates of one key can come faster than the network's round trips allow. Their backlog
+  // may run out for as long as it moves.
+  while (updates.some(({ endMs }) => endMs > world.nowMs - 1_000)) await world.sleep(1_000)
   await waitFor('calm', () => isCalm(history, world.nowMs))
   for (const client of plan.clients)
     await within(
