@@ -43,7 +43,7 @@ describe.each(Object.entries(CALLS))('of 50 %s a second', (_, call) => {
   it('a provider that needs 3 s gets only probes during a hiccup of the other', { tags: 'slow' }, () =>
     run((load, world) => {
       world.pause(2)
-      world.schedule(1_000, () => world.resume(2))
+      world.as(1, () => timer(1_000).subscribe(() => world.resume(2)))
       expect(countOf(load(50), 2)).toBeGreaterThanOrEqual(48)
     }, 3_000))
 
