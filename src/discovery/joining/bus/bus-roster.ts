@@ -37,6 +37,7 @@ interface Member {
   /** Its silence, and the part of that with its link down. Both stand still without an echo. */
   silentMs: number
   downMs: number
+  readonly addedMs: number
   heardMs: number
   /** When it last connected to a server. It has dropped its links then, which only a PING finds. */
   helloMs: number
@@ -229,7 +230,8 @@ export class BusRoster implements BusMembers {
       this.beatSoon()
     }
     if (host !== undefined) this.hosts.name(pid, host)
-    if (note.wasGivenUp === true) this.#onGivenUp([pid, ...(members ?? [])])
+    if (note.wasGivenUp === true || (members && this.#areSuccessors([pid, ...members])))
+      this.#onGivenUp([pid, ...(members ?? [])])
     if (members !== undefined && !this.hasJoined) {
       this.hasMetCluster = true
       for (const one of members) if (!this.#members.has(one) && !this.#left.has(one)) this.#add(one)
@@ -240,6 +242,12 @@ export class BusRoster implements BusMembers {
     }
     // Last, so that a member which was given up withholds its offers before it is asked for them.
     this.beats.next({ pid, incarnation, digest })
+  }
+
+  /** Whether all these joined while this node was away. None of them knows that it was given up. */
+  #areSuccessors(pids: readonly Pid[]): boolean {
+    const addedMsOf = (pid: Pid): number => this.#members.get(pid)?.addedMs ?? Infinity
+    return this.hasJoined && pids.every((pid) => addedMsOf(pid) > this.#aloneMs - DELAY_MS)
   }
 
   /** A node that has kept some members was on one side of a partition, and those depend on it. */
@@ -272,7 +280,8 @@ export class BusRoster implements BusMembers {
       this.#warn(`cannot add node ${pid} to its peers: ${messageOf(error)}`)
       return undefined
     }
-    const member = { silentMs: 0, downMs: 0, heardMs: -Infinity, helloMs: -Infinity }
+    const addedMs = this.#environment.monotonicMs()
+    const member = { silentMs: 0, downMs: 0, addedMs, heardMs: -Infinity, helloMs: -Infinity }
     this.#members.set(pid, member)
     return member
   }

@@ -214,3 +214,37 @@ it.each(['kill', 'close'] as const)('spreads a write that only one instance had 
     world.run(15_000)
     expect(shop.totalOf(behind)).toBe(1)
   }))
+
+it.each(['down', 'hanging'] as const)('lets an instance catch up with the successors of all its peers (%s)', (how) =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 3)
+    const [victim, ...others] = all as [Replica, ...Replica[]]
+    bus.cut(how, victim)
+    world.run(15_000)
+    const successors = [4, 5].map((host) => bus.join(host, { main: shop.main }))
+    world.run(2_000)
+    for (const one of others) one.process.runAs(() => void one.node.close())
+    world.run(15_000)
+    const calls = load(bus, successors, 2_000)
+    bus.reconnect(victim)
+    world.run(7)
+    calls.push(...KEYS.map((key) => add(victim, key)), ...load(bus, successors, 2_000))
+    world.run(15_000)
+    expect([confirmed(calls), shop.totalOf(victim)]).toEqual([120, 120])
+  }),
+)
+
+it('keeps a job in place if a newcomer joins while the instances return from an outage', () =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 3)
+    const [owner, next, first] = all as [Replica, Replica, Replica]
+    bus.cut('down', ...all)
+    world.run(30_000)
+    bus.reconnect(first)
+    bus.join(4)
+    bus.reconnect(next)
+    world.run(5_000)
+    bus.reconnect(owner)
+    world.run(15_000)
+    expect(shop.starts).toEqual([1])
+  }))
