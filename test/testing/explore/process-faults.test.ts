@@ -59,6 +59,14 @@ describe('processFaults', () => {
     }
   })
 
+  it('crashes no process before the last late start, which would exceed maxDown', () => {
+    const scenario: Scenario = { ...SCENARIO, maxDown: 1, faults: { kinds: ['crash', 'late-start'], swarm: false } }
+    const early: Scenario = { ...scenario, commands: () => [1, 2, 3].map((pid) => ({ atMs: 10, pid, name: 'say' })) }
+    const runs = seeds(20).map((seed) => aimed(early, seed).trace.map((one) => (one.type === 'fault' ? one.fault : '')).join())
+    expect(runs.filter((faults) => /crash.*late-start/.test(faults))).toEqual([])
+    expect(runs.join()).toContain('losing')
+  })
+
   it('delays links at the start and after partitions, and only until the faults end', () => {
     const scenario: Scenario = { ...SCENARIO, faults: { kinds: ['partition', 'cut'], everyMs: 500 } }
     const starts = new Set<number>()

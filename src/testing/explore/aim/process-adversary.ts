@@ -47,6 +47,9 @@ function aimCrashes(world: SimWorld, scenario: Scenario, plan: Plan, aimed: Aime
   const commandMs = plan.commands[Math.floor(random() * plan.commands.length)]?.atMs ?? 0
   // Without a later beginning, the messages of the start would use up the crashes.
   let fromMs = oneOf(0, commandMs, commandMs, random() * aimed.endMs)
+  // `maxDown` does not count the nodes that have yet to start.
+  for (const { atMs, fault } of plan.faults)
+    if (fault.type === 'restart' && fault.isLate) fromMs = Math.max(fromMs, atMs)
   let crashesLeft = oneOf(1, 2, 3)
   let relay: Pid | undefined
   const counts = new Map<string, number>()
