@@ -3,10 +3,11 @@ import type { ClusterNode, JoinOptions } from '../../../../src/index.ts'
 import type { Bus, BusHandler } from '../../../../src/common/ports/bus.ts'
 import { joinBus } from '../../../../src/discovery/joining/bus/join-bus.ts'
 import { joinSettings } from '../../../../src/discovery/joining/join-options.ts'
-import { environmentOf } from '../../../../src/testing/simulation/cluster/run-protocol.ts'
+import { environmentOf, localOf } from '../../../../src/testing/simulation/cluster/run-protocol.ts'
 import { SimProcess } from '../../../../src/testing/simulation/cluster/sim-process.ts'
 import { simTransport } from '../../../../src/testing/simulation/network/sim-transport.ts'
 import type { SimWorld } from '../../../../src/testing/simulation/sim-world.ts'
+import { VirtualScheduler } from '../../../../src/testing/simulation/time/virtual-scheduler.ts'
 import { simulate } from '../../../../src/testing.ts'
 import { Deployment, type Replica } from '../deployment.ts'
 
@@ -37,7 +38,8 @@ export class BusDeployment extends Deployment {
   override start(host: number, { main, isClient = false, draws = [], ...options }: Options = {}) {
     const { clock, microtasks, network, seed, nowMs } = this.world
     const process = new SimProcess(clock, microtasks, { pid: host, restarts: 0, seed })
-    const replica = { host, process, warnings: [] } as unknown as Replica
+    const local = localOf(process, new VirtualScheduler(process))
+    const replica = { host, process, local, warnings: [] } as unknown as Replica
     const environment = {
       ...environmentOf(process),
       random: () => draws.shift() ?? process.random(),

@@ -248,3 +248,25 @@ it('keeps a job in place if a newcomer joins while the instances return from an 
     world.run(15_000)
     expect(shop.starts).toEqual([1])
   }))
+
+it('lets the catch-up wait until a successor has said which topics it retains', () =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 2)
+    const [victim, other] = all as [Replica, Replica]
+    bus.cut('down', victim)
+    world.run(15_000)
+    const successor = bus.join(3, { main: shop.main })
+    world.run(2_000)
+    other.process.runAs(() => void other.node.close())
+    world.run(15_000)
+    const calls = load(bus, [successor], 2_000)
+    const offering = record(victim, (node) => rx.providers(node, Add))
+    bus.drops = (subject) => !subject.startsWith('m.')
+    bus.reconnect(victim)
+    calls.push(...load(bus, [victim], 1_000))
+    expect(offering.values.at(-1)).toEqual([])
+    bus.drops = () => false
+    world.run(15_000)
+    expect(offering.values.at(-1)).toHaveLength(2)
+    expect([confirmed(calls), shop.totalOf(victim)]).toEqual([60, 60])
+  }))

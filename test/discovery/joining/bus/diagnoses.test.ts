@@ -1,0 +1,54 @@
+/** What errors, warnings and `health` say about an outage of the server. */
+import { expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import { openStore } from '../../../../src/raft.ts'
+import { simStorage } from '../../../../src/testing.ts'
+import { onBus } from './on-bus.ts'
+import { Add, Shop, record } from './shop.ts'
+
+it('explains a call that times out just after its link has returned', () =>
+  onBus((bus, world) => {
+    const { main } = new Shop()
+    const [one, other] = [1, 2].map((host) => bus.join(host, { main }))
+    world.run(2_000)
+    bus.cut('down', one!, other!)
+    world.run(30_000)
+    bus.reconnect(one!, other!)
+    const calls = Array.from({ length: 3_000 }, (_, index) =>
+      record(index % 2 ? one! : other!, (node) => rx.request(node, rx.oneOf({ key: `${index}` }), Add, 'a', { timeoutMs: index + 1 })),
+    )
+    world.run(4_000)
+    const reasons = new Set(calls.map(({ error }) => error?.message.split(' ms: ')[1]))
+    expect(reasons).not.toContain('it is up')
+    expect(reasons).toContain('it is connected, but not ready for calls')
+  }))
+
+it.each(['down', 'hanging'] as const)('advises no recovery of a store while the server is %s', (how) =>
+  onBus((bus, world) => {
+    const members = [1, 2, 3]
+    const all = members.map((pid) =>
+      bus.join(pid, { pid, main: (node, { local }) => openStore(node, { group: 'kv', members, storage: simStorage(local) }) }),
+    )
+    const advice = () => rx.health(all[0]!.node).problems?.find(({ type }) => type === 'no-leader')?.next
+    world.run(5_000)
+    bus.cut(how, ...all)
+    world.run(30_000)
+    expect(advice()).toMatch(/^Restore the connection to NATS/)
+    bus.reconnect(all[0]!)
+    world.run(5_000)
+    expect(advice()).toMatch(/^Restart the other voters/)
+  }),
+)
+
+it('does not warn that it cannot fetch from a member which has left during the outage', () =>
+  onBus((bus, world) => {
+    const { main } = new Shop()
+    const [victim, leaver] = [1, 2, 3].map((host) => bus.join(host, { main }))
+    world.run(2_000)
+    bus.cut('down', victim!)
+    bus.kill(leaver!)
+    world.run(30_000)
+    bus.reconnect(victim!)
+    world.run(15_000)
+    expect(victim!.warnings).toEqual([])
+  }))
