@@ -27,13 +27,14 @@ it('after a stall, one line says that all has arrived', () => {
 })
 
 it.each([
-  [undefined, false],
-  [new Error('a bug'), true],
-])('an error of the library that quotes another, whose cause is %s, has a stack: %s', (root, hasStack) => {
+  ['cannot look up: no answer', undefined, false],
+  ['cannot look up: no answer', new Error('a bug'), true],
+  ['cannot look up', undefined, true],
+])('the error "%s" of the library around "no answer", whose cause is %s, has a stack: %s', (message, root, hasStack) => {
   const error = vi.spyOn(Logger.prototype, 'error').mockReturnValue()
   onTestFinished(() => void vi.restoreAllMocks())
   const cause = new ClusterError('DISCOVERY_FAILED', 'no answer', { cause: root })
-  const failure = new ClusterError('DISCOVERY_FAILED', 'cannot look up: no answer', { cause })
+  const failure = new ClusterError('DISCOVERY_FAILED', message, { cause })
   cluster(
     (on, world) => {
       world.as(1, logToNest)

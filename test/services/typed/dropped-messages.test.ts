@@ -87,3 +87,11 @@ it('an error reply that no request awaits does not use up the warning', () => {
   inbox.next(envelopeFrom(1, 2, invalid))
   expect(takeUnexpectedWarnings()).toEqual([expect.stringContaining('no request was waiting for'), expect.stringContaining('expected Int')])
 })
+
+it('the warning has no issue of an earlier message that another mailbox took', () => {
+  const warnings = warningsOf([name, invalid], (node) => {
+    typed(node, Share).inbox.subscribe()
+    typed(node, Name, { rejected: () => {} }).inbox.subscribe()
+  })
+  expect(warnings).toEqual([expect.stringContaining('(msg.share: expected Int, got 2.5)')])
+})
