@@ -17,16 +17,6 @@ import { InboxReaders } from './inbox-readers.ts'
 
 const OPTIONS = { optional: { rejected: A_SINK } }
 
-/**
- * The encoded form of an `io-ts/Codec`, and `never` for any other schema. The test of keys and the
- * tuple make it count as `never` for a generic schema too, so that wrappers need only `InputOf`.
- */
-type EncodedOf<S> = (S extends unknown
-  ? [Extract<keyof S, '_O' | '~standard'>, 'encode'] extends [never, keyof S]
-    ? [S extends { encode(value: never): infer Encoded } ? Encoded : never]
-    : [never]
-  : never)[0]
-
 /** Options for `typed`. */
 export type TypedOptions = DecodeMessageOptions
 
@@ -85,7 +75,17 @@ export function typed<S extends AnySchema>(
   mailbox: Mailbox,
   schema: S,
   options: TypedOptions = {},
-): Mailbox<OutputOf<S>, InputOf<S> | EncodedOf<S>> {
+): Mailbox<
+  OutputOf<S>,
+  | InputOf<S>
+  // The encoded form of an `io-ts/Codec`. The test of keys and the tuple make this `never` for a
+  // generic schema, so that wrappers need only `InputOf`.
+  | (S extends unknown
+      ? [Extract<keyof S, '_O' | '~standard'>, 'encode'] extends [never, keyof S]
+        ? [S extends { encode(value: never): infer Encoded } ? Encoded : never]
+        : [never]
+      : never)[0]
+> {
   checkArgument('typed', 'mailbox', mailbox, A_MAILBOX)
   checkArgument('typed', 'schema', schema, A_SCHEMA)
   checkOptions('typed', options, OPTIONS)
