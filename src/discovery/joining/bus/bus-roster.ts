@@ -230,22 +230,29 @@ export class BusRoster implements BusMembers {
       this.beatSoon()
     }
     if (host !== undefined) this.hosts.name(pid, host)
-    if (note.wasGivenUp === true || (members && this.#areSuccessors([pid, ...members])))
-      this.#onGivenUp([pid, ...(members ?? [])])
+    const isReplaced = note.isSuccessor === true && members && this.#areAllNew([pid, ...members])
+    if (note.wasGivenUp === true || isReplaced) this.#onGivenUp([pid, ...(members ?? [])])
     if (members !== undefined && !this.hasJoined) {
       this.hasMetCluster = true
       for (const one of members) if (!this.#members.has(one) && !this.#left.has(one)) this.#add(one)
     }
     if (type === 'hello' || wasGivenUp || (isNew && type !== 'welcome')) {
       const named = wasGivenUp ? this.#present : isNew ? this.#namedTo(pid) : undefined
-      this.#send(pid, { type: 'welcome', host: this.#host, members: named, wasGivenUp })
+      const isSuccessor = ![...this.#left.keys(), ...this.#lost.keys()].every(isClient)
+      this.#send(pid, {
+        type: 'welcome',
+        host: this.#host,
+        members: named,
+        wasGivenUp,
+        isSuccessor,
+      })
     }
     // Last, so that a member which was given up withholds its offers before it is asked for them.
     this.beats.next({ pid, incarnation, digest })
   }
 
   /** Whether all these joined while this node was away. None of them knows that it was given up. */
-  #areSuccessors(pids: readonly Pid[]): boolean {
+  #areAllNew(pids: readonly Pid[]): boolean {
     const addedMsOf = (pid: Pid): number => this.#members.get(pid)?.addedMs ?? Infinity
     return this.hasJoined && pids.every((pid) => addedMsOf(pid) > this.#aloneMs - DELAY_MS)
   }

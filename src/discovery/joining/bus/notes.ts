@@ -16,6 +16,8 @@ export interface Note {
   readonly members?: readonly Pid[] | undefined
   /** In a `welcome`: whether the sender had dropped the receiver's records. */
   readonly wasGivenUp?: boolean
+  /** In a `welcome`: whether the sender has seen a member go, unlike one that started after an outage. */
+  readonly isSuccessor?: boolean
 }
 
 /** Returns the subject of the notes for one member, or for all. */

@@ -1,6 +1,7 @@
 /** Instances on a simulated bus whose server is away, for all of them or for some. */
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { Replica } from '../deployment.ts'
 import { type BusDeployment, onBus } from './on-bus.ts'
 import { Add, KEYS, News, Shop, add, record } from './shop.ts'
@@ -269,4 +270,38 @@ it('lets the catch-up wait until a successor has said which topics it retains', 
     world.run(15_000)
     expect(offering.values.at(-1)).toHaveLength(2)
     expect([confirmed(calls), shop.totalOf(victim)]).toEqual([60, 60])
+  }))
+
+it('keeps the keys in place if a newcomer is the first to connect after an outage', () =>
+  onBus((bus, world) => {
+    const { shop, all } = open(bus, 4)
+    const calls = load(bus, all, 1_000)
+    world.run(500)
+    bus.cut('down', ...all)
+    world.run(20_000)
+    bus.join(9)
+    world.run(1_000)
+    for (const one of all.toReversed()) {
+      bus.reconnect(one)
+      calls.push(...load(bus, all, 1_000))
+    }
+    world.run(20_000)
+    expect([confirmed(calls), shop.totalOf(all[0]!)]).toEqual([calls.length, calls.length])
+  }))
+
+it('starts no catch-up for a stall of long ago when a peer replaces a new association', () =>
+  onBus((bus, world) => {
+    const [one, other] = open(bus, 2).all as [Replica, Replica]
+    bus.block(one, 4_500)
+    world.run(20_000)
+    bus.cut('down', one, other)
+    world.run(20_000)
+    const offering = record(one, (node) => rx.providers(node, Add))
+    const { mesh } = flowOf('test', one.node)
+    const peer = () => mesh.peers.get(other.node.pid)
+    bus.reconnect(one, other)
+    expect(world.runUntil(() => peer()?.association !== undefined, 5_000)).toBe(true)
+    one.process.runAs(() => peer()!.lose({ reason: 'peer-timeout', message: 'replaced', isByPeer: true }))
+    world.run(10_000)
+    expect(offering.values.map((pids) => pids.length)).toEqual([2])
   }))
