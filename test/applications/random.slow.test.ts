@@ -18,6 +18,10 @@ it.each([1, 3, 4, 5, 6, 7])('the application of seed %i breaks no promise under 
   expect([...(await runPlan(withProcessFaults(drawPlan(seed)))).symptoms.keys()]).toEqual([])
 })
 
+it.each([65, 69, 70])('a leader hands over at once while a restarted replica first answers it, in run %i', async (seed) => {
+  expect([...(await runPlan({ ...withProcessFaults(drawPlan(70)), seed })).symptoms.keys()]).toEqual([])
+})
+
 it('the process faults of a plan reach its run', async () => {
   const lateLinks = [{ link: '1-2', ms: 300 }]
   const events = [

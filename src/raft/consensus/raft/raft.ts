@@ -35,7 +35,13 @@ import { notePeer, noteSync, turnMs } from './pace.ts'
 import { becomeFollower, postponeElection } from './roles.ts'
 import { campaign, extendElection, onVoteAnswer, onVoteRequest } from './election.ts'
 import { advanceChange, onChangeRequest } from './reconfiguration.ts'
-import { advanceTransfer, onTimeoutNow, resign, startTransfer } from './transfer.ts'
+import {
+  advanceTransfer,
+  onTimeoutNow,
+  resign,
+  startTransfer,
+  wouldSpoilTransfer,
+} from './transfer.ts'
 import { checkExclusion, checkIdentity, onExclusion } from './exclusion.ts'
 import { emitWrite, noteWritten, stallsAtMs, syncBeganMs, unsavedOf } from './writes.ts'
 import {
@@ -154,6 +160,7 @@ function apply(raft: Raft, event: RaftEvent, context: StepContext, effects: Raft
 function onMessage(raft: Raft, event: Received, context: StepContext, effects: RaftEffect[]): void {
   if (!checkIdentity(raft, event, effects)) return
   const { from, identity, message } = event
+  if (wouldSpoilTransfer(raft, from, identity)) return
   recordIdentity(raft, from, identity, context.nowMs)
   switch (message.type) {
     case 'introduction':

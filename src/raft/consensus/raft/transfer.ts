@@ -13,6 +13,7 @@ import type { StepContext } from '../../../common/model/step.ts'
 import type { Term } from './raft-log.ts'
 import { becomeFollower } from './roles.ts'
 import { campaignAtOnce } from './election.ts'
+import { type ReplicaIdentity, withIncarnation } from './identity.ts'
 import { slackMs } from './pace.ts'
 
 /** Begins to hand over: to `to`, or to the voter with the most entries. */
@@ -78,6 +79,15 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
   raft.hasHandedOver = true
   effects.push({ type: 'send', to: transfer.to, message: { type: 'timeout-now', term } })
   if (mustLeave) becomeFollower(raft, term, undefined, context)
+}
+
+/**
+ * Returns whether the leader must ignore a restarted replica, as if its message were lost. The entry
+ * for its incarnation would reach the target too late, which would then lose its election.
+ */
+export function wouldSpoilTransfer(raft: Raft, from: Pid, identity: ReplicaIdentity): boolean {
+  if (raft.transfer?.isSent !== true || raft.transfer.to === from) return false
+  return withIncarnation(raft.log.membership, from, identity) !== undefined
 }
 
 /** A leader that was removed leads until that is committed, and not longer (thesis, 4.2.2). */
