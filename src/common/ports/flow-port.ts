@@ -51,6 +51,8 @@ export interface FlowChannel {
   send(envelope: OutgoingEnvelope): void
   /** Writes what was sent to a peer now, instead of at the end of the task. */
   flush(pid: Pid): void
+  /** Acknowledges what has arrived at the end of this task, instead of after a timer. */
+  acknowledge(): void
   inFlight(pid: Pid): number
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>

@@ -12,6 +12,7 @@ import type { Channel, Mailbox } from './mailbox.ts'
 import type { RunningWork } from './running-work.ts'
 import type { Tallies } from './tallies.ts'
 import type { TapPoint } from './tap.ts'
+import type { ThreadShare } from './thread-share.ts'
 import { isObject } from '../base/fields.ts'
 
 /** Open streams per dashboard. A dashboard gets no broadcasts, and its streams are not recorded. */
@@ -28,6 +29,7 @@ export interface NodeServices {
   readonly watchers: Watchers
   readonly late: LateEnds
   readonly tallies?: Tallies
+  readonly thread?: ThreadShare
   readonly errors: ErrorReports
   /** Present once `joinCluster` has returned the node, until it closes. */
   instance?: InstanceView | undefined

@@ -54,6 +54,7 @@ export function openFlowChannel(
       dispatcher.dispatch(isToClient ? { ...envelope, msgId: clientMsgId-- } : envelope)
     },
     flush: (pid) => outboxes.get(pid)?.flushNow(),
+    acknowledge: () => receiver.scheduleFlush(),
     inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
     takeHeard: () => receiver.takeHeard(),
     deadLetter: (fate, envelope, to, isKept = false) => {

@@ -1,5 +1,9 @@
 /** The batches that an inbox has to take, and whose turn it is. */
-import { type Environment, runTask } from '../../common/ports/environment.ts'
+import {
+  type ThreadEnvironment,
+  type ThreadShare,
+  threadShareOf,
+} from '../../common/ports/thread-share.ts'
 import type { Subscription } from 'rxjs'
 import type { InboundSession } from '../protocol/session/inbound-session.ts'
 import type { PendingBatch } from './pending-batch.ts'
@@ -26,7 +30,8 @@ export class LastServed {
  *     start  (next  taken)…  finish
  */
 export class FairQueue {
-  readonly #environment: Pick<Environment, 'scheduler' | 'task'>
+  readonly #environment: ThreadEnvironment
+  readonly #thread: ThreadShare
   readonly #onTurn: () => void
   /** The time that is left in the present task. */
   readonly slice: TimeSlice
@@ -48,13 +53,10 @@ export class FairQueue {
   readonly #last: LastServed
 
   /** @param onTurn called in a later task: it must take what may be taken then */
-  constructor(
-    environment: Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>,
-    onTurn: () => void,
-    last = new LastServed(),
-  ) {
+  constructor(environment: ThreadEnvironment, onTurn: () => void, last = new LastServed()) {
     this.#last = last
     this.#environment = environment
+    this.#thread = threadShareOf(environment)
     this.#onTurn = onTurn
     this.slice = new TimeSlice(environment)
   }
@@ -78,6 +80,7 @@ export class FairQueue {
   /** Starts the time of a task. */
   start(): void {
     const { slice } = this
+    this.#thread.enter()
     const isTurnDue = this.#isTurnDue
     slice.start(isTurnDue ? this.#turnAskedMs : Infinity)
     if (isTurnDue) this.#turnAskedMs = Infinity
@@ -170,7 +173,7 @@ export class FairQueue {
     if (this.#turnScheduled) return
     this.#turnScheduled = true
     this.#turnAskedMs = this.slice.nowMs
-    runTask(this.#environment, () => {
+    this.#thread.defer(() => {
       this.#turnScheduled = false
       this.#turn()
     })

@@ -427,12 +427,12 @@ export class ReceiverDriver {
   #scheduleAcks(): void {
     const { pendingAcks, ackNow } = this.#receiver
     if (pendingAcks.length === 0) return
-    if (ackNow) this.#scheduleFlush()
+    if (ackNow) this.scheduleFlush()
     else this.#delayFlush()
   }
 
   /** One ACK frame acknowledges all entries that are taken in the same task. */
-  #scheduleFlush(): void {
+  scheduleFlush(): void {
     if (this.#flushScheduled) return
     this.#flushScheduled = true
     this.#environment.microtask(() => {

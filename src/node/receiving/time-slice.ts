@@ -1,9 +1,7 @@
 /** Measures the time that one task uses, while it reads the clock as rarely as possible. */
 import { type Environment, TASK_MS_MAX } from '../../common/ports/environment.ts'
+import { sliceMsAfter } from '../../common/ports/extra-time.ts'
 
-/** A turn that has waited for a slow event loop may use this share of that time, up to a limit. */
-const WAITED_SHARE = 0.1
-const TURN_MS_MAX = 50
 /** Reading the clock costs 0.2 µs, half as much as a small message. */
 const MESSAGES_PER_READ_MAX = 64
 /** A message of this size may be slow to decode: the clock is read after each. */
@@ -36,8 +34,7 @@ export class TimeSlice {
     this.isOver = false
     this.usedMs = 0
     this.startMs = this.#environment.monotonicMs()
-    const shareMs = WAITED_SHARE * (this.startMs - waitingSinceMs)
-    this.#limitMs = Math.min(TURN_MS_MAX, Math.max(TASK_MS_MAX, shareMs))
+    this.#limitMs = sliceMsAfter(this.startMs - waitingSinceMs)
     this.#interval = 1
     this.untilRead = 1
   }

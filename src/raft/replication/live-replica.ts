@@ -84,6 +84,8 @@ import { stateDigest } from './state/state-digest.ts'
 import { tuningOf } from './replica-options.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
 
+/** How many turns of the event loop must fit into an election timeout: a heartbeat's round trip. */
+const TURNS_PER_ELECTION = 6
 const SNAPSHOT_BYTES = 64 * 1024 * 1024
 const CHANGE_OPTIONS = {
   optional: {
@@ -216,6 +218,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.outOfContact = outOfContact(this, mailbox.links)
     subscriptions.add(() => this.jobs.stop())
     subscriptions.add(servicesOf(mailbox)?.work.add(this.#pendingCommands()))
+    const turnMs = electionTimeoutMs / TURNS_PER_ELECTION
+    subscriptions.add(servicesBehind(mailbox)?.thread?.limitTurns(() => turnMs))
     REPLICA_OWNERS.set(this.status, { mailbox, group, work: this.jobs })
     subscriptions.add(this.jobs.parent?.stopping.subscribe(() => this.#onNodeClosing()))
     serveAdmin(mailbox)

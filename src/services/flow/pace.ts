@@ -1,16 +1,19 @@
 /** Bounds the time that handlers, sources and subscribers take from one turn of the event loop. */
 import { RingQueue } from '../../common/base/ring-queue.ts'
-import { type Environment, TASK_MS_MAX, runTask } from '../../common/ports/environment.ts'
+import { TASK_MS_MAX } from '../../common/ports/environment.ts'
+import {
+  type ThreadEnvironment,
+  type ThreadShare,
+  threadShareOf,
+} from '../../common/ports/thread-share.ts'
 
 /**
  * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends
  * after this many starts.
  */
-export const STARTS_PER_SLICE = 32
+const STARTS_PER_SLICE = 32
 /** The gap between clock reads doubles, up to this many values. */
 const VALUES_PER_READ_MAX = 16
-
-type PaceEnvironment = Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>
 
 /**
  * The time slice of a node's streams, topics and presence. That of the inbox does not fit: it leaves
@@ -18,6 +21,7 @@ type PaceEnvironment = Pick<Environment, 'monotonicMs' | 'scheduler' | 'task'>
  *
  * Learning where each task begins would cost a further task per message. So the first slice that
  * runs out only asks for a turn: if a second one runs out before that turn, the event loop is stuck.
+ * Beside other work, a turn may also be an extra round within one turn of the event loop.
  */
 export class Pace {
   /** Whether work must wait for a later turn. */
@@ -26,7 +30,8 @@ export class Pace {
   spentMs = 0
   /** Counts the starts of work. The count stays the same within one handler or subscriber. */
   begun = 0
-  readonly #environment: PaceEnvironment
+  readonly thread: ThreadShare
+  readonly #environment: ThreadEnvironment
   readonly #jobs = new RingQueue<() => void>()
   #sinceMs = -Infinity
   #starts = 0
@@ -37,7 +42,8 @@ export class Pace {
   /** The tasks that follow the next turn. A job has its own, so that its microtasks are timed. */
   #steps = 0
 
-  constructor(environment: PaceEnvironment) {
+  constructor(environment: ThreadEnvironment) {
+    this.thread = threadShareOf(environment)
     this.#environment = environment
   }
 
@@ -70,7 +76,7 @@ export class Pace {
     return !this.isOver
   }
 
-  /** Runs a job after timers, sockets and the earlier jobs have had their turn. */
+  /** Runs a job in a later turn, after the earlier jobs. */
   defer(job: () => void): void {
     this.#jobs.push(job)
     if (!this.#isTurnDue) this.#askForTurn(this.nowMs)
@@ -81,7 +87,7 @@ export class Pace {
     this.#sinceMs = nowMs
     this.#starts = 0
     this.#isTurnDue = true
-    runTask(this.#environment, this.#turn)
+    this.thread.defer(this.#turn)
   }
 
   readonly #turn = (): void => {
@@ -94,7 +100,7 @@ export class Pace {
 
   #addSteps(): void {
     for (; this.#steps < Math.min(this.#jobs.length, STARTS_PER_SLICE); this.#steps++) {
-      runTask(this.#environment, this.#step)
+      this.thread.defer(this.#step)
     }
   }
 

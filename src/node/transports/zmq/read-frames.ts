@@ -1,9 +1,10 @@
 /** Reads the frames of a socket until the socket is closed. */
 import type { Dealer, Router } from 'zeromq'
+import { TASK_MS_MAX } from '../../../common/ports/environment.ts'
+import { threadShareOf } from '../../../common/ports/thread-share.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
+import { systemEnvironment } from '../../../common/runtime/system.ts'
 
-/** After this long, timers and other sockets run before the next frame is read. */
-const ITERATION_MS_MAX = 5
 /** The promise of a frame that is there resolves in less; after more, other tasks have run. */
 const RESOLVE_MS_MAX = 1
 /** Limits of the frames that are handled together. */
@@ -28,6 +29,7 @@ export async function readFrames(
   onFrame: (parts: Buffer[]) => void,
   groups: boolean = false,
 ): Promise<void> {
+  const thread = threadShareOf(systemEnvironment)
   let startMs = runtime.nowMs()
   for (;;) {
     let frames: Buffer[][]
@@ -44,11 +46,12 @@ export async function readFrames(
       return
     }
     for (const parts of frames) {
+      thread.enter()
       onFrame(parts)
       // Replies leave before the next frame is read: the read takes as long as sending them.
       if (parts === frames.at(-1)) await drainMicrotasks()
-      if (runtime.nowMs() - startMs < ITERATION_MS_MAX) continue
-      await nextIteration()
+      if (runtime.nowMs() - startMs < TASK_MS_MAX) continue
+      await new Promise<void>((resolve) => thread.defer(resolve))
       startMs = runtime.nowMs()
     }
   }

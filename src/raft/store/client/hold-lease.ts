@@ -11,6 +11,7 @@ import type { LeaseId, StoreCommand, StoreResult } from '../state/store-command.
 import { type Observable, Subscription, type Unsubscribable, defer } from 'rxjs'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { ThreadShare } from '../../../common/ports/thread-share.ts'
 import type { LeaseTimers } from './lease-timers.ts'
 import { retryAfter } from './store-access.ts'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
@@ -19,6 +20,11 @@ import { invalidArgument } from '../../../common/model/check-arguments.ts'
 const ASKS = 3
 /** The share of its time that a holder relies on: its clock may be slower than that of a leader. */
 const SAFE_SHARE = 0.9
+/**
+ * How many turns of the event loop must fit into the time of a lease. A renewal may take 45% of that
+ * time, and needs up to 15 turns among busy members.
+ */
+export const TURNS_PER_LEASE = 33
 
 /** A command that grants a lease. */
 export type Grant = Extract<StoreCommand, { readonly ttlMs: number }>
@@ -26,6 +32,7 @@ export type Grant = Extract<StoreCommand, { readonly ttlMs: number }>
 export interface LeaseSetup {
   readonly propose: (command: StoreCommand) => Observable<{ readonly result: StoreResult }>
   readonly timers: LeaseTimers
+  readonly thread?: ThreadShare | undefined
   readonly begin: Grant
   readonly onGranted: (lease: LeaseId) => void
   /** The lease was refused, or is about to expire. */
@@ -71,7 +78,8 @@ export class LeaseHolder {
   }
 
   start(): void {
-    const { propose, begin, onError, onReleased } = this.#setup
+    const { propose, begin, thread, onError, onReleased } = this.#setup
+    this.#upkeep.add(thread?.limitTurns(() => begin.ttlMs / TURNS_PER_LEASE))
     const ask = this.#newAsk()
     const refuse = (error: unknown): void => {
       this.#lease = 'refused'

@@ -35,7 +35,7 @@ import { currentContext, inSubscriberContext } from '../../../common/runtime/sub
 import { latestCallOrder } from '../../../common/handlers/handler-context.ts'
 import { STOP_ADVICE, runJob } from '../../../common/handlers/run-job.ts'
 import type { RunningWork } from '../../../common/ports/running-work.ts'
-import { servicesOf } from '../../../common/ports/node-services.ts'
+import { servicesBehind, servicesOf } from '../../../common/ports/node-services.ts'
 import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import { type StoreCallMessage, beginStoreCall } from '../../../common/runtime/store-calls.ts'
 import { lockLimit } from './lock-limit.ts'
@@ -437,6 +437,7 @@ export class Holdings {
       const holder = new LeaseHolder({
         begin,
         timers: this.#timers,
+        thread: servicesBehind(this.#mailbox)?.thread,
         propose: (command) =>
           this.#propose(begin.type === 'lock' ? { ...command, ...signature } : command),
         onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),

@@ -23,8 +23,9 @@ import { StoreServer } from './store-server.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { serveStore } from './serve-store.ts'
-import { mailboxOfGroup, servicesOf } from '../../../common/ports/node-services.ts'
+import { mailboxOfGroup, servicesBehind, servicesOf } from '../../../common/ports/node-services.ts'
 import { storeUpkeep } from './store-upkeep.ts'
+import { TURNS_PER_LEASE } from '../client/hold-lease.ts'
 import { warnerOf } from '../client/store-access.ts'
 import { NEARLY_FULL } from '../../replication/admin/report.ts'
 import { LockTable } from './lock-table.ts'
@@ -105,7 +106,7 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
     server.pins.sweep(scheduler.now())
   }
   // All background work is one subscription, which ends with the replica.
-  merge(
+  const background = merge(
     access.ended,
     commands.pipe(tap(() => source.onCommand())),
     replica.restored.pipe(tap(onRestored)),
@@ -123,6 +124,8 @@ export function openStore(mailbox: GroupMailbox, options: StoreOptions): Replica
       if (!isClusterError(error, 'CLOSED')) warn(`stopped: ${messageOf(error)}`)
     },
   })
+  const turnMs = (): number => replica.state.leases.shortestTtlMs / TURNS_PER_LEASE
+  background.add(servicesBehind(mailbox)?.thread?.limitTurns(turnMs))
   const client = new StoreClient(mailbox, access, setup)
   replica.store = {
     report: () => ({

@@ -43,6 +43,12 @@ export class Leases {
   readonly #locks = new Map<string, LeaseId[]>()
   /** Σ hashes of the leases. */
   #sum = 0
+  #shortestTtlMs = Infinity
+
+  /** The least `ttlMs` of any lease. One that has ended may count until time next passes. */
+  get shortestTtlMs(): number {
+    return this.size === 0 ? Infinity : this.#shortestTtlMs
+  }
 
   get size(): number {
     return this.#leases.size
@@ -59,6 +65,7 @@ export class Leases {
 
   grant(id: LeaseId, ttlMs: number, expiresAtMs: Lease['expiresAtMs'] = 'new'): void {
     const lease: Lease = { ttlMs, expiresAtMs, keys: new Set(), lock: undefined }
+    this.#shortestTtlMs = Math.min(this.shortestTtlMs, ttlMs)
     this.#leases.set(id, lease)
     this.#count(id, lease, 1)
   }
@@ -77,7 +84,9 @@ export class Leases {
     if (leader === latest) this.nowMs += Math.max(0, atMs - beforeMs)
     this.#clock = { leader, atMs }
     const expired: LeaseId[] = []
+    this.#shortestTtlMs = Infinity
     for (const [id, lease] of this.#leases) {
+      this.#shortestTtlMs = Math.min(this.#shortestTtlMs, lease.ttlMs)
       if (lease.expiresAtMs === 'new') this.#change(id, lease, { expiresAtMs: 'seen' })
       else if (lease.expiresAtMs === 'seen') {
         this.#change(id, lease, { expiresAtMs: this.nowMs + lease.ttlMs })

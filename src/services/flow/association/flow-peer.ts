@@ -193,6 +193,10 @@ export class FlowPeer implements Carrier {
     this.#channel.flush(this.pid)
   }
 
+  acknowledge(): void {
+    this.#channel.acknowledge()
+  }
+
   settled(isLost: boolean): void {
     if (isLost) this.#failLater('peer-timeout', `messages to peer ${this.pid} were lost`)
     else if (this.#failure === undefined)

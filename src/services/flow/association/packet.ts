@@ -66,12 +66,14 @@ export const MESSAGE = {
   receipt: 18,
   /** topic, version, the pids of the keepers that have all its messages: the node closes */
   farewell: 19,
+  /** the milliseconds that a turn of the node's event loop takes, and so delays acknowledgements */
+  busy: 20,
 } as const
 
 /** The messages that a peer may send only after a `mark` has named them. */
-export const FEATURE = { hold: 1, part: 2, resume: 4, farewell: 8 } as const
+export const FEATURE = { hold: 1, part: 2, resume: 4, farewell: 8, busy: 16 } as const
 /** The features that every node of this release has. */
-export const FEATURES = FEATURE.hold | FEATURE.part | FEATURE.farewell
+export const FEATURES = FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy
 
 /** A packet takes nothing more from this size on; its last value may be of any size. */
 export const PACKET_BYTES = 64 * 1024

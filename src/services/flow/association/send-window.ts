@@ -2,6 +2,7 @@
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import { PACKET_BYTES } from './packet.ts'
+import type { TurnClock } from './turn-clock.ts'
 
 const PACKETS_MAX = 64
 const BYTES_MIN = PACKET_BYTES
@@ -11,7 +12,11 @@ const CONTROL_SHARE = 4
 /** How long the window may let a packet queue in the network. */
 const QUEUE_MS_MAX = 150
 /** With no more in flight, a packet measures the round trip alone. */
-const UNLOADED_BYTES = 4 * 1024
+export const UNLOADED_BYTES = 4 * 1024
+/** The longest turn that counts. Those of both ends then take a third of the time for a PING. */
+const TURN_MS_MAX = 500
+/** For how many of its turns a peer's report counts. A busy peer reports in each round trip. */
+const REPORT_TURNS = 6
 
 interface Packet {
   readonly envelopes: number
@@ -24,19 +29,27 @@ interface Packet {
 /**
  * Follows the speed of the link, as LEDBAT (RFC 6817) does. What is in flight cannot be passed, so
  * a fixed window that suits a fast link would delay each call by seconds on a slow one.
+ *
+ * An acknowledgement also waits for up to one turn of the event loop at each end. A smaller window
+ * would not shorten that wait, so it counts as a part of the round trip.
  */
 export class SendWindow {
   /** The number of packets that were sent, and that the peer has acknowledged. */
   sent = 0
   acknowledged = 0
   readonly #environment: Pick<Environment, 'monotonicMs'>
+  readonly #turns: Pick<TurnClock, 'turnMs'> | undefined
   readonly #inFlight = new RingQueue<Packet>()
   #envelopes = 0
   #bytes = 0
   #limitBytes = 2 * BYTES_MIN
   #roundTripMs = Infinity
+  /** The shortest delay ever seen. Unlike the round trip, it does not rise with long turns. */
+  #leastMs = Infinity
+  #peerTurn = { ms: 0, untilMs: 0 }
 
-  constructor(environment: Pick<Environment, 'monotonicMs'>) {
+  constructor(environment: Pick<Environment, 'monotonicMs'>, turns?: Pick<TurnClock, 'turnMs'>) {
+    this.#turns = turns
     this.#environment = environment
   }
 
@@ -68,6 +81,12 @@ export class SendWindow {
     return bytes > Math.max(this.#limitBytes, 2 * PACKET_BYTES) && this.#limitBytes < BYTES_MAX
   }
 
+  /** Notes how long the peer says that its turns take. */
+  notePeerTurn(turnMs: number): void {
+    const ms = Math.min(turnMs, TURN_MS_MAX)
+    this.#peerTurn = { ms, untilMs: this.#environment.monotonicMs() + REPORT_TURNS * ms }
+  }
+
   add(envelopes: number, bytes: number): void {
     this.sent++
     this.#envelopes += envelopes
@@ -79,21 +98,24 @@ export class SendWindow {
   /** Notes that only this many envelopes are still in flight. */
   settled(envelopes: number): void {
     const nowMs = this.#environment.monotonicMs()
+    const peerMs = nowMs < this.#peerTurn.untilMs ? this.#peerTurn.ms : 0
+    const turnsMs = peerMs + Math.min(this.#turns?.turnMs ?? 0, TURN_MS_MAX)
     for (let first = this.#inFlight.at(0); first !== undefined; first = this.#inFlight.at(0)) {
       if (this.#envelopes - first.envelopes < envelopes) break
       this.#inFlight.shift()
       this.#envelopes -= first.envelopes
       this.#bytes -= first.bytes
       this.acknowledged++
-      this.#adapt(first, nowMs - first.sentMs)
+      this.#adapt(first, nowMs - first.sentMs, turnsMs)
     }
   }
 
-  #adapt({ bytes, inFlightBytes }: Packet, delayMs: number): void {
+  #adapt({ bytes, inFlightBytes }: Packet, delayMs: number, turnsMs: number): void {
     // It rises slowly: a route may have changed, but one stall of a process proves nothing.
     const risenMs = inFlightBytes <= UNLOADED_BYTES ? 1.25 * this.#roundTripMs + 1 : undefined
     this.#roundTripMs = Math.min(delayMs, risenMs ?? this.#roundTripMs)
-    const targetMs = this.#roundTripMs + QUEUE_MS_MAX
+    this.#leastMs = Math.min(this.#leastMs, delayMs)
+    const targetMs = Math.max(this.#roundTripMs, this.#leastMs + turnsMs) + QUEUE_MS_MAX
     const fittingBytes = (inFlightBytes * targetMs) / delayMs
     const limitBytes =
       delayMs > targetMs

@@ -4,7 +4,8 @@
  * A transport reads for one slice in each turn of the event loop, and a handler that starts at once
  * uses that up. Calls would then arrive one by one, each seeming fresh, and ever later.
  */
-import { type Environment, TASK_MS_MAX, runTask } from '../../../common/ports/environment.ts'
+import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
+import { threadShareOf } from '../../../common/ports/thread-share.ts'
 
 /** A hardened ZeroMQ socket needs one turn to wake up, and another to deliver. */
 const READ_TURNS_MIN = 2
@@ -50,7 +51,7 @@ export class Intake {
   /** Calls back once a turn has brought no further call, or after as long as the handler took. */
   whenRead(onRead: () => void, turn = 1): void {
     const arrivals = this.#arrivals
-    runTask(this.#environment, () => {
+    threadShareOf(this.#environment).defer(() => {
       const isRead = turn >= READ_TURNS_MIN && this.#arrivals === arrivals
       if (!isRead && this.isDue(this.#environment.monotonicMs()))
         return this.whenRead(onRead, turn + 1)

@@ -13,8 +13,8 @@
  *                                                    └──► held, until `release` queues it again
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
-import { type Pace, STARTS_PER_SLICE } from '../pace.ts'
+import type { Environment } from '../../../common/ports/environment.ts'
+import type { Pace } from '../pace.ts'
 import { OVERTAKES_MAX } from './call-queue.ts'
 import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
@@ -32,8 +32,6 @@ import {
 const LATE_MAX = 256
 /** Callers of 0.5.0 give no reason for `cancel`. After this share of the budget it is a timeout. */
 const NEAR_DEADLINE = 0.9
-/** A turn of twice this length is still too short to make a link unresponsive. */
-const TURN_MS_MAX = 1_000
 
 /** The time that a call has, counted from its arrival: no clocks of two hosts are compared. */
 export interface Budget {
@@ -105,9 +103,6 @@ export class Starts {
   #isBusy = false
   /** Whether calls wait for `hasRoom`, and so for `wake`. Invariant: only while busy. */
   #isFull = false
-  /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
-  #deferredMs = 0
-  #extra = 0
 
   /** @param hasRoom limits the starts further; call `wake` when it may have become true */
   constructor(environment: Environment, pace: Pace, hasRoom?: () => boolean) {
@@ -184,22 +179,10 @@ export class Starts {
     if (!this.#isBusy && this.#isFull) yield 'it waits for room while no call waits'
   }
 
-  /**
-   * Other work can make turns so rare that one slice in each starves cheap handlers. A backlog then
-   * gets twice as many starts in each turn, in a tenth of the turn's time, like the inbox.
-   */
-  readonly #resume = (): void => {
-    const nowMs = this.#environment.monotonicMs()
-    const turnMs = nowMs - this.#deferredMs
-    if (turnMs <= TASK_MS_MAX || turnMs > TURN_MS_MAX || this.#intake.isBlocking) this.#extra = 0
-    else this.#extra ||= STARTS_PER_SLICE
-    this.#run(undefined, nowMs + Math.max(TASK_MS_MAX, turnMs / 10))
-  }
+  readonly #resume = (): void => this.#run(undefined)
 
   /** @param arrived a call that has just arrived, and so has not waited */
-  #run(arrived: Start | undefined, extraUntilMs = -Infinity): void {
-    let extra = 0
-    let hasStarted = false
+  #run(arrived: Start | undefined): void {
     this.#isBusy = true
     let mustRead = false
     try {
@@ -217,16 +200,10 @@ export class Starts {
         }
         this.#isFull = this.#hasRoom?.() === false
         if (this.#isFull) break
-        const hasTime = hasStarted && nowMs < extraUntilMs
-        mustRead = !hasTime && start.budget !== undefined && this.#intake.isDue(nowMs)
-        if (mustRead) break
-        if (!this.#pace.begin()) {
-          if (extra >= this.#extra || nowMs >= extraUntilMs) break
-          extra++
-        }
+        mustRead = start.budget !== undefined && this.#intake.isDue(nowMs)
+        if (mustRead || !this.#pace.begin()) break
         this.#takeTurn(queue)
         this.#start(start, nowMs)
-        hasStarted = true
         // Async handlers that start together would queue in microtasks, where none can be shed,
         // and their replies would leave only after the last of them.
         const isUrgent = isOfOverloaded(start, nowMs) || hasWaitedLong(start, nowMs)
@@ -234,9 +211,7 @@ export class Starts {
       }
     } finally {
       this.#isBusy = this.#nextQueue() !== undefined
-      if (extra === this.#extra) this.#extra *= 2
-      if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
-      else this.#refusals = 0
+      if (!this.#isBusy) this.#refusals = 0
       if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy && !this.#isFull) this.#pace.defer(this.#resume)
     }
@@ -275,6 +250,7 @@ export class Starts {
     }
     start.run()
     if (stream.hasSettled) this.#pace.refund()
+    else this.#pace.thread.countHandler()
     this.#pace.spend()
     this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
   }
