@@ -47,6 +47,8 @@ export class ThreadShare {
   #ownMs = 0
   /** Whether a backlog has yielded since then. */
   #hasYielded = false
+  /** Whether a handler has started since then. */
+  #hasCalls = false
   /** Since when the present task works for a backlog; undefined if it does not. */
   #taskSinceMs: number | undefined
   /** Whether `enter` was called again since the present task last ran out of microtasks. */
@@ -74,9 +76,14 @@ export class ThreadShare {
     this.#environment.atTaskEnd(this.#endTask)
   }
 
-  /** Counts a handler that has returned and still runs, so that its cost is not known yet. */
-  countHandler(): void {
-    if (this.#round === 'extra') this.#extra.handlers++
+  /** Counts a handler that has returned. @param isRunning whether it goes on, at an unknown cost */
+  countHandler(isRunning: boolean): void {
+    this.#hasCalls = true
+    if (isRunning && this.#round === 'extra') this.#extra.handlers++
+  }
+
+  inboxSliceMs(waitedMs: number): number {
+    return this.#extra.inboxSliceMs(waitedMs)
   }
 
   /** Keeps extra rounds from making a turn longer than `turnMs` returns. @returns lifts the limit */
@@ -124,7 +131,8 @@ export class ThreadShare {
   #endUsualRound(nowMs: number): void {
     const otherMs = nowMs - (this.#turnSinceMs ?? nowMs) - this.#ownMs
     if (otherMs <= TASK_MS_MAX || !this.#hasYielded) return this.#endTurn(nowMs)
-    if (this.#waiting.size > 0) this.#extra.grant(nowMs, otherMs, this.#ownMs)
+    const turn = { otherMs, ownMs: this.#ownMs, hasCalls: this.#hasCalls }
+    if (this.#waiting.size > 0) this.#extra.grant(turn, nowMs)
     this.#round = 'extra'
     this.#runExtra(nowMs)
   }
@@ -141,7 +149,7 @@ export class ThreadShare {
   #endTurn(nowMs: number): void {
     this.#round = 'none'
     this.#due = this.#ownMs = 0
-    this.#hasYielded = false
+    this.#hasYielded = this.#hasCalls = false
     this.#turnSinceMs = this.#waiting.size > 0 ? nowMs : undefined
   }
 }

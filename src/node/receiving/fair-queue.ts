@@ -82,7 +82,8 @@ export class FairQueue {
     const { slice } = this
     this.#thread.enter()
     const isTurnDue = this.#isTurnDue
-    slice.start(isTurnDue ? this.#turnAskedMs : Infinity)
+    const waitedMs = isTurnDue ? this.#environment.monotonicMs() - this.#turnAskedMs : 0
+    slice.start(this.#thread.inboxSliceMs(waitedMs))
     if (isTurnDue) this.#turnAskedMs = Infinity
     this.#isTurnDue = false
     if (this.#waiting.isEmpty) this.#othersMs = 0

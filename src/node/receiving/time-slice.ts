@@ -1,6 +1,5 @@
 /** Measures the time that one task uses, while it reads the clock as rarely as possible. */
 import { type Environment, TASK_MS_MAX } from '../../common/ports/environment.ts'
-import { sliceMsAfter } from '../../common/ports/extra-time.ts'
 
 /** Reading the clock costs 0.2 µs, half as much as a small message. */
 const MESSAGES_PER_READ_MAX = 64
@@ -29,12 +28,12 @@ export class TimeSlice {
     return this.startMs + this.usedMs
   }
 
-  /** Starts the time of the present task. @param waitingSinceMs for a turn */
-  start(waitingSinceMs: number = Infinity): void {
+  /** Starts the time of the present task. */
+  start(limitMs: number = TASK_MS_MAX): void {
     this.isOver = false
     this.usedMs = 0
     this.startMs = this.#environment.monotonicMs()
-    this.#limitMs = sliceMsAfter(this.startMs - waitingSinceMs)
+    this.#limitMs = limitMs
     this.#interval = 1
     this.untilRead = 1
   }

@@ -13,8 +13,8 @@ const CONTROL_SHARE = 4
 const QUEUE_MS_MAX = 150
 /** With no more in flight, a packet measures the round trip alone. */
 export const UNLOADED_BYTES = 4 * 1024
-/** The longest turn that counts. Those of both ends then take a third of the time for a PING. */
-const TURN_MS_MAX = 500
+/** The most that the turns of both ends count: a third of the time that a PING may take. */
+const TURNS_MS_MAX = 1_000
 /** For how many of its turns a peer's report counts. A busy peer reports in each round trip. */
 const REPORT_TURNS = 6
 
@@ -83,7 +83,7 @@ export class SendWindow {
 
   /** Notes how long the peer says that its turns take. */
   notePeerTurn(turnMs: number): void {
-    const ms = Math.min(turnMs, TURN_MS_MAX)
+    const ms = Math.min(turnMs, TURNS_MS_MAX)
     this.#peerTurn = { ms, untilMs: this.#environment.monotonicMs() + REPORT_TURNS * ms }
   }
 
@@ -99,7 +99,7 @@ export class SendWindow {
   settled(envelopes: number): void {
     const nowMs = this.#environment.monotonicMs()
     const peerMs = nowMs < this.#peerTurn.untilMs ? this.#peerTurn.ms : 0
-    const turnsMs = peerMs + Math.min(this.#turns?.turnMs ?? 0, TURN_MS_MAX)
+    const turnsMs = Math.min(peerMs + (this.#turns?.turnMs ?? 0), TURNS_MS_MAX)
     for (let first = this.#inFlight.at(0); first !== undefined; first = this.#inFlight.at(0)) {
       if (this.#envelopes - first.envelopes < envelopes) break
       this.#inFlight.shift()
@@ -115,7 +115,9 @@ export class SendWindow {
     const risenMs = inFlightBytes <= UNLOADED_BYTES ? 1.25 * this.#roundTripMs + 1 : undefined
     this.#roundTripMs = Math.min(delayMs, risenMs ?? this.#roundTripMs)
     this.#leastMs = Math.min(this.#leastMs, delayMs)
-    const targetMs = Math.max(this.#roundTripMs, this.#leastMs + turnsMs) + QUEUE_MS_MAX
+    // The margin lets the window grow. Turns of up to 100 ms fit into the usual target with it.
+    const busyMs = this.#leastMs + turnsMs + Math.min(turnsMs / 2, QUEUE_MS_MAX)
+    const targetMs = Math.max(this.#roundTripMs + QUEUE_MS_MAX, busyMs)
     const fittingBytes = (inFlightBytes * targetMs) / delayMs
     const limitBytes =
       delayMs > targetMs

@@ -250,7 +250,7 @@ export class Starts {
     }
     start.run()
     if (stream.hasSettled) this.#pace.refund()
-    else this.#pace.thread.countHandler()
+    this.#pace.thread.countHandler(!stream.hasSettled)
     this.#pace.spend()
     this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
   }
