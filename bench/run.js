@@ -29,6 +29,7 @@ const NAMES = [
   'streams/socket-io',
   'overload/overload',
   'overload/shedding',
+  'busy/busy',
   'dashboard/dashboard',
   'resources/start',
   'resources/scale',

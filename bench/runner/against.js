@@ -20,7 +20,8 @@ export const NOISE_RATIO = 0.95
  * Measures both builds in `alternations` rounds; the one that was first in one round is second in
  * the next.
  *
- * @param benchmark exports `figures` (name → 'higher' or 'lower', whichever is better), and either
+ * @param benchmark exports `figures` (name → 'higher' or 'lower', whichever is better; or a
+ *   function of the settings that returns them), and either
  *   `rigs(settings)` of `slices.js`, or `measure(settings, log)`, which returns a number per figure
  * @param directory the tree of the other build
  * @param figure only figures with this text in their name are wanted
@@ -30,9 +31,10 @@ export async function compareBuilds(benchmark, settings, { directory, alternatio
   if (!existsSync(join(other, 'dist', 'index.js'))) {
     throw new Error(`there is no build in ${directory}: run \`npm ci && npm run build\` there`)
   }
-  const wanted = Object.keys(benchmark.figures).filter((name) => name.includes(figure))
+  const better = typeof benchmark.figures === 'function' ? benchmark.figures(settings) : benchmark.figures
+  const wanted = Object.keys(better).filter((name) => name.includes(figure))
   if (wanted.length === 0) {
-    throw new Error(`no figure has "${figure}" in its name: ${Object.keys(benchmark.figures).join('; ')}`)
+    throw new Error(`no figure has "${figure}" in its name: ${Object.keys(better).join('; ')}`)
   }
   warnIfBusy(log)
   /** For each figure and round, the pairs of our value and theirs. */
@@ -44,11 +46,11 @@ export async function compareBuilds(benchmark, settings, { directory, alternatio
     const ratios = wanted.map((name) => {
       const values = pairs.filter(([first]) => name in first).map((pair) => pair.map((one) => one[name]))
       rounds[name].push(isOursFirst ? values : values.map((pair) => pair.toReversed()))
-      return `${name} ${ratioOf(rounds[name].at(-1), benchmark.figures[name]).toFixed(2)}`
+      return `${name} ${ratioOf(rounds[name].at(-1), better[name]).toFixed(2)}`
     })
     log(`  round ${round + 1} of ${alternations}: ${ratios.join(', ')}`)
   }
-  const figures = wanted.map((name) => judge(name, benchmark.figures[name], rounds[name]))
+  const figures = wanted.map((name) => judge(name, better[name], rounds[name]))
   return { against: directory, alternations, figures }
 }
 

@@ -40,6 +40,23 @@ describe('npm run bench', () => {
     expect([...measured.slice(4), ...Object.keys(absent!)].toSorted()).toEqual(['nest nats', 'nest redis'])
   }, 180_000)
 
+  it('busy: every workload delivers a light load beside other work', async () => {
+    const light = ['--load', 'steady', '--rate', '20', '--turnMs', '5', '--seconds', '1']
+    const cells = (await bench('busy', '--workload', 'all', ...light))['cells'] as Record<string, number>[]
+    expect(cells).toHaveLength(9)
+    for (const cell of cells) {
+      expect(cell).toMatchObject({ failed: 0 })
+      for (const key of ['sent', 'perSecond', 'otherShare']) expect(cell[key]).toBeGreaterThan(0)
+    }
+    expect(cells.at(-1)).toMatchObject({ workload: 'lock', lostLocks: aNumber, lostLeaders: aNumber })
+  }, 300_000)
+
+  it('busy: compares only the chosen cells with another build', async () => {
+    const cell = ['--workload', 'topic', '--end', 'sender', '--share', '50', '--turnMs', '5', '--seconds', '1']
+    const { figures } = await bench('busy', ...cell, '--against', ROOT, '--alternations', '1')
+    expect(figures).toMatchObject([{ figure: 'topic on tls, backlog, sender 50% × 5 ms: perTurn', ratio: aNumber }])
+  }, 180_000)
+
   it('socket-io: measures broadcasts, requests and idle namespaces', async () => {
     const measured = { rates: { 'rx-cluster': aNumber } }
     const { cases, idle } = await bench('socket-io', '--broadcasts', '10', '--idleMs', '200', '--runs', '1')
