@@ -63,6 +63,7 @@ EXAMPLES.b2c1d4b9 = EXAMPLES.cf52dfcf
 EXAMPLES.d9588a5a = EXAMPLES.cf52dfcf
 EXAMPLES.ac3601b0 = EXAMPLES.cf52dfcf
 EXAMPLES['171f40e8'] = EXAMPLES.cf52dfcf
+EXAMPLES['39af106a'] = EXAMPLES.cf52dfcf
 
 /**
  * @param {import('../steps.js').Check} check

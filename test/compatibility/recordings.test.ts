@@ -28,7 +28,7 @@ describe.each(RELEASES)('a recording of %s', (release) => {
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },
       { type: 'sent', to: 2, msgId: 1000, msg: VALUES },
-      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8'].includes(release) ? links.toReversed() : links),
+      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8', '39af106a'].includes(release) ? links.toReversed() : links),
       { type: 'received', from: 2, re: 1000, msg: 'thanks' },
       { type: 'sent', to: 3, msgId: 1001, msg: 'never sent' },
       { type: 'dead', to: 3, msgId: 1001, reason: 'cancelled', outcome: 'not-delivered' },

@@ -100,6 +100,8 @@ it.each([
   ['crashed', 'ac3601b0'],
   ['closed', '171f40e8'],
   ['crashed', '171f40e8'],
+  ['closed', '39af106a'],
+  ['crashed', '39af106a'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -140,6 +142,7 @@ it.each([
   ['d9588a5a', 2],
   ['ac3601b0', 2],
   ['171f40e8', 2],
+  ['39af106a', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

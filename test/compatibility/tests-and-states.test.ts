@@ -36,6 +36,7 @@ describe.each([
   ['d9588a5a', marbleCommandsOf(library, testing)],
   ['ac3601b0', marbleCommandsOf(library, testing)],
   ['171f40e8', marbleCommandsOf(library, testing)],
+  ['39af106a', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
