@@ -67,6 +67,8 @@ it.each(RELEASES)(
     const stores = await openAll()
     const lists = await Promise.all(stores.map((store) => first(store.list(''))))
     expect(lists).toMatchObject([ENTRIES, ENTRIES, ENTRIES])
+    // The log of 39af106a has a renewal of the older lease, which therefore expires last.
+    const expired = release === '39af106a' ? ['tail', 'snapshot'] : ['snapshot', 'tail']
     for (const store of stores) {
       await expect
         .poll(() => store.replica.status.value.voters, { timeout: 20_000 })
@@ -76,8 +78,8 @@ it.each(RELEASES)(
         ...entriesOf('tail', 10),
         { type: 'put', key: 'changed', value: 2, revision: 17 },
         { type: 'delete', key: 'deleted', revision: 18 },
-        { type: 'delete', key: 'snapshot/leased', revision: 19 },
-        { type: 'delete', key: 'tail/leased', revision: 20 },
+        { type: 'delete', key: `${expired[0]}/leased`, revision: 19 },
+        { type: 'delete', key: `${expired[1]}/leased`, revision: 20 },
       ])
     }
     await first(stores[0]!.put('upgraded', true))
