@@ -67,6 +67,8 @@ it.each(RELEASES)(
     const stores = await openAll()
     const lists = await Promise.all(stores.map((store) => first(store.list(''))))
     expect(lists).toMatchObject([ENTRIES, ENTRIES, ENTRIES])
+    // The log of 39af106a has a renewal of the older lease, which therefore expires last.
+    const expired = release === '39af106a' ? ['tail', 'snapshot'] : ['snapshot', 'tail']
     for (const store of stores) {
       await expect
         .poll(() => store.replica.status.value.voters, { timeout: 20_000 })
@@ -76,8 +78,8 @@ it.each(RELEASES)(
         ...entriesOf('tail', 10),
         { type: 'put', key: 'changed', value: 2, revision: 17 },
         { type: 'delete', key: 'deleted', revision: 18 },
-        { type: 'delete', key: 'snapshot/leased', revision: 19 },
-        { type: 'delete', key: 'tail/leased', revision: 20 },
+        { type: 'delete', key: `${expired[0]}/leased`, revision: 19 },
+        { type: 'delete', key: `${expired[1]}/leased`, revision: 20 },
       ])
     }
     await first(stores[0]!.put('upgraded', true))
@@ -100,6 +102,8 @@ it.each([
   ['crashed', 'ac3601b0'],
   ['closed', '171f40e8'],
   ['crashed', '171f40e8'],
+  ['closed', '39af106a'],
+  ['crashed', '39af106a'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -140,6 +144,7 @@ it.each([
   ['d9588a5a', 2],
   ['ac3601b0', 2],
   ['171f40e8', 2],
+  ['39af106a', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {
