@@ -2,6 +2,7 @@
 import { Subscription } from 'rxjs'
 import { type Environment, type Transport, openNode } from '../src/index.ts'
 
+type Open = (...args: Parameters<typeof openNode>) => ReturnType<typeof openNode>
 type Work = () => void
 interface Timed {
   readonly atMs: number
@@ -125,7 +126,7 @@ export function runThreads(threads: readonly Thread[], ms: number): void {
 }
 
 /** Opens one node on each thread. All frames of a node share a link, whose speed a test may set. */
-export function openHosts(threads: readonly Thread[], open = openNode) {
+export function openHosts(threads: readonly Thread[], open: Open = openNode) {
   const link = { bytesPerSecond: 1e9, latencyMs: 0.1 }
   const freeMs = threads.map(() => 0)
   const bindings: Parameters<Transport['bind']>[2][] = []

@@ -41,14 +41,14 @@ export class ThreadShare {
   /** How many of the waiting still belong to the present round. */
   #due = 0
   #round: 'none' | 'usual' | 'extra' = 'none'
+  /** What other work has taken of the latest turn. */
+  #otherMs = 0
   /** When the last round of the previous turn ended; undefined while turns are not timed. */
   #turnSinceMs: number | undefined
   /** What the backlogs have taken since then, without the present task. */
   #ownMs = 0
   /** Whether a backlog has yielded since then. */
   #hasYielded = false
-  /** Whether a handler has started since then. */
-  #hasCalls = false
   /** Since when the present task works for a backlog; undefined if it does not. */
   #taskSinceMs: number | undefined
   /** Whether `enter` was called again since the present task last ran out of microtasks. */
@@ -56,6 +56,11 @@ export class ThreadShare {
 
   constructor(environment: ThreadEnvironment) {
     this.#environment = environment
+  }
+
+  /** Returns whether a slice that has waited this long is extra, and not the first after other work. */
+  isExtra(waitedMs: number): boolean {
+    return this.#round === 'extra' && waitedMs < this.#otherMs
   }
 
   /** Runs the next slice of a backlog: in the next turn, or in an extra round of this one. */
@@ -76,14 +81,9 @@ export class ThreadShare {
     this.#environment.atTaskEnd(this.#endTask)
   }
 
-  /** Counts a handler that has returned. @param isRunning whether it goes on, at an unknown cost */
-  countHandler(isRunning: boolean): void {
-    this.#hasCalls = true
-    if (isRunning && this.#round === 'extra') this.#extra.handlers++
-  }
-
-  inboxSliceMs(waitedMs: number): number {
-    return this.#extra.inboxSliceMs(waitedMs)
+  /** Counts a handler that has returned and still runs, so that its cost is not known yet. */
+  countHandler(): void {
+    if (this.#round === 'extra') this.#extra.handlers++
   }
 
   /** Keeps extra rounds from making a turn longer than `turnMs` returns. @returns lifts the limit */
@@ -129,10 +129,9 @@ export class ThreadShare {
   }
 
   #endUsualRound(nowMs: number): void {
-    const otherMs = nowMs - (this.#turnSinceMs ?? nowMs) - this.#ownMs
-    if (otherMs <= TASK_MS_MAX || !this.#hasYielded) return this.#endTurn(nowMs)
-    const turn = { otherMs, ownMs: this.#ownMs, hasCalls: this.#hasCalls }
-    if (this.#waiting.size > 0) this.#extra.grant(turn, nowMs)
+    this.#otherMs = nowMs - (this.#turnSinceMs ?? nowMs) - this.#ownMs
+    if (this.#otherMs <= TASK_MS_MAX || !this.#hasYielded) return this.#endTurn(nowMs)
+    if (this.#waiting.size > 0) this.#extra.grant(this.#otherMs, this.#ownMs, nowMs)
     this.#round = 'extra'
     this.#runExtra(nowMs)
   }
@@ -149,7 +148,7 @@ export class ThreadShare {
   #endTurn(nowMs: number): void {
     this.#round = 'none'
     this.#due = this.#ownMs = 0
-    this.#hasYielded = this.#hasCalls = false
+    this.#hasYielded = false
     this.#turnSinceMs = this.#waiting.size > 0 ? nowMs : undefined
   }
 }

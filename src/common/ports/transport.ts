@@ -205,6 +205,8 @@ export interface TransportTraits {
   readonly proves: 'keys' | 'pids' | 'nothing'
   /** @internal For transports without heartbeats: how long a link tolerates a silent connection. */
   readonly silenceMs?: number | undefined
+  /** @internal The turns of a hardened node's event loop that a round trip takes. Default: 1. */
+  readonly hardenedTurns?: number | undefined
   /** @internal A remote server that the transport uses without TLS. */
   readonly plainServer?: string | undefined
 }

@@ -82,8 +82,7 @@ export class FairQueue {
     const { slice } = this
     this.#thread.enter()
     const isTurnDue = this.#isTurnDue
-    const waitedMs = isTurnDue ? this.#environment.monotonicMs() - this.#turnAskedMs : 0
-    slice.start(this.#thread.inboxSliceMs(waitedMs))
+    slice.start(isTurnDue ? this.#turnAskedMs : Infinity)
     if (isTurnDue) this.#turnAskedMs = Infinity
     this.#isTurnDue = false
     if (this.#waiting.isEmpty) this.#othersMs = 0

@@ -1,6 +1,9 @@
 /** Measures the time that one task uses, while it reads the clock as rarely as possible. */
 import { type Environment, TASK_MS_MAX } from '../../common/ports/environment.ts'
+import { sliceMsAfter } from '../../common/ports/extra-time.ts'
 
+/** The longest slice, which the inbox gets after it has waited for half a second. */
+const SLICE_MS_MAX = 50
 /** Reading the clock costs 0.2 µs, half as much as a small message. */
 const MESSAGES_PER_READ_MAX = 64
 /** A message of this size may be slow to decode: the clock is read after each. */
@@ -28,12 +31,12 @@ export class TimeSlice {
     return this.startMs + this.usedMs
   }
 
-  /** Starts the time of the present task. */
-  start(limitMs: number = TASK_MS_MAX): void {
+  /** Starts the time of the present task. @param waitingSinceMs for a turn */
+  start(waitingSinceMs: number = Infinity): void {
     this.isOver = false
     this.usedMs = 0
     this.startMs = this.#environment.monotonicMs()
-    this.#limitMs = limitMs
+    this.#limitMs = Math.min(SLICE_MS_MAX, sliceMsAfter(this.startMs - waitingSinceMs))
     this.#interval = 1
     this.untilRead = 1
   }

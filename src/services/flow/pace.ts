@@ -11,7 +11,7 @@ import {
  * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends
  * after this many starts.
  */
-const STARTS_PER_SLICE = 32
+export const STARTS_PER_SLICE = 32
 /** The gap between clock reads doubles, up to this many values. */
 const VALUES_PER_READ_MAX = 16
 

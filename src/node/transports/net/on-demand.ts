@@ -2,6 +2,9 @@
 import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Connection, ConnectionHandler, Transport } from '../../../common/ports/transport.ts'
 
+/** The traits of ZeroMQ, known before it is loaded. Hardening adds a turn in each direction. */
+export const ZMQ_TRAITS = { proves: 'keys', hardenedTurns: 3 } as const
+
 /** A transport, of which `inproc://` works at once. */
 export interface OnDemand {
   readonly transport: Transport
@@ -28,7 +31,7 @@ export function zmqOnDemand(inproc: Transport, importSockets: () => Promise<Tran
     ))
   const transport: Transport = {
     name: 'zmq',
-    traits: { proves: 'keys' },
+    traits: ZMQ_TRAITS,
     bind: (endpoint, options, handler) =>
       (isInproc(endpoint) ? inproc : (sockets as Transport)).bind(endpoint, options, handler),
     connect: (endpoint, options, handler) =>

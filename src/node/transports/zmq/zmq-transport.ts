@@ -4,6 +4,7 @@ import { DEFAULT_TUNING, Sockets, type ZmqTuning } from './sockets.ts'
 import { ZmqBinding } from './zmq-binding.ts'
 import { descriptorBudget } from '../net/descriptors.ts'
 import { ZmqConnection } from './zmq-connection.ts'
+import { ZMQ_TRAITS } from '../net/on-demand.ts'
 
 /** The dialing socket, its monitor (2), its connection, and the accepted connection. */
 const DESCRIPTORS_PER_CONNECTION = 5
@@ -24,7 +25,7 @@ export function zmqTransport(options: ZmqTransportOptions = {}): Transport {
   const sockets = new Sockets({ ...DEFAULT_TUNING, ...options })
   return {
     name: 'zmq',
-    traits: { proves: 'keys' },
+    traits: ZMQ_TRAITS,
     bind: (endpoint, limits, handler) => new ZmqBinding(sockets, endpoint, limits, handler),
     connect: (endpoint, limits, handler) => new ZmqConnection(sockets, endpoint, limits, handler),
     descriptorBudget: (connections, isHardened) =>

@@ -66,7 +66,7 @@ export const MESSAGE = {
   receipt: 18,
   /** topic, version, the pids of the keepers that have all its messages: the node closes */
   farewell: 19,
-  /** the milliseconds that a turn of the node's event loop takes, and so delays acknowledgements */
+  /** the milliseconds that the long turns of the node's event loop add to a round trip */
   busy: 20,
 } as const
 

@@ -15,8 +15,8 @@ const QUEUE_MS_MAX = 150
 export const UNLOADED_BYTES = 4 * 1024
 /** The most that the turns of both ends count: a third of the time that a PING may take. */
 const TURNS_MS_MAX = 1_000
-/** For how many of its turns a peer's report counts. A busy peer reports in each round trip. */
-const REPORT_TURNS = 6
+/** For how many times its delay a peer's report counts. A busy peer reports in each round trip. */
+const REPORT_LIFE = 4
 
 interface Packet {
   readonly envelopes: number
@@ -30,15 +30,15 @@ interface Packet {
  * Follows the speed of the link, as LEDBAT (RFC 6817) does. What is in flight cannot be passed, so
  * a fixed window that suits a fast link would delay each call by seconds on a slow one.
  *
- * An acknowledgement also waits for up to one turn of the event loop at each end. A smaller window
- * would not shorten that wait, so it counts as a part of the round trip.
+ * An acknowledgement also waits for the event loops of both ends. A smaller window would not
+ * shorten that wait, so it counts as a part of the round trip.
  */
 export class SendWindow {
   /** The number of packets that were sent, and that the peer has acknowledged. */
   sent = 0
   acknowledged = 0
   readonly #environment: Pick<Environment, 'monotonicMs'>
-  readonly #turns: Pick<TurnClock, 'turnMs'> | undefined
+  readonly #turns: Pick<TurnClock, 'delayMs'> | undefined
   readonly #inFlight = new RingQueue<Packet>()
   #envelopes = 0
   #bytes = 0
@@ -46,9 +46,9 @@ export class SendWindow {
   #roundTripMs = Infinity
   /** The shortest delay ever seen. Unlike the round trip, it does not rise with long turns. */
   #leastMs = Infinity
-  #peerTurn = { ms: 0, untilMs: 0 }
+  #peerDelay = { ms: 0, untilMs: 0 }
 
-  constructor(environment: Pick<Environment, 'monotonicMs'>, turns?: Pick<TurnClock, 'turnMs'>) {
+  constructor(environment: Pick<Environment, 'monotonicMs'>, turns?: Pick<TurnClock, 'delayMs'>) {
     this.#turns = turns
     this.#environment = environment
   }
@@ -81,10 +81,10 @@ export class SendWindow {
     return bytes > Math.max(this.#limitBytes, 2 * PACKET_BYTES) && this.#limitBytes < BYTES_MAX
   }
 
-  /** Notes how long the peer says that its turns take. */
-  notePeerTurn(turnMs: number): void {
-    const ms = Math.min(turnMs, TURNS_MS_MAX)
-    this.#peerTurn = { ms, untilMs: this.#environment.monotonicMs() + REPORT_TURNS * ms }
+  /** Notes the peer's report of what its long turns add to a round trip. */
+  notePeerDelay(delayMs: number): void {
+    const ms = Math.min(delayMs, TURNS_MS_MAX)
+    this.#peerDelay = { ms, untilMs: this.#environment.monotonicMs() + REPORT_LIFE * ms }
   }
 
   add(envelopes: number, bytes: number): void {
@@ -98,8 +98,8 @@ export class SendWindow {
   /** Notes that only this many envelopes are still in flight. */
   settled(envelopes: number): void {
     const nowMs = this.#environment.monotonicMs()
-    const peerMs = nowMs < this.#peerTurn.untilMs ? this.#peerTurn.ms : 0
-    const turnsMs = Math.min(peerMs + (this.#turns?.turnMs ?? 0), TURNS_MS_MAX)
+    const peerMs = nowMs < this.#peerDelay.untilMs ? this.#peerDelay.ms : 0
+    const turnsMs = Math.min(peerMs + (this.#turns?.delayMs ?? 0), TURNS_MS_MAX)
     for (let first = this.#inFlight.at(0); first !== undefined; first = this.#inFlight.at(0)) {
       if (this.#envelopes - first.envelopes < envelopes) break
       this.#inFlight.shift()

@@ -13,11 +13,12 @@ const QUIET_TURNS_MAX = 6
 /** An environment without `task`, such as a simulation, has no turns to measure. */
 export class TurnClock {
   /**
-   * The shorter of the last two long turns, since a single one says nothing about the next.
-   * It is 0 unless the process is busy now.
+   * What long turns add to a round trip, or 0 unless the process is busy now. It follows the shorter
+   * of the last two long turns, since a single one says nothing about the next.
    */
-  turnMs = 0
+  delayMs = 0
   readonly #environment: Pick<Environment, 'monotonicMs' | 'task'>
+  readonly #turnsPerTrip: number
   #isRunning = false
   /** When the present turn began, or when the measurement stopped. */
   #sinceMs = -Infinity
@@ -25,7 +26,8 @@ export class TurnClock {
   #shortTurns = 0
   #quietTurns = 0
 
-  constructor(environment: Pick<Environment, 'monotonicMs' | 'task'>) {
+  constructor(environment: Pick<Environment, 'monotonicMs' | 'task'>, turnsPerTrip = 1) {
+    this.#turnsPerTrip = turnsPerTrip
     this.#environment = environment
   }
 
@@ -46,12 +48,12 @@ export class TurnClock {
     this.#sinceMs = nowMs
     if (ms < LONG_MS) this.#shortTurns++
     else {
-      this.turnMs = Math.min(ms, this.#lastLongMs)
+      this.delayMs = this.#turnsPerTrip * Math.min(ms, this.#lastLongMs)
       this.#lastLongMs = ms
       this.#shortTurns = 0
     }
     this.#isRunning = this.#shortTurns < SHORT_TURNS_MAX && this.#quietTurns++ < QUIET_TURNS_MAX
     if (this.#isRunning) this.#environment.task?.(this.#onTurn)
-    else this.turnMs = this.#lastLongMs = this.#shortTurns = 0
+    else this.delayMs = this.#lastLongMs = this.#shortTurns = 0
   }
 }

@@ -13,8 +13,9 @@
  *                                                    └──► held, until `release` queues it again
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import type { Environment } from '../../../common/ports/environment.ts'
-import type { Pace } from '../pace.ts'
+import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
+import { TURN_MS_MAX, sliceMsAfter } from '../../../common/ports/extra-time.ts'
+import { type Pace, STARTS_PER_SLICE } from '../pace.ts'
 import { OVERTAKES_MAX } from './call-queue.ts'
 import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
@@ -103,6 +104,9 @@ export class Starts {
   #isBusy = false
   /** Whether calls wait for `hasRoom`, and so for `wake`. Invariant: only while busy. */
   #isFull = false
+  /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
+  #deferredMs = 0
+  #extra = 0
 
   /** @param hasRoom limits the starts further; call `wake` when it may have become true */
   constructor(environment: Environment, pace: Pace, hasRoom?: () => boolean) {
@@ -179,10 +183,23 @@ export class Starts {
     if (!this.#isBusy && this.#isFull) yield 'it waits for room while no call waits'
   }
 
-  readonly #resume = (): void => this.#run(undefined)
+  /**
+   * Other work can make turns so rare that one slice in each starves cheap handlers. A backlog then
+   * gets twice as many starts in each turn, in its first slice. Extra rounds have plain slices.
+   */
+  readonly #resume = (): void => {
+    const nowMs = this.#environment.monotonicMs()
+    const turnMs = nowMs - this.#deferredMs
+    if (this.#pace.thread.isExtra(turnMs)) return this.#run(undefined)
+    if (turnMs <= TASK_MS_MAX || turnMs > TURN_MS_MAX || this.#intake.isBlocking) this.#extra = 0
+    else this.#extra ||= STARTS_PER_SLICE
+    this.#run(undefined, nowMs + sliceMsAfter(turnMs))
+  }
 
   /** @param arrived a call that has just arrived, and so has not waited */
-  #run(arrived: Start | undefined): void {
+  #run(arrived: Start | undefined, extraUntilMs = -Infinity): void {
+    let extra = 0
+    let hasStarted = false
     this.#isBusy = true
     let mustRead = false
     try {
@@ -200,10 +217,16 @@ export class Starts {
         }
         this.#isFull = this.#hasRoom?.() === false
         if (this.#isFull) break
-        mustRead = start.budget !== undefined && this.#intake.isDue(nowMs)
-        if (mustRead || !this.#pace.begin()) break
+        const hasTime = hasStarted && nowMs < extraUntilMs
+        mustRead = !hasTime && start.budget !== undefined && this.#intake.isDue(nowMs)
+        if (mustRead) break
+        if (!this.#pace.begin()) {
+          if (extra >= this.#extra || nowMs >= extraUntilMs) break
+          extra++
+        }
         this.#takeTurn(queue)
         this.#start(start, nowMs)
+        hasStarted = true
         // Async handlers that start together would queue in microtasks, where none can be shed,
         // and their replies would leave only after the last of them.
         const isUrgent = isOfOverloaded(start, nowMs) || hasWaitedLong(start, nowMs)
@@ -211,7 +234,9 @@ export class Starts {
       }
     } finally {
       this.#isBusy = this.#nextQueue() !== undefined
-      if (!this.#isBusy) this.#refusals = 0
+      if (extra === this.#extra) this.#extra *= 2
+      if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
+      else this.#refusals = 0
       if (mustRead) this.#intake.whenRead(this.#resume)
       else if (this.#isBusy && !this.#isFull) this.#pace.defer(this.#resume)
     }
@@ -250,7 +275,7 @@ export class Starts {
     }
     start.run()
     if (stream.hasSettled) this.#pace.refund()
-    this.#pace.thread.countHandler(!stream.hasSettled)
+    else this.#pace.thread.countHandler()
     this.#pace.spend()
     this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
   }

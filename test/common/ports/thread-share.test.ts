@@ -1,0 +1,267 @@
+/** How backlogs and other work divide a thread, on clocks that only work moves. */
+import { NEVER, Observable } from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import { threadShareOf } from '../../../src/common/ports/thread-share.ts'
+import * as rx from '../../../src/index.ts'
+import { connectStore, openStore } from '../../../src/raft.ts'
+import { Thread, openHosts, runThreads } from '../../busy-hosts.ts'
+import { memoryStorage, newDisk } from '../../raft/replication/memory-storage.ts'
+import { News, Numbers, Work, upTo } from '../../services/flow/cluster.ts'
+
+/** Starts a backlog that never ends, and counts its slices. */
+function backlog(thread: Thread, slice: () => unknown = () => thread.work(5)) {
+  const share = threadShareOf(thread.environment)
+  const count = { slices: 0 }
+  const run = () => {
+    share.defer(run)
+    count.slices++
+    slice()
+  }
+  share.defer(run)
+  return count
+}
+
+/** Returns the lengths of the turns during some time. */
+function turnsOf(thread: Thread, ms = 5_000, threads = [thread]): number[] {
+  const gaps = thread.timerGaps()
+  runThreads(threads, ms)
+  return gaps.slice(1).map(Math.round)
+}
+
+describe('the backlogs of a thread', () => {
+  it.each([
+    [0, 5],
+    [5, 10],
+    [20, 40],
+    [100, 200],
+    [300, 405],
+    [600, 605],
+  ])('turn %i ms of other work into turns of %i ms', (otherMs, turnMs) => {
+    const thread = new Thread()
+    thread.keepBusy(otherMs)
+    backlog(thread)
+    expect(Math.max(...turnsOf(thread))).toBe(turnMs)
+  })
+
+  it('share one budget equally, beyond a slice for each', () => {
+    const thread = new Thread()
+    thread.keepBusy(200)
+    const counts = upTo(7).map(() => backlog(thread))
+    expect(Math.max(...turnsOf(thread))).toBe(200 + 7 * 5 + 100)
+    const slices = counts.map((count) => count.slices)
+    expect(Math.max(...slices) - Math.min(...slices)).toBeLessThanOrEqual(1)
+  })
+
+  it('take neither each other nor their microtasks for other work', () => {
+    const thread = new Thread()
+    for (const _ of upTo(4)) {
+      backlog(thread, () => thread.environment.microtask(() => thread.work(20)))
+    }
+    expect(new Set(turnsOf(thread))).toEqual(new Set([80]))
+  })
+
+  it('get no extra time while they have half of the thread', () => {
+    const thread = new Thread()
+    thread.keepBusy(20)
+    backlog(thread, () => thread.work(30))
+    expect(new Set(turnsOf(thread))).toEqual(new Set([50]))
+  })
+
+  it.each([
+    [50, 104],
+    [500, 502],
+  ])('that cause %i ms of work after a query keep turns within %i ms', (ms, turnMs) => {
+    const thread = new Thread()
+    backlog(thread, () => {
+      thread.after(1, () => thread.work(ms))
+      thread.work(2)
+    })
+    expect(Math.max(...turnsOf(thread, 20_000))).toBeLessThanOrEqual(turnMs)
+  })
+
+  it('start few handlers of unknown cost, although other backlogs have earned many rounds', () => {
+    const thread = new Thread()
+    thread.keepBusy(100)
+    backlog(thread)
+    runThreads([thread], 3_000)
+    const count = backlog(thread, () => threadShareOf(thread.environment).countHandler())
+    runThreads([thread], 300)
+    expect(count.slices).toBeLessThan(12)
+  })
+
+  it('get extra time on a clock whose environment does not know the end of a task', () => {
+    const thread = new Thread()
+    Object.assign(thread.environment, { atTaskEnd: undefined })
+    thread.keepBusy(100)
+    backlog(thread)
+    expect(turnsOf(thread).at(-1)).toBe(200)
+  })
+
+  it('go on after a slice has thrown in an extra round', () => {
+    const thread = new Thread()
+    thread.keepBusy(100)
+    const count = backlog(thread, () => {
+      thread.work(5)
+      if (count.slices === 30) throw new Error('broken')
+    })
+    expect(() => turnsOf(thread)).toThrow('broken')
+    expect(turnsOf(thread).at(-1)).toBe(200)
+  })
+
+  it('leave no task behind, and add none on a clock that stands still', () => {
+    const tasks: (() => void)[] = []
+    const environment = { ...new Thread().environment, atTaskEnd: undefined }
+    environment.task = (work) => void tasks.push(work)
+    const order: number[] = []
+    for (const id of upTo(3)) threadShareOf(environment as never).defer(() => order.push(id))
+    for (const task of tasks) task()
+    expect([order, tasks.length]).toEqual([upTo(3), 3])
+  })
+})
+
+type Flood = (from: rx.ClusterNode, to: rx.ClusterNode, work: (id: number) => number) => () => void
+const IDS = upTo(700)
+const call = (from: rx.ClusterNode, id: number) =>
+  rx.request(from, rx.oneOf(), Work, id, { timeoutMs: 600_000 })
+const FLOODS: Record<string, Flood> = {
+  'an inbox': (from, to, work) => {
+    to.inbox.subscribe(({ msg }) => work(msg as number))
+    return () => IDS.forEach((msg) => from.outbox.next({ pid: to.pid, msg }))
+  },
+  'a handler': (from, to, work) => {
+    rx.handle(to, Work, ({ msg }) => work(msg), { offer: true }).subscribe()
+    return () => IDS.forEach((id) => call(from, id).subscribe())
+  },
+  'a caller': (from, to, work) => {
+    rx.handle(from, Work, ({ msg }) => msg, { offer: true }).subscribe()
+    return () => IDS.forEach((id) => call(to, id).subscribe(() => work(id)))
+  },
+  'a listener': (from, to, work) => {
+    rx.listen(to, News, 'a').subscribe(({ msg }) => work(msg))
+    return () => IDS.forEach((id) => rx.publishOne(from, News, 'a', id))
+  },
+  'a reader': (from, to, work) => {
+    rx.serve(from, Numbers, () => IDS).subscribe()
+    return () => rx.observe(to, from.pid, Numbers, 0).subscribe(work)
+  },
+}
+
+/** Floods a busy node, and returns the most items that it has handled in one turn after the first. */
+function mostPerTurn(flood: Flood, itemMs: number, otherMs: number, thread = new Thread(2)) {
+  const { nodes, run } = openHosts([new Thread(1), thread])
+  const handled: number[] = []
+  const perTurn = [0]
+  const send = flood(nodes[0]!, nodes[1]!, (id) => {
+    handled.push(id)
+    perTurn[0]!++
+    return thread.work(itemMs)
+  })
+  for (const node of nodes) rx.synced(node).subscribe()
+  run(500)
+  thread.keepBusy(() => {
+    perTurn.unshift(0)
+    return otherMs
+  })
+  send()
+  for (let second = 0; second < 200 && handled.length < IDS.length; second++) run(1_000)
+  expect(handled).toEqual(IDS)
+  return Math.max(...perTurn.filter((count) => count > 0).slice(0, -1))
+}
+
+describe('beside turns of 100 ms', () => {
+  it.each(Object.entries(FLOODS))('%s gets half of the thread, and keeps the order', (_, flood) => {
+    const items = mostPerTurn(flood, 2, 100)
+    expect(items).toBeGreaterThanOrEqual(48)
+    expect(items).toBeLessThanOrEqual(56)
+  })
+
+  it('a caller gets hundreds of cheap replies in one turn', () => {
+    expect(mostPerTurn(FLOODS['a caller']!, 0, 100)).toBeGreaterThan(200)
+  })
+
+  it('a handler that blocks for 10 ms runs ten times in one turn', () => {
+    expect(mostPerTurn(FLOODS['a handler']!, 10, 100)).toBeGreaterThanOrEqual(10)
+  })
+
+  it('handlers that work in a microtask start at least 85 times in one turn', () => {
+    const thread = new Thread(2)
+    const flood: Flood = (from, to, work) => {
+      const later = ({ msg }: { msg: number }) =>
+        new Observable<number>((subscriber) =>
+          thread.environment.microtask(() => {
+            subscriber.next(work(msg))
+            subscriber.complete()
+          }),
+        )
+      rx.handle(to, Work, later, { offer: true }).subscribe()
+      return () => IDS.forEach((id) => call(from, id).subscribe())
+    }
+    expect(mostPerTurn(flood, 2, 100, thread)).toBeGreaterThanOrEqual(85)
+  })
+})
+
+it.each(['an inbox', 'a handler'])(
+  '%s gets a tenth of a turn that is too long to share',
+  (name) => {
+    const items = mostPerTurn(FLOODS[name]!, 2, 600)
+    expect(items).toBeGreaterThanOrEqual(25)
+    expect(items).toBeLessThanOrEqual(35)
+  },
+)
+
+it('a handler gets a tenth of the very first long turn', () => {
+  const thread = new Thread(2)
+  const { nodes, run } = openHosts([new Thread(1), thread])
+  const timesMs: number[] = []
+  const send = FLOODS['a handler']!(nodes[0]!, nodes[1]!, () => timesMs.push(thread.work(2)))
+  rx.synced(nodes[0]!).subscribe()
+  run(500)
+  send()
+  run(20)
+  const sinceMs = thread.nowMs
+  thread.keepBusy(400)
+  run(600)
+  const inTurn = timesMs.filter((ms) => ms > sinceMs + 400 && ms < sinceMs + 800)
+  expect(inTurn.length).toBeGreaterThanOrEqual(20)
+})
+
+it(
+  'a store and its leases keep turns short for as long as they last',
+  { tags: 'slow' },
+  async () => {
+    const threads = [new Thread(1), new Thread(2)]
+    const { nodes, run } = openHosts(threads)
+    const optionsOf = (index: number) => {
+      const { scheduler, random } = threads[index]!.environment
+      return { group: 'jobs', members: [1], scheduler, random }
+    }
+    const storage = memoryStorage(newDisk(1))
+    const member = openStore(nodes[0]!, { ...optionsOf(0), storage })
+    const client = connectStore(nodes[1]!, optionsOf(1))
+    for (const thread of threads) {
+      thread.keepBusy(100)
+      backlog(thread)
+    }
+    const gaps = threads.map((thread) => thread.timerGaps())
+    const turns = async () => {
+      // The store needs real microtasks.
+      for (const _ of upTo(100)) {
+        run(50)
+        await new Promise(setImmediate)
+      }
+      return gaps.map((ofThread) => Math.round(ofThread.at(-1)!))
+    }
+    expect(await turns()).toEqual([170, 200])
+    const job = client.withLock('job', () => NEVER).subscribe()
+    expect(await turns()).toEqual([155, 155])
+    const shortJob = client.withLock('short', () => NEVER, { ttlMs: 4_000 }).subscribe()
+    expect(await turns()).toEqual([125, 125])
+    shortJob.unsubscribe()
+    expect(await turns()).toEqual([155, 155])
+    job.unsubscribe()
+    expect(await turns()).toEqual([170, 200])
+    void client.close()
+    void member.close()
+    expect(await turns()).toEqual([200, 200])
+  },
+)
