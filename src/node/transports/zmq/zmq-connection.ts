@@ -12,6 +12,7 @@ import type { Endpoint } from '../../../common/model/endpoint.ts'
 import { formatAddress, isIpv6, parseAddress } from '../net/address.ts'
 import type { Relay } from './hardened/relay.ts'
 import { dialRelay } from './hardened/dial-relay.ts'
+import { CALLER_GREETING } from './hardened/greeting.ts'
 import { DialTurn } from '../net/dial-turn.ts'
 import type { Sockets } from './sockets.ts'
 import { callHandler } from '../net/call-handler.ts'
@@ -126,7 +127,7 @@ export class ZmqConnection implements Connection {
     try {
       const error = await failure
       if (this.#closeReason === undefined) this.#closeError = error
-      const inner = error === undefined ? await relay.listen() : undefined
+      const inner = error === undefined ? await relay.listen(CALLER_GREETING) : undefined
       if (inner === undefined || this.#closeReason !== undefined) this.#onEndedHandshake()
       else await this.#runDealer(this.#sockets.createDealer(options, false), inner)
     } finally {

@@ -6,6 +6,7 @@ import type { Dealer } from 'zeromq'
 import type { Socket } from 'node:net'
 import type { BindOptions, Frame } from '../../../../common/ports/transport.ts'
 import type { Accepted } from '../../net/acceptor.ts'
+import { listenerGreeting } from './greeting.ts'
 import { Relay } from './relay.ts'
 import { type Sockets, partOverheadBytes } from '../sockets.ts'
 import { TickTimer } from '../../net/tick-timer.ts'
@@ -107,7 +108,8 @@ export class AcceptedConnection implements Accepted {
 
   async #serve(): Promise<void> {
     const { sockets, options, zapDomain } = this.#parts
-    const endpoint = await this.#relay.listen()
+    const greeting = listenerGreeting(options.security === undefined ? 'NULL' : 'CURVE')
+    const endpoint = await this.#relay.listen(greeting)
     if (endpoint === undefined || this.#isClosing) return
     this.#dealer = sockets.createAcceptedDealer(options, zapDomain)
     this.#dealer.connect(endpoint)

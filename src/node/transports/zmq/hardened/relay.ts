@@ -74,17 +74,20 @@ export class Relay {
   /**
    * Returns the endpoint that the DEALER must connect to; undefined where the relay has closed.
    *
+   * @param greeting the first bytes that the DEALER will send, which the peer gets ahead of it
    * @throws Error of the system, such as `EMFILE`
    */
-  async listen(): Promise<string | undefined> {
+  async listen(greeting: Uint8Array): Promise<string | undefined> {
     const server = this.#server
-    server.once('connection', (inner) => this.#join(inner))
+    server.once('connection', (inner) => this.#join(inner, greeting.length))
     const { endpoint, remove } = await listenPrivately(server)
     server.on('error', ({ message }) => this.#fail(`cannot be relayed: ${message}`))
     this.#removeSocket = remove
-    if (!this.#outer.destroyed) return endpoint
-    this.#stopListening()
-    return undefined
+    if (this.#outer.destroyed) return void this.#stopListening()
+    this.#outer.write(greeting)
+    // Starts reading, so that the peer's answer is at hand in the turn in which the DEALER connects.
+    this.#outer.read(0)
+    return endpoint
   }
 
   /** Notes that libzmq has handed out a frame. */
@@ -126,7 +129,7 @@ export class Relay {
     this.#removeSocket = undefined
   }
 
-  #join(inner: Socket): void {
+  #join(inner: Socket, greetedBytes: number): void {
     const outer = this.#outer
     this.#stopListening()
     this.#inner = ignoreErrors(inner)
@@ -140,12 +143,23 @@ export class Relay {
       outer.end()
       this.close(END_MS_MAX)
     })
-    inner.pipe(outer, { end: false })
+    this.#pipeAfter(greetedBytes, inner)
     outer.on('drain', () => this.#handler.drained?.())
     outer.on('data', (bytes: Buffer) => this.#forward(bytes, inner))
     if (outer.readableEnded) this.#endInner()
     else outer.once('end', () => this.#endInner())
     outer.resume()
+  }
+
+  /** Passes the DEALER's bytes to the peer, except the first `count`, which the peer already has. */
+  #pipeAfter(count: number, inner: Socket): void {
+    const skip = (bytes: Buffer): void => {
+      count -= bytes.length
+      if (count > 0 || this.#outer.destroyed) return
+      if (count < 0) this.#outer.write(bytes.subarray(count))
+      inner.off('data', skip).pipe(this.#outer, { end: false })
+    }
+    inner.on('data', skip)
   }
 
   #forward(bytes: Buffer, inner: Socket): void {
