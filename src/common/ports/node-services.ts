@@ -29,7 +29,7 @@ export interface NodeServices {
   readonly watchers: Watchers
   readonly late: LateEnds
   readonly tallies?: Tallies
-  readonly thread?: ThreadShare
+  readonly thread?: Pick<ThreadShare, 'limitTurns'>
   readonly errors: ErrorReports
   /** Present once `joinCluster` has returned the node, until it closes. */
   instance?: InstanceView | undefined

@@ -1,8 +1,10 @@
 /** How backlogs and other work divide a thread, on clocks that only work moves. */
 import { NEVER, Observable } from 'rxjs'
 import { describe, expect, it } from 'vitest'
+import { servicesOf } from '../../../src/common/ports/node-services.ts'
 import { threadShareOf } from '../../../src/common/ports/thread-share.ts'
 import * as rx from '../../../src/index.ts'
+import { ZMQ_TRAITS } from '../../../src/node/transports/net/on-demand.ts'
 import { connectStore, openStore } from '../../../src/raft.ts'
 import { Thread, openHosts, runThreads } from '../../busy-hosts.ts'
 import { memoryStorage, newDisk } from '../../raft/replication/memory-storage.ts'
@@ -265,3 +267,15 @@ it(
     expect(await turns()).toEqual([200, 200])
   },
 )
+
+it('a node on hardened ZeroMQ keeps its turns half as long', () => {
+  const thread = new Thread()
+  const { nodes } = openHosts([thread], (config, pid, options) => {
+    const transport = { ...options.transport, traits: ZMQ_TRAITS }
+    return rx.openNode(config, pid, { ...options, hardened: true, transport } as never)
+  })
+  servicesOf(nodes[0]!)!.thread!.limitTurns(() => 160)
+  thread.keepBusy(60)
+  backlog(thread)
+  expect(turnsOf(thread).at(-1)).toBe(80)
+})

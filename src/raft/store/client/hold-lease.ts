@@ -32,7 +32,7 @@ export type Grant = Extract<StoreCommand, { readonly ttlMs: number }>
 export interface LeaseSetup {
   readonly propose: (command: StoreCommand) => Observable<{ readonly result: StoreResult }>
   readonly timers: LeaseTimers
-  readonly thread?: ThreadShare | undefined
+  readonly thread?: Pick<ThreadShare, 'limitTurns'> | undefined
   readonly begin: Grant
   readonly onGranted: (lease: LeaseId) => void
   /** The lease was refused, or is about to expire. */
