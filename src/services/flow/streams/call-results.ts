@@ -32,6 +32,7 @@ export interface Placement {
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
+  hasValue: boolean
   /** Whether the reputation has counted the call's result, and its time to the first value. */
   isCounted: boolean
   isTimed: boolean
@@ -79,6 +80,7 @@ export class CallResults {
       waitedMs: call.isSheddable ? Math.min(call.waitedMs, timeoutMs) : undefined,
       errand,
       isAccepted: false,
+      hasValue: false,
       isKeyed,
       isCounted: false,
       isTimed: false,
@@ -108,6 +110,8 @@ export class CallResults {
     placement.offer.answered()
     if (!hasAnswered || placement.isKeyed) return
     const durationMs = nowMs - placement.startMs
+    placement.hasValue = true
+    placement.offer.reputation.answered(durationMs)
     placement.offer.reputation.lastMs = durationMs
     if (placement.isTimed) this.#outliers.answeredLate(durationMs)
     else this.#time(placement, durationMs, 'answered')
@@ -127,6 +131,7 @@ export class CallResults {
     const hasFailed = outcome === 'failed' || outcome === 'timed-out'
     if (hasFailed) offer.failed(nowMs)
     if (placement.isKeyed) return
+    if (outcome === 'done' && !placement.hasValue) offer.reputation.answered(ageMs)
     if (hasFailed)
       this.#failureAgeMs = Math.max(Math.min(ageMs, JUDGED_MS_MAX / 2), this.#failureAgeMs / 2)
     // Brief streams must count too, or no provider would be healthy. A probe has to prove more.

@@ -76,6 +76,15 @@ export class Offer {
     return this.#unanswered < SILENT_CALLS_MIN ? 0 : nowMs - this.#askedMs
   }
 
+  /**
+   * Returns whether this provider should answer in less time than another has been silent. One that
+   * hung before that silence will not. If both seemed to hang, their feeds are only quiet.
+   */
+  isQuickerThan(silent: Offer, nowMs: number): boolean {
+    const hung = ({ reputation }: Offer): boolean => reputation.hangsSinceMs < silent.#askedMs
+    return this.reputation.lastMs < silent.silenceMs(nowMs) && (!hung(this) || hung(silent))
+  }
+
   failed(nowMs: number): void {
     this.load(nowMs)
     this.#failedAtMs.push(nowMs)

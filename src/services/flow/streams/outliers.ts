@@ -21,6 +21,8 @@ const STREAK_CALLS = 8
 const SLOW_FACTOR = 3
 /** Well above `SLOW_FACTOR`, because a silent stream is noted as if it had answered then. */
 const SILENT_FACTOR = 10
+/** A provider hangs after this many overdue calls in a row. Fewer may be feeds that are quiet. */
+const HANGING_CALLS = 5
 
 /** What makes an outlier in one measure. */
 interface Criterion {
@@ -66,6 +68,24 @@ export class Reputation {
   isProbing = false
   /** How long its last call took, at least. */
   lastMs = 0
+  /** Since when it has counted as hanging. Infinity while it does not. */
+  hangsSinceMs = Infinity
+  /** How long its last answer took, and how many calls have been overdue since. */
+  #answerMs = 0
+  #overdueCalls = 0
+
+  /** Notes a call's first value, or its completion without one. */
+  answered(durationMs: number): void {
+    this.#answerMs = durationMs
+    this.#overdueCalls = 0
+    this.hangsSinceMs = Infinity
+  }
+
+  /** Notes a call without a value. It is overdue, unless it was cancelled too early for an answer. */
+  unanswered({ startMs, durationMs }: CallResult, timing: Timing): void {
+    if (timing === 'cancelled' && durationMs <= this.#answerMs) return
+    if (++this.#overdueCalls === HANGING_CALLS) this.hangsSinceMs = startMs + durationMs
+  }
 }
 
 /** The providers of one service, as one caller sees them. */
@@ -121,6 +141,7 @@ export class Outliers {
   timed(one: Reputation, result: CallResult, timing: Timing, providers: number): void {
     const score = scoreOf(result.durationMs)
     one.lastMs = Math.max(result.durationMs, timing === 'answered' ? 0 : one.lastMs)
+    if (timing !== 'answered') one.unanswered(result, timing)
     if (one.ejectedAs !== undefined) return this.#judgeSpeed(one, result, timing)
     const isSlow = score - this.#typical > CRITERIA.slow.excess / 3
     // A cancelled call would have taken at least as long.
