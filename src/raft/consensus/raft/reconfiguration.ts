@@ -67,6 +67,8 @@ export function advanceChange(raft: Raft, nowMs: number, effects: RaftEffect[]):
   const others = membership.voters.length + membership.learners.length - 1
   if (change === undefined && !isChanging(membership) && followers.size <= others) return
   if (membershipIndex > commitIndex || log.termAt(commitIndex) !== term) return
+  // The target of a handover is standing for election, and would lose it for lack of a further entry.
+  if (raft.transfer?.isSent === true) return
   dropRemoved(raft, nowMs)
   const next = isChanging(membership)
     ? nextStep(raft, membership, nowMs, effects)
