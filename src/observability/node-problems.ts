@@ -45,7 +45,7 @@ const observerOf = nodePart((node: ClusterNode) => ({
  * @param links the links that count towards readiness
  */
 export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): HealthProblem[] {
-  const { tallies, instance, busMembers } = servicesOf(given) ?? {}
+  const { tallies, instance, busRoster } = servicesOf(given) ?? {}
   if (tallies === undefined || !('stats' in given)) return []
   const node = given as ClusterNode
   const observer = observerOf(node)
@@ -69,7 +69,7 @@ export function problemsOf(given: object, links: ReadonlyMap<Pid, Link>): Health
   }
   const calls = groupBy(callsOf(node.pid, samples), keyOf)
   observer.log.update(allProblems(evidence, calls, { hosts: instance?.hosts.names() }), nowMs)
-  const outage = busMembers?.reception.outage
+  const outage = busRoster?.reception.outage
   return observer.log.present.map((problem) => {
     const { type, tone, pids, about, name: subject = about, cause, text, next, sinceMs } = problem
     return {

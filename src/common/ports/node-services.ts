@@ -32,7 +32,7 @@ export interface NodeServices {
   /** Present once `joinCluster` has returned the node, until it closes. */
   instance?: InstanceView | undefined
   /** Present for `joinCluster` on a bus. */
-  readonly busMembers?: BusMembers | undefined
+  readonly busRoster?: BusMembers | undefined
   /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
   readonly hasChosenPid: boolean
   /** Returns whether DNS, a seed or `admit` has brought a peer, and the config does not list it. */

@@ -154,7 +154,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
   #fail(error: unknown): void {
     const current = this.#current
     this.#endAttempt()
-    const named = namingOutage(error, servicesOf(this.#mailbox)?.busMembers)
+    const named = namingOutage(error, servicesOf(this.#mailbox)?.busRoster)
     this.#context.runInAsyncScope(() => current?.error(named))
   }
 

@@ -61,7 +61,7 @@ function open(plan: BusPlan, transport: Transport): Observable<ClusterNode> {
   const onAsker = (): string => 'its members use joinCluster'
   const node = openConfigured(config, environment, transport, {
     joining: {
-      members,
+      busRoster: members,
       greeter: () => ({ endpoint: config.bind, onAsker, profileFor: () => '' }),
       onCall: noop,
       isExpected: () => true,

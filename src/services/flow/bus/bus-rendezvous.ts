@@ -132,15 +132,15 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   #begin(name: string): Search {
-    const { members, peers } = this.#mesh
+    const { busRoster, peers } = this.#mesh
     // A member that has just answered is only busy, or its link is about to return.
     const isExpected = (pid: Pid): boolean =>
-      members !== undefined || peers.get(pid)?.isReachable === true
+      busRoster !== undefined || peers.get(pid)?.isReachable === true
     const isSettled = (pid: Pid): boolean =>
       this.#connected.has(`${pid} ${name}`) || !isExpected(pid)
-    const pollsMax = members === undefined ? POLLS_MAX : BUSY_MS / POLL_MS
+    const pollsMax = busRoster === undefined ? POLLS_MAX : BUSY_MS / POLL_MS
     const life = new Subscription(() => this.#searches.delete(name))
-    const served = members && new Map<Pid, number>()
+    const served = busRoster && new Map<Pid, number>()
     const search: Search = { topic: name, life, kept: [], dropped: 0, isWanted: true, served }
     this.#searches.set(name, search)
     life.add(this.#bus.follow('listener', name, this))

@@ -114,7 +114,7 @@ class Candidate<T> {
     const subscriber = this.#subscriber
     const jobs = this.#services.tallies?.jobs
     this.#entry.add(jobs?.add(this.#name, '', () => this.#state()))
-    const { confirmed = EMPTY } = this.#flow.mesh.members?.reception ?? {}
+    const { confirmed = EMPTY } = this.#flow.mesh.busRoster?.reception ?? {}
     subscriber.add(
       this.#turns.pipe(exhaustMap(() => confirmed)).subscribe(() => this.#decide(true)),
     )
@@ -157,7 +157,7 @@ class Candidate<T> {
   }
 
   /** @param isConfirmed whether the queue is current. On a bus, it may date from before an outage */
-  #decide(isConfirmed = this.#flow.mesh.members === undefined): void {
+  #decide(isConfirmed = this.#flow.mesh.busRoster === undefined): void {
     const place = this.#place
     if (place === undefined || !this.#isSettled) return
     if (place.value.isRunning) this.#publishTimes(place)

@@ -212,7 +212,7 @@ export class Rounds {
     const isLasting = isClusterError(error, 'REMOTE_ERROR', 'REPLY_INVALID', 'NOT_DELIVERED')
     if (!isLasting || this.#hasWarned || !this.#host.keepers.has(pid)) return
     // A member on a bus leaves the keepers a moment after it has left the peers.
-    if (this.#mesh.members !== undefined && !this.#mesh.listen().isPeer(pid)) return
+    if (this.#mesh.busRoster !== undefined && !this.#mesh.listen().isPeer(pid)) return
     this.#hasWarned = true
     this.#mesh.environment.warn?.(
       `the retained messages of topic "${this.#host.name}" cannot be fetched from node ${pid}: ` +

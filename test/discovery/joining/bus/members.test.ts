@@ -298,7 +298,7 @@ it('keeps no record of a map that does not fit its heartbeat', () =>
     const one = bus.join(1)
     record(one, (node) => rx.retainedMap(node, Counts))
     world.run(1_000)
-    const { digest } = internalsOf(one.node).busMembers!
+    const { digest } = internalsOf(one.node).busRoster!
     // A further map needs two definitions, and there is room for one.
     for (let index = Object.keys(digest()).length; index < 340; index++) record(one, (node) => rx.listen(node, topic(index)))
     const map = record(one, (node) => rx.retainedMap(node, rx.defineTopic({ name: 'late', value: anything, retain: 1 })))
