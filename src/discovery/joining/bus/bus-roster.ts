@@ -52,7 +52,7 @@ export class BusRoster implements BusMembers {
   readonly hosts: Hosts = new Hosts()
   digest = (): Digest => ({})
   hasJoined = false
-  /** Whether a member that had joined has named the others. */
+  /** Whether a running member has sent this node the member list. */
   hasMetCluster = false
   readonly #bus: Bus
   readonly #environment: Environment
@@ -257,7 +257,10 @@ export class BusRoster implements BusMembers {
     return this.hasJoined && pids.every((pid) => addedMsOf(pid) > this.#aloneMs - DELAY_MS)
   }
 
-  /** A node that has kept some members was on one side of a partition, and those depend on it. */
+  /**
+   * Starts a catch-up if this node was alone. A node that still had peers skips it, because they
+   * need its services.
+   */
   #onGivenUp(present: readonly Pid[]): void {
     const nowMs = this.#environment.monotonicMs()
     if (nowMs - this.#aloneMs > RETURN_MS) return
