@@ -2,13 +2,14 @@
 import { join } from 'node:path'
 import { readOptions } from '../harness/options.js'
 import { KEEP, runCheck } from './steps.js'
-import { upgradeJoinedCluster } from './upgrade/joined-cluster.js'
+import { upgradeInstancesOnNats, upgradeJoinedCluster } from './upgrade/joined-cluster.js'
 import { checkPrograms } from './upgrade/programs.js'
 import {
   FLOW_RELEASE,
   JOIN_RELEASE,
   LATEST_RELEASE,
   MAP_RELEASE,
+  NATS_JOIN_RELEASE,
   RELEASES,
   RETAIN_RELEASE,
   SINCE_MAPS,
@@ -124,9 +125,13 @@ const SINCE_JOINING = {
   'joined-tls': (_, release) => upgradeJoinedCluster(release, 'tls'),
 }
 
+/** @type {Record<string, Upgrade>} */
+const SINCE_NATS_JOINING = { 'joined-nats': (_, release) => upgradeInstancesOnNats(release), ...SINCE_JOINING }
+
 /** @type {Record<string, Record<string, Upgrade>>} By release and name; the longest come first. */
 const UPGRADES = {
   ...Object.fromEntries(SINCE_MAPS.toReversed().map((release) => [release, SINCE_JOINING])),
+  ...Object.fromEntries(releasesSince(NATS_JOIN_RELEASE).map((release) => [release, SINCE_NATS_JOINING])),
   [RETAIN_RELEASE]: SINCE_JOINING,
   [JOIN_RELEASE]: SINCE_JOINING,
   [FLOW_RELEASE]: { ...UNDER_TRAFFIC, rollback: scenario('rollback', true) },
@@ -151,6 +156,7 @@ ZeroMQ and over TLS with the secret. No call may fail, and its job may never run
 Its instances also exchange envelopes with headers and transferred bytes.
 From ${RETAIN_RELEASE}, the replicas also share a retained topic, whose history must outlive them all.
 From ${MAP_RELEASE}, each also follows a retainedMap, which must be complete and show every clearing.
+From ${NATS_JOIN_RELEASE}, the cluster of joinCluster is also replaced and rolled back on NATS.
 
 Then compiles and runs the examples of each release against this build. From ${JOIN_RELEASE} on, it
 also compiles the typed samples of the release's manual.

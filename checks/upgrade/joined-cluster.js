@@ -1,15 +1,19 @@
 // @ts-check
 /** A rolling update of `joinCluster` instances from a release to this build, and back. */
 import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { natsAbsence, startNats } from '../../harness/nats.js'
 import { freePortRange } from '../../harness/port-range.js'
 import { Program } from '../../harness/program.js'
-import { StepFailure } from '../steps.js'
+import { StepFailure, StepSkipped } from '../steps.js'
 import { THIS_BUILD } from './releases.js'
 
 const PROGRAM = fileURLToPath(new URL('joined-process.js', import.meta.url))
 const PORT_COUNT = 8
 const TIMEOUT_MS = 180_000
+/** How long both builds run together on NATS: an instance whose heartbeats are ignored is lost by then. */
+const MIXED_ON_NATS_MS = 15_000
 
 /** One process, and what it has reported. */
 class Instance {
@@ -60,6 +64,27 @@ export async function upgradeJoinedCluster(release, scheme) {
     scheme,
     clusterSecret: `rxcs1_${randomBytes(32).toString('base64url')}`,
   }
+  return rollOut(release, options)
+}
+
+/**
+ * @param {string} release the build that the cluster starts with
+ * @returns {Promise<string>} a summary
+ */
+export async function upgradeInstancesOnNats(release) {
+  const absence = natsAbsence()
+  if (absence !== undefined) throw new StepSkipped(absence)
+  const server = await startNats()
+  const options = { cluster: 'upgrade-nats', nats: { servers: [server.url] } }
+  return rollOut(release, options, MIXED_ON_NATS_MS).finally(() => server.close())
+}
+
+/**
+ * @param {string} release
+ * @param {object} options of `joinCluster`
+ * @param {number} mixedMs how long the update rests after the first new instance has joined
+ */
+async function rollOut(release, options, mixedMs = 0) {
   /** @type {Instance[]} */
   const started = []
   /** @type {Instance[]} The running instances, oldest first, which is their order for the job. */
@@ -77,8 +102,9 @@ export async function upgradeJoinedCluster(release, scheme) {
   }
   try {
     for (let count = 0; count < 3; count++) await add(release)
-    for (const build of [THIS_BUILD, THIS_BUILD, THIS_BUILD, release]) {
+    for (const [index, build] of [THIS_BUILD, THIS_BUILD, THIS_BUILD, release].entries()) {
       await add(build)
+      if (index === 0) await sleep(mixedMs)
       await removeOldest()
     }
     while (running.length > 0) await removeOldest()
