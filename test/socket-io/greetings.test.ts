@@ -16,7 +16,7 @@ const serve = (world: AsyncWorld, pid: number) =>
   world.as(pid, (node) => new Server({ adapter: createAdapter(node, { missed: noop }) }))
 const countsOf = (servers: Server[]) => Promise.all(servers.map((io) => io.sockets.adapter.serverCount()))
 
-describe.each(['mesh', 'bus'])('on a %s', (fabric) => {
+describe.each(['mesh', 'bus', 'bus with a roster'])('on a %s', (fabric) => {
   /** Returns how many messages node 1 hears of an event, after which all servers must know each other. */
   async function heardOf(peers: number, event: (world: AsyncWorld, servers: Server[]) => unknown) {
     let count = 0
@@ -33,18 +33,18 @@ describe.each(['mesh', 'bus'])('on a %s', (fabric) => {
   }
 
   it('a new server costs another one the same in a larger cluster', async () => {
-    if (fabric === 'bus') withBus()
+    if (fabric !== 'mesh') withBus({ hasRoster: fabric.endsWith('roster') })
     const join = (world: AsyncWorld, servers: Server[]) => servers.push(serve(world, servers.length + 1))
     expect(await heardOf(6, join)).toBe(await heardOf(3, join))
   })
 
   it('two servers meet again after a reset, and a third hears nothing of it', async () => {
-    if (fabric === 'bus') withBus()
+    if (fabric !== 'mesh') withBus({ hasRoster: fabric.endsWith('roster') })
     expect(await heardOf(4, (world) => world.inject('reset 2-3'))).toBe(0)
   })
 
   it('two servers meet again after a loss that leaves their link up', async () => {
-    if (fabric === 'bus') withBus()
+    if (fabric !== 'mesh') withBus({ hasRoster: fabric.endsWith('roster') })
     const lose = (world: AsyncWorld) => world.as(2, (node) => flowOf('test', node).mesh.settled(3, true))
     expect(await heardOf(4, lose)).toBe(0)
   })

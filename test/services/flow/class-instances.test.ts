@@ -92,8 +92,8 @@ it('a name or a subject with cut text is refused', () =>
   }))
 
 describe('a refused publication', () => {
-  it.each(['all to all', 'on a bus'])('warns once per topic, and stays a dead letter: %s', (kind) => {
-    if (kind === 'on a bus') withBus()
+  it.each(['all to all', 'on a bus', 'on a bus with a roster'])('warns once per topic, and stays a dead letter: %s', (kind) => {
+    if (kind !== 'all to all') withBus({ hasRoster: kind.endsWith('roster') })
     const Wide = rx.defineTopic({ name: 'wide', value: z.unknown(), via: 'bus' })
     cluster(
       (on, world) => {

@@ -12,6 +12,13 @@ it('streams, services, topics and presence hold under faults, beside a store', a
   expect([found.failure?.violation, found.seeds]).toEqual([undefined, 15])
 })
 
+it('they hold on a bus with a roster', async () => {
+  withBus({ hasRoster: true })
+  const seeds = Number(process.env['SEEDS'] ?? 4)
+  const found = await explore({ scenario: flowScenario, seeds, shrink: false, progress: false })
+  expect([found.failure?.violation, found.seeds]).toEqual([undefined, seeds])
+})
+
 it('they hold with lazy sessions and the directory on a bus', async () => {
   withBus()
   const seeds = Number(process.env['SEEDS'] ?? 8)
@@ -44,9 +51,11 @@ it.each([
   ['on a bus', { connect: 'lazy', idleMs: 400 }, 4, retainedScenario],
   ['with maps', {}, 4, retainedMapScenario],
   ['with maps on a bus', { connect: 'lazy', idleMs: 400 }, 2, retainedMapScenario],
+  ['on a bus with a roster', {}, 2, retainedScenario],
+  ['with maps on a bus with a roster', {}, 1, retainedMapScenario],
   ['with maps on instances whose pids change', {}, 3, retainedInstancesScenario],
-] as const)('retained topics converge under faults and deploys, %s', async (_, more, count, base) => {
-  if ('connect' in more) withBus()
+] as const)('retained topics converge under faults and deploys, %s', async (kind, more, count, base) => {
+  if (kind.includes('on a bus')) withBus({ hasRoster: kind.endsWith('roster') })
   const seeds = Number(process.env['SEEDS'] ?? count)
   const scenario = { ...base, limits: { ...base.limits, ...more } }
   const found = await explore({ scenario, seeds, shrink: false, progress: false })

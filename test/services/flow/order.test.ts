@@ -41,8 +41,8 @@ describe.each(CALLS)('%s', (_, call) => {
       expect(heard.values).toHaveLength(1)
     }))
 
-  it.each(['all to all', 'on a bus'])('finds its listener known, %s', (fabric) => {
-    if (fabric === 'on a bus') withBus()
+  it.each(['all to all', 'on a bus', 'on a bus with a roster'])('finds its listener known, %s', (fabric) => {
+    if (fabric !== 'all to all') withBus({ hasRoster: fabric.endsWith('roster') })
     cluster((on) => {
       provider(on)
       for (const n of upTo(5)) {
@@ -81,7 +81,9 @@ it('a message follows the listener for its answer', () =>
 describe.each([
   ['all to all', undefined],
   ['on a bus', undefined],
+  ['on a bus with a roster', undefined],
   ['through the bus', 'bus' as const],
+  ['through a bus with a roster', 'bus' as const],
 ])('a new listener, %s,', (fabric, via) => {
   const Chat = rx.defineTopic({ name: 'chat', value: News.value, ...(via && { via }) })
 
@@ -90,7 +92,7 @@ describe.each([
     ['beside another', (node: rx.ClusterNode) => rx.listen(node, Chat, 'lobby')],
     ['beside a wildcard', (node: rx.ClusterNode) => rx.listen(node, Chat)],
   ])('gets only the later messages of its own node, %s', (_, other) => {
-    if (fabric !== 'all to all') withBus()
+    if (fabric !== 'all to all') withBus({ hasRoster: fabric.endsWith('roster') })
     cluster((on, world) => {
       on(1, other)
       on(1, (node) => rx.listen(node, { ...Chat, name: 'other' }))

@@ -4,12 +4,14 @@ import { onTestFinished } from 'vitest'
 import { LinkPool } from '../../../src/node/links/link-pool.ts'
 import type { Bus, BusHandler } from '../../../src/common/ports/bus.ts'
 import type { Connection, Frame, Transport } from '../../../src/common/ports/transport.ts'
+import { withRosters } from './simulated-roster.ts'
 
 const OPTIONS = { maxPartBytes: 2 ** 20 }
 const MAX_BYTES = 16_384
 const ignore = () => undefined
 
-export function withBus() {
+/** With `hasRoster`, the nodes follow each other by heartbeats, as those of `joinCluster({ nats })` do. */
+export function withBus({ hasRoster = false } = {}) {
   const server = {
     published: [] as string[],
     drops: (_subject: string) => false,
@@ -17,8 +19,13 @@ export function withBus() {
   }
   const { of } = LinkPool
   onTestFinished(() => void (LinkPool.of = of))
-  LinkPool.of = (transport) =>
-    of(Object.assign(transport, { bus: ({ pid }: { pid: number }) => busOf(transport, pid) }))
+  let newest: Transport
+  LinkPool.of = (transport) => {
+    let bus: Bus | undefined
+    newest = Object.assign(transport, { bus: ({ pid }: { pid: number }) => (bus ??= busOf(transport, pid)) })
+    return of(newest)
+  }
+  if (hasRoster) withRosters((node) => newest.bus!(node)!)
 
   function busOf(transport: Transport, pid: number): Bus {
     const own = new Map<BusHandler, RegExp>()

@@ -54,10 +54,10 @@ async function undoneIn(kind: string, seed: number): Promise<string[]> {
   return undone
 }
 
-it.each(['fixed pids', 'instances', 'lasting streams', 'a bus'])(
+it.each(['fixed pids', 'instances', 'lasting streams', 'a bus', 'a bus with a roster'])(
   'a long pause undoes no confirmed update, with %s',
   async (kind) => {
-    if (kind === 'a bus') withBus()
+    if (kind.startsWith('a bus')) withBus({ hasRoster: kind.endsWith('roster') })
     const undone: string[] = []
     for (let seed = 0; seed < SEEDS; seed++) undone.push(...(await undoneIn(kind, seed)))
     expect(undone).toEqual([])

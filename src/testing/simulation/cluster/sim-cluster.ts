@@ -222,7 +222,7 @@ export class SimCluster {
     const instance: NodeInstance = {
       process,
       scheduler,
-      ...this.#openNode(process, config, { admit: this.options.admit }),
+      ...this.openNode(process, config, { admit: this.options.admit }),
       running: new Subscription(),
       restartsOnceClosed: false,
     }
@@ -241,12 +241,13 @@ export class SimCluster {
   /** Gives a running process another node, after its former one has closed. */
   reopen(instance: NodeInstance, config: NodeConfig, setup: Setup): ClusterNode {
     if (config.onRestart === 'resend') this.#deliveryCheck.allowResending()
-    Object.assign(instance, this.#openNode(instance.process, config, setup))
+    Object.assign(instance, this.openNode(instance.process, config, setup))
     this.#observe(instance, { isReopened: true })
     return instance.node
   }
 
-  #openNode(
+  /** Opens the node of a process. It is not private, so that tests can add to the setup. */
+  openNode(
     process: SimProcess,
     config: NodeConfig,
     setup: Setup,

@@ -53,9 +53,9 @@ function tools(on: On, world: World) {
   }
 }
 
-describe.each(['all to all', 'on a bus'])('%s', (kind) => {
+describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind) => {
   function run(body: (all: ReturnType<typeof tools>) => void, options: Partial<SimulationOptions> = {}) {
-    if (kind === 'on a bus') withBus()
+    if (kind !== 'all to all') withBus({ hasRoster: kind.endsWith('roster') })
     const lazy = kind === 'on a bus' ? ({ connect: 'lazy', idleMs: 400 } as const) : {}
     cluster((on, world) => body(tools(on, world)), { strict: false, ...options, limits: { ...lazy, ...options.limits } })
   }

@@ -37,9 +37,9 @@ function tools(on: On, world: World) {
   return { on, world, warnings, letters, follow, close, runScript, sync }
 }
 
-describe.each(['all to all', 'on a bus'])('%s', (kind) => {
+describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind) => {
   function script(body: (all: ReturnType<typeof tools>) => void, more: SimulationOptions['limits'] = {}) {
-    if (kind === 'on a bus') withBus()
+    if (kind !== 'all to all') withBus({ hasRoster: kind.endsWith('roster') })
     const lazy = kind === 'on a bus' ? ({ connect: 'lazy', idleMs: 400 } as const) : {}
     const limits = { topicBufBytes: 50_000, ...lazy, ...more }
     cluster((on, world) => body(tools(on, world)), { peers: 2, limits })

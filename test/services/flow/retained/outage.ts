@@ -17,7 +17,7 @@ export interface Outage {
   isFrozen?: boolean
   ms?: number
   topics?: number
-  network?: 'joined' | 'bus'
+  network?: 'joined' | 'bus' | 'roster'
   /** Whether node 1 only calls, and is back a second before the rest of its side. */
   hasGateway?: boolean
   /** How long after its link is back a node that was out takes over the calls of every second key. */
@@ -92,7 +92,7 @@ export async function runOutage(outage: Outage, seed = 1) {
     }
   }
 
-  if (network === 'bus') withBus()
+  if (network === 'bus' || network === 'roster') withBus({ hasRoster: network === 'roster' })
   const limits = {
     ...outage.limits,
     ...(network === 'bus' && ({ connect: 'lazy', idleMs: 2_000 } as const)),

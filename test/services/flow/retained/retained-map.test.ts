@@ -186,9 +186,11 @@ describe('a map', () => {
     }))
 })
 
-describe.each(['all to all', 'on a bus'])('%s', (kind) => {
-  const options = () =>
-    kind === 'on a bus' ? (withBus(), { limits: { connect: 'lazy', idleMs: 400 } as const }) : {}
+describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind) => {
+  const options = () => {
+    if (kind !== 'all to all') withBus({ hasRoster: kind.endsWith('roster') })
+    return kind === 'on a bus' ? { limits: { connect: 'lazy', idleMs: 400 } as const } : {}
+  }
 
   it.each([600, 5_600, 30_000])(
     'a map is complete only with the values of a node that is blocked for %i ms', { tags: 'slow' },
@@ -532,10 +534,12 @@ it.each([
 )
 
 it.each([
-  ['they overflow its queue', 100, 0],
-  ['the other node is blocked', 1, 1_000],
-])('on a bus, the first values of a publisher reach a map although %s', (_, count, blockedMs) => {
-  withBus()
+  ['they overflow its queue', 100, 0, false],
+  ['the other node is blocked', 1, 1_000, false],
+  ['they overflow its queue, with a roster', 100, 0, true],
+  ['the other node is blocked, with a roster', 1, 1_000, true],
+])('on a bus, the first values of a publisher reach a map although %s', (_, count, blockedMs, hasRoster) => {
+  withBus({ hasRoster })
   lots(
     ({ world, set, open }) => {
       const [near, far] = [open(1), open(2, '>', 10_000)]

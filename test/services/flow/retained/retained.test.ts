@@ -26,8 +26,11 @@ function tools(on: On, world: World, definition: rx.TopicDefinition<typeof t.unk
   }
 }
 
-describe.each(['all to all', 'on a bus'])('%s', (kind) => {
-  const options = () => (kind === 'on a bus' ? (withBus(), { limits: { connect: 'lazy' } as const }) : {})
+describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind) => {
+  const options = () => {
+    if (kind !== 'all to all') withBus({ hasRoster: kind.endsWith('roster') })
+    return kind === 'on a bus' ? { limits: { connect: 'lazy' } as const } : {}
+  }
 
   it('a late listener gets the last messages of its subjects in order, then ready, then the live ones', () =>
     cluster((on, world) => {

@@ -77,6 +77,10 @@ const ROWS: Record<string, Outage> = {
   '2 of 4 cut off on a bus': { ...PAIR, network: 'bus' },
   '2 of 4 cut off on a bus for 40 s': { ...PAIR, network: 'bus', ms: 40_000 },
   '2 of 4 frozen on a bus': { ...PAIR, network: 'bus', isFrozen: true },
+  '1 of 3 cut off on a bus with a roster': { nodes: 3, out: [3], network: 'roster' },
+  '2 of 4 cut off on a bus with a roster': { ...PAIR, network: 'roster' },
+  '2 of 4 cut off on a bus with a roster for 40 s': { ...PAIR, network: 'roster', ms: 40_000 },
+  '2 of 4 frozen on a bus with a roster': { ...PAIR, network: 'roster', isFrozen: true },
   '17 of 50 cut off, with 20 topics': {
     nodes: 50,
     out: upTo(17).map((at) => 34 + at),

@@ -37,9 +37,9 @@ function tools(on: On, world: World) {
   return { on, world, follow, write, begin, wait }
 }
 
-describe.each(['all to all', 'on a bus'])('%s', (kind) => {
+describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind) => {
   function run(body: (all: ReturnType<typeof tools>) => void, limits: SimulationOptions['limits'] = {}) {
-    if (kind === 'on a bus') withBus()
+    if (kind !== 'all to all') withBus({ hasRoster: kind.endsWith('roster') })
     const lazy = kind === 'on a bus' ? ({ connect: 'lazy', idleMs: 400 } as const) : {}
     cluster((on, world) => body(tools(on, world)), { limits: { ...lazy, ...limits } })
   }
