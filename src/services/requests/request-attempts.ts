@@ -213,17 +213,19 @@ export class RequestAttempts implements Requester, PeerWatcher {
     const { name } = this.#options
     const handler = name === undefined ? 'handler' : `handler for ${JSON.stringify(name)}`
     const link = this.#mailbox.links.value.get(pid)
+    const isInOutage = servicesOf(this.#mailbox)?.busRoster?.reception.outage !== undefined
+    const reason = isInOutage ? '' : reasonOf(link)
     const wasDelivered = this.#state === 'delivered'
     const isAway = link?.state !== 'up' && link?.state !== 'unresponsive'
     const loss = this.#loss ?? (wasDelivered ? `the link to peer ${pid} went down` : undefined)
     if (isAway && loss !== undefined) {
-      const message = `${loss} and did not come back up within ${timeoutMs} ms${reasonOf(link)}`
+      const message = `${loss} and did not come back up within ${timeoutMs} ms${reason}`
       return new ClusterError('PEER_DOWN', message)
     }
     const state = link?.state === 'idle' ? 'connecting' : (link?.state ?? 'gone')
     const cause = wasDelivered
       ? `the request was delivered, but the ${handler} is missing or slow: check that the peer has one, and subscribes to it`
-      : `the request has not been delivered, and the link is ${state}${reasonOf(link)}`
+      : `the request has not been delivered, and the link is ${state}${reason}`
     const message = `no reply from peer ${pid} within ${timeoutMs} ms: ${cause}`
     return new ClusterError('REQUEST_TIMEOUT', message)
   }

@@ -4,7 +4,7 @@ import * as rx from '../../../../src/index.ts'
 import { openStore } from '../../../../src/raft.ts'
 import { simStorage } from '../../../../src/testing.ts'
 import { onBus } from './on-bus.ts'
-import { Add, Shop, record } from './shop.ts'
+import { Add, Shop, anything, record } from './shop.ts'
 
 it('explains a call that times out just after its link has returned', () =>
   onBus((bus, world) => {
@@ -51,4 +51,14 @@ it('does not warn that it cannot fetch from a member which has left during the o
     bus.reconnect(victim!)
     world.run(15_000)
     expect(victim!.warnings).toEqual([])
+  }))
+
+it('names the outage also if the name of the service mentions a NATS server', () =>
+  onBus((bus, world) => {
+    const one = bus.join(1)
+    const Status = rx.defineRequest({ name: 'NATS server status', request: anything, reply: anything })
+    bus.cut('down', one)
+    const call = record(one, (node) => rx.request(node, rx.oneOf(), Status, 0))
+    world.run(20_000)
+    expect(call.error?.message).toContain('(no connection to the NATS server)')
   }))

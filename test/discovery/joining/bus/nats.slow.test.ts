@@ -7,7 +7,7 @@ import * as rx from 'rx-cluster'
 import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { fileStorage, openStore } from 'rx-cluster/raft'
 import { createAdapter } from 'rx-cluster/socket.io'
-import { firstValueFrom } from 'rxjs'
+import { filter, firstValueFrom } from 'rxjs'
 import { Server } from 'socket.io'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
@@ -36,6 +36,36 @@ withNats('instances on NATS', { timeout: 90_000 }, () => {
     onTestFinished(() => void vi.unstubAllEnvs())
     const joined = join(url, { cluster: 'shop.eu', nats: { servers: [url], user: 'one' } })
     await expect(joined).rejects.toMatchObject(failure('BIND_FAILED', 'subscribe to rxc.shop%2eeu.>$'))
+  })
+
+  it('names a missing server once in the error of a call', async () => {
+    const nats = await server()
+    const [node, other] = [await join(nats.url), await join(nats.url)]
+    const Ask = rx.defineRequest({ name: 'ask', request: z.number(), reply: z.number() })
+    const Feed = rx.defineStream({ name: 'feed', request: z.number(), value: z.number() })
+    await nats.stop()
+    await firstValueFrom(node.links.pipe(filter((links) => links.get(other.pid)?.state === 'down')))
+    const options = { timeoutMs: 500 }
+    for (const call of [rx.request(node, other.pid, Ask, 0, options), rx.observe(node, other.pid, Feed, 0, options)]) {
+      const message = String(await firstValueFrom<unknown>(call).catch((error: unknown) => error))
+      expect(message.match(/NATS server/g), message).toHaveLength(1)
+    }
+  })
+
+  it.each([
+    ['EACCES', 'not allowed', true],
+    ['EIO', 'the list of permissions is unreadable', false],
+  ])('advises on subjects by the code %s, and not by the text "%s"', async (code, text, isAdvised) => {
+    const transport = rx.memoryTransport({ microtask: queueMicrotask })
+    const bind = transport.bind.bind(transport)
+    transport.bus = () => ({ maxBytes: 16_384, publish: () => undefined, subscribe: () => () => undefined })
+    transport.bind = (endpoint, options, handler) => {
+      handler.bound = () => handler.failed(Object.assign(new Error(text), { code }))
+      return bind(endpoint, options, handler)
+    }
+    const error = await join('', { nats: {}, transport, insecure: true }).catch((thrown: unknown) => thrown)
+    expect(error).toMatchObject({ code: 'BIND_FAILED' })
+    expect(String(error).includes('Allow the user')).toBe(isAdvised)
   })
 
   it('reads the variables only with the option', async () => {
