@@ -86,6 +86,7 @@ type Voters = ReadonlySet<Pid> | 'anyone'
  * list the missing peers. To set a time limit, end the source with `takeUntil(timer(500))`. If the
  * source completes together with the inbox of a closing node, the error comes just after `closed`.
  * A `takeUntil(node.closed)` after this operator therefore ends the stream without an error.
+ * Only a value means a quorum, so put that `takeUntil` last on the whole protocol.
  * A `catchError` in the same pipe still gets the error before `closed`.
  *
  * If R + W > N, every read of R nodes overlaps every write of W nodes (Gifford: "Weighted Voting
