@@ -7,7 +7,7 @@ import { FirstMessages } from './topics/first-messages.ts'
 import type { Rendezvous, TopicSender } from './topics/rendezvous.ts'
 import type { TopicCarrier } from './topics/topic-carrier.ts'
 
-/** The parts that depend on the transport. */
+/** Parts that depend on the transport. A further difference between transports belongs here. */
 export interface Fabric {
   readonly lookup: Lookup
   rendezvous(sender: TopicSender, directory: Directory): Rendezvous
