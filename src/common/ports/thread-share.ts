@@ -130,7 +130,9 @@ export class ThreadShare {
 
   #endUsualRound(nowMs: number): void {
     this.#otherMs = nowMs - (this.#turnSinceMs ?? nowMs) - this.#ownMs
-    if (this.#otherMs <= TASK_MS_MAX || !this.#hasYielded) return this.#endTurn(nowMs)
+    // In virtual time, work takes no time, and a long turn is a simulated pause.
+    const isVirtual = this.#environment.task === undefined && this.#ownMs === 0
+    if (isVirtual || this.#otherMs <= TASK_MS_MAX || !this.#hasYielded) return this.#endTurn(nowMs)
     if (this.#waiting.size > 0) this.#extra.grant(this.#otherMs, this.#ownMs, nowMs)
     this.#round = 'extra'
     this.#runExtra(nowMs)

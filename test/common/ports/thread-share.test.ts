@@ -9,6 +9,7 @@ import { connectStore, openStore } from '../../../src/raft.ts'
 import { Thread, openHosts, runThreads } from '../../busy-hosts.ts'
 import { memoryStorage, newDisk } from '../../raft/replication/memory-storage.ts'
 import { News, Numbers, Work, upTo } from '../../services/flow/cluster.ts'
+import { manualTime } from '../../services/flow/manual-time.ts'
 
 /** Starts a backlog that never ends, and counts its slices. */
 function backlog(thread: Thread, slice: () => unknown = () => thread.work(5)) {
@@ -110,14 +111,15 @@ describe('the backlogs of a thread', () => {
     expect(turnsOf(thread).at(-1)).toBe(200)
   })
 
-  it('leave no task behind, and add none on a clock that stands still', () => {
-    const tasks: (() => void)[] = []
-    const environment = { ...new Thread().environment, atTaskEnd: undefined }
-    environment.task = (work) => void tasks.push(work)
-    const order: number[] = []
-    for (const id of upTo(3)) threadShareOf(environment as never).defer(() => order.push(id))
-    for (const task of tasks) task()
-    expect([order, tasks.length]).toEqual([upTo(3), 3])
+  it('run as plain tasks in virtual time, even after a pause', () => {
+    const time = manualTime()
+    const share = threadShareOf(time.environment)
+    const order: string[] = []
+    share.defer(() => share.defer(() => order.push('second slice')))
+    time.environment.scheduler.schedule(() => order.push('timer'))
+    time.block(100)
+    time.run()
+    expect(order).toEqual(['timer', 'second slice'])
   })
 })
 
