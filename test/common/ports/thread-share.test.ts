@@ -281,3 +281,43 @@ it('a node on hardened ZeroMQ keeps its turns half as long', () => {
   backlog(thread)
   expect(turnsOf(thread).at(-1)).toBe(80)
 })
+
+it('a burst that arrives in each long turn is done in that turn', () => {
+  const thread = new Thread()
+  const share = threadShareOf(thread.environment)
+  const leftAtArrival: number[] = []
+  let left = 0
+  const slice = () => {
+    thread.work(5)
+    if (--left > 0) share.defer(slice)
+  }
+  const arrive = () => {
+    thread.after(1, arrive)
+    thread.work(100)
+    leftAtArrival.push(left)
+    if (left === 0) share.defer(slice)
+    left += 4
+  }
+  thread.after(1, arrive)
+  runThreads([thread], 3_000)
+  expect(leftAtArrival.slice(-5)).toEqual([0, 0, 0, 0, 0])
+})
+
+it('an inbox that takes its messages at once is not other work', () => {
+  const [sender, thread] = [new Thread(1), new Thread(2)]
+  const { nodes } = openHosts([sender, thread])
+  nodes[1]!.inbox.subscribe(() => thread.work(30))
+  for (const msg of upTo(10)) sender.after(100 * msg, () => nodes[0]!.outbox.next({ pid: 2, msg }))
+  backlog(thread)
+  expect(Math.max(...turnsOf(thread, 1_000, [sender, thread]))).toBe(35)
+})
+
+it('extra rounds add to the starts of handlers that only wait, which double in each turn', () => {
+  const flood: Flood = (from, to, work) => {
+    const waiting = ({ msg }: { msg: number }) => new Observable<number>(() => void work(msg))
+    rx.serve(to, Numbers, waiting as never).subscribe()
+    return () =>
+      IDS.forEach((id) => rx.observe(from, to.pid, Numbers, id).subscribe({ error: () => {} }))
+  }
+  expect(mostPerTurn(flood, 0, 100)).toBe(32 + 128 + 4 * 32)
+})
