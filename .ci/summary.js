@@ -1,5 +1,5 @@
 // @ts-check
-/** The end of `.ci/run`: `summary.js FOLDER STAGE…` prints what was skipped, the times and the counts. */
+/** The end of `.ci/run`: `summary.js FOLDER STAGE…` prints the costliest test files, what was skipped, the times and the counts. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -9,7 +9,10 @@ import { join } from 'node:path'
  * @property {number} failed
  * @property {{ title: string, skipped?: string }[]} [steps]
  * @property {string} [rerun] a command that runs only what has failed
+ * @property {{ path: string, seconds: number }[]} [files] how long each test file took to load and run
  */
+
+const COSTLIEST_FILES = 20
 
 const [folder = '', ...names] = process.argv.slice(2)
 /** @param {string} name */
@@ -31,10 +34,10 @@ function stageOf(name) {
   // Bash writes the decimal sign of the locale, and first names a signal that has ended the stage.
   const times = read(`${name}.time`).replaceAll(',', '.').split(/\s/).slice(-3)
   const [user = 0, system = 0, seconds = 0] = times.map(Number)
-  const { passed, failed, steps = [], rerun = command } = resultsOf(name)
+  const { passed, failed, steps = [], files = [], rerun = command } = resultsOf(name)
   // A lint error or a file that cannot be loaded fails no test, and neither does a stage that ran none.
   const isBroken = status !== '0' || (!['install', 'lint'].includes(name) && passed + steps.length === 0)
-  return { name, passed, failed: Math.max(failed, Number(isBroken)), cpu: user + system, seconds, steps, rerun }
+  return { name, passed, failed: Math.max(failed, Number(isBroken)), cpu: user + system, seconds, steps, files, rerun }
 }
 
 const stages = names.map(stageOf)
@@ -44,6 +47,13 @@ const sum = (field) => stages.reduce((all, stage) => all + stage[field], 0)
 const printRow = (name, cells) => console.log(name.padEnd(8) + cells.map((cell) => `${cell}`.padStart(9)).join(''))
 const FIELDS = /** @type {const} */ (['passed', 'failed', 'cpu', 'seconds'])
 
+/** @type {Map<string, number>} The seconds of each test file. One with slow cases runs in two stages. */
+const costs = new Map()
+for (const { path, seconds } of stages.flatMap(({ files }) => files)) costs.set(path, (costs.get(path) ?? 0) + seconds)
+const costliest = [...costs].toSorted(([, a], [, b]) => b - a).slice(0, COSTLIEST_FILES)
+
+if (costliest.length > 0) console.log('\nThe costliest test files, in wall seconds:')
+for (const [path, seconds] of costliest) console.log(`${seconds.toFixed(1).padStart(8)}  ${path}`)
 console.log()
 for (const { title, skipped } of stages.flatMap(({ steps }) => steps)) {
   if (skipped !== undefined) console.log(`Skipped ${title}: ${skipped}`)

@@ -1,4 +1,4 @@
-/** Writes what `.ci/summary.js` reads: the counts, the files that have failed, and the reasons of skips. */
+/** Writes what `.ci/summary.js` reads: the counts, the files that have failed, the reasons of skips, and each file's time. */
 import { writeFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import type { Reporter, TestCase, TestModule } from 'vitest/node'
@@ -24,12 +24,17 @@ function skipsOf(file: TestModule): { title: string; skipped: string }[] {
   }))
 }
 
+function costOf(file: TestModule): { path: string; seconds: number } {
+  const { collectDuration, duration } = file.diagnostic()
+  return { path: pathOf(file), seconds: (collectDuration + duration) / 1_000 }
+}
+
 export const resultsReporter = (path: string): Reporter => ({
   onTestRunEnd(files) {
     const count = (state: 'passed' | 'failed') => files.flatMap((file) => [...file.children.allTests(state)]).length
     // A file whose process has died stays pending.
     const failed = files.filter((file) => !['passed', 'skipped'].includes(file.state())).map(pathOf)
     const rerun = failed.length === 0 ? undefined : `npx vitest run ${failed.join(' ')}`
-    writeFileSync(path, JSON.stringify({ passed: count('passed'), failed: count('failed'), steps: files.flatMap(skipsOf), rerun }))
+    writeFileSync(path, JSON.stringify({ passed: count('passed'), failed: count('failed'), steps: files.flatMap(skipsOf), rerun, files: files.map(costOf) }))
   },
 })

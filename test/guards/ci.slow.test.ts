@@ -41,7 +41,19 @@ it.each([
 ])('.ci/run reports a quick test that %s', (name, code, line, last) => {
   const { status, lines } = runIn({ ...PROJECT, 'quick.test.js': `it('passes', () => {})\n${code}` }, 'bash', '.ci/run')
   expect(lines).toContain(line)
+  expect(lines).toContainEqual(expect.stringMatching(/^ +\d+\.\d {2}quick\.test\.js$/))
   expect([status, lines.at(-1)]).toEqual([name === 'is skipped' ? 0 : 1, expect.stringMatching(last)])
+})
+
+it('the summary lists the 20 costliest test files, with their time in all stages', () => {
+  const files = Array.from({ length: 25 }, (_, seconds) => ({ path: `${seconds}.test.ts`, seconds }))
+  const results = {
+    'quick.json': JSON.stringify({ passed: 1, failed: 0, files }),
+    'slow.json': JSON.stringify({ passed: 1, failed: 0, files: [{ path: '1.test.ts', seconds: 30 }] }),
+  }
+  const { lines } = runIn(results, process.execPath, '.ci/summary.js', '.', 'quick', 'slow')
+  const listed = lines.filter((line) => line.endsWith('.test.ts')).map((line) => line.trim())
+  expect([listed.length, listed[0], listed.at(-1)]).toEqual([20, '31.0  1.test.ts', '6.0  6.test.ts'])
 })
 
 it('check:release goes on after a failure, and ends with the failed commands', () => {
