@@ -3,6 +3,7 @@ import { compile, compiled } from './compiled.js'
 import { loadTesting } from '../runner/adapters.js'
 import { median } from '../runner/contest.js'
 import { plantedCopy } from './planted-copy.js'
+import { firstOfBug } from './planted-search.js'
 
 export const about =
   'bugs planted in protocols, async services, replicated logs and their storage: the seed that finds each, and the events left after shrinking'
@@ -59,10 +60,12 @@ export async function run({ seeds, runs, searches, only }, log) {
   for (const { protocol, bug, find } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
     const startMs = performance.now()
-    const found = await find(seeds, runs, searches)
+    const skippedSeeds = []
+    const skipped = (seed) => skippedSeeds.push(seed)
+    const found = await find({ seeds, skipped }, runs, searches)
     const seconds = Math.round((performance.now() - startMs) / 10) / 100
     const { text = `not found in ${seeds} seeds`, ...figures } = found ?? {}
-    bugs.push({ protocol, bug, seed: null, seconds, ...figures })
+    bugs.push({ protocol, bug, seed: null, seconds, skippedSeeds, ...figures })
     log(`${protocol}, ${bug}: ${text}`)
   }
   const caught = bugs.filter(({ seed }) => seed !== null)
@@ -90,33 +93,37 @@ async function bugsOfProtocols() {
     BUGS[protocol].map((bug) => ({
       protocol,
       bug,
-      find: async (seeds, runs) =>
-        exploreFor(await passesIn(plantedScenario(protocol)), {
-          explore,
-          scenario: plantedScenario(protocol, bug),
-          seeds,
-          shrink: { runs },
-        }),
+      find: (search, runs) =>
+        firstOfBug(search, async (range) =>
+          exploreFor(await passesIn(plantedScenario(protocol)), {
+            explore,
+            scenario: plantedScenario(protocol, bug),
+            ...range,
+            shrink: { runs },
+          }),
+        ),
     })),
   )
 }
 
 /** `seed` is the median number of seeds that the searches need. */
-async function findByMedian({ explore, renderPlan, replayAsync }, scenario, correct, seeds, runs, searches) {
-  const firstSeeds = Array.from({ length: searches }, (_, index) => 1 + 10_000 * index)
-  const needed = []
-  for (const firstSeed of firstSeeds) {
-    const result = await explore({ scenario, seeds, firstSeed, shrink: false, progress: false })
-    needed.push(result.failure === undefined ? Infinity : result.seeds)
-  }
-  const middle = needed.toSorted((a, b) => a - b)[searches >> 1]
-  if (middle === Infinity) return undefined
-  const firstSeed = firstSeeds[needed.indexOf(middle)] + middle - 1
+async function findByMedian({ explore, renderPlan, replayAsync }, scenario, correct, search, runs, searches) {
   const passes = ({ plan }) =>
     replayAsync(renderPlan(plan), correct).then(
       () => true,
       () => false,
     )
+  const firstSeeds = Array.from({ length: searches }, (_, index) => 1 + 10_000 * index)
+  const needed = []
+  for (const firstSeed of firstSeeds) {
+    const result = await firstOfBug({ ...search, firstSeed }, (range) =>
+      exploreFor(passes, { explore, scenario, ...range, shrink: { runs: 0 } }),
+    )
+    needed.push(result === undefined ? Infinity : result.seed - firstSeed + 1)
+  }
+  const middle = needed.toSorted((a, b) => a - b)[searches >> 1]
+  if (middle === Infinity) return undefined
+  const firstSeed = firstSeeds[needed.indexOf(middle)] + middle - 1
   const found = await exploreFor(passes, { explore, scenario, firstSeed, seeds: 1, shrink: { runs } })
   const lines = found.text.trimEnd().split('\n').length
   const text = `after ${needed.join(', ')} seeds, in ${lines} lines\n${found.text}`
@@ -168,16 +175,16 @@ async function bugsOfLibrary() {
     const [bugsFile, group] = bugsPath.split('#')
     const planted = await import(compiled(bugsFile))
     const { [name]: correct } = await import(compiled(file))
-    const find = (edits) => async (seeds, runs) => {
+    const find = (edits) => async (search, runs) => {
       const { url, remove } = plantedCopy(edits, file)
       const { explore } = await import(url('src/testing.ts'))
       const scenario = new URL(`#${name}`, url(file))
       // A run takes 100 times as long as one of a small protocol.
       const shrink = { runs: Math.ceil(runs / 10), small: 20, seeds: 10 }
       const passes = await passesIn(correct)
-      return exploreFor(passes, { explore, scenario, seeds, shrink })
-        .catch((error) => foundByError(error, passes))
-        .finally(remove)
+      return firstOfBug(search, (range) =>
+        exploreFor(passes, { explore, scenario, ...range, shrink }).catch((error) => foundByError(error, passes)),
+      ).finally(remove)
     }
     for (const [bug, edits] of Object.entries(planted[group])) {
       bugs.push({ protocol, bug, find: find(edits) })
@@ -239,10 +246,10 @@ async function bugsOfLogs() {
     ...ofRaft.map(([bug, edits]) => ({
       protocol: 'raft',
       bug,
-      find: (seeds, runs) =>
+      find: (search, runs) =>
         withCopy(edits.map(inRaft), 'src/raft/consensus/raft/raft.ts', async (url) => {
           const core = await coreFrom(url)
-          const found = firstFailure(seeds, (seed) => randomRun(core, seed))
+          const found = await firstFailure(search, randomRun, core, correct)
           if (found === undefined) return undefined
           const { seed } = found
           const { all, left } = shrinkRun(core, seed, runs)
@@ -254,13 +261,12 @@ async function bugsOfLogs() {
     ...ofStorage.map(([bug, edits]) => ({
       protocol: 'storage',
       bug,
-      find: (seeds) =>
+      find: (search) =>
         withCopy(edits, 'src/raft/storage/log-storage.ts', async (url) => {
           const copy = await import(url('src/raft/storage/log-storage.ts'))
-          const found = firstFailure(seeds, (seed) => powerRun(copy.logStorage, seed))
+          const found = await firstFailure(search, powerRun, copy.logStorage, logStorage)
           if (found === undefined) return undefined
-          const { seed, error } = found
-          const bugOnly = errorOf(() => powerRun(logStorage, seed)) === undefined
+          const { seed, error, bugOnly } = found
           // A run ends where it fails. The shortest one of some seeds is what there is to look at.
           const others = Array.from({ length: SHORT_SEEDS }, (_, index) => seed + index)
           const events = others.map(
@@ -273,13 +279,13 @@ async function bugsOfLogs() {
     ...ofLeases.map(([bug, edits]) => ({
       protocol: 'leases',
       bug,
-      find: (seeds) =>
+      find: (search) =>
         withCopy(edits, 'src/raft/store/state/store-state.ts', async (url) => {
           const copy = await import(url('src/raft/store/state/store-state.ts'))
-          const found = firstFailure(seeds, (seed) => leaseRun(new copy.StoreState(), seed))
+          const runWith = (State, seed) => leaseRun(new State(), seed)
+          const found = await firstFailure(search, runWith, copy.StoreState, StoreState)
           if (found === undefined) return undefined
-          const { seed, error } = found
-          const bugOnly = errorOf(() => leaseRun(new StoreState(), seed)) === undefined
+          const { seed, error, bugOnly } = found
           return { seed, bugOnly, text: error.message }
         }),
     })),
@@ -303,12 +309,16 @@ async function withCopy(edits, module, work) {
   return work(url).finally(remove)
 }
 
-function firstFailure(seeds, run) {
-  for (let seed = 1; seed <= seeds; seed++) {
-    const error = errorOf(() => run(seed))
-    if (error !== undefined) return { seed, error }
-  }
-  return undefined
+/** Returns the first seed at which `runWith` throws for the planted code, but not for the correct one. */
+function firstFailure(search, runWith, planted, correct) {
+  return firstOfBug(search, ({ firstSeed, seeds }) => {
+    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+      const error = errorOf(() => runWith(planted, seed))
+      if (error === undefined) continue
+      return { seed, error, bugOnly: errorOf(() => runWith(correct, seed)) === undefined }
+    }
+    return undefined
+  })
 }
 
 function errorOf(work) {
@@ -340,5 +350,8 @@ export function lines({ bugs, planted, found, bugOnly, medianEvents, medianWhole
     ),
     `  found ${found} of ${planted} within ${seeds} seeds; the median failure has ${medianEvents} events, ${medianWhole} in the whole run`,
     `  ${bugOnly} of ${found} plans pass without the bug`,
+    ...bugs.flatMap(({ protocol, bug, skippedSeeds }) =>
+      skippedSeeds.map((seed) => `  not counted: seed ${seed} also fails without "${protocol}: ${bug}"`),
+    ),
   ]
 }
