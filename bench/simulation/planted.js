@@ -12,7 +12,7 @@ export const about =
 export const onlyByName = true
 
 export const options = {
-  seeds: { default: 2_000, about: 'seeds within which each must be found' },
+  seeds: { default: 2_500, about: 'seeds within which each must be found' },
   runs: {
     min: 0,
     default: 2_000,

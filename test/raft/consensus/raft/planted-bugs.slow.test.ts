@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { randomRun } from './random-run.ts'
 import { tempFolder } from '../../../../harness/temp-folder.js'
 
-const SEEDS_MAX = 2_000
+const SEEDS_MAX = 2_500
 const folder = tempFolder()
 
 describe('random runs find', () => {

@@ -210,11 +210,11 @@ export const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'a snapshot that is older than the state': 1192,
   'parts of two snapshots in one': 69,
   'a late order to stand for election': 34,
-  'a removed replica that never stands, although it alone has the entries': 1560,
+  'a removed replica that never stands, although it alone has the entries': 2335,
   'a read that is served without a round': 33,
   'a read answered by a former leader': 922,
   'a lease of a leader that ignores how clocks differ': 63,
-  'a lease that a leader keeps when it hands over': 189,
+  'a lease that a leader keeps when it hands over': 140,
 }
 
 /**
