@@ -59,6 +59,8 @@ export async function compileSamples(check, commit) {
       module: 'preserve',
       erasableSyntaxOnly: false,
       noPropertyAccessFromIndexSignature: false,
+      // A test in the NestJS reference imports the files of the guide.
+      rootDirs: ['samples/docs/how-to/nestjs.md', 'samples/docs/reference/nestjs.md'],
       types: ['node', 'vitest/globals'],
     },
     include: ['samples', 'examples/**/*.ts', 'examples/**/*.mts', 'test/types'],
