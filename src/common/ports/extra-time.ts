@@ -4,18 +4,27 @@
  *
  * What a subscriber does after a query or a timer looks like other work. Extra time would cause more
  * of it, which would earn more extra time. So the extra rounds at most double from turn to turn, and
- * are halved if the other work has grown with them.
+ * are halved if the other work has grown with them. After a slow query, that growth shows only many
+ * turns later. So the number of calls and replies that a turn starts doubles only once per second,
+ * and not at all while a replica or a lease depends on short turns.
  */
 import { TASK_MS_MAX } from './environment.ts'
 
+/**
+ * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends
+ * after this many starts.
+ */
+export const STARTS_PER_SLICE = 32
+/** After a longer turn, all doubling begins anew: a link bears a turn of 2 s, but not one of 4 s. */
+export const TURN_MS_MAX = 1_000
 /** The most extra time in one turn: a tenth of Raft's default election timeout. */
 const EXTRA_MS_MAX = 100
-/** Extra rounds fill a turn up to this length. If one doubles the turn, it stays under a second. */
+/** Extra rounds fill a turn up to this length, so that a doubling stays below `TURN_MS_MAX`. */
 const LIMIT_MS = 450
-/** After a longer turn, all doubling begins anew. Twice this length makes no link unresponsive. */
-export const TURN_MS_MAX = 1_000
-/** The first extra round doubles the work that backlogs cause. This much growth is taken for that. */
+/** Other work that grows by this share is blamed on the extra rounds. The first would add 100%. */
 const GROWTH_MAX = 0.75
+/** The starts of a turn double after this time, within which most queries return. */
+const QUERY_MS = 1_000
 
 /**
  * Returns the length of the first slice of an inbox, or of handlers, after a wait for the event loop.
@@ -27,13 +36,13 @@ export function sliceMsAfter(waitedMs: number): number {
 
 /** The budget for extra rounds. In one round, each waiting backlog gets one slice. */
 export class ExtraTime {
-  /** The rounds since the latest grant, and the handlers that they have left running. */
+  /** The extra rounds since the latest grant. */
   rounds = 0
-  handlers = 0
   /** Each returns the longest turn that its owner, such as a lease, can bear now. */
   readonly limits = new Set<() => number>()
   #roundsMax = 0
-  #handlersMax = 0
+  /** The most starts that a turn may have, and that one has had since that bound was set. */
+  #starts = { max: 0, most: 0, sinceMs: -Infinity }
   /** When the latest grant runs out. */
   #untilMs = -Infinity
   /** What other work took in the latest long turn that followed no extra round. */
@@ -41,18 +50,23 @@ export class ExtraTime {
 
   /** Sets the budget after a turn in which other work took `otherMs`, and the backlogs `ownMs`. */
   grant(otherMs: number, ownMs: number, nowMs: number): void {
-    if (nowMs - this.#untilMs > TURN_MS_MAX) this.rounds = this.handlers = 0
+    if (nowMs - this.#untilMs > TURN_MS_MAX) this.rounds = this.#starts.most = 0
     if (this.rounds === 0) this.#baseMs = otherMs
     const hasGrown = otherMs - this.#baseMs > Math.min(EXTRA_MS_MAX, GROWTH_MAX * this.#baseMs)
     this.#roundsMax = hasGrown ? Math.floor(this.rounds / 2) : Math.max(1, 2 * this.rounds)
-    this.#handlersMax = Math.max(1, 2 * this.handlers)
-    this.rounds = this.handlers = 0
+    if (hasGrown || nowMs - this.#starts.sinceMs >= QUERY_MS) {
+      const max = hasGrown ? this.#starts.max / 2 : 2 * this.#starts.most
+      this.#starts = { max: Math.max(max, 2 * STARTS_PER_SLICE), most: 0, sinceMs: nowMs }
+    }
+    this.rounds = 0
     this.#untilMs = nowMs + Math.max(0, this.#extraMs(otherMs, ownMs))
   }
 
-  isLeft(nowMs: number): boolean {
-    const hasRoom = this.rounds < this.#roundsMax && this.handlers < this.#handlersMax
-    return hasRoom && nowMs < this.#untilMs
+  /** Returns whether another slice may follow in a turn that has had this many starts. */
+  allows(starts: number, nowMs: number): boolean {
+    this.#starts.most = Math.max(this.#starts.most, starts)
+    const startsMax = this.limits.size > 0 ? STARTS_PER_SLICE : this.#starts.max
+    return this.rounds < this.#roundsMax && starts < startsMax && nowMs < this.#untilMs
   }
 
   #extraMs(otherMs: number, ownMs: number): number {

@@ -34,6 +34,8 @@ export function threadShareOf(environment: ThreadEnvironment): ThreadShare {
 
 /** On a clock that stands still during work, as in a simulation, `defer` is a plain task. */
 export class ThreadShare {
+  /** The work that the present turn has started, and that may go on after an `await`. */
+  starts = 0
   readonly #environment: ThreadEnvironment
   readonly #extra = new ExtraTime()
   /** In the order of yielding. Each has a task, which does nothing if an extra round came first. */
@@ -69,6 +71,7 @@ export class ThreadShare {
     this.#add(work)
     if (this.#turnSinceMs !== undefined) return
     this.#turnSinceMs = this.#environment.monotonicMs()
+    this.starts = 0
     this.enter()
   }
 
@@ -79,11 +82,6 @@ export class ThreadShare {
     if (this.#goesOn) return
     this.#taskSinceMs = this.#environment.monotonicMs()
     this.#environment.atTaskEnd(this.#endTask)
-  }
-
-  /** Counts a handler that has returned and still runs, so that its cost is not known yet. */
-  countHandler(): void {
-    if (this.#round === 'extra') this.#extra.handlers++
   }
 
   /** Keeps extra rounds from making a turn longer than `turnMs` returns. @returns lifts the limit */
@@ -142,14 +140,14 @@ export class ThreadShare {
     const [next] = this.#waiting
     // An empty task times the next turn, so that a backlog which arrives in it gets extra time too.
     if (next === undefined) this.#add(() => {})
-    if (next === undefined || !this.#extra.isLeft(nowMs)) this.#endTurn(nowMs)
+    if (next === undefined || !this.#extra.allows(this.starts, nowMs)) this.#endTurn(nowMs)
     else if (this.#environment.atTaskEnd !== undefined) this.#run(next)
     else this.#environment.microtask(() => this.#run(next))
   }
 
   #endTurn(nowMs: number): void {
     this.#round = 'none'
-    this.#due = this.#ownMs = 0
+    this.#due = this.#ownMs = this.starts = 0
     this.#hasYielded = false
     this.#turnSinceMs = this.#waiting.size > 0 ? nowMs : undefined
   }

@@ -1,17 +1,13 @@
 /** Bounds the time that handlers, sources and subscribers take from one turn of the event loop. */
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { TASK_MS_MAX } from '../../common/ports/environment.ts'
+import { STARTS_PER_SLICE } from '../../common/ports/extra-time.ts'
 import {
   type ThreadEnvironment,
   type ThreadShare,
   threadShareOf,
 } from '../../common/ports/thread-share.ts'
 
-/**
- * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends
- * after this many starts.
- */
-export const STARTS_PER_SLICE = 32
 /** The gap between clock reads doubles, up to this many values. */
 const VALUES_PER_READ_MAX = 16
 
@@ -21,7 +17,7 @@ const VALUES_PER_READ_MAX = 16
  *
  * Learning where each task begins would cost a further task per message. So the first slice that
  * runs out only asks for a turn: if a second one runs out before that turn, the event loop is stuck.
- * Beside other work, a turn may also be an extra round within one turn of the event loop.
+ * Beside other work, the thread may grant that turn early, before timers and sockets have run.
  */
 export class Pace {
   /** Whether work must wait for a later turn. */
@@ -55,6 +51,7 @@ export class Pace {
   begin(): boolean {
     if (this.isOver || (this.#jobs.length > 0 && !this.#isInJob)) return false
     this.#starts++
+    this.thread.starts++
     this.begun++
     this.#valuesPerRead = this.#untilRead = 1
     return true
@@ -63,6 +60,7 @@ export class Pace {
   /** Takes back what `begin` has counted, for work that has ended at once and so was timed. */
   refund(): void {
     this.#starts--
+    this.thread.starts--
   }
 
   /** Counts one value. @returns whether another may follow */

@@ -82,14 +82,22 @@ describe('the backlogs of a thread', () => {
     expect(Math.max(...turnsOf(thread, 20_000))).toBeLessThanOrEqual(turnMs)
   })
 
-  it('start few handlers of unknown cost, although other backlogs have earned many rounds', () => {
+  it.each([
+    ['once per second', false, [2, 4, 8]],
+    ['never beside a lease', true, [1, 1, 1]],
+  ])('double their starts of unknown cost %s', (_, hasLimit, expected) => {
     const thread = new Thread()
-    thread.keepBusy(100)
-    backlog(thread)
+    const share = threadShareOf(thread.environment)
+    if (hasLimit) share.limitTurns(() => 150)
+    const count = backlog(thread, () => (share.starts += 32))
+    const perTurn: number[] = []
+    thread.keepBusy(() => {
+      perTurn.push(count.slices)
+      count.slices = 0
+      return 100
+    })
     runThreads([thread], 3_000)
-    const count = backlog(thread, () => threadShareOf(thread.environment).countHandler())
-    runThreads([thread], 300)
-    expect(count.slices).toBeLessThan(12)
+    expect([perTurn[8], perTurn[18], perTurn[28]]).toEqual(expected)
   })
 
   it('get extra time on a clock whose environment does not know the end of a task', () => {
@@ -179,10 +187,6 @@ describe('beside turns of 100 ms', () => {
     expect(items).toBeLessThanOrEqual(56)
   })
 
-  it('a caller gets hundreds of cheap replies in one turn', () => {
-    expect(mostPerTurn(FLOODS['a caller']!, 0, 100)).toBeGreaterThan(200)
-  })
-
   it('a handler that blocks for 10 ms runs ten times in one turn', () => {
     expect(mostPerTurn(FLOODS['a handler']!, 10, 100)).toBeGreaterThanOrEqual(10)
   })
@@ -212,6 +216,11 @@ it.each(['an inbox', 'a handler'])(
     expect(items).toBeLessThanOrEqual(35)
   },
 )
+
+it('a busy caller gets twice its 32 cheap replies per turn at once, and twice that after a second', () => {
+  expect(mostPerTurn(FLOODS['a caller']!, 0, 50)).toBe(64)
+  expect(mostPerTurn(FLOODS['a caller']!, 0, 200)).toBe(128)
+})
 
 it('a handler gets a tenth of the very first long turn', () => {
   const thread = new Thread(2)
@@ -312,12 +321,12 @@ it('an inbox that takes its messages at once is not other work', () => {
   expect(Math.max(...turnsOf(thread, 1_000, [sender, thread]))).toBe(35)
 })
 
-it('extra rounds add to the starts of handlers that only wait, which double in each turn', () => {
+it('the starts of handlers that only wait double in each turn, despite extra rounds', () => {
   const flood: Flood = (from, to, work) => {
     const waiting = ({ msg }: { msg: number }) => new Observable<number>(() => void work(msg))
     rx.serve(to, Numbers, waiting as never).subscribe()
     return () =>
       IDS.forEach((id) => rx.observe(from, to.pid, Numbers, id).subscribe({ error: () => {} }))
   }
-  expect(mostPerTurn(flood, 0, 100)).toBe(32 + 128 + 4 * 32)
+  expect(mostPerTurn(flood, 0, 100)).toBeGreaterThanOrEqual(256)
 })

@@ -115,7 +115,7 @@ export class SendWindow {
     const risenMs = inFlightBytes <= UNLOADED_BYTES ? 1.25 * this.#roundTripMs + 1 : undefined
     this.#roundTripMs = Math.min(delayMs, risenMs ?? this.#roundTripMs)
     this.#leastMs = Math.min(this.#leastMs, delayMs)
-    // The margin lets the window grow. Turns of up to 100 ms fit into the usual target with it.
+    // The window grows only while delays stay below the target, so that needs a margin.
     const busyMs = this.#leastMs + turnsMs + Math.min(turnsMs / 2, QUEUE_MS_MAX)
     const targetMs = Math.max(this.#roundTripMs + QUEUE_MS_MAX, busyMs)
     const fittingBytes = (inFlightBytes * targetMs) / delayMs

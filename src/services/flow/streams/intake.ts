@@ -48,7 +48,10 @@ export class Intake {
     return nowMs - this.#freedMs < this.#blockedMs
   }
 
-  /** Calls back once a turn has brought no further call, or after as long as the handler took. */
+  /**
+   * Calls back once a turn has brought no further call, or after as long as the handler took.
+   * Beside other work, extra rounds count as turns, or each handler would wait for all of that work.
+   */
   whenRead(onRead: () => void, turn = 1): void {
     const arrivals = this.#arrivals
     threadShareOf(this.#environment).defer(() => {

@@ -14,8 +14,8 @@
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
-import { TURN_MS_MAX, sliceMsAfter } from '../../../common/ports/extra-time.ts'
-import { type Pace, STARTS_PER_SLICE } from '../pace.ts'
+import { STARTS_PER_SLICE, TURN_MS_MAX, sliceMsAfter } from '../../../common/ports/extra-time.ts'
+import type { Pace } from '../pace.ts'
 import { OVERTAKES_MAX } from './call-queue.ts'
 import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
@@ -275,7 +275,6 @@ export class Starts {
     }
     start.run()
     if (stream.hasSettled) this.#pace.refund()
-    else this.#pace.thread.countHandler()
     this.#pace.spend()
     this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
   }
