@@ -213,8 +213,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
     const { name } = this.#options
     const handler = name === undefined ? 'handler' : `handler for ${JSON.stringify(name)}`
     const link = this.#mailbox.links.value.get(pid)
-    const isInOutage = servicesOf(this.#mailbox)?.busRoster?.reception.outage !== undefined
-    const reason = isInOutage ? '' : reasonOf(link)
+    const reception = servicesOf(this.#mailbox)?.busRoster?.reception
+    const reason = reception?.isDisconnected ? '' : reasonOf(link)
     const wasDelivered = this.#state === 'delivered'
     const isAway = link?.state !== 'up' && link?.state !== 'unresponsive'
     const loss = this.#loss ?? (wasDelivered ? `the link to peer ${pid} went down` : undefined)

@@ -34,6 +34,10 @@ export class Echo implements Reception {
     return this.#bus.outage ?? (isDeaf ? 'the NATS server is not responding' : undefined)
   }
 
+  get isDisconnected(): boolean {
+    return this.#bus.outage !== undefined
+  }
+
   /** Notes any message of this node that the server has returned. */
   heard(): void {
     this.#unheardTicks = 0

@@ -62,3 +62,14 @@ it('names the outage also if the name of the service mentions a NATS server', ()
     world.run(20_000)
     expect(call.error?.message).toContain('(no connection to the NATS server)')
   }))
+
+it("keeps the link's own reason while the server is connected, but does not answer", () =>
+  onBus((bus, world) => {
+    const [one, two] = [bus.join(1), bus.join(2)]
+    const Ask = rx.defineRequest({ name: 'ask', request: anything, reply: anything })
+    world.run(2_000)
+    bus.cut('hanging', one)
+    const call = record(one, (node) => rx.request(node, two.node.pid, Ask, 0, { timeoutMs: 9_000 }))
+    world.run(10_000)
+    expect(call.error?.message).toMatch(/\(.+\) \(the NATS server is not responding\)$/)
+  }))
