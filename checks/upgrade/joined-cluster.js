@@ -105,6 +105,7 @@ async function rollOut(release, options, mixedMs = 0) {
     for (const [index, build] of [THIS_BUILD, THIS_BUILD, THIS_BUILD, release].entries()) {
       await add(build)
       if (index === 0) await sleep(mixedMs)
+      refuseProblems(started)
       await removeOldest()
     }
     while (running.length > 0) await removeOldest()
@@ -114,10 +115,14 @@ async function rollOut(release, options, mixedMs = 0) {
   return verify(started)
 }
 
-/** Each instance must have run the job once, after the one before it had stopped. */
-function verify(/** @type {Instance[]} */ instances) {
+function refuseProblems(/** @type {Instance[]} */ instances) {
   const problems = instances.flatMap((one) => one.reported('problem'))
   if (problems.length > 0) throw new StepFailure(problems.join('\n'))
+}
+
+/** Each instance must have run the job once, after the one before it had stopped. */
+function verify(/** @type {Instance[]} */ instances) {
+  refuseProblems(instances)
   const times = instances.flatMap((one) => [...one.reported('jobFromNs'), ...one.reported('jobUntilNs')])
   const isOrdered = times.every((time, index) => Number(time) >= Number(times[index - 1] ?? 0))
   if (times.length !== 2 * instances.length || !isOrdered) {
