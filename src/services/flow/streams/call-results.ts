@@ -32,6 +32,7 @@ export interface Placement {
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
+  /** Whether a call without a key has had its first value. */
   hasValue: boolean
   /** Whether the reputation has counted the call's result, and its time to the first value. */
   isCounted: boolean

@@ -35,6 +35,8 @@ export class Offer {
   /** The open calls that have left since the provider's last answer, and when the first of them did. */
   #unanswered = 0
   #askedMs = 0
+  /** When the latest call has left. */
+  #lastAskedMs = 0
 
   constructor(record: DirectoryRecord, order: number) {
     this.record = record
@@ -59,6 +61,7 @@ export class Offer {
   }
 
   asked(nowMs: number): void {
+    this.#lastAskedMs = nowMs
     if (this.#unanswered++ === 0) this.#askedMs = nowMs
   }
 
@@ -77,12 +80,14 @@ export class Offer {
   }
 
   /**
-   * Returns whether this provider should answer in less time than another has been silent. One that
-   * hung before that silence will not. If both seemed to hang, their feeds are only quiet.
+   * Returns whether this provider should answer in less time than another has been silent.
+   * A provider that was already hanging gets only one call, which shows whether it has recovered.
+   * If the silent one was hanging too, the service probably has quiet feeds, and neither counts as hanging.
    */
   isQuickerThan(silent: Offer, nowMs: number): boolean {
     const hung = ({ reputation }: Offer): boolean => reputation.hangsSinceMs < silent.#askedMs
-    return this.reputation.lastMs < silent.silenceMs(nowMs) && (!hung(this) || hung(silent))
+    const isHanging = hung(this) && !hung(silent) && this.#lastAskedMs >= silent.#askedMs
+    return !isHanging && this.reputation.lastMs < silent.silenceMs(nowMs)
   }
 
   failed(nowMs: number): void {

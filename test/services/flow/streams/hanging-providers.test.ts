@@ -53,7 +53,8 @@ describe('a hanging provider gets only probes during a hiccup of the other', () 
   function expectOnlyProbes(tools: Tools) {
     eject(tools, () => NEVER)
     tools.world.pause(2)
-    expect(tools.load(40)).toBeLessThanOrEqual(1)
+    // One is the periodic probe, and one shows whether it has recovered.
+    expect(tools.load(40)).toBeLessThanOrEqual(2)
   }
 
   it('if it has never answered', () => run(within(1_000, stream), expectOnlyProbes))
@@ -95,6 +96,15 @@ describe('a dead host gets the calls of at most half a second', { tags: 'slow' }
       eject(tools, () => timer(100))
       expectTakeOver(tools)
     }))
+
+  it.each([0, 40, 80])('beside a provider that recovers just then, %i calls later', (calls) =>
+    run(within(1_000, stream), (tools) => {
+      eject(tools, () => NEVER)
+      tools.load(calls)
+      tools.handlers[3] = () => timer(10)
+      expectTakeOver(tools)
+    }),
+  )
 
   it('beside a provider whose calls were cancelled before it could answer', () =>
     run(stream, (tools) => {
