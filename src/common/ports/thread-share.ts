@@ -14,10 +14,7 @@
 import { type Environment, TASK_MS_MAX, runTask } from './environment.ts'
 import { ExtraTime } from './extra-time.ts'
 
-export type ThreadEnvironment = Pick<
-  Environment,
-  'atTaskEnd' | 'microtask' | 'monotonicMs' | 'scheduler' | 'task'
->
+export type ThreadEnvironment = Omit<Environment, 'random'>
 
 /** Work that has yielded. The same function may wait several times. */
 interface Waiting {
