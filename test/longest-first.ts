@@ -8,7 +8,6 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 const LONGEST = [
   'dashboard/browser',
   'raft/consensus/raft/planted-bugs',
-  'examples/programs',
   'bench/bench',
   'docs/code-blocks',
   'cli/store',
@@ -19,6 +18,8 @@ const LONGEST = [
   'deploy/deploy',
   'deploy/how-to',
   'faults/soak',
+  // Its Raft example needs most of a core, which the browser and the manual's samples do not leave.
+  'examples/programs',
 ]
 
 /** Its nine processes need both cores of a small machine, so it runs when the others are ending. */
