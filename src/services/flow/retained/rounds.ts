@@ -26,6 +26,8 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   witness(stamp: number): void
   /** @param hasNews whether the feed has caught up with entries that other nodes may lack, too */
   onFinished(feed: Feed, hasNews: boolean): void
+  /** Follows `onFinished` of a round's last feed, for work that walks all feeds. */
+  onRoundEnded(): void
 }
 
 /** A feed that may fetch. */
@@ -194,6 +196,7 @@ export class Rounds {
       this.#host.witness(entries.at(-1)?.stamp ?? 0)
       this.#host.onFinished(feed, feed.finish({ entries, clocks, asked, failed }))
     }
+    this.#host.onRoundEnded()
     if (failed.size > 0) this.#retryLater(members, failed)
   }
 
