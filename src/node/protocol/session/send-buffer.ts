@@ -4,14 +4,16 @@
  *
  *     head
  *      ▼
- *      u u u · · q q q q
- *      │     │   └ queued
+ *      u u u · · q q · q
+ *      │     │   └ queued, with holes where items have left a long queue
  *      │     └ a gap, where items were dropped or removed
  *      └ unacked
  *
- * Sending an item moves it across the gap. `retain`, `findQueued`, `promote`, `removeSent`,
- * `requeueSent` and the drains take linear time, every other operation constant time.
+ * Sending an item moves it across the gap. `retain`, `findQueued`, `removeSent`, `requeueSent`, the
+ * drains and sending out of turn take linear time. Removing or expiring a queued item takes
+ * logarithmic time, and every other operation constant time.
  */
+import { type Expiring, QueueIndex } from './queue-index.ts'
 
 /** Shared by all empty buffers: a large process has half a million of them. */
 const NO_SLOTS: never[] = []
@@ -19,6 +21,8 @@ const NO_SLOTS: never[] = []
 const SLOTS_MIN = 4
 /** A buffer that has more slots than this releases them when it becomes empty. */
 const SLOTS_KEPT_MAX = 16_384
+/** A queue up to this length is scanned, which takes about as long as creating an index. */
+const SCANNED_MAX = 64
 
 /** The indices from `from` up to `to`, not included. */
 export interface IndexRange {
@@ -27,10 +31,14 @@ export interface IndexRange {
 }
 
 /** Unacknowledged items in front of queued items, each in order. */
-export class SendBuffer<T> {
+export class SendBuffer<T extends Expiring> {
   #slots: (T | undefined)[] = NO_SLOTS
   #head = 0
   #gap = 0
+  /** The number of holes. Only a queue with an index has any, and never at its front. */
+  #holes = 0
+  /** Lasts from the first search of a long queue until its items are rearranged, or gone. */
+  #index: QueueIndex | undefined
   /** The number of items that are sent and not acknowledged. */
   unacked = 0
   /** The number of items that are not sent. */
@@ -40,46 +48,47 @@ export class SendBuffer<T> {
     return this.unacked + this.queued
   }
 
+  /** The index behind the last queued item. Holes have indices, too. */
+  get queueEnd(): number {
+    return this.queued + this.#holes
+  }
+
   /** Returns the unacked item at `index`, or undefined beyond the last one. */
   at(index: number): T | undefined {
     return index < this.unacked ? this.#slots[this.#slot(index)] : undefined
   }
 
-  /** Returns the queued item at `index` from the front, or undefined beyond the last one. */
+  /** Returns the queued item at `index` from the front, or undefined if there is none. */
   queuedAt(index: number): T | undefined {
-    if (index >= this.queued) return undefined
+    if (index >= this.queueEnd) return undefined
     return this.#slots[this.#slot(this.unacked + this.#gap + index)]
   }
 
   /** Appends an item to the queued ones. */
   push(item: T): void {
-    if (this.unacked + this.#gap + this.queued === this.#slots.length) this.#grow()
-    this.#slots[this.#slot(this.unacked + this.#gap + this.queued)] = item
+    if (this.unacked + this.#gap + this.queueEnd === this.#slots.length) this.#grow()
+    this.#slots[this.#slot(this.unacked + this.#gap + this.queueEnd)] = item
     this.queued++
   }
 
-  /** Returns the index of the first queued item for which `matches` returns true, or `queued`. */
+  /** Returns the index of the first queued item for which `matches` returns true, or `queueEnd`. */
   findQueued(matches: (item: T) => boolean): number {
-    let index = 0
-    while (index < this.queued && !matches(this.queuedAt(index) as T)) index++
-    return index
-  }
-
-  /** Moves the queued item at `index` to the front. */
-  promote(index: number): void {
-    const from = this.unacked + this.#gap
-    const item = this.#remove(from + index)
-    for (let behind = index; behind > 0; behind--) {
-      this.#put(from + behind, this.#remove(from + behind - 1))
+    for (let index = 0; index < this.queueEnd; index++) {
+      const item = this.queuedAt(index)
+      if (item !== undefined && matches(item)) return index
     }
-    this.#put(from, item)
+    return this.queueEnd
   }
 
-  /** Makes the first queued item the last unacked one. */
-  markSent(): void {
+  /** Makes a queued item the last unacked one. */
+  markSent(index = 0): void {
+    if (index > 0) this.#promote(index)
     if (this.#gap > 0) this.#put(this.unacked, this.#remove(this.unacked + this.#gap))
     this.unacked++
     this.queued--
+    if (this.#index === undefined) return
+    this.#index.closeUp(index)
+    this.#skipHoles()
   }
 
   /** Removes and returns the first unacked item; there must be one. */
@@ -110,8 +119,28 @@ export class SendBuffer<T> {
     const item = this.#remove(this.unacked + this.#gap) as T
     this.queued--
     this.#gap++
-    if (this.queued === 0) this.#onEmptied()
+    this.#index?.closeUp(0)
+    this.#skipHoles()
     return item
+  }
+
+  /** Removes a queued item. @returns false if it is not queued */
+  removeQueued(item: T): boolean {
+    const indices = this.#indexIfLong()?.take(item)
+    const removed = indices ? this.#leaveHoles(indices) : this.retain((other) => other !== item)
+    return removed.length > 0
+  }
+
+  /** Removes the queued items that have expired. @returns them in order, and the next expiry time */
+  removeExpired(nowMs: number): [expired: T[], nextMs: number] {
+    const index = this.#indexIfLong()
+    if (index !== undefined) return [this.#leaveHoles(index.takeExpired(nowMs)), index.earliestMs]
+    let nextMs = Infinity
+    const expired = this.retain(({ expiresAtMs }) => {
+      if (expiresAtMs > nowMs) nextMs = Math.min(nextMs, expiresAtMs)
+      return expiresAtMs > nowMs
+    })
+    return [expired, nextMs]
   }
 
   /** Removes and returns the queued items for which `keep` returns false. */
@@ -119,19 +148,22 @@ export class SendBuffer<T> {
     const dropped: T[] = []
     const from = this.unacked + this.#gap
     let kept = 0
-    for (let index = 0; index < this.queued; index++) {
-      const item = this.#remove(from + index) as T
+    for (let index = 0; index < this.queueEnd; index++) {
+      const item = this.#remove(from + index)
+      if (item === undefined) continue
       if (keep(item)) this.#put(from + kept++, item)
       else dropped.push(item)
     }
     this.queued = kept
+    this.#holes = 0
+    this.#index = undefined
     if (kept === 0) this.#onEmptied()
     return dropped
   }
 
   /** Makes the unacked items queued again, in front of the others. */
   requeueSent(): void {
-    if (this.#gap > 0) this.#resize(this.#slots.length)
+    if (this.#gap > 0 || this.#index !== undefined) this.#resize(this.#slots.length)
     this.queued += this.unacked
     this.unacked = 0
   }
@@ -146,6 +178,40 @@ export class SendBuffer<T> {
   /** Removes and returns all queued items, oldest first. */
   drainQueued(): T[] {
     return this.retain(() => false)
+  }
+
+  #indexIfLong(): QueueIndex | undefined {
+    if (this.queued <= SCANNED_MAX) return this.#index
+    return (this.#index ??= new QueueIndex(this, this.#slots.length))
+  }
+
+  /** Removes and returns queued items, without moving the others. */
+  #leaveHoles(indices: readonly number[]): T[] {
+    const items = indices.map((index) => this.#remove(this.unacked + this.#gap + index) as T)
+    this.queued -= items.length
+    this.#holes += items.length
+    this.#skipHoles()
+    return items
+  }
+
+  /** Adds the holes at the front to the gap. */
+  #skipHoles(): void {
+    while (this.#holes > 0 && this.queuedAt(0) === undefined) {
+      this.#holes--
+      this.#gap++
+      this.#index?.closeUp(0)
+    }
+    this.#onEmptied()
+  }
+
+  /** Moves the queued item at `index` to the front. */
+  #promote(index: number): void {
+    const from = this.unacked + this.#gap
+    const item = this.#remove(from + index)
+    for (let behind = index; behind > 0; behind--) {
+      this.#put(from + behind, this.#remove(from + behind - 1))
+    }
+    this.#put(from, item)
   }
 
   #slot(index: number): number {
@@ -166,17 +232,19 @@ export class SendBuffer<T> {
   #onEmptied(): void {
     if (this.queued > 0) return
     this.#gap = 0
+    this.#index = undefined
     if (this.unacked === 0 && this.#slots.length > SLOTS_KEPT_MAX) this.#slots = NO_SLOTS
   }
 
   #grow(): void {
-    // With a gap of at least half the slots, closing the gap is enough.
+    // If at least half the slots are free, closing the gap and the holes is enough.
     const { length } = this.#slots
-    this.#resize(this.#gap * 2 >= length && length > 0 ? length : Math.max(SLOTS_MIN, length * 2))
+    this.#resize(this.length * 2 <= length && length > 0 ? length : Math.max(SLOTS_MIN, length * 2))
   }
 
-  /** Copies all items to `size` new slots, without a gap. */
+  /** Copies all items to `size` new slots, without a gap or a hole. */
   #resize(size: number): void {
+    if (this.#index !== undefined) this.retain(() => true)
     const slots = new Array<T | undefined>(size)
     for (let index = 0; index < this.unacked; index++) slots[index] = this.at(index)
     for (let index = 0; index < this.queued; index++) {

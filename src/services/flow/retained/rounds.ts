@@ -1,5 +1,5 @@
 /** Decides when the feeds of one topic fetch. Feeds that want the same nodes share a round. */
-import { Subscription, from, mergeMap, timer } from 'rxjs'
+import { Subject, Subscription, from, mergeMap, timer } from 'rxjs'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -26,8 +26,6 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   witness(stamp: number): void
   /** @param hasNews whether the feed has caught up with entries that other nodes may lack, too */
   onFinished(feed: Feed, hasNews: boolean): void
-  /** Follows `onFinished` of a round's last feed, for work that walks all feeds. */
-  onRoundEnded(): void
 }
 
 /** A feed that may fetch. */
@@ -42,6 +40,8 @@ interface Member {
 
 /** Each feed is in at most one round, which is one exchange with each node that the feed wants. */
 export class Rounds {
+  /** Emits once for a round, not for each of its feeds, because its subscribers walk all feeds. */
+  readonly finished = new Subject<void>()
   readonly #host: RoundsHost
   readonly #mesh: Mesh
   readonly #members = new Map<Feed, Member>()
@@ -196,7 +196,7 @@ export class Rounds {
       this.#host.witness(entries.at(-1)?.stamp ?? 0)
       this.#host.onFinished(feed, feed.finish({ entries, clocks, asked, failed }))
     }
-    this.#host.onRoundEnded()
+    this.finished.next()
     if (failed.size > 0) this.#retryLater(members, failed)
   }
 
