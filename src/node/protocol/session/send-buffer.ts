@@ -31,7 +31,7 @@ export interface IndexRange {
 }
 
 /** Unacknowledged items in front of queued items, each in order. */
-export class SendBuffer<T extends Expiring> {
+export class SendBuffer<T> {
   #slots: (T | undefined)[] = NO_SLOTS
   #head = 0
   #gap = 0
@@ -125,14 +125,14 @@ export class SendBuffer<T extends Expiring> {
   }
 
   /** Removes a queued item. @returns false if it is not queued */
-  removeQueued(item: T): boolean {
+  removeQueued(this: SendBuffer<T & Expiring>, item: T & Expiring): boolean {
     const indices = this.#indexIfLong()?.take(item)
     const removed = indices ? this.#leaveHoles(indices) : this.retain((other) => other !== item)
     return removed.length > 0
   }
 
   /** Removes the queued items that have expired. @returns them in order, and the next expiry time */
-  removeExpired(nowMs: number): [expired: T[], nextMs: number] {
+  removeExpired(this: SendBuffer<T & Expiring>, nowMs: number): [expired: T[], nextMs: number] {
     const index = this.#indexIfLong()
     if (index !== undefined) return [this.#leaveHoles(index.takeExpired(nowMs)), index.earliestMs]
     let nextMs = Infinity
@@ -180,7 +180,7 @@ export class SendBuffer<T extends Expiring> {
     return this.retain(() => false)
   }
 
-  #indexIfLong(): QueueIndex | undefined {
+  #indexIfLong(this: SendBuffer<T & Expiring>): QueueIndex | undefined {
     if (this.queued <= SCANNED_MAX) return this.#index
     return (this.#index ??= new QueueIndex(this, this.#slots.length))
   }
