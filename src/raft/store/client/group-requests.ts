@@ -30,10 +30,12 @@ import {
   filter,
   map,
   merge,
+  switchMap,
   timer,
 } from 'rxjs'
 import { type RequestMailbox, request } from '../../../services/requests/request.ts'
 import { Patience } from './patience.ts'
+import { RetryBudget } from './retry-budget.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
@@ -111,6 +113,7 @@ export class GroupRequests {
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
   readonly #patience = new Patience()
+  readonly #retries: RetryBudget
   readonly #deadlines = new Deadlines()
   /** The write that each member has served last: its number among the attempts, and when. */
   readonly #servedWrites = new Map<Pid, { readonly number: number; readonly atMs: number }>()
@@ -135,6 +138,7 @@ export class GroupRequests {
     this.#members = new MemberList(mailbox, options.members, options.random)
     this.limits = messageLimitsOf(mailbox)
     const { scheduler } = options
+    this.#retries = new RetryBudget(scheduler, PAUSE_MS)
     const isNew = (): boolean => this.#servedWrites.size === 0 && this.#founding === undefined
     const neverServed = defer(() => {
       const waitedMs = scheduler.now() - (this.#firstAskMs ?? scheduler.now())
@@ -170,7 +174,13 @@ export class GroupRequests {
         servicesOf(this.#mailbox)?.tallies?.add('member-missed', this.#options.group)
         this.#onOutage(sinceMs)
         const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
-        subscriber.add(timer(pauseMs, scheduler).subscribe(attempt))
+        const pause = timer(pauseMs, scheduler)
+        // Reads and watches share a few requests, but the writes of each task have their own.
+        const isBudgeted = pauseMs > 0 && value.type === 'propose'
+        const due: Observable<unknown> = isBudgeted
+          ? pause.pipe(switchMap(() => this.#retries.turn))
+          : pause
+        subscriber.add(due.subscribe(attempt))
         this.#missed.next()
       }
       const attempt = (): void => {
@@ -190,6 +200,7 @@ export class GroupRequests {
             this.#endOutage()
             subscriber.next(reply)
             subscriber.complete()
+            if (value.type === 'propose') this.#retries.onServed()
           },
           late: () => {
             if (this.#members.isUp(pid)) timeouts++
