@@ -26,7 +26,7 @@ import { type StoreAccess, closedError } from './store-access.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { LeaseTimers } from './lease-timers.ts'
 import { LockWaiters } from './lock-waiters.ts'
-import type { WriteGate } from './write-gate.ts'
+import { WriteGate } from './write-gate.ts'
 import type { JobState } from '../../../common/ports/job-subscribers.ts'
 import type { Tallies } from '../../../common/ports/tallies.ts'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
@@ -64,6 +64,8 @@ interface Holding {
   /** The wait for a lock, and the job. */
   readonly work: Subscription
   readonly fail: (error: unknown) => void
+  /** Completes once its lease is released, or left to expire. */
+  readonly released: Subject<never>
   /** Only a handler or a job whose `order` is at most this one can have subscribed to it. */
   readonly callOrder: number
   /** For a lock: whether the holding has its place in the queue, and the lock itself. */
@@ -116,6 +118,8 @@ export class Holdings {
   readonly #reports: ErrorReports
   readonly #subscribed = new Set<Holding>()
   readonly #unreleased = new Set<Holding>()
+  /** The releases under way. A job's caller may try its lock again before the group has confirmed one. */
+  readonly #releases = new WriteGate()
   /** Emits when `#unreleased` shrinks. */
   readonly #progress = new Subject<void>()
   /** The timers of a close. */
@@ -200,6 +204,7 @@ export class Holdings {
           holding.unlist?.()
           holding.holder.abandon()
           this.#unreleased.delete(holding)
+          holding.released.complete()
         },
       }
       runJob(job, holding.work, isSingleton ? observer : this.#endAfterRelease(holding, observer))
@@ -325,7 +330,11 @@ export class Holdings {
     const { hasContact, warn } = this.#access
     this.#beginReleases()
     if (!this.#hadLeases || !hasContact) return EMPTY
-    const released = this.#until(() => this.#unreleased.size === 0)
+    const released = this.#progress.pipe(
+      startWith(undefined),
+      takeWhile(() => this.#unreleased.size > 0),
+      ignoreElements(),
+    )
     return concat(released, this.#access.handOver()).pipe(
       takeUntil(merge(timer(RELEASE_MS, this.#scheduler), this.#access.outOfContact)),
       finalize(() => {
@@ -347,7 +356,7 @@ export class Holdings {
       this.#subscribed.delete(holding)
       this.#stop(holding)
       const roundTrip = timer(Math.ceil(holding.holder.roundTripMs), this.#scheduler)
-      const released = this.#until(() => !this.#unreleased.has(holding)).pipe(takeUntil(roundTrip))
+      const released = holding.released.pipe(takeUntil(roundTrip))
       inSubscriberContext(released).subscribe({ complete: end })
     }
     return {
@@ -355,14 +364,6 @@ export class Holdings {
       error: (error: unknown) => afterRelease(() => observer.error(error)),
       complete: () => afterRelease(() => observer.complete()),
     }
-  }
-
-  #until(isDone: () => boolean): Observable<never> {
-    return this.#progress.pipe(
-      startWith(undefined),
-      takeWhile(() => !isDone()),
-      ignoreElements(),
-    )
   }
 
   #lock<T>(
@@ -394,7 +395,7 @@ export class Holdings {
     if (waitMs === Infinity) return wait()
     return defer(() => {
       const [queued, waited] = [new ReplaySubject<LeaseId>(1), new ReplaySubject<void>(1)]
-      const released = defer(() => this.#untilReleased())
+      const released = this.#releases.pass(EMPTY)
       const limit = lockLimit({ name, waitMs, queued, released }, this.#access, this.#scheduler)
       let waiting: Holding | undefined
       const error = (cause: unknown): void => waiting?.endWait?.({ error: cause })
@@ -403,13 +404,6 @@ export class Holdings {
         inSubscriberContext(limit).pipe(takeUntil(waited), tap({ error })),
       )
     })
-  }
-
-  /** A job's caller goes on before the release is confirmed, and may try the same lock again. */
-  #untilReleased(): Observable<never> {
-    const isReleasing = (one: Holding): boolean => one.work.closed && !one.isRunning
-    const releasing = [...this.#unreleased].filter(isReleasing)
-    return this.#until(() => !releasing.some((one) => this.#unreleased.has(one)))
   }
 
   #hold<T>(
@@ -449,6 +443,7 @@ export class Holdings {
         holder,
         fail,
         work: new Subscription(onStopped),
+        released: new Subject(),
         callOrder: latestCallOrder(),
         endWait: beginStoreCall(this.#mailbox, this.#access.group, kind),
         hasLease: false,
@@ -498,6 +493,7 @@ export class Holdings {
     holding.work.unsubscribe()
     if (holding.isRunning) return
     holding.unlist?.()
+    if (this.#unreleased.has(holding)) this.#releases.before(holding.released).subscribe()
     holding.holder.release()
   }
 
@@ -507,6 +503,7 @@ export class Holdings {
       this.#access.warn(`a lease could not be released, and is left to expire: ${messageOf(error)}`)
     }
     this.#unreleased.delete(holding)
+    holding.released.complete()
     this.#progress.next()
   }
 }
