@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { linesOfFaults, measureFaults } from '../recovery/table.js'
 
 export const about =
   'CPU time of a store against its keys, leases, watchers, waiters, groups and writes'
@@ -10,6 +11,7 @@ export const options = {
   kind: { default: '', about: 'keys, leases, watchers, waiters, groups or writes (default all)' },
   factor: { default: 100, about: 'how many times larger the large size is' },
   local: { default: false, about: 'call the replica instead of a client' },
+  faults: { default: false, about: 'instead, simulate faults beside 500 and 5,000 maps, streams, leases and more' },
   build: { default: '', about: 'measure the build of another tree' },
 }
 
@@ -21,10 +23,11 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 /** @typedef {{ kind: string, counts: number[], figures: Record<string, number>[] }} Row */
 
 /**
- * @param {{ kind: string, factor: number, local: boolean, build: string }} settings
+ * @param {{ kind: string, factor: number, local: boolean, faults: boolean, build: string }} settings
  * @param {(line: string) => void} log
  */
-export async function run({ kind: only, factor, local, build }, log) {
+export async function run({ kind: only, factor, local, faults, build }, log) {
+  if (faults) return { name: 'growth', faults, rows: await measureFaults({ kind: only, build }, log) }
   const kinds = Object.entries(SMALL).filter(([kind]) => only === '' || kind === only)
   if (kinds.length === 0) throw new Error(`--kind takes ${Object.keys(SMALL).join(', ')}`)
   /** @type {Row[]} */
@@ -43,8 +46,9 @@ export async function run({ kind: only, factor, local, build }, log) {
   return { name: 'growth', local, rows }
 }
 
-/** @param {{ rows: Row[] }} result */
-export function lines({ rows }) {
+/** @param {{ rows: Row[], faults?: boolean }} result */
+export function lines({ rows, faults }) {
+  if (faults) return linesOfFaults(rows)
   /** @type {(name: string, cells: (number | string)[]) => string} */
   const line = (name, cells) =>
     name.padEnd(28) + cells.map((cell) => cell.toLocaleString('en').padStart(12)).join('')
