@@ -12,6 +12,7 @@ import { firstValueFrom, timeout } from 'rxjs'
 import { Server } from 'socket.io'
 import { z } from 'zod'
 import { emit, serveCommands, settings } from '../../harness/child-commands.js'
+import { doOtherWork, followDevices, padSome, registerDevices, writeReading } from './peak.js'
 
 /** @typedef {import('./ledger.js').Kind} Kind */
 
@@ -34,8 +35,10 @@ Logger.overrideLogger({ log: logAs('info'), warn: logAs('warn'), error: logAs('e
 
 const node = await joinCluster({ ...settings.join, maxStallMs: 300_000, topicBufBytes: 32 * 2 ** 20 })
 
+if (settings.busy) await followDevices(node, (id) => report('heard', id))
+
 const server = new ClusterServer({ node, service: settings.service })
-server.addHandler(`${settings.service}.get`, (id) => sleep(2 + 18 * Math.random(), id))
+server.addHandler(`${settings.service}.get`, (id) => sleep(2 + 18 * Math.random(), settings.busy ? padSome(id) : id))
 server.addHandler(`${settings.service}.placed`, async (id) => report('heard', id), true)
 await new Promise((resolve) => server.listen(resolve))
 const client = new ClusterClient({ node, decoupled: true, graceMs: settings.join.nats && NATS_GRACE_MS })
@@ -60,7 +63,7 @@ async function increment(key) {
   return { key, value }
 }
 
-/** @type {Record<Kind, [perSecond: number, run: (id: string) => unknown]>} */
+/** @type {Partial<Record<Kind, [perSecond: number, run: (id: string) => unknown]>>} */
 const OPERATIONS = {
   event: [5, (id) => firstValueFrom(client.emit(`${settings.calls}.placed`, id), { defaultValue: null })],
   call: [5, (id) => firstValueFrom(client.send(`${settings.calls}.get`, id).pipe(timeout(CALL_TIMEOUT_MS)))],
@@ -69,6 +72,7 @@ const OPERATIONS = {
   emitWithAck: [2, () => io.to('lobby').timeout(TIMEOUT_MS).emitWithAck('ask')],
   topic: [3, (id) => void publishOne(node, News, 'all', id)],
   update: [5, () => increment(Math.floor(Math.random() * KEYS))],
+  ...(settings.busy && { reading: [2, (id) => writeReading(node, id)] }),
 }
 
 /** @type {Set<Promise<void>>} */
@@ -82,15 +86,16 @@ async function perform(kind, run) {
   const id = `${settings.name}/${++count}`
   report('begun', { id, kind, number: count, atMs: Date.now() })
   try {
-    report('ended', { id, result: await run(id) })
+    report('ended', { id, result: await run(id), endedMs: Date.now() })
   } catch (error) {
-    report('ended', { id, error: String(error?.message ?? error) })
+    report('ended', { id, error: String(error?.message ?? error), endedMs: Date.now() })
   }
 }
 
 function start() {
   for (const [signal, value] of unreported) emit(signal, value)
   unreported = undefined
+  if (settings.busy) void doOtherWork()
   for (const [kind, [perSecond, run]] of Object.entries(OPERATIONS)) {
     const step = () => {
       const done = perform(kind, run).finally(() => pending.delete(done))
@@ -117,4 +122,4 @@ process.once('SIGTERM', async () => {
   // The parent needs every report, and they are sent in order.
   process.send({ signal: 'closed' }, () => process.exit())
 })
-serveCommands({ start, stop, updateAll }, { pid: node.pid })
+serveCommands({ start, stop, updateAll, registerDevices: () => registerDevices(node) }, { pid: node.pid })

@@ -4,7 +4,7 @@
 /** A process that starts or ends this close to an operation may have no part in it. */
 const IN_FLIGHT_MS = 2_000
 
-/** @typedef {'event' | 'call' | 'broadcast' | 'fetchSockets' | 'emitWithAck' | 'topic' | 'update'} Kind */
+/** @typedef {'event' | 'call' | 'broadcast' | 'fetchSockets' | 'emitWithAck' | 'topic' | 'update' | 'reading'} Kind */
 /** @typedef {'lost' | 'repeated' | 'reordered' | 'incomplete' | 'failed' | 'undone'} Symptom */
 /** @typedef {{ fromMs: number, toMs: number, isKilled: boolean, service: string, calls: string }} Life */
 /** @typedef {[operation: Operation, symptom: Symptom, receiver?: string | undefined]} Finding */
@@ -16,6 +16,7 @@ const IN_FLIGHT_MS = 2_000
  * @property {string} sender
  * @property {number} number its place among the operations of its sender
  * @property {number} atMs
+ * @property {number} [endedMs]
  * @property {any} [result]
  * @property {string} [error]
  */
@@ -27,6 +28,8 @@ const IN_FLIGHT_MS = 2_000
  * @property {boolean} kills whether a process dies, and with it the events that were sent to it
  * @property {boolean} needsWholeAnswers
  * @property {readonly string[]} unprotected the instances that may lose what they exchange with others
+ * @property {{ fromMs: number, toMs: number }} [troubled] the fault and the recovery from it. The rest
+ *   is calm: no operation may fail or end incomplete there. By default, the whole period is troubled
  */
 
 /** @typedef {{ name: string, operations: number, symptoms: Record<string, number> }} Row */
@@ -46,7 +49,7 @@ export class Ledger {
     this.#operations.set(operation.id, operation)
   }
 
-  /** @param {Pick<Operation, 'id' | 'result' | 'error'>} outcome */
+  /** @param {Pick<Operation, 'id' | 'endedMs' | 'result' | 'error'>} outcome */
   ended(outcome) {
     Object.assign(this.#operations.get(outcome.id) ?? {}, outcome)
   }
@@ -70,10 +73,13 @@ export class Ledger {
       /** @type {Map<string, number>} */
       const forbidden = new Map()
       for (const [operation, symptom, receiver] of findings.filter(([one]) => isInside(one))) {
-        const label = `${operation.kind} ${symptom}`
+        const breaksCalm = (symptom === 'failed' || symptom === 'incomplete') && endsInCalm(operation, period)
+        const label = `${operation.kind} ${symptom}${breaksCalm ? ' in a calm phase' : ''}`
         symptoms[label] = (symptoms[label] ?? 0) + 1
         if (symptom === 'lost' && this.#mayBeLost(operation, receiver, period)) continue
-        if (isForbidden(operation.kind, symptom, period)) forbidden.set(label, (forbidden.get(label) ?? 0) + 1)
+        if (breaksCalm || isForbidden(operation.kind, symptom, period)) {
+          forbidden.set(label, (forbidden.get(label) ?? 0) + 1)
+        }
       }
       for (const [label, count] of forbidden) problems.push(`${period.name}: ${label} (${count})`)
       for (const kind of new Set(operations.map((one) => one.kind))) {
@@ -91,8 +97,9 @@ export class Ledger {
    * @param {Period} period
    * @returns {boolean} whether it was on its way to or from an unprotected instance
    */
-  #mayBeLost({ sender }, receiver, { unprotected }) {
-    if (receiver === sender) return false
+  #mayBeLost({ kind, sender }, receiver, { unprotected }) {
+    // A reading is retained, so a map catches up with it on any transport.
+    if (receiver === sender || kind === 'reading') return false
     if (unprotected.includes(sender)) return true
     if (receiver !== undefined) return unprotected.includes(receiver)
     return unprotected.some((name) => this.lives.get(name)?.service === this.lives.get(sender)?.calls)
@@ -110,7 +117,8 @@ export class Ledger {
       const { kind, sender, number } = operation
       // An event goes to one instance, and a message to each.
       const copy = kind === 'event' ? id : `${id} ${receiver}`
-      const path = `${kind} ${sender} ${receiver}`
+      // Readings go to different maps, which have no common order.
+      const path = kind === 'reading' ? copy : `${kind} ${sender} ${receiver}`
       if (arrived.has(copy)) yield [operation, 'repeated']
       else if (number < (latest.get(path) ?? 0)) yield [operation, 'reordered']
       else latest.set(path, number)
@@ -128,7 +136,7 @@ export class Ledger {
     const life = this.lives.get(sender)
     if (error !== undefined || (life?.isKilled && life.toMs < atMs + IN_FLIGHT_MS)) return []
     if (kind === 'event') return [{ copy: id }]
-    if (kind !== 'topic' && kind !== 'broadcast') return []
+    if (kind !== 'topic' && kind !== 'broadcast' && kind !== 'reading') return []
     return this.#runningAt(atMs).map((receiver) => ({ copy: `${id} ${receiver}`, receiver }))
   }
 
@@ -156,6 +164,11 @@ export class Ledger {
       .filter(([, { fromMs, toMs }]) => fromMs < atMs - IN_FLIGHT_MS && toMs > atMs + IN_FLIGHT_MS)
       .map(([name]) => name)
   }
+}
+
+/** @param {Operation} operation @param {Period} period @returns {boolean} */
+function endsInCalm({ atMs, endedMs = atMs }, { troubled }) {
+  return troubled !== undefined && (endedMs < troubled.fromMs || endedMs > troubled.toMs)
 }
 
 /** @param {Kind} kind @param {Symptom} symptom @param {Period} period @returns {boolean} */

@@ -11,6 +11,8 @@ import { Site } from './site.js'
 const BEFORE_MS = 3_000
 /** Longer than a round of the search for peers, and the replay after it. */
 const AFTER_MS = 10_000
+/** With `--busy`, calls may fail for this long after a fault: their timeout of 15 s, and a reconnection. */
+const RECOVERY_MS = 20_000
 const REPLACED_AFTER_MS = 20_000
 const RESETS = 4
 const RESET_EVERY_MS = 4_000
@@ -44,35 +46,44 @@ export const about = 'Nest, Socket.IO, a topic and the store meet a deploy, cras
 export const options = {
   transport: { default: 'mesh', choices: ['mesh', 'nats'], about: 'how the instances join' },
   event: { default: 'all', choices: ['all', ...Object.keys(EVENTS)], about: 'what happens' },
+  busy: { default: false, about: 'turns of 100 ms, 2,500 maps and large replies; no call may fail once it is calm' },
   logs: { default: 'hide', choices: ['hide', 'show'], about: 'whether to print what the instances log' },
 }
 
-export const variants = natsAbsence() === undefined ? [{}, { transport: 'nats' }] : [{}]
+export const variants = [{}, { busy: true }, ...(natsAbsence() === undefined ? [{ transport: 'nats' }] : [])]
 
 export const absence = networkAbsence
 
-/** @param {{ transport: 'mesh' | 'nats', event: string, logs: string }} settings */
-export async function run({ transport, event, logs }) {
+/** @param {{ transport: 'mesh' | 'nats', event: string, busy: boolean, logs: string }} settings */
+export async function run({ transport, event, busy, logs }) {
   const possible = Object.keys(EVENTS).filter((name) => transport === 'nats' || !EVENTS[name].needsNats)
   if (event !== 'all' && !possible.includes(event)) throw new Error(`--event ${event} needs --transport nats`)
   const startMs = Date.now()
   const ledger = new Ledger()
   const say = (text) => console.error(`  ${((Date.now() - startMs) / 1_000).toFixed(1)} s: ${text}`)
   await withDirectory((directory) =>
-    withHarness(600, async (harness) => {
+    withHarness(busy ? 900 : 600, async (harness) => {
       const site = new Site(harness, directory, ledger, (line) => logs === 'show' && say(line))
       try {
-        await site.open(transport)
+        await site.open(transport, { busy })
+        if (busy) await stayCalm(ledger)
         for (const [index, name] of (event === 'all' ? possible : [event]).entries()) {
           const { cause, kills = false, needsWholeAnswers = false, silences } = EVENTS[name]
           const victim = site.instances[index % site.instances.length]
           const silent = { victim: [victim], all: site.instances }[silences] ?? []
           // `maxStallMs` has no effect on NATS.
           const unprotected = transport === 'nats' ? silent.map(({ host }) => host.name) : []
-          ledger.periods.push({ name, fromMs: Date.now(), kills, needsWholeAnswers, unprotected })
+          /** @type {import('./ledger.js').Period} */
+          const period = { name, fromMs: Date.now(), kills, needsWholeAnswers, unprotected }
+          ledger.periods.push(period)
           await sleep(BEFORE_MS)
           say(name)
+          const fromMs = Date.now()
           await cause(site, victim)
+          if (busy) {
+            period.troubled = { fromMs, toMs: Date.now() + RECOVERY_MS }
+            await sleep(RECOVERY_MS)
+          }
           await sleep(AFTER_MS)
         }
         await finish(site)
@@ -92,6 +103,13 @@ export async function run({ transport, event, logs }) {
 function describe({ name, operations, symptoms }) {
   const counts = Object.entries(symptoms).map(([label, count]) => `${label} ${count}`)
   return `  ${name.padEnd(10)} ${operations} operations: ${counts.sort().join(', ') || 'no symptom'}`
+}
+
+/** Adds a period without a fault. @param {Ledger} ledger */
+async function stayCalm(ledger) {
+  const rules = { kills: false, needsWholeAnswers: true, unprotected: [], troubled: { fromMs: 0, toMs: 0 } }
+  ledger.periods.push({ name: 'calm', fromMs: Date.now(), ...rules })
+  await sleep(AFTER_MS)
 }
 
 /** Ends the load, and then all instances at once. @param {Site} site */

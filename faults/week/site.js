@@ -34,6 +34,7 @@ export class Site {
   /** Undefined on NATS. @type {Child | undefined} */
   #nameServer
   #lastNumber = 0
+  #isBusy = false
 
   /**
    * @param {{ start(...details: unknown[]): Promise<Child> }} harness
@@ -49,8 +50,9 @@ export class Site {
     this.network = new Network(directory)
   }
 
-  /** @param {'mesh' | 'nats'} transport */
-  async open(transport) {
+  /** @param {'mesh' | 'nats'} transport @param {{ busy: boolean }} options */
+  async open(transport, { busy }) {
+    this.#isBusy = busy
     const { network } = this
     const hosts = STORE.members.map((pid) => network.add(`store-${pid}`))
     await (transport === 'nats' ? this.#startNats() : this.#startNameServer())
@@ -59,6 +61,7 @@ export class Site {
       await this.#run(host, 'week/store-member.js', { pid: STORE.members[index], folder })
     }
     await Promise.all(['orders', 'mailer', 'orders', 'mailer'].map((service) => this.#add(service)))
+    if (busy) await this.instances[0].child.ask('registerDevices')
     for (const { child } of this.instances) await child.ask('start')
   }
 
@@ -105,7 +108,8 @@ export class Site {
     const name = `${service}-${++this.#lastNumber}`
     const host = this.network.add(name)
     const socketPath = join(this.#directory, name)
-    const child = await this.#run(host, 'week/instance.js', { name, service, calls: CALLS[service], socketPath })
+    const settings = { name, service, calls: CALLS[service], socketPath, busy: this.#isBusy }
+    const child = await this.#run(host, 'week/instance.js', settings)
     child.follow('begun', (operation) => this.#ledger.begun({ ...operation, sender: name }))
     child.follow('ended', (outcome) => this.#ledger.ended(outcome))
     child.follow('heard', (id) => this.#ledger.heard(name, id))
