@@ -68,7 +68,9 @@ export async function run({ transport, event, busy, logs }) {
         await site.open(transport, { busy })
         if (busy) await stayCalm(ledger)
         for (const [index, name] of (event === 'all' ? possible : [event]).entries()) {
-          const { cause, kills = false, needsWholeAnswers = false, silences } = EVENTS[name]
+          const { cause, kills = false, silences } = EVENTS[name]
+          // A Socket.IO request waits 1 s for a broken link, and a busy process needs longer to accept its peers.
+          const needsWholeAnswers = !busy && EVENTS[name].needsWholeAnswers === true
           const victim = site.instances[index % site.instances.length]
           const silent = { victim: [victim], all: site.instances }[silences] ?? []
           // `maxStallMs` has no effect on NATS.

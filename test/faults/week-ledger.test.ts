@@ -21,6 +21,10 @@ it.each([
   ['topic', 'a1 a2 b2 b1', { unprotected: ['b'] }, undefined, { 'topic reordered': 1 }, true],
   ['event', 'b1', { unprotected: ['b'] }, undefined, { 'event lost': 1 }, false],
   ['event', 'b1', { unprotected: ['c'] }, undefined, { 'event lost': 1 }, true],
+  ['reading', 'a1 a2 b2 b1', {}, undefined, {}, false],
+  ['reading', 'a1 a2 b2', { unprotected: ['b'] }, undefined, { 'reading lost': 1 }, true],
+  ['reading', 'a1 a2 b1 b2 b2', {}, undefined, { 'reading repeated': 1 }, true],
+  ['fetchSockets', '', { troubled: { fromMs: 0, toMs: 1 } }, ['a'], { 'fetchSockets incomplete in a calm phase': 2 }, true],
   ['update', '', {}, WRITE, { 'update undone': 1 }, true],
   ['fetchSockets', '', {}, ['a'], { 'fetchSockets incomplete': 2 }, false],
   ['emitWithAck', '', { needsWholeAnswers: true }, ['a'], { 'emitWithAck incomplete': 2 }, true],
@@ -35,4 +39,19 @@ it.each([
   for (const [receiver, id] of heard.match(/\w+/g) ?? []) ledger.heard(receiver!, id!)
   const { rows, problems } = ledger.audit()
   expect([rows[0]!.symptoms, problems.length > 0]).toEqual([symptoms, fails])
+})
+
+it.each([
+  ['before the fault', 2_999, ['day: call failed in a calm phase (1)']],
+  ['at the fault', 3_000, []],
+  ['at the end of the recovery', 30_000, []],
+  ['after the recovery', 30_001, ['day: call failed in a calm phase (1)']],
+])('a call that fails %s, at %i ms, has the problems %j', (_, endedMs, problems) => {
+  const ledger = new Ledger()
+  const troubled = { fromMs: 3_000, toMs: 30_000 }
+  ledger.periods.push({ name: 'day', fromMs: 0, kills: false, needsWholeAnswers: false, unprotected: [], troubled })
+  for (const number of [1, 2]) ledger.begun({ id: `${number}`, kind: 'call', sender: 'a', number, atMs: 1_000 })
+  ledger.ended({ id: '1', endedMs, result: 'reply' })
+  ledger.ended({ id: '2', endedMs, error: 'timeout' })
+  expect(ledger.audit().problems).toEqual(problems)
 })
