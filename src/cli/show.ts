@@ -1,17 +1,13 @@
 /** `rx-cluster show`: draws the recording of a node as marbles. */
-import { messageOf } from '../common/base/thrown-text.ts'
-import { ClusterError } from '../common/model/cluster-error.ts'
 import { Command } from 'commander'
 import { EXIT_HELP } from './exit-codes.ts'
 import type { Recording } from '../node/recording/recording.ts'
 import { renderRecordingTimeline } from './show/render-recording.ts'
-import { parseRecording } from '../node/recording/recording-text.ts'
-import { readFile } from 'node:fs/promises'
+import { readRecording } from './show/read-recording.ts'
 import { renderRecordingSvg } from './show/recording-svg.ts'
 import { contentToJson } from '../common/codec/json-envelope.ts'
 import { integerParser } from './numbers.ts'
 import { writeOutput } from './errors.ts'
-import { decodeUtf8 } from '../common/base/decode-utf8.ts'
 import { jsonLine } from '../common/base/escape-text.ts'
 
 const COLUMNS_DEFAULT = 100
@@ -84,26 +80,6 @@ async function show(path: string, { json, svg, last, width }: ShowOptions): Prom
   const lines =
     json === true ? eventLines(recording) : renderRecordingTimeline(recording, { columns, last })
   process.stdout.write(lines.map((line) => `${line}\n`).join(''))
-}
-
-/** @throws ClusterError `RECORDING_INVALID` */
-async function readRecording(path: string): Promise<Recording> {
-  const bytes = await readFile(path).catch((cause: unknown) => {
-    const reason = messageOf(cause)
-    const message = `cannot read ${path}: ${reason}; check the path and the file's permissions`
-    throw new ClusterError('RECORDING_INVALID', message, { cause })
-  })
-  const { text, problem } = decodeUtf8(bytes)
-  if (text === undefined) {
-    throw new ClusterError('RECORDING_INVALID', `${path} is not a recording`, { issues: [problem] })
-  }
-  try {
-    return parseRecording(text)
-  } catch (error) {
-    if (!(error instanceof ClusterError)) throw error
-    const { code, issues } = error
-    throw new ClusterError(code, `${path} is not a recording`, { issues, cause: error })
-  }
 }
 
 function eventLines({ events }: Recording): readonly string[] {

@@ -40,6 +40,15 @@ describe('readLines', () => {
     ])
   })
 
+  it('reports a long line once, wherever the chunks end', async () => {
+    const bytes = Buffer.from('a\r1234567\r\nb\r1234\n\n1234567')
+    const tooLong = (line: number) => `line ${line}: longer than 2 bytes`
+    for (let size = 1; size <= bytes.length; size++) {
+      const chunks = Array.from(bytes, (_, at) => bytes.subarray(at * size, (at + 1) * size))
+      expect(await linesOf(chunks, 2)).toEqual(['a', tooLong(2), 'b', tooLong(4), '', tooLong(6)])
+    }
+  })
+
   it('yields no line of UTF-16', async () => {
     expect(await linesOf([Buffer.from('\uFEFFa\nb\n', 'utf16le')])).toEqual([
       expect.stringContaining('UTF-16'),

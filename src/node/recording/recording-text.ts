@@ -73,7 +73,7 @@ function hasTaggedData(event: NodeTraceEvent): boolean {
  */
 export function parseRecording(text: string): Recording {
   checkArgument('parseRecording', 'text', text, A_TEXT)
-  const lines = text.replace(/^\uFEFF/, '').split(LINE_END)
+  const lines = text.split(LINE_END)
   const isTruncated = lines.at(-1) !== ''
   if (!isTruncated) lines.pop()
   const { events: count, version, ...rest } = parseHeader(lines[0] ?? '')
@@ -98,7 +98,11 @@ export function parseRecording(text: string): Recording {
   return { ...rest, limits, startedAt: new Date(rest.startedAt), events }
 }
 
-function parseHeader(line: string): typeof RecordingHeader._A & { readonly version: number } {
+/** @throws ClusterError `RECORDING_INVALID` unless the text is the first line of a recording */
+export function parseHeader(
+  text: string,
+): typeof RecordingHeader._A & { readonly version: number } {
+  const line = text.replace(/^\uFEFF/, '')
   const json = parseJson(line)
   if (!isRecord(json) || json['format'] !== RECORDING_FORMAT) {
     throw invalidRecording([

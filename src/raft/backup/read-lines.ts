@@ -10,10 +10,11 @@ export type Line = DecodedText & { readonly number: number }
 
 /**
  * Yields the lines of a stream, which end with LF, CRLF or CR. Reading continues after a line that
- * is invalid or longer than `bytesMax`, except in UTF-16, where no line is usable.
+ * is invalid or longer than `bytesMax`, except in UTF-16, where no line is usable. A long line is
+ * reported before its end, which may be far away.
  */
 export async function* readLines(
-  input: AsyncIterable<Uint8Array>,
+  input: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   bytesMax: number = constants.MAX_STRING_LENGTH,
 ): AsyncGenerator<Line, void> {
   let parts: Uint8Array[] = []
@@ -21,7 +22,10 @@ export async function* readLines(
   let number = 0
   let isAfterCr = false
   let isUnusable = false
+  /** Whether the rest of a line that was reported as too long is still to come. */
+  let isSkipping = false
   const add = (part: Uint8Array): void => {
+    if (isSkipping) return
     size += part.length
     if (size > bytesMax) parts = []
     else if (part.length > 0) parts.push(part)
@@ -46,10 +50,14 @@ export async function* readLines(
       const completesCrLf = isAfterCr && size === 0 && chunk[end] === LF
       isAfterCr = chunk[end] === CR
       start = end + 1
-      if (!completesCrLf) yield take()
+      if (!completesCrLf && !isSkipping) yield take()
+      isSkipping = false
       if (isUnusable) return
     }
     add(chunk.subarray(start))
+    if (size <= bytesMax) continue
+    isSkipping = true
+    yield take()
   }
   if (size > 0) yield take()
 }
