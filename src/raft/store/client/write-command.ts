@@ -11,6 +11,7 @@ import {
 import type { Condition, Lease, Transaction, TransactionWrite } from './store.ts'
 import type { LeaseId, StoreCommand, StoreCondition, StoreWrite } from '../state/store-command.ts'
 import type { ClientSetup } from './client-options.ts'
+import { DEPTH_MAX } from '../../../common/codec/limits.ts'
 import { INTERNAL } from '../state/store-record.ts'
 import { closestName } from '../../../common/base/closest-name.ts'
 import { decodeValue } from '../state/stored-value.ts'
@@ -221,7 +222,10 @@ export function encodeWritten(
     // As deeply nested as in a decoded command. Each array takes one byte.
     encoded = codec.encode([[[value]]], 0)
   } catch (error) {
-    throw invalidArgument(call, [ofValue(messageOf(error).replace('[0][0][0]', ''))])
+    const problem = messageOf(error)
+      .replace('[0][0][0]', '')
+      .replace(`more than ${DEPTH_MAX} levels`, `more than ${DEPTH_MAX - 3} levels`)
+    throw invalidArgument(call, [ofValue(problem)])
   }
   const data = encoded.memory.subarray(encoded.start + 3, encoded.end)
   if (data.length <= maxValueBytes) return { data, count: encoded.values }
