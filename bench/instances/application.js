@@ -6,7 +6,6 @@ const FIRST_PORT = 7_200
 const NEST_TIMEOUT_MS = 3_600_000
 
 const anything = () => true
-const Price = rx.defineRequest({ name: 'price', request: anything, reply: anything })
 const News = rx.defineTopic({ name: 'news', value: anything })
 const Devices = rx.defineTopic({ name: 'devices', value: anything, retain: 1 })
 const Online = rx.definePresence({ name: 'online', value: anything })
@@ -24,8 +23,8 @@ requireOfBuild('@nestjs/common').Logger.overrideLogger(['error'])
  * @property {() => void} kill
  */
 
-/** Instance 0 is the mesh's seed. @type {(process: { options: object, kill(): void }, index: number) => Promise<Instance>} */
-export async function startInstance({ options, kill }, index) {
+/** Instance 0 is the mesh's seed. @type {(process: { options: object, kill(): void }, index: number, services: number) => Promise<Instance>} */
+export async function startInstance({ options, kill }, index, services) {
   const onMesh = {
     host: '127.0.0.1',
     port: FIRST_PORT + index,
@@ -36,7 +35,10 @@ export async function startInstance({ options, kill }, index) {
   // The virtual transport does not authenticate pids, as a NATS server does.
   const joining = options.transport.bus === undefined ? onMesh : { nats: {}, insecure: true }
   const node = await rx.joinCluster({ cluster: 'shop', minPeers: 0, ...joining, ...options })
-  rx.handle(node, Price, () => 1, { offer: true }).subscribe()
+  for (let service = 0; service < services; service++) {
+    const Price = rx.defineRequest({ name: `price${service || ''}`, request: anything, reply: anything })
+    rx.handle(node, Price, () => 1, { offer: true }).subscribe()
+  }
   rx.listen(node, News).subscribe()
   const devices = rx.retainedMap(node, Devices)
   devices.subscribe()

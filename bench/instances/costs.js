@@ -7,6 +7,8 @@ import { VirtualWorld } from './virtual-world.js'
 const WINDOW_MS = 15_000
 /** A quiet link on a bus sends a PING every 45 s, which a shorter measurement could miss. */
 const IDLE_WINDOWS = 3
+/** A supervisor restarts a server within this time, long before an instance is given up. */
+const RESTART_MS = 1_000
 const PUBLISHES = 150
 const TEXT = 'x'.repeat(100)
 
@@ -19,14 +21,14 @@ const NOTHING = { messages: 0, bytes: 0, cpuMs: 0 }
  * The cost of an event is that of its window, less an idle window of the cluster that it leaves behind.
  * Pings count only as idling: they drift against the heartbeats by more than a close costs.
  *
- * @param {{ size: number, subjects: number, bus?: boolean }} settings
- * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close' | 'crash', Cost>>}
+ * @param {{ size: number, subjects: number, services?: number, bus?: boolean }} settings
+ * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close' | 'crash', Cost> & { restart?: Cost }>} `restart` is that of the bus's server
  */
-export async function costsOf({ size, subjects, bus = false }) {
+export async function costsOf({ size, subjects, services = 1, bus = false }) {
   const world = new VirtualWorld(bus)
   const instances = []
   let started = 0
-  const start = async () => instances.push(await startInstance(world.spawn(), started++))
+  const start = async () => instances.push(await startInstance(world.spawn(), started++, services))
 
   /** @type {(event?: () => unknown, times?: number) => Promise<Cost>} */
   async function windowOf(event = () => undefined, times = 1) {
@@ -59,6 +61,8 @@ export async function costsOf({ size, subjects, bus = false }) {
   const idleWithoutOne = await windowOf()
   const join = await windowOf(start)
   await check()
+  const restart = bus && (await windowOf(() => world.restartServer(RESTART_MS)))
+  await check()
   const crash = await windowOf(() => instances.splice(1, 1)[0].kill())
   // The maps wait for the dead instance until it is no peer any more.
   await windowOf()
@@ -69,6 +73,7 @@ export async function costsOf({ size, subjects, bus = false }) {
     join: beyond(join, idle),
     close: beyond(close, idleWithoutOne),
     crash: beyond(crash, idleWithoutOne),
+    ...(restart && { restart: beyond(restart, idle) }),
   }
 }
 

@@ -9,7 +9,7 @@ const SIZES = [10, 30, 100]
 const TRANSPORTS = ['mesh', 'nats']
 const COLUMN_WIDTH = 15
 
-export const about = 'an idle second, a publish, a join, a close and a crash among many instances'
+export const about = 'an idle second, a publish, a join, a close, a crash and a restart of NATS among many instances'
 
 /** Takes several minutes. */
 export const onlyByName = true
@@ -17,20 +17,21 @@ export const onlyByName = true
 export const options = {
   size: { default: 0, min: 0, about: `the number of instances, from 3; 0 for ${SIZES.join(', ')}` },
   subjects: { default: 5_000, about: 'subjects of the retained map' },
+  services: { default: 1, about: 'services that each instance offers' },
   transport: { default: 'both', choices: ['both', ...TRANSPORTS], about: 'how the instances join' },
 }
 
-/** @type {(settings: { size: number, subjects: number, transport: string }, log: (line: string) => void) => Promise<object>} */
-export async function run({ size: only, subjects, transport: chosen }, log) {
+/** @type {(settings: { size: number, subjects: number, services: number, transport: string }, log: (line: string) => void) => Promise<object>} */
+export async function run({ size: only, subjects, services, transport: chosen }, log) {
   const rows = []
   for (const size of only === 0 ? SIZES : [Math.max(3, only)]) {
     for (const transport of chosen === 'both' ? TRANSPORTS : [chosen]) {
       log(`measuring ${size} instances (${transport})`)
-      const costs = await costsInOwnProcess({ size, subjects, bus: transport === 'nats' })
+      const costs = await costsInOwnProcess({ size, subjects, services, bus: transport === 'nats' })
       for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, transport, ...cost })
     }
   }
-  return { name: 'instances', subjects, rows }
+  return { name: 'instances', subjects, services, rows }
 }
 
 /** A measured cluster is never closed, and would burden the next. @type {(settings: object) => Promise<object>} */
@@ -49,9 +50,11 @@ export function lines({ rows }) {
   const head = ['instances', 'event', ...transports.flatMap((name) => [`${name} messages`, 'kB', 'CPU ms'])]
   /** The transports stand side by side. @type {Map<string, string[]>} */
   const figures = new Map()
-  for (const { size, event, messages, bytes, cpuMs } of rows) {
+  for (const { size, event, transport, messages, bytes, cpuMs } of rows) {
     const key = `${size} ${event}`
-    const cells = figures.get(key) ?? [`${size}`, event]
+    // The mesh has no server to restart.
+    const blanks = Array(3 * transports.indexOf(transport)).fill('')
+    const cells = figures.get(key) ?? [`${size}`, event, ...blanks]
     figures.set(key, [...cells, messages.toFixed(0), (bytes / 1_000).toFixed(1), cpuMs.toFixed(1)])
   }
   return [head, ...figures.values()].map((row) => row.map((text) => text.padStart(COLUMN_WIDTH)).join(''))

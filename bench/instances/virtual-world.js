@@ -53,6 +53,9 @@ export class VirtualWorld {
   #microtasks = []
   /** @type {Map<string, Set<object>> | undefined} The subscribers of the bus, by subject. */
   #subjects
+  #isServerDown = false
+  /** @type {Set<{ close(lingerMs: number): void }>} The connections made since the server started. */
+  #connections = new Set()
 
   /** @param {boolean} hasBus */
   constructor(hasBus) {
@@ -84,6 +87,19 @@ export class VirtualWorld {
     throw new Error(`a step has not ended within ${SETTLE_MS_MAX} ms of virtual time`)
   }
 
+  /** Ends all connections, and lets all clients of the bus return at once. @param {number} downMs */
+  restartServer(downMs) {
+    this.#isServerDown = true
+    for (const connection of this.#connections) connection.close(0)
+    this.#connections.clear()
+    this.#after(downMs, () => {
+      this.#isServerDown = false
+      for (const handlers of this.#subjects.values()) {
+        for (const handler of handlers) this.#confirm(handlers, handler)
+      }
+    })
+  }
+
   /** Returns the options of one more node, and what kills it. @returns {{ options: object, kill(): void }} */
   spawn() {
     const life = new rxjs.Subscription()
@@ -101,6 +117,8 @@ export class VirtualWorld {
     const opener = (method) => (endpoint, options, handler) => {
       const socket = this.#network[method](endpoint, options, this.#inTasks(handler, life))
       life.add(() => socket.close(0))
+      if (method === 'connect') this.#connections.add(socket)
+      if (this.#isServerDown) socket.close(0)
       const send = (...values) => {
         const frame = values.at(-1)
         count(this.#isAnsweringPing || frame[0][0] === PING ? this.pings : this.traffic, frame)
@@ -138,6 +156,11 @@ export class VirtualWorld {
     return tasks
   }
 
+  /** @type {(handlers: Set<object>, handler: { subscribed(): void }) => void} */
+  #confirm(handlers, handler) {
+    this.#after(2 * HOP_MS, () => handlers.has(handler) && handler.subscribed())
+  }
+
   /** A bus without wildcards. @type {(pid: number, life: import('rxjs').Subscription) => object} */
   #busOf(pid, life) {
     const deliver = (subject, bytes) => {
@@ -147,9 +170,14 @@ export class VirtualWorld {
         this.#runMicrotasks()
       }
     }
+    const outage = () => (this.#isServerDown ? 'no connection to the server' : undefined)
     return {
       maxBytes: 2 ** 20,
+      get outage() {
+        return outage()
+      },
       publish: (subject, bytes) => {
+        if (this.#isServerDown) return outage()
         const copy = Buffer.from(bytes)
         this.#after(HOP_MS, () => deliver(subject, copy))
       },
@@ -157,7 +185,7 @@ export class VirtualWorld {
         const handlers = this.#subjects.get(subject) ?? new Set()
         const unsubscribe = () => void handlers.delete(handler)
         this.#subjects.set(subject, handlers.add(handler))
-        this.#after(2 * HOP_MS, () => handlers.has(handler) && handler.subscribed())
+        this.#confirm(handlers, handler)
         life.add(unsubscribe)
         return unsubscribe
       },

@@ -9,11 +9,12 @@ const PROGRAM = `
   const costs = []
   for (const size of [4, 7]) costs.push(await costsOf({ size, subjects: 20 }))
   costs.push(await costsOf({ size: 7, subjects: 20, bus: true }))
+  for (const services of [1, 10]) costs.push(await costsOf({ size: 3, subjects: 20, services, bus: true }))
   process.stdout.write(JSON.stringify(costs), () => process.exit())`
 
 /** By event, and then by what is counted. */
 type Costs = Record<string, Record<string, number>>
-let costs: [small: Costs, large: Costs, largeOnBus: Costs]
+let costs: [small: Costs, large: Costs, largeOnBus: Costs, oneService: Costs, tenServices: Costs]
 
 beforeAll(async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', PROGRAM])
@@ -30,6 +31,13 @@ it('idle instances have fewer messages on a bus than on the mesh', () => {
 it('a crash causes one repair on a bus, as on the mesh', () => {
   const [, onMesh, onBus] = costs
   expect(onBus['crash']!['bytes']!).toBeLessThan(1.3 * onMesh['crash']!['bytes']!)
+})
+
+it('a restart of the server takes no more messages with more services', () => {
+  const [one, ten] = costs.slice(3).map((cost) => cost['restart']!['messages']!)
+  // Each of the three greets all, and is welcomed by the others.
+  expect(one).toBeGreaterThan(3 * 3 + 3 * 2)
+  expect(ten).toBeLessThan(1.2 * one!)
 })
 
 it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', () => {

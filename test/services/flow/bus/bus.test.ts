@@ -41,6 +41,20 @@ it('shows the presence of all nodes without a session, until they close, crash o
     expect(viewOf(values)).toEqual(['n=1', 'n=5'])
   }))
 
+it.each([1, 2])('repairs a lost change at once when node %i, which has no digests, reconnects', (pid) =>
+  onBus((on, world, server) => {
+    const value = new BehaviorSubject(0)
+    on(2, (node) => value.pipe(rx.track(node, Online, 'n')))
+    const { values } = on(1, (node) => rx.presence(node, Online), 500)
+    server.drops = () => true
+    world.as(2, () => value.next(1))
+    world.run(100)
+    server.drops = () => false
+    world.as(pid, () => server.subscriptions.get(pid)!.forEach((_, handler) => handler.subscribed()))
+    world.run(100)
+    expect(viewOf(values)).toEqual(['n=1'])
+  }))
+
 it('reports every update of a presence, and repairs one that changed only its headers', () =>
   onBus((on, world, server) => {
     const value = new BehaviorSubject(0)
