@@ -13,6 +13,8 @@ const BEFORE_MS = 3_000
 const AFTER_MS = 10_000
 /** With `--busy`, calls may fail for this long after a fault: their timeout of 15 s, and a reconnection. */
 const RECOVERY_MS = 20_000
+/** The last updates and the close take 15 s in busy instances. Frozen ones must not hold up the audit. */
+const FINISH_MS = 90_000
 const REPLACED_AFTER_MS = 20_000
 const RESETS = 4
 const RESET_EVERY_MS = 4_000
@@ -61,7 +63,7 @@ export async function run({ transport, event, busy, logs }) {
   const startMs = Date.now()
   const ledger = new Ledger()
   const say = (text) => console.error(`  ${((Date.now() - startMs) / 1_000).toFixed(1)} s: ${text}`)
-  await withDirectory((directory) =>
+  const hasFinished = await withDirectory((directory) =>
     withHarness(busy ? 900 : 600, async (harness) => {
       const site = new Site(harness, directory, ledger, (line) => logs === 'show' && say(line))
       try {
@@ -88,13 +90,14 @@ export async function run({ transport, event, busy, logs }) {
           }
           await sleep(AFTER_MS)
         }
-        await finish(site)
+        return await Promise.race([finish(site).then(() => true), sleep(FINISH_MS, false, { ref: false })])
       } finally {
         site.close()
       }
     }),
   )
   const { rows, problems } = ledger.audit()
+  if (!hasFinished) problems.push(`the instances have not finished within ${FINISH_MS / 1_000} s of the last event`)
   for (const row of rows) console.error(describe(row))
   const messages = rows.reduce((sum, { operations }) => sum + operations, 0)
   const seconds = Math.round((Date.now() - startMs) / 1_000)
