@@ -12,7 +12,7 @@ import { firstValueFrom, timeout } from 'rxjs'
 import { Server } from 'socket.io'
 import { z } from 'zod'
 import { emit, serveCommands, settings } from '../../harness/child-commands.js'
-import { doOtherWork, followDevices, padSome, registerDevices, writeReading } from './peak.js'
+import { awaitDevices, doOtherWork, followDevices, padSome, registerDevices, writeReading } from './peak.js'
 
 /** @typedef {import('./ledger.js').Kind} Kind */
 
@@ -122,4 +122,5 @@ process.once('SIGTERM', async () => {
   // The parent needs every report, and they are sent in order.
   process.send({ signal: 'closed' }, () => process.exit())
 })
-serveCommands({ start, stop, updateAll, registerDevices: () => registerDevices(node) }, { pid: node.pid })
+const ofDevices = { registerDevices: () => registerDevices(node), awaitDevices: () => awaitDevices(node) }
+serveCommands({ start, stop, updateAll, ...ofDevices }, { pid: node.pid })

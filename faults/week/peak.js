@@ -2,7 +2,7 @@
 /** What an instance does in addition with `--busy`: other work, many maps and large replies. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { defineTopic, publishOne, retainedMap, subjectToken } from 'rx-cluster'
-import { firstValueFrom } from 'rxjs'
+import { filter, firstValueFrom } from 'rxjs'
 import { z } from 'zod'
 
 /** @typedef {import('rx-cluster').ClusterNode} ClusterNode */
@@ -55,6 +55,12 @@ export function registerDevices(node) {
   for (let device = 0; device < DEVICES; device++) {
     publishOne(node, Readings, `${device}.model`, 'thermostat')
   }
+}
+
+/** Resolves once this instance has the first value of each device. @param {ClusterNode} node */
+export async function awaitDevices(node) {
+  const all = retainedMap(node, Readings)
+  await firstValueFrom(all.pipe(filter(({ values }) => values.size >= DEVICES)))
 }
 
 /**

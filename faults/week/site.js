@@ -61,7 +61,10 @@ export class Site {
       await this.#run(host, 'week/store-member.js', { pid: STORE.members[index], folder })
     }
     await Promise.all(['orders', 'mailer', 'orders', 'mailer'].map((service) => this.#add(service)))
-    if (busy) await this.instances[0].child.ask('registerDevices')
+    if (busy) {
+      await this.instances[0].child.ask('registerDevices')
+      await Promise.all(this.instances.map(({ child }) => child.ask('awaitDevices')))
+    }
     for (const { child } of this.instances) await child.ask('start')
   }
 
