@@ -95,4 +95,12 @@ describe.each([500, 5_000])('among %i items', (length) => {
     expect(buffer.queued).toBe(0)
     expect(buffer.visits / length).toBeLessThan(12)
   })
+
+  it('a cancellation near the front reads nothing behind its item', () => {
+    const buffer = new CountingBuffer()
+    for (let id = 0; id < length; id++) buffer.push({ id, expiresAtMs: 1 })
+    buffer.visits = 0
+    expect(buffer.removeQueued(buffer.queuedAt(2)!)).toBe(true)
+    expect(buffer.visits).toBeLessThan(12)
+  })
 })

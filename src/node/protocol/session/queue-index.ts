@@ -34,24 +34,36 @@ export class QueueIndex {
   #positionsEnd = 0
   #timesEnd = 0
 
-  /** @param capacity a power of two, which `queueEnd` never exceeds */
-  constructor(queue: IndexedQueue, capacity: number) {
+  constructor(queue: IndexedQueue) {
     this.#queue = queue
-    this.#capacity = capacity
-    this.#times = new Float64Array(2 * capacity).fill(Infinity)
+    this.#capacity = 2 ** Math.ceil(Math.log2(queue.queueEnd))
+    this.#times = new Float64Array(2 * this.#capacity).fill(Infinity)
+  }
+
+  /** Whether the queue has become too long for the tree. The index must not be asked then. */
+  get isOutgrown(): boolean {
+    return this.#queue.queueEnd > this.#capacity
   }
 
   /** The earliest expiry time in the queue. */
   get earliestMs(): number {
-    this.#timesEnd = this.#read(this.#timesEnd, (item, at) => this.#setTime(at, item.expiresAtMs))
+    const end = this.#front + this.#queue.queueEnd
+    for (let position = Math.max(this.#timesEnd, this.#front); position < end; position++)
+      this.#setTime(position, this.#queue.queuedAt(position - this.#front)?.expiresAtMs ?? Infinity)
+    this.#timesEnd = end
     return this.#timeOf(1)
   }
 
-  /** Forgets an item. @returns its offset, or none if it is not in the queue */
+  /** Forgets an item. @returns a list with its offset, which is empty if it is not in the queue */
   take(item: Expiring): number[] {
-    this.#positionsEnd = this.#read(this.#positionsEnd, (one, at) => this.#positions.set(one, at))
-    const offset = (this.#positions.get(item) ?? -Infinity) - this.#front
-    if (offset < 0 || this.#queue.queuedAt(offset) !== item) return []
+    let offset = (this.#positions.get(item) ?? -Infinity) - this.#front
+    while (offset < 0 || this.#queue.queuedAt(offset) !== item) {
+      offset = Math.max(0, this.#positionsEnd - this.#front)
+      if (offset >= this.#queue.queueEnd) return []
+      const next = this.#queue.queuedAt(offset)
+      if (next !== undefined) this.#positions.set(next, this.#front + offset)
+      this.#positionsEnd = this.#front + offset + 1
+    }
     this.#setTime(this.#front + offset, Infinity)
     return [offset]
   }
@@ -69,22 +81,12 @@ export class QueueIndex {
     return offsets.sort((one, other) => one - other)
   }
 
-  /** Notes that the queue has lost an offset, so that the items behind it have moved up. */
+  /** Notes that the slot at an offset is gone, so that the offsets behind it are lower by one. */
   closeUp(offset: number): void {
     if (offset === 0) return this.#setTime(this.#front++, Infinity)
     const position = this.#front + offset
     this.#positionsEnd = Math.min(this.#positionsEnd, position)
     while (this.#timesEnd > position) this.#setTime(--this.#timesEnd, Infinity)
-  }
-
-  /** Visits the items from a position on. @returns the position behind the last */
-  #read(from: number, visit: (item: Expiring, position: number) => void): number {
-    const end = this.#front + this.#queue.queueEnd
-    for (let position = Math.max(from, this.#front); position < end; position++) {
-      const item = this.#queue.queuedAt(position - this.#front)
-      if (item !== undefined) visit(item, position)
-    }
-    return end
   }
 
   #timeOf(node: number): number {

@@ -11,7 +11,7 @@
  *
  * Sending an item moves it across the gap. `retain`, `findQueued`, `removeSent`, `requeueSent`, the
  * drains and sending out of turn take linear time. Removing or expiring a queued item takes
- * logarithmic time, and every other operation constant time.
+ * logarithmic time on average, and every other operation constant time.
  */
 import { type Expiring, QueueIndex } from './queue-index.ts'
 
@@ -21,7 +21,7 @@ const NO_SLOTS: never[] = []
 const SLOTS_MIN = 4
 /** A buffer that has more slots than this releases them when it becomes empty. */
 const SLOTS_KEPT_MAX = 16_384
-/** A queue up to this length is scanned, which takes about as long as creating an index. */
+/** A queue up to this length is scanned, which takes about as long as creating a `QueueIndex`. */
 const SCANNED_MAX = 64
 
 /** The indices from `from` up to `to`, not included. */
@@ -35,7 +35,7 @@ export class SendBuffer<T> {
   #slots: (T | undefined)[] = NO_SLOTS
   #head = 0
   #gap = 0
-  /** The number of holes. Only a queue with an index has any, and never at its front. */
+  /** The number of holes. Only a queue with a `QueueIndex` has any, and never at its front. */
   #holes = 0
   /** Lasts from the first search of a long queue until its items are rearranged, or gone. */
   #index: QueueIndex | undefined
@@ -126,6 +126,8 @@ export class SendBuffer<T> {
 
   /** Removes a queued item. @returns false if it is not queued */
   removeQueued(this: SendBuffer<T & Expiring>, item: T & Expiring): boolean {
+    // Requests time out oldest first, by the thousand.
+    if (this.queuedAt(0) === item) return this.dropOldestQueued() === item
     const indices = this.#indexIfLong()?.take(item)
     const removed = indices ? this.#leaveHoles(indices) : this.retain((other) => other !== item)
     return removed.length > 0
@@ -181,8 +183,8 @@ export class SendBuffer<T> {
   }
 
   #indexIfLong(this: SendBuffer<T & Expiring>): QueueIndex | undefined {
-    if (this.queued <= SCANNED_MAX) return this.#index
-    return (this.#index ??= new QueueIndex(this, this.#slots.length))
+    if (this.#index?.isOutgrown ?? this.queued > SCANNED_MAX) this.#index = new QueueIndex(this)
+    return this.#index
   }
 
   /** Removes and returns queued items, without moving the others. */
