@@ -8,7 +8,7 @@ import { parseHeader, parseRecording } from '../../node/recording/recording-text
 import type { Recording } from '../../node/recording/recording.ts'
 import { readLines } from '../../raft/backup/read-lines.ts'
 
-/** How much is read before the first line is judged. It holds a header with 100,000 peers. */
+/** How much is read before the first line is judged: enough for a header with 100,000 peers. */
 const START_BYTES = 16 * 1024 * 1024
 
 /** @throws ClusterError `RECORDING_INVALID` */

@@ -175,10 +175,10 @@ export class GroupRequests {
         this.#onOutage(sinceMs)
         const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
         const pause = timer(pauseMs, scheduler)
-        // Reads and watches share a few requests, but the writes of each task have their own.
+        // Only writes need a budget: all reads and watches share a few requests.
         const isBudgeted = pauseMs > 0 && value.type === 'propose'
         const due: Observable<unknown> = isBudgeted
-          ? pause.pipe(switchMap(() => this.#retries.turn))
+          ? pause.pipe(switchMap(() => this.#retries.turnOf(value.bytes, sinceMs)))
           : pause
         subscriber.add(due.subscribe(attempt))
         this.#missed.next()

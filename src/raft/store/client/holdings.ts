@@ -118,7 +118,10 @@ export class Holdings {
   readonly #reports: ErrorReports
   readonly #subscribed = new Set<Holding>()
   readonly #unreleased = new Set<Holding>()
-  /** The releases under way. A job's caller may try its lock again before the group has confirmed one. */
+  /**
+   * Makes the check of `waitMs` wait for the releases that have begun before it. A job's caller may go
+   * on before the release is confirmed, and would otherwise find its own lock busy.
+   */
   readonly #releases = new WriteGate()
   /** Emits when `#unreleased` shrinks. */
   readonly #progress = new Subject<void>()

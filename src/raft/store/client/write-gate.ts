@@ -2,7 +2,7 @@
 import { Observable } from 'rxjs'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 
-/** Orders the writes of one store handle after the starts of its watches. */
+/** Orders calls of a store handle after earlier work, such as writes after the starts of watches. */
 export class WriteGate {
   /** Starting watches and held writes, oldest first. Only a write has `send`. */
   readonly #queue = new Set<{ readonly send?: () => void }>()

@@ -1,7 +1,12 @@
 /** A client with many waiting writes, while its group cannot serve them. */
 import { interval, mergeMap, take } from 'rxjs'
+import { TestScheduler } from 'rxjs/testing'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { MemberList } from '../../../../src/raft/store/client/member-list.ts'
+import { RetryBudget } from '../../../../src/raft/store/client/retry-budget.ts'
+import { messagePack } from '../../../../src/common/codec/message-pack.ts'
+import { COMMAND_OFFSET } from '../../../../src/raft/consensus/log/command.ts'
+import { ENTRY_KIND, encodeEntries } from '../../../../src/raft/consensus/log/entries.ts'
 import { type SimulatedGroup, withGroup } from '../simulated-group.ts'
 
 const CLIENT = 5
@@ -42,6 +47,29 @@ it('few writes are repeated while the majority is down, and then each applies on
     const { revision } = group.call(CLIENT, (store) => store.put('last', 0))
     expect(revision).toBe(WRITES + 2)
   })
+})
+
+const GRANT = { type: 'grant', ttlMs: 5_000 }
+const RENEWAL = { type: 'renew', lease: 2 ** 52, pid: 2 ** 31, leaving: 2 ** 31, isSingleton: true }
+
+it.each([
+  ['grants in a short outage', [GRANT], 4_999, 100],
+  ['grants in a long outage', [GRANT], 5_000, 32],
+  ['blocks with a renewal in a long outage', [GRANT, RENEWAL], 5_000, 100],
+])('the retries of %s', (_, commands, outageMs, atOnce) => {
+  const scheduler = new TestScheduler(() => {})
+  const budget = new RetryBudget(scheduler, 200)
+  const entries = commands.map((command) => {
+    const { memory, start, end } = messagePack().encode(command, COMMAND_OFFSET)
+    return { kind: ENTRY_KIND.command, payload: memory.subarray(start, end) }
+  })
+  const turn = budget.turnOf(encodeEntries(entries), -outageMs)
+  let begun = 0
+  for (let count = 0; count < 100; count++) turn.subscribe(() => begun++)
+  expect(begun).toBe(atOnce)
+  budget.onServed()
+  expect(begun).toBe(100)
+  expect(scheduler.actions).toEqual([])
 })
 
 it('a local read does not wait behind the writes', () => {
