@@ -3,7 +3,7 @@
 
 const IMPORTS = {
   'node:events': 'once',
-  rxjs: 'EMPTY concatMap defer firstValueFrom from repeat',
+  rxjs: 'EMPTY concatMap defer firstValueFrom from merge repeat',
   'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne retainedMap subjectToken',
   'rx-cluster/otel': 'instrument',
   'rx-cluster/raft': 'whileLeader',

@@ -10,7 +10,7 @@ import { TSC, dependOnThisBuild, extract } from './releases.js'
 const USAGE_PRELUDE = [
   "import * as t from 'io-ts'",
   "import { catchError, filter, map, mergeMap, of, takeUntil, timer } from 'rxjs'",
-  "import { broadcast, toPeer, heartbeat, fromPeer, byType, groupByPeer, decodeMessage } from 'rx-cluster'",
+  "import { broadcast, toPeer, sendTo, heartbeat, fromPeer, byType, groupByPeer, decodeMessage } from 'rx-cluster'",
   "import { dedupe, boundedMergeMap, request, replyWith, handle, retryBackoff, withSelf } from 'rx-cluster'",
   "import { quorum, majority, detectFailures, defineRequest, defineStream, observe, oneOf } from 'rx-cluster'",
   "import { serve, definePresence, defineTopic, listen, presence, publish, track } from 'rx-cluster'",

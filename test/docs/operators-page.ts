@@ -9,7 +9,7 @@ export interface OperatorSource {
 
 /** Every operator, in the order in which a reader needs them. */
 export const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  Send: ['broadcast', 'toPeer', 'heartbeat'],
+  Send: ['broadcast', 'toPeer', 'sendTo', 'heartbeat'],
   Receive: ['fromPeer', 'byType', 'groupByPeer', 'decodeMessage', 'dedupe', 'boundedMergeMap'],
   'Request and reply': ['request', 'replyWith', 'handle', 'retryBackoff'],
   'Decide together': ['withSelf', 'quorum', 'majority'],

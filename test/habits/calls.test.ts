@@ -179,7 +179,7 @@ function streamsOf(owner: keyof Parts, names: string): Rows {
 const OTHERS = {
   'sources of peers, which only observe': 'configFile dns seeds steady union',
   'operators that only transform their source': `bounded boundedMergeMap broadcast byPeer byType decodeMessage
-    dedupe fromPeer groupByPeer ofType retryBackoff suspect toPeer`,
+    dedupe fromPeer groupByPeer ofType retryBackoff sendTo suspect toPeer`,
   promises: `createNode joinCluster backupReplica backupStore inspectReplica recoverReplica restoreReplica
     restoreStore store.close replica.close`,
   'done when they return': `clearRetained connectStore createAdapter createValve definePresence defineRequest defineStream

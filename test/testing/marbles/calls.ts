@@ -70,6 +70,7 @@ const WRITERS: Readonly<Record<string, Write>> = {
     return `retryBackoff(${objectText(pairs(shown))})`
   },
   steady: ({ options }) => `steady(${objectText(pairs(members(options)))})`,
+  sendTo: () => 'sendTo(outbox)',
   toPeer: ({ args }) => `toPeer(${args.join(', ')})`,
   union: () => 'union(one, two)',
 }

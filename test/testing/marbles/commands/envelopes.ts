@@ -9,6 +9,8 @@ import { byType } from '../../../../src/operators/by-type.ts'
 import { decodeMessage } from '../../../../src/operators/decode-message.ts'
 import type { RejectedMessage } from '../../../../src/operators/decode-message.ts'
 import type { Decoder } from '../../../../src/common/ports/schema.ts'
+import type { OutgoingEnvelope } from '../../../../src/common/model/envelope.ts'
+import { sendTo } from '../../../../src/operators/send-to.ts'
 import { toPeer } from '../../../../src/operators/to-peer.ts'
 import { peersOf } from '../marble-mailbox.ts'
 import type { MarbleCommand } from '../../../../src/testing/marbles/command.ts'
@@ -34,6 +36,14 @@ export const ENVELOPE_COMMANDS: readonly MarbleCommand[] = [
     name: 'toPeer',
     usage: 'toPeer <pid>, with the lane source',
     build: (context) => ({ result: context.values('source').pipe(toPeer(Number(context.arg(0)))) }),
+  },
+  {
+    name: 'sendTo',
+    usage: 'sendTo, with the lane source',
+    build(context) {
+      const outbox = new Subject<OutgoingEnvelope>()
+      return { result: context.envelopes('source').pipe(sendTo(outbox)), lanes: { outbox } }
+    },
   },
   {
     name: 'fromPeer',
