@@ -3,7 +3,17 @@
  */
 import * as t from 'io-ts'
 import type { Disk, DurableLog, DurableState, Mailbox, Pid } from 'rx-cluster'
-import { BROADCAST, byType, durableLog, durableState, majority, typed, withSelf } from 'rx-cluster'
+import {
+  BROADCAST,
+  broadcast,
+  byType,
+  durableLog,
+  durableState,
+  majority,
+  sendTo,
+  typed,
+  withSelf,
+} from 'rx-cluster'
 import * as rx from 'rxjs'
 
 const HEARTBEAT_MS = 50
@@ -70,7 +80,10 @@ function server(
   /** Sends an answer once all that it says is on the disk. */
   function answer(pid: Pid, msg: Message) {
     const flushed = rx.forkJoin([state.save(state.value), log.append([])])
-    return flushed.pipe(rx.tap(() => send(pid, msg)))
+    return flushed.pipe(
+      rx.map(() => ({ pid, msg })),
+      sendTo(all.outbox),
+    )
   }
 
   function onPrepare(pid: Pid, { ballot, index }: Slot) {
@@ -136,10 +149,7 @@ function server(
   // The leader runs both phases for the indexes in use. New indexes need no first phase.
 
   function broadcastEvery(periodMs: number, message: () => Message) {
-    return rx.timer(0, periodMs).pipe(
-      rx.tap(() => send(BROADCAST, message())),
-      rx.ignoreElements(),
-    )
+    return rx.timer(0, periodMs).pipe(rx.map(message), broadcast(), sendTo(all.outbox))
   }
 
   /** Repeats a question until a majority has answered, and emits those answers. */
@@ -213,7 +223,9 @@ function server(
   // The whole server: every node plays all three roles.
 
   const forwarded = proposals.pipe(
-    rx.tap((command) => send(BROADCAST, { type: 'propose', command })),
+    rx.map((command): Message => ({ type: 'propose', command })),
+    broadcast(),
+    sendTo(all.outbox),
   )
   const entries = applied.pipe(
     rx.skip(1),

@@ -7,6 +7,7 @@ import {
   durableState,
   majority,
   retryBackoff,
+  sendTo,
   typed,
   withSelf,
 } from 'rx-cluster'
@@ -38,19 +39,19 @@ export function paxos(node: Mailbox, disk: Disk, values: rx.Observable<string>) 
 }
 
 function roles(all: All, state: DurableState<State>, values: rx.Observable<string>) {
-  const send = (pid: Pid, msg: Message) => all.outbox.next({ pid, msg })
+  const to = (pid: Pid, msg: Message) => ({ pid, msg })
   const save = (change: Partial<State>) => state.save({ ...state.value, ...change })
 
   // The acceptor answers only when its promise or its vote is on the disk.
 
   function onPrepare(pid: Pid, ballot: number) {
     const promised = save({ promised: ballot })
-    return promised.pipe(rx.tap(({ vote }) => send(pid, { type: 'promise', ballot, vote })))
+    return promised.pipe(rx.map(({ vote }) => to(pid, { type: 'promise', ballot, vote })))
   }
 
   function onAccept(pid: Pid, { ballot, value }: Vote) {
     const accepted = save({ promised: ballot, vote: { ballot, value } })
-    return accepted.pipe(rx.tap(() => send(pid, { type: 'accepted', ballot })))
+    return accepted.pipe(rx.map(() => to(pid, { type: 'accepted', ballot })))
   }
 
   const acceptor = all.inbox.pipe(
@@ -59,6 +60,7 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
     rx.mergeMap(({ pid, msg }) =>
       msg.type === 'prepare' ? onPrepare(pid, msg.ballot) : onAccept(pid, msg),
     ),
+    sendTo(all.outbox),
   )
 
   // The proposer goes through two phases, and starts again with a higher ballot if one times out.
@@ -68,7 +70,7 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
 
   /** Asks all nodes, and emits the answers of a majority. */
   function ask(question: Message, answerType: Message['type']) {
-    send(BROADCAST, question)
+    all.outbox.next(to(BROADCAST, question))
     return all.inbox.pipe(
       rx.filter(({ msg }) => msg.type === answerType && msg.ballot === question.ballot),
       majority(all.peers),
@@ -79,7 +81,7 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
 
   function accept(ballot: number, value: string) {
     return ask({ type: 'accept', ballot, value }, 'accepted').pipe(
-      rx.tap(() => send(BROADCAST, { type: 'chosen', ballot, value })),
+      rx.map(() => to(BROADCAST, { type: 'chosen', ballot, value })),
     )
   }
 
@@ -101,15 +103,14 @@ function roles(all: All, state: DurableState<State>, values: rx.Observable<strin
     )
   }
 
-  const proposer = values.pipe(rx.exhaustMap(propose))
+  const proposer = values.pipe(rx.exhaustMap(propose), sendTo(all.outbox))
 
   const learner = all.inbox.pipe(
     byType('chosen'),
     rx.map(({ msg }) => msg.value),
     rx.distinctUntilChanged(),
   )
-  const background = rx.merge(acceptor, proposer).pipe(rx.ignoreElements())
-  return rx.merge(background, learner)
+  return rx.merge(acceptor, proposer, learner)
 }
 
 /** Returns the vote with the highest ballot that these promises report. */

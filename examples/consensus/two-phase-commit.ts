@@ -1,7 +1,7 @@
 /** Two-phase commit as streams: a transaction commits on all nodes or on none. */
 import * as t from 'io-ts'
 import type { Disk, DurableState, Mailbox, Pid } from 'rx-cluster'
-import { BROADCAST, durableState, quorum, typed, withSelf } from 'rx-cluster'
+import { BROADCAST, durableState, quorum, sendTo, typed, withSelf } from 'rx-cluster'
 import * as rx from 'rxjs'
 
 const COORDINATOR = 1
@@ -26,7 +26,7 @@ export function twoPhaseCommit(node: Mailbox, disk: Disk, transaction: Transacti
 
 function roles(all: All, state: DurableState<State>, { begin, canCommit }: Transaction) {
   const on = (...names: Message[]) => all.inbox.pipe(rx.filter(({ msg }) => names.includes(msg)))
-  const send = (pid: Pid, msg: Message) => all.outbox.next({ pid, msg, ttlMs: TIMEOUT_MS })
+  const to = (pid: Pid, msg: Message) => ({ pid, msg, ttlMs: TIMEOUT_MS })
 
   /** The first vote and the first decision stand. Emits that one when it is on the disk. */
   function settle(key: keyof State, wish: Message) {
@@ -39,15 +39,15 @@ function roles(all: All, state: DurableState<State>, { begin, canCommit }: Trans
 
   const outcome = on('commit', 'abort').pipe(rx.map(({ msg }) => msg))
   const inDoubt = rx.interval(TIMEOUT_MS).pipe(
-    rx.tap(() => send(COORDINATOR, 'yes')),
-    rx.ignoreElements(),
+    rx.map(() => to(COORDINATOR, 'yes')),
+    sendTo(all.outbox),
     rx.takeUntil(outcome),
   )
   const savedVotes = state.value.vote === undefined ? [] : [state.value.vote]
   const participant = on('prepare').pipe(
     rx.mergeMap(() => settle('vote', canCommit() ? 'yes' : 'no')),
     rx.startWith(...savedVotes),
-    rx.tap((vote) => send(COORDINATOR, vote)),
+    rx.tap((vote) => all.outbox.next(to(COORDINATOR, vote))),
     rx.switchMap((vote) => (vote === 'no' ? rx.of('abort') : inDoubt)),
   )
 
@@ -57,7 +57,7 @@ function roles(all: All, state: DurableState<State>, { begin, canCommit }: Trans
 
   function collectVotes() {
     isCollecting = true
-    send(BROADCAST, 'prepare')
+    all.outbox.next(to(BROADCAST, 'prepare'))
     const commit = on('yes').pipe(
       quorum(all.peers.value.size),
       rx.map((): Message => 'commit'),
@@ -68,7 +68,7 @@ function roles(all: All, state: DurableState<State>, { begin, canCommit }: Trans
     )
     return rx.race(commit, abort).pipe(
       rx.switchMap((wish) => settle('decision', wish)),
-      rx.tap((decision) => send(BROADCAST, decision)),
+      rx.map((decision) => to(BROADCAST, decision)),
       rx.finalize(() => {
         isCollecting = false
       }),
@@ -77,7 +77,7 @@ function roles(all: All, state: DurableState<State>, { begin, canCommit }: Trans
 
   /** Answers a yes that is late, or from before a restart. Without a decision, abort is safe. */
   function tellDecision(pid: Pid) {
-    return settle('decision', 'abort').pipe(rx.tap((decision) => send(pid, decision)))
+    return settle('decision', 'abort').pipe(rx.map((decision) => to(pid, decision)))
   }
 
   const decisions = begin.pipe(rx.exhaustMap(collectVotes))
@@ -85,7 +85,7 @@ function roles(all: All, state: DurableState<State>, { begin, canCommit }: Trans
     rx.filter(() => !isCollecting),
     rx.mergeMap(({ pid }) => tellDecision(pid)),
   )
-  const coordinator = rx.merge(decisions, latecomers).pipe(rx.ignoreElements())
+  const coordinator = rx.merge(decisions, latecomers).pipe(sendTo(all.outbox))
 
   const background = all.pid === COORDINATOR ? coordinator : rx.EMPTY
   return rx.merge(background, outcome, participant).pipe(rx.distinctUntilChanged())

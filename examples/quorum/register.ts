@@ -1,6 +1,6 @@
 /** An atomic register as streams: a majority stores it, and every node reads and writes it. */
 import * as t from 'io-ts'
-import { BROADCAST, type Mailbox, decodeMessage, majority, replyWith } from 'rx-cluster'
+import { BROADCAST, type Mailbox, decodeMessage, majority, replyWith, sendTo } from 'rx-cluster'
 import * as rx from 'rxjs'
 
 /** The copy of one node. The larger `round` is newer; in the same round, the larger pid `by`. */
@@ -55,10 +55,8 @@ export function register(mailbox: Mailbox, { everyMs = 100 } = {}, { random, sch
       const queryId = lastQueryId
       // Queries are idempotent, so repeating one is safe.
       const sending = rx.timer(0, everyMs, scheduler).pipe(
-        rx.tap(() =>
-          mailbox.outbox.next({ pid: BROADCAST, msg: { queryId, copy }, ttlMs: everyMs }),
-        ),
-        rx.ignoreElements(),
+        rx.map(() => ({ pid: BROADCAST, msg: { queryId, copy }, ttlMs: everyMs })),
+        sendTo(mailbox.outbox),
       )
       return mailbox.inbox.pipe(
         decodeMessage(Answer),

@@ -38,7 +38,7 @@ export const CONSENSUS_BUGS: Readonly<Record<Example, Readonly<Record<string, Ed
     'a restart forgets the decision': forgets('decision: undefined'),
     'a restart forgets the vote': forgets('vote: undefined'),
     'a participant in doubt aborts after a timeout': [
-      "rx.tap(() => send(COORDINATOR, 'yes')),\n    rx.ignoreElements()",
+      "rx.map(() => to(COORDINATOR, 'yes')),\n    sendTo(all.outbox)",
       "rx.map(() => 'abort')",
     ],
     'the decision is sent before it is durable': [
