@@ -63,8 +63,13 @@ export const NODE_RULES: Readonly<Record<string, Rule>> = {
   transport: TRANSPORT,
 }
 
+/** Returns what to do instead of passing this unknown option to a node. */
+export function nodeOptionAdvice(key: string): string {
+  return key === 'codec' || key === 'schema' ? `: to check messages, use typed(node, ${key})` : ''
+}
+
 const RULES: Readonly<Record<'createNode' | 'openNode', OptionRules>> = {
-  createNode: { optional: NODE_RULES },
+  createNode: { optional: NODE_RULES, advice: nodeOptionAdvice },
   openNode: {
     required: { transport: TRANSPORT },
     optional: {
@@ -73,6 +78,7 @@ const RULES: Readonly<Record<'createNode' | 'openNode', OptionRules>> = {
       clusterSecretFile: NO_FILE,
       probe: withMethods('a probe', 'sent', 'received', 'dead'),
     },
+    advice: nodeOptionAdvice,
   },
 }
 

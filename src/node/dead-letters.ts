@@ -5,6 +5,7 @@ import {
   MISTAKEN_REASONS,
   type Outcome,
 } from '../common/model/dead-letter.ts'
+import type { Pid } from '../common/model/pid.ts'
 import type { DeadLetterCount } from '../common/model/stats.ts'
 import { CHANNELS } from '../common/runtime/diagnostics.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
@@ -32,7 +33,7 @@ interface ChannelOfNode {
 /** Count each dead letter first: `count` returns whether it has to be decoded and emitted. */
 export class DeadLetters extends OrderedSubject<DeadLetter> {
   readonly #node: object
-  readonly #warn: (fate: Fate) => void
+  readonly #warn: (fate: Fate, to?: Pid) => void
   readonly #counts: Readonly<Record<Outcome, Map<DeadReason, number>>> = {
     'not-delivered': new Map(),
     unknown: new Map(),
@@ -54,7 +55,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
    */
   constructor(
     node: object,
-    warn: (fate: Fate) => void,
+    warn: (fate: Fate, to?: Pid) => void,
     onLoop: () => void,
     parent?: ChannelOfNode,
   ) {
@@ -69,9 +70,10 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
    * Counts a dead letter.
    *
    * @param isKnown whether the sender expects it, or learns of it from its `deliver`
+   * @param to the receiver, if the envelope has waited in a queue
    * @returns whether anything receives dead letters
    */
-  count(fate: Fate, isKnown: boolean): boolean {
+  count(fate: Fate, isKnown: boolean, to?: Pid): boolean {
     const { reason, outcome } = fate
     const counts = this.#counts[outcome]
     counts.set(reason, (counts.get(reason) ?? 0) + 1)
@@ -79,7 +81,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     const isReceived =
       this.#parent?.all.observed === true || this.observed || CHANNELS.deadLetter.hasSubscribers
     const isNews = MISTAKEN_REASONS.has(reason) || !(isReceived || EXPECTED_REASONS.has(reason))
-    if (isNews && !isKnown) this.#warn(fate)
+    if (isNews && !isKnown) this.#warn(fate, to)
     return isReceived
   }
 

@@ -17,6 +17,6 @@ it.each([
   node.outbox.next({ pid: 2, msg })
   world.run(8_000)
   expect(node.stats().dead).toBe(2)
-  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('dead letter (expired)'))
+  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('dead letter (expired): an envelope waited for node 2 for longer than ttlMs'))
   world.end()
 })

@@ -97,6 +97,8 @@ export const A_SINK: Rule = anyOf(A_FUNCTION, withMethods('an observer with a ne
 export interface OptionRules {
   readonly required?: Readonly<Record<string, Rule>>
   readonly optional?: Readonly<Record<string, Rule>>
+  /** Returns the end of the message about an unknown option: what to do. */
+  readonly advice?: (key: string) => string
 }
 
 /**
@@ -141,7 +143,7 @@ export function checkOptions(call: string, options: unknown, rules: OptionRules)
   }
   const known = [...Object.keys(required), ...Object.keys(optional)]
   for (const { key, problem } of unknownKeys(options, known, 'option')) {
-    issues.push(`${formatPath('', [key])}: ${problem}`)
+    issues.push(`${formatPath('', [key])}: ${problem}${rules.advice?.(key) ?? ''}`)
   }
   if (issues.length > 0) throw invalidArgument(call, issues)
 }

@@ -21,14 +21,18 @@ import { unknownKeys } from '../../common/base/unknown-keys.ts'
 import { mixedSchemes } from './scheme-problems.ts'
 
 /** What to do where a node without keys would be reached, or would reach other machines. */
-export const WITHOUT_KEYS =
-  'create keys for every node (rx-cluster keygen), use 127.0.0.1 or ipc://, or set ' +
-  '"insecure": true if every machine on that network is trusted'
+export function withoutKeysAdvice({ addressing }: Pick<NodeConfig, 'addressing'>): string {
+  // A config with computed addresses has no place for a key per node.
+  const keys = addressing
+    ? 'give all nodes one secret (rx-cluster keygen --shared)'
+    : 'create keys for every node (rx-cluster keygen)'
+  return `${keys}, use 127.0.0.1 or ipc://, or set "insecure": true if every machine on that network is trusted`
+}
 
 /** What a node knows about itself, by which its peers are checked. */
 export type PeerRules = Pick<
   NodeConfig,
-  'pid' | 'bind' | 'members' | 'insecure' | 'hardened' | 'keys'
+  'pid' | 'bind' | 'members' | 'insecure' | 'hardened' | 'keys' | 'addressing'
 >
 
 /** A member of a config has `bind`, too: where the peer itself listens. */
@@ -163,7 +167,7 @@ function listenerProblems(
   if (error === undefined && !mayDial(endpoint, rules)) {
     const expected = 'a local endpoint (because this node has no keys)'
     problems.push(
-      `${path}.endpoint: expected ${expected}, got ${describeValue(endpoint)}: ${WITHOUT_KEYS}`,
+      `${path}.endpoint: expected ${expected}, got ${describeValue(endpoint)}: ${withoutKeysAdvice(rules)}`,
     )
   }
   if (typeof occasional !== 'boolean') {

@@ -6,7 +6,7 @@ import { describeValue } from '../../common/base/describe-value.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Hardening } from '../../common/model/hardening.ts'
 import type { LimitOptions } from '../../common/model/limits.ts'
-import { PID_RANGE, WITHOUT_KEYS, isSamePeer } from './check-peers.ts'
+import { PID_RANGE, isSamePeer, withoutKeysAdvice } from './check-peers.ts'
 import { type Pid, isPid, textPidAdvice } from '../../common/model/pid.ts'
 import { frozenMap } from '../../common/base/frozen-map.ts'
 import { isLoopback, provesPids } from '../../common/model/endpoint.ts'
@@ -55,7 +55,8 @@ export function nodeConfig(
   }
   const keys = nodeKeys(config, self, peers, { secretKey, clusterSecret })
   if (keys !== undefined) return Object.freeze({ ...own, ...fingerprintsOf(clusterSecret), keys })
-  if (!own.insecure && !provesPids(self.bind)) refuseExposure(self, peers)
+  if (!own.insecure && !provesPids(self.bind))
+    refuseExposure(self, peers, withoutKeysAdvice(config))
   return Object.freeze(own)
 }
 
@@ -74,10 +75,10 @@ function withMember(config: Config, pid: Pid, { secretKey }: Secrets): Config {
 }
 
 /** @throws ClusterError `INSECURE_BIND`, `INSECURE_CONNECT` */
-function refuseExposure({ pid, bind }: Member, peers: Peers): void {
-  if (!isLoopback(bind)) throw insecureBindError(pid, bind)
+function refuseExposure({ pid, bind }: Member, peers: Peers, advice: string): void {
+  if (!isLoopback(bind)) throw insecureBindError(pid, bind, advice)
   const others = [...peers.values()].filter(({ endpoint }) => !isLoopback(endpoint))
-  if (others.length > 0) throw insecureConnectError(pid, others)
+  if (others.length > 0) throw insecureConnectError(pid, others, advice)
 }
 
 function invalidPid(pid: unknown): ClusterError {
@@ -106,20 +107,20 @@ function peerOf(member: Member): Peer {
   return peer
 }
 
-function insecureBindError(pid: Pid, bind: string): ClusterError {
+function insecureBindError(pid: Pid, bind: string, advice: string): ClusterError {
   const message =
     `node ${pid} would bind to ${bind}, but has no keys, so any machine that can connect ` +
-    `could join: ${WITHOUT_KEYS}`
+    `could join: ${advice}`
   return new ClusterError('INSECURE_BIND', message)
 }
 
-function insecureConnectError(pid: Pid, peers: readonly Peer[]): ClusterError {
+function insecureConnectError(pid: Pid, peers: readonly Peer[], advice: string): ClusterError {
   const listed = peers.slice(0, ENDPOINTS_LISTED_MAX).map(({ endpoint }) => endpoint)
   const rest = peers.length - listed.length
   const endpoints = `${listed.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`
   const message =
     `node ${pid} would connect to ${endpoints}, but has no keys, so any program that listens ` +
-    `there could pose as the peer: ${WITHOUT_KEYS}`
+    `there could pose as the peer: ${advice}`
   return new ClusterError('INSECURE_CONNECT', message)
 }
 
