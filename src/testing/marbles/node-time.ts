@@ -3,6 +3,7 @@ import { type Subscription, asapScheduler } from 'rxjs'
 import type { TestScheduler } from 'rxjs/testing'
 import { type Timer, VirtualClock, type Work } from '../simulation/time/virtual-clock.ts'
 import { type HandlerObserver, handlers } from '../../common/ports/handler-observer.ts'
+import { LongFlush } from './long-flush.ts'
 
 /** Longer than a node takes to close. */
 const CLOSE_MS = 20_000
@@ -20,6 +21,7 @@ export class NodeTime {
   readonly #observer: HandlerObserver
   readonly #scheduler: TestScheduler
   readonly #idleMs: number
+  readonly #longFlush: LongFlush
   readonly #clock = new VirtualClock()
   readonly #microtasks: (() => void)[] = []
   readonly #wakeUps = new Map<number, Subscription>()
@@ -33,6 +35,7 @@ export class NodeTime {
     this.#observer = observer
     this.#scheduler = scheduler
     this.#idleMs = idleMs
+    this.#longFlush = new LongFlush(scheduler)
     this.#busyMs = scheduler.now()
   }
 
@@ -48,7 +51,7 @@ export class NodeTime {
 
   microtask(work: () => void): void {
     this.#microtasks.push(work)
-    if (this.#isRunning) return
+    if (this.#isRunning) return this.#longFlush.noteWork()
     this.resume()
     this.#wakeAt(this.nowMs)
     this.#moveToFront(this.#wakeUps.get(this.nowMs))
@@ -65,6 +68,12 @@ export class NodeTime {
       this.#isRunning = false
       handlers.observer = observer
     }
+  }
+
+  /** Runs a `flush` of the scheduler. */
+  runFlush(flush: () => void): void {
+    this.resume()
+    this.#longFlush.watch(flush, WAKE_UPS)
   }
 
   /** A test may call `flush` and then go on. */

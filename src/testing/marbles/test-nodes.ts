@@ -1,5 +1,6 @@
 /** `testNodes`: real nodes on the `TestScheduler` of RxJS. */
 import type { TestScheduler } from 'rxjs/testing'
+import { jsonLine } from '../../common/base/escape-text.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import {
   type Rule,
@@ -47,6 +48,7 @@ const IDLE_MS = 120_000
 const A_TEST_SCHEDULER: Rule = withMethods('a TestScheduler of rxjs/testing', 'expectObservable')
 const OPTIONS = {
   optional: { seed: integerFrom({ min: 0 }), idleMs: numberFrom({ min: 0, max: 2 ** 31 }) },
+  advice: (): string => ': for latency, partitions, crashes or limits, use simulate',
 }
 
 /**
@@ -63,6 +65,9 @@ const OPTIONS = {
  * The nodes close when `run` ends, after its assertions, so no marbles show that. Outside `run`,
  * they close at the end of `flush`. Promises do not run on a `TestScheduler`: for async handlers,
  * and for network faults, use `simulateAsync`. For a store or a replica, use `simulate`.
+ *
+ * An endless timer of the test, such as a heartbeat, keeps `run` from ending until it is
+ * unsubscribed. After 3 s of real time, a line on stderr says so.
  *
  * @throws ClusterError `INVALID_ARGUMENT`
  */
@@ -98,7 +103,7 @@ export function testNodes<Count extends number>(
   time.runDue()
   aroundFlush(
     scheduler,
-    () => time.resume(),
+    (flush) => time.runFlush(flush),
     limitReplicas(nodes, time, Math.max(idleMs, IDLE_MS)),
     () => time.end(() => nodes.forEach((node) => void node.close())),
   )
@@ -114,7 +119,7 @@ function warnOfAsyncHandlers(): HandlerObserver {
       if (!isAsync || isObservable(result) || warned.has(name)) return
       warned.add(name)
       systemEnvironment.warn?.(
-        `the handler of "${name}" is async, so it never answers on testNodes: a TestScheduler ` +
+        `the handler of ${jsonLine(name)} is async, so it never answers on testNodes: a TestScheduler ` +
           'does not run promises. Return an Observable, or use simulateAsync',
       )
     },
@@ -144,7 +149,7 @@ function limitReplicas(nodes: readonly ClusterNode[], time: NodeTime, limitMs: n
 /** Hooks each `flush` and `schedule`. `onEnd` follows this `run`, or else the next `flush`. */
 function aroundFlush(
   scheduler: TestScheduler,
-  onFlush: () => void,
+  runFlush: (flush: () => void) => void,
   onSchedule: () => void,
   onEnd: () => void,
 ): void {
@@ -183,9 +188,8 @@ function aroundFlush(
   const ownFlush = (): void => {
     if (hasEnded) return flush.call(scheduler)
     const isInRun = endWithRun()
-    onFlush()
     try {
-      flush.call(scheduler)
+      runFlush(() => flush.call(scheduler))
     } finally {
       if (!isInRun) end()
     }
