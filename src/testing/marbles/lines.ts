@@ -1,12 +1,20 @@
 /** Splits a marble file into lines, however an editor or a web page has stored it. */
 import { LINE_END } from '../../common/base/text-position.ts'
 
+/** The file that was split last. Each of its tests asks for its lines again. */
+let latest: { readonly text: string; readonly lines: readonly string[] } | undefined
+
 /** Returns the lines without a byte order mark, indentation and trailing white space. */
 export function marbleLines(text: string): readonly string[] {
-  return text
-    .replace(/^\uFEFF/, '')
-    .split(LINE_END)
-    .map((line) => withPlainSpaces(line.trim()))
+  const lines =
+    latest?.text === text
+      ? latest.lines
+      : text
+          .replace(/^\uFEFF/, '')
+          .split(LINE_END)
+          .map((line) => withPlainSpaces(line.trim()))
+  latest = { text, lines }
+  return lines
 }
 
 /** Replaces no-break spaces in the syntax. Titles, errors, comments and strings keep theirs. */

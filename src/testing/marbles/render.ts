@@ -1,8 +1,15 @@
 /** Writes marble tests as text, with aligned lanes, so that they can be parsed back. */
+import { escapeText } from '../../common/base/escape-text.ts'
 import { LONG_IDLE_FRAMES, renderDrawing } from './drawing.ts'
 import { renderNotation } from './notation.ts'
 import { tickMsOf } from './marble-test.ts'
-import type { MarbleCall, MarbleDefinition, MarblePart, MarbleTest } from './marble-test.ts'
+import type {
+  MarbleCall,
+  MarbleDefinition,
+  MarbleLane,
+  MarblePart,
+  MarbleTest,
+} from './marble-test.ts'
 
 /** The layout of lanes in text. */
 export interface Layout {
@@ -32,15 +39,20 @@ export function renderMarbleTest(test: MarbleTest): string {
 /** Writes the lines above or below `----`: lanes, values and errors. */
 export function renderPart(part: MarblePart, layout: Layout): readonly string[] {
   return [
-    ...part.lanes.map((lane) => {
-      const drawing = renderDrawing(lane.drawing, layout.longIdleFrames, layout.tickMs)
-      return `${lane.name.padEnd(layout.column)}${drawing}`.trimEnd()
-    }),
+    ...part.lanes.map((lane) => renderLane(lane, layout)),
     ...part.definitions.map(renderDefinition),
     ...part.failures.map(({ lane, error }) => {
-      return lane === undefined ? `# = ${error}` : `# in ${lane} = ${error}`
+      const text = error.trim() === '' ? JSON.stringify(error) : error
+      return lane === undefined ? `# = ${text}` : `# in ${lane} = ${text}`
     }),
-  ]
+    // A parser splits at line ends, and trims each line.
+  ].map((line) => line.replace(/[\r\n]/g, escapeText).trimEnd())
+}
+
+/** Writes the name and the drawing of a lane. */
+export function renderLane(lane: MarbleLane, layout: Layout): string {
+  const drawing = renderDrawing(lane.drawing, layout.longIdleFrames, layout.tickMs)
+  return `${lane.name.padEnd(layout.column)}${drawing}`.trimEnd()
 }
 
 /** Writes the definition of a letter. */

@@ -1,8 +1,9 @@
 /** Runs files of marble tests: compares expected with actual output, or rewrites the file. */
+import { isDeepStrictEqual } from 'node:util'
 import { isError } from '../../common/base/built-ins.ts'
 import { LONG_IDLE_FRAMES, shortestTime } from './drawing.ts'
 import { parseMarbleTests } from './parse.ts'
-import { columnFor, renderPart } from './render.ts'
+import { columnFor, renderLane, renderPart } from './render.ts'
 import { runMarbleTest } from './run.ts'
 import {
   A_MARBLE_TEST,
@@ -45,7 +46,7 @@ export interface MarbleComparison {
   readonly actual: readonly string[]
   /**
    * The expected and actual output side by side. Undefined if they are equal, ignoring lane
-   * alignment.
+   * alignment and the spelling of times.
    */
   readonly difference?: string | undefined
   /** The lines between the command and `----`, aligned with the lanes below. */
@@ -93,14 +94,16 @@ export function compareMarbleTest(
   try {
     const actual = renderPart(output, layout)
     const expected = lines.slice(separatorLine, lastLine)
-    const expectedLanes = located.test.expected.lanes.map((lane) => lane.name)
-    // How far a drawing stands from its name means nothing, and would be hard to see.
-    const comparable = expected.map((line) =>
-      align(
-        line,
-        expectedLanes.find((name) => isLane(line, name)),
-      ),
-    )
+    // How far a drawing stands from its name means nothing, nor how its times are spelled.
+    const comparable = expected.map((line, at) => {
+      const lane = located.test.expected.lanes.find(({ name }) => isLane(line, name))
+      if (
+        lane === undefined ||
+        !isDeepStrictEqual(lane.drawing.marks, output.lanes[at]?.drawing.marks)
+      )
+        return align(line, lane?.name)
+      return renderLane(lane, layout)
+    })
     const same = comparable.join('\n') === actual.map(withPlainSpaces).join('\n')
     const difference = same
       ? {}
@@ -156,6 +159,8 @@ export function rewriteMarbleTests(
 ): string {
   checkFile('rewriteMarbleTests', text, path, commands)
   const lines = text.split(LINE_END)
+  /** The finished parts of the file, from its end. */
+  const parts: string[][] = []
   for (const located of parseMarbleTests(text, path).toReversed()) {
     REWRITTEN.add(located.test)
     const { actual, aligned } = compareMarbleTest(text, located, commands)
@@ -164,8 +169,9 @@ export function rewriteMarbleTests(
     const indented = (line: string): string => `${indent}${line}`
     lines.splice(separatorLine, lastLine - separatorLine, ...actual.map(indented))
     lines.splice(callLine, separatorLine - 1 - callLine, ...aligned.map(indented))
+    parts.push(lines.splice(callLine))
   }
-  return lines.join(LINE_END.exec(text)?.[0] ?? '\n')
+  return [lines, ...parts.toReversed()].flat().join(LINE_END.exec(text)?.[0] ?? '\n')
 }
 
 function checkFile(call: string, text: string, path: string, commands: readonly unknown[]): void {

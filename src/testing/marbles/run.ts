@@ -19,7 +19,7 @@ import type {
 import { errorTextOf } from './values.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
 
-/** Virtual time ends at this frame, so that a timer without an end does not run forever. */
+/** A test with shorter lanes ends at this frame, so that an endless timer does not run forever. */
 const LAST_FRAME = 100_000
 
 /** Lanes that the mailbox of a command keeps subscribed. */
@@ -68,7 +68,7 @@ function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePar
   let context: TrackedContext | undefined
   let logs: readonly NamedLog[] = []
   scheduler.run(() => {
-    scheduler.maxFrames = LAST_FRAME
+    scheduler.maxFrames = lastFrameOf(test)
     context = createContext(test, scheduler)
     const { result, lanes = {} } = command.build(context)
     // Further lanes first: a subscription of the result at frame 0 may emit into them at once.
@@ -93,6 +93,15 @@ function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePar
   return assignTwice(test.expected.definitions, (previous) => {
     return buildOutput(test, usedContext, logs, previous)
   })
+}
+
+/** Of an expected lane only the marks count, because its length is derived from the others. */
+function lastFrameOf({ given, expected }: MarbleTest): number {
+  return Math.max(
+    LAST_FRAME,
+    ...given.lanes.map(({ drawing }) => drawing.frames - 1),
+    ...expected.lanes.map(({ drawing }) => drawing.marks.at(-1)?.frame ?? 0),
+  )
 }
 
 /** Checks that no source stays subscribed once every result has ended. */
