@@ -25,7 +25,7 @@ export type HitEnvelope = NonNullable<TraceEventOf<'fault'>['envelope']>
 /** A trace event with the keys that relate it to other events. */
 export interface AnnotatedEvent {
   readonly event: TraceEvent
-  /** Of `sent`, `received` and a fault on an envelope: identifies the message. */
+  /** Of `sent`, `dead`, `received` and a fault on an envelope: identifies the message. */
   readonly messageKey?: string
   /** Of `output`: its name in `PlanRunOptions.hiddenOutputs`. */
   readonly outputName?: string
@@ -59,7 +59,8 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
         startCounts.set(event.pid, (startCounts.get(event.pid) ?? 0) + 1)
         annotatedEvents.push({ event })
         break
-      case 'sent': {
+      case 'sent':
+      case 'dead': {
         const incarnation = incarnations.get(event.pid) ?? ''
         const messageKey = `${event.pid} ${incarnation} ${event.to} ${event.msgId}`
         annotatedEvents.push({ event, messageKey })

@@ -1,4 +1,5 @@
 /** Renders a failure as marbles: a lane for the network, and one for each node. */
+import { escapeText } from '../../common/base/escape-text.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { type TimelineMark, renderTimeline } from '../marbles/timeline.ts'
@@ -6,6 +7,7 @@ import { fateOf } from '../simulation/envelopes/message-name.ts'
 import type { Violation } from '../simulation/world.ts'
 import type { CausalHistory } from './causal-history.ts'
 import type { Plan } from './plan.ts'
+import { lossNotes } from './report/losses.ts'
 import { type Message, type Step, isCause, oneLine, storyOf } from './report/story.ts'
 import { hasEnvelopeFaults } from './smaller-plans.ts'
 import { keyOf } from '../values.ts'
@@ -27,7 +29,7 @@ const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇ
  * - A letter is defined below the lanes. That of a message stands in the lanes of its sender and
  *   its receivers; that of a fault in the lane of the network and of the node that it affects.
  * - A message that a fault hits also stands in the lane of the network, and its definition says what
- *   became of it.
+ *   became of it. So does that of a message that does not arrive.
  * - `*` is a timer, and `#` the violation.
  *
  * @param trace the whole run
@@ -38,7 +40,7 @@ export function renderFailure(
   history: CausalHistory,
   trace: readonly TraceEvent[] = history.events,
 ): string {
-  const story = storyOf(plan, history.events, trace)
+  const story = storyOf(plan, history.events, trace, violation.atMs)
   // A service's final state is checked long after the cause, which comes early in a shrunk plan.
   const isFinal =
     violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
@@ -65,7 +67,9 @@ export function renderFailure(
     ...(story.hidesOffers ? ['… the offers of services at the start are not drawn'] : []),
     ...(marks.some(({ sign }) => sign === '*') ? ['* = a timer fires'] : []),
     `# = ${oneLine(violation.detail)}`,
-  ].join('\n')
+  ]
+    .map(escapeText)
+    .join('\n')
 }
 
 /**
@@ -136,9 +140,11 @@ function marksOf(steps: readonly Step[], mergesAnswers: boolean): readonly Timel
 /** @param mergesAnswers gives equal answers of several nodes one letter, to shorten the legend */
 function describerOf(steps: readonly Step[], mergesAnswers: boolean): (message: Message) => string {
   const answerKeyOf = ({
-    envelopes: [{ sent, text, hits }, other],
+    envelopes: [{ sent, text, hits, loss }, other],
   }: Message): string | undefined =>
-    mergesAnswers && other === undefined && hits.length === 0 ? `${sent.to} ${text}` : undefined
+    mergesAnswers && other === undefined && hits.length === 0
+      ? `${sent.to} ${loss?.isInFlight === false} ${loss?.reason} ${text}`
+      : undefined
   const senders = new Map<string | undefined, Set<Pid>>()
   for (const step of steps) {
     const key = step.kind === 'send' ? answerKeyOf(step.message) : undefined
@@ -154,6 +160,7 @@ function describerOf(steps: readonly Step[], mergesAnswers: boolean): (message: 
     const notes = [...fates].map(([fate, pids]) =>
       envelopes.length > 1 ? `${fate} for ${listOf(pids)}` : fate,
     )
+    notes.push(...lossNotes(envelopes.filter(({ loss }) => !loss?.isInFlight)))
     const from = [...(senders.get(answerKeyOf(message)) ?? [envelopes[0].sent.pid])]
     const text = `${listOf(from)} to ${listOf(envelopes.map(({ sent }) => sent.to))}: ${message.text()}`
     return notes.length === 0 ? text : `${text} (${notes.join('; ')})`

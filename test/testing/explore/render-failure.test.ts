@@ -23,8 +23,8 @@ describe('a drawing', () => {
     expect(lines.filter((line) => / = |node 2/.test(line))).toEqual([
       'node 2  --    a-',
       'a = 1 to 2: "hi" with {"trace":"1"}',
-      'b = 1 to 2: "hi"',
-      'c = 1 to 2: error {"code":"FULL","message":""}',
+      'b = 1 to 2: "hi" (does not arrive at 2)',
+      'c = 1 to 2: error {"code":"FULL","message":""} (does not arrive at 2)',
       '# = d',
     ])
   })
@@ -57,9 +57,9 @@ describe('a drawing', () => {
       'node 1  --(*a)-    -- 399ms --',
       'node 2  ---   (abc)-e 399ms --',
       'node 3  ---   -    -- 399ms f-',
-      'a = 1 to 2, 3: "hello"',
+      'a = 1 to 2, 3: "hello" (does not arrive at 3)',
       'b = output {"got":{"$bigint":"1"}}',
-      'c = 2 to 1: "lost"',
+      'c = 2 to 1: "lost" (does not arrive at 1)',
       'd = partition 1,2|3',
       'e = crash 2',
       'f = fails: no more',

@@ -8,6 +8,7 @@ import type {
 } from '../../../node/recording/trace-event.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { flowMessagesOf } from './flow-messages.ts'
+import type { Loss } from './losses.ts'
 import { jsonOf, keyOf } from '../../values.ts'
 
 /** An envelope, and what became of it. */
@@ -20,6 +21,7 @@ export interface TracedEnvelope {
   readonly text: string
   readonly hits: TraceEventOf<'fault'>[]
   readonly arrivals: ReceivedEvent[]
+  loss?: Loss | undefined
 }
 
 /**
@@ -81,6 +83,7 @@ function envelopeOf(sent: SentEvent, flow?: readonly object[]): TracedEnvelope |
   }
 }
 
-function textOf({ channel, msg, error, headers }: SentEvent | ReceivedEvent): string {
+/** Returns a text that is equal for events with the same channel, content and headers. */
+export function textOf({ channel, msg, error, headers }: SentEvent | ReceivedEvent): string {
   return keyOf(jsonOf([channel, msg, error, headers]))
 }

@@ -4,6 +4,7 @@ import { isRecord } from '../../../node/config/strict-object.ts'
 import { fateOf } from '../../simulation/envelopes/message-name.ts'
 import type { Violation } from '../../simulation/world.ts'
 import type { TracedEnvelope } from './envelopes.ts'
+import { lossNotes, lossText } from './losses.ts'
 import { REPORTED, type StateChange } from './node-states.ts'
 import type { Message, Step } from './story.ts'
 import { isSame } from '../../values.ts'
@@ -39,13 +40,6 @@ export function rowsOf(
   const sends = new Map<Message, number>()
   const values = new Map<string, unknown>()
   let count = 0
-  const delayMs = steps.reduce(
-    (max, step) =>
-      step.kind === 'receive' && step.envelope.hits.length === 0
-        ? Math.max(max, step.atMs - step.envelope.sent.atMs)
-        : max,
-    1,
-  )
   const addChanges = (position: number, untilMs: number): void => {
     for (let change; (change = changes[count]) !== undefined && change.position <= position;) {
       const { atMs, pid, part, value } = change
@@ -78,9 +72,10 @@ export function rowsOf(
     const sentAt = 'envelope' in step ? sends.get(step.message) : undefined
     if (step.kind === 'send') sends.set(step.message, rows.length)
     const isLate = rows.length - (sentAt ?? -Infinity) > PROMPT_ROWS
-    const words = wordsOf(step, isLate, atMs + delayMs >= violation.atMs)
+    const words = wordsOf(step, isLate)
     const title = isTimerOf(steps[at - 1], step) ? `On a timer: ${words.title}` : words.title
     rows.push({ kind, atMs, pids, source: rows[sentAt ?? -1], changes: count, ...words, title })
+    if (step.kind === 'send') rows.push(...lostCopiesOf(step.message, rows.at(-1) as Row))
   }
   addChanges(Infinity, Infinity)
   const { atMs, check, detail } = violation
@@ -101,11 +96,20 @@ function isTimerOf(timer: Step | undefined, send: Step | undefined): boolean {
   )
 }
 
-/** @param isRecent whether a message of this step may still be on its way at the violation */
+/** Each lost copy of a broadcast is drawn like a hit: as an arrow that ends short of its receiver. */
+function lostCopiesOf({ envelopes }: Message, source: Row): readonly Row[] {
+  return envelopes.flatMap(({ name, sent, loss }): Row[] => {
+    if (envelopes.length === 1 || loss === undefined || loss.isInFlight) return []
+    const title = `${name} from ${sent.pid} ${lossText(loss, `${sent.to}`)}`
+    return [
+      { ...source, kind: 'hit', pids: [sent.to], label: ['', loss.reason ?? ''], title, source },
+    ]
+  })
+}
+
 function wordsOf(
   step: Step,
   isLate: boolean,
-  isRecent: boolean,
 ): Pick<Row, 'label' | 'title' | 'json' | 'fault'> & { pids?: readonly Pid[] } {
   const node = `Node ${step.pids[0]}`
   const more = step.repeats === 0 ? '' : `×${step.repeats} more: `
@@ -124,7 +128,7 @@ function wordsOf(
         json,
       }
     if (kind !== 'command') return { label: ['', text], title: `${node}: ${text}`, json }
-    const name = text.split(' ', 2).join(' ')
+    const name = `command ${step.name}`
     return {
       label: [name, json === undefined ? '' : compact(json)],
       title: `${node} is sent the ${name}`,
@@ -137,11 +141,13 @@ function wordsOf(
   const json = wholeOf(envelope)
   if (step.kind === 'send') {
     const to = envelopes.map((one) => one.sent.to).join(', ')
-    const isLost = envelopes.every(({ hits, arrivals }) => hits.length + arrivals.length === 0)
     const rest = `${more}${fieldsOf(envelope)}`
-    const absence = isRecent ? 'is still in flight' : 'does not arrive'
-    const title = `${node} sends ${name} to ${to}${isLost ? `, which ${absence}${isRecent ? '' : ' in time'}` : ''}${folded}`
-    return { label: [name, isLost ? `(to ${to}, ${absence}) ${rest}` : rest], title, json }
+    const only = envelopes.length === 1 ? envelope.loss : undefined
+    const absence = only ? lossText(only) : lossNotes(envelopes).join('; ')
+    const mayBeLate = only?.isInFlight === false && only.reason === undefined
+    const title = `${node} sends ${name} to ${to}${absence && `, which ${absence}`}${mayBeLate ? ' in time' : ''}${folded}`
+    const note = only ? `to ${to}, ${absence}` : absence
+    return { label: [name, note ? `(${note}) ${rest}` : rest], title, json }
   }
   const origin = `${name} from ${sent.pid}`
   if (step.kind === 'receive') {

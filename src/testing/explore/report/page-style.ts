@@ -15,7 +15,7 @@ body{height:100vh;display:flex;flex-direction:column;gap:12px;padding:16px 20px;
 h1{font-size:18px}h1 span{color:var(--error)}h2{font-size:14px}h3{font-size:11px;font-weight:500;color:var(--soft);margin-top:4px}
 #detail{font:13px/1.5 var(--mono);margin:2px 0;max-height:4.5em;overflow:auto}
 .soft,summary{color:var(--soft)}summary{cursor:pointer}
-details code{display:block;padding:6px 0;font:12px/1.5 var(--mono);user-select:all;max-height:8em;overflow:auto}
+details code{display:block;padding:6px 0;font:12px/1.5 var(--mono);white-space:pre-wrap;user-select:all;max-height:8em;overflow:auto}
 main{flex:1;min-height:0;display:grid;grid-template-columns:minmax(0,1fr) minmax(340px,32%);gap:12px}
 #scroller,section{background:var(--panel);border:1px solid var(--frame);border-radius:8px}
 #scroller{overflow:auto;scroll-padding:90px 0}
@@ -43,7 +43,7 @@ pre,.field{font:12px/1.5 var(--mono);white-space:pre-wrap}pre{margin-top:4px}
 .name{font-weight:600;fill:var(--tone,var(--ink))}.mark{fill:var(--tone,var(--soft))}
 .timer .dot{fill:var(--panel);stroke:currentColor}.timer .label,.hit .label{font-size:10px;fill:var(--faint)}
 .fault,.failed,.violation{--tone:var(--error)}.command{--tone:${FAULT_COLORS.other}}.save{--tone:${FAULT_COLORS.slow}}.output{--tone:#2da44e}
-.output .label,.command .label,.call .label,.failed .label,.violation .label{fill:var(--ink)}
+.output .label,.command .label,.call .label,.peers .label,.failed .label,.violation .label{fill:var(--ink)}
 .step.violation .band{fill:var(--error);fill-opacity:.12}
 @media(max-width:900px){body{height:auto;padding:12px}main{display:flex;flex-direction:column}#scroller{height:55vh}#step{height:auto}}
 `

@@ -3,13 +3,15 @@ import { truncate } from '../../../common/base/describe-value.ts'
 import { escapeText } from '../../../common/base/escape-text.ts'
 import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
+import type { SentEvent, TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { fateOf, messageName } from '../../simulation/envelopes/message-name.ts'
 import { parseFault } from '../../simulation/faults/fault-syntax.ts'
+import { annotate } from '../causal-history.ts'
 import type { Plan } from '../plan.ts'
 import { Abbreviations } from './abbreviations.ts'
-import { type TracedEnvelope, envelopesOf } from './envelopes.ts'
+import { type TracedEnvelope, envelopesOf, textOf } from './envelopes.ts'
 import { firstOffersIn, foldIdleRounds } from './idle-rounds.ts'
+import { type Loss, lossesIn } from './losses.ts'
 import { jsonOf } from '../../values.ts'
 import { describeUnsent } from '../../simulation/census/unsent.ts'
 
@@ -42,7 +44,9 @@ export type Step = {
       readonly fault: string
     }
   | {
-      readonly kind: 'fault' | 'command' | 'timer' | 'output' | 'call' | 'failed'
+      readonly kind: 'fault' | 'command' | 'timer' | 'output' | 'call' | 'failed' | 'peers'
+      /** Of a command: its name. */
+      readonly name?: string
       readonly text: () => string
       /** The whole value of the step, as JSON has it. */
       readonly json?: unknown
@@ -57,13 +61,22 @@ export interface Story {
   readonly hidesOffers: boolean
 }
 
-/** Turns the given events of a trace, and the commands of the plan, into steps. */
+/**
+ * Turns the given events of a trace, and the commands of the plan, into steps.
+ *
+ * @param endMs the time of the violation
+ */
 export function storyOf(
   plan: Plan,
-  events: readonly TraceEvent[],
+  history: readonly TraceEvent[],
   trace: readonly TraceEvent[],
+  endMs: number = plan.untilMs,
 ): Story {
+  const run = annotate(trace)
+  const losses = lossesIn(run, endMs)
+  const events = run.map(({ event }) => event).filter(isDrawnWith(history, losses))
   const envelopes = envelopesOf(events, trace)
+  for (const envelope of envelopes.values()) envelope.loss = losses.get(envelope.sent)
   const { idle, repeats } = foldIdleRounds(events, envelopes, plan.commands)
   const offers = new Set(firstOffersIn(envelopes))
   const positions = new Map(trace.map((event, position) => [event, position]))
@@ -87,7 +100,7 @@ export function storyOf(
       (event) => event.atMs > atMs || (event.atMs === atMs && !isFaultOrEffect(event)),
     )
     const position = (next < 0 ? trace.length : next) - 0.5
-    return { kind: 'command', atMs, position, pids: [pid], repeats: 0, text, json }
+    return { kind: 'command', atMs, position, pids: [pid], repeats: 0, name, text, json }
   })
   for (const event of events.filter((one) => !idle.has(one) && !offers.has(one))) {
     const { atMs } = event
@@ -131,6 +144,22 @@ export function storyOf(
   }
 }
 
+/**
+ * Selects the events of a history, the lost copies of its messages, and the changes of peers. The
+ * history leaves those out, because its size decides how a plan is shrunk.
+ */
+function isDrawnWith(
+  history: readonly TraceEvent[],
+  losses: ReadonlyMap<TraceEvent, Loss>,
+): (event: TraceEvent) => boolean {
+  const keyOf = (sent: SentEvent): string => `${sent.pid} ${sent.atMs} ${textOf(sent)}`
+  const messages = new Set(history.filter((event) => event.type === 'sent').map(keyOf))
+  const isLostCopy = (event: TraceEvent): boolean =>
+    event.type === 'sent' && losses.get(event)?.isInFlight === false && messages.has(keyOf(event))
+  const given = new Set(history)
+  return (event) => given.has(event) || event.type === 'peers' || isLostCopy(event)
+}
+
 /** Returns whether a diagram has to show a step, however long it is. */
 export function isCause(step: Step): boolean {
   return step.kind === 'hit'
@@ -166,6 +195,10 @@ function plainStepOf(event: TraceEvent, abbreviations: Abbreviations): PlainStep
       return { kind: 'fault', text: () => event.fault, pids: pidsOf(event.fault) }
     case 'timer':
       return { kind: 'timer', text: () => 'a timer fires' }
+    case 'peers': {
+      const json = event.peers.map(({ pid }) => pid).toSorted((a, b) => a - b)
+      return { kind: 'peers', text: () => `peers are now [${json.join(', ')}]`, json }
+    }
     case 'output': {
       const json = jsonOf(event.value)
       const text = abbreviations.add(

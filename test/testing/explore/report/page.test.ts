@@ -47,9 +47,9 @@ describe('the rows', () => {
     expect(rows[2]).toMatchObject({ kind: 'hit', pids: [3], fault: 'dropped' })
   })
 
-  it('call a send lost only if none of its envelopes arrives or is hit', () => {
+  it('call only that copy of a send lost which neither arrives nor is hit', () => {
     const [one, other] = [sent(1, 1, 2, 'put'), sent(1, 1, 3, 'put')]
-    for (const fate of [arrival(one), hit(one, 'drop next put')]) expect(rowsFor([one, other, fate])[0]?.title).toBe('Node 1 sends put to 2, 3')
+    for (const fate of [arrival(one), hit(one, 'drop next put')]) expect(rowsFor([one, other, fate])[0]?.title).toBe('Node 1 sends put to 2, 3, which does not arrive at 3')
   })
 
   it.each([[timer(1, 2)], [timer(0, 1)], [output(1, 1, 0)]])('have %o apart from a send of node 1 at 1 ms', (event) => {

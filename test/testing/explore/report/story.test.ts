@@ -56,7 +56,7 @@ describe('the legend', () => {
   it('writes channels, and values that are no JSON', () => {
     const circular: Record<string, unknown> = {}
     circular['self'] = circular
-    expect(legendOf([sent(1, 1, 2, 'a', { channel: 'jobs', headers: {} }), output(2, 1, circular)])).toEqual(['1 to 2: "a" on jobs', 'output {"self":{"$circular":1}}'])
+    expect(legendOf([sent(1, 1, 2, 'a', { channel: 'jobs', headers: {} }), output(2, 1, circular)])).toEqual(['1 to 2: "a" on jobs (does not arrive at 2)', 'output {"self":{"$circular":1}}'])
   })
 
   it('says what became of a message, and for whom', () => {
@@ -69,9 +69,9 @@ describe('the legend', () => {
   it('has one line for the same answer of several nodes, if the plan has faults on envelopes', () => {
     const struck = sent(5, 2, 1, 'ok')
     const events = [sent(1, 3, 1, 'ok'), sent(2, 2, 1, 'ok'), sent(3, 2, 3, 'ok'), sent(4, 1, 1, 'ok'), sent(4, 1, 2, 'ok'), struck, hit(struck, 'drop next ok')]
-    const others = ['2 to 3: "ok"', '1 to 1, 2: "ok"', '2 to 1: "ok" (dropped)']
-    expect(legendOf(events, '0 drop next ok')).toEqual(['2, 3 to 1: "ok"', ...others])
-    expect(legendOf(events)).toEqual(['3 to 1: "ok"', '2 to 1: "ok"', ...others])
+    const others = ['2 to 3: "ok" (does not arrive at 3)', '1 to 1, 2: "ok" (does not arrive at 1, 2)', '2 to 1: "ok" (dropped)']
+    expect(legendOf(events, '0 drop next ok')).toEqual(['2, 3 to 1: "ok" (does not arrive at 1)', ...others])
+    expect(legendOf(events)).toEqual(['3 to 1: "ok" (does not arrive at 1)', '2 to 1: "ok" (does not arrive at 1)', ...others])
   })
 
   it('numbers steps that differ only in what is cut off', () => {

@@ -1,0 +1,91 @@
+/** How a failure shows the envelopes that do not arrive, and changes of peers. */
+import { expect, it } from 'vitest'
+import type { SentEvent, TraceEvent } from '../../../../src/node/recording/trace-event.ts'
+import { renderFailure } from '../../../../src/testing/explore/render-failure.ts'
+import { rowsOf } from '../../../../src/testing/explore/report/page-rows.ts'
+import { storyOf } from '../../../../src/testing/explore/report/story.ts'
+import { arrival, fault, hit, planOf, sent } from '../events.ts'
+
+const violation = { check: 'c', detail: 'd', atMs: 100 }
+const legendOf = (trace: TraceEvent[], events = trace) =>
+  renderFailure(
+    planOf(),
+    violation,
+    { events, faults: 0, sends: 0, timers: 0, calls: 0 },
+    trace,
+  ).match(/(?<=^\w = ).*/gm)
+const expiry = ({ pid, to, msgId }: SentEvent): TraceEvent => ({
+  type: 'dead',
+  atMs: 50,
+  pid,
+  to,
+  msgId,
+  reason: 'expired',
+  outcome: 'unknown',
+})
+const [own, second, third] = [sent(1, 1, 1, 'a'), sent(1, 1, 2, 'a'), sent(1, 1, 3, 'a')]
+
+it('each lost copy has its note and its arrow, also if the history lacks it', () => {
+  const history = [own, arrival(own)]
+  const trace = [own, second, third, history[1]!, expiry(third)]
+  const note = '(does not arrive at 2; does not arrive at 3: expired)'
+  expect(legendOf(trace, history)).toEqual([`1 to 1, 2, 3: "a" ${note}`])
+  const [send, ...rows] = rowsOf(storyOf(planOf(), history, trace, 100).steps, [], violation)
+  expect(send!.label).toEqual(['a', `${note} `])
+  expect(rows.slice(0, 2)).toMatchObject([
+    { kind: 'hit', source: send, pids: [2], title: 'a from 1 does not arrive at 2' },
+    { kind: 'hit', source: send, pids: [3], title: 'a from 1 does not arrive at 3: expired' },
+  ])
+})
+
+it('an envelope that arrives is not lost, although it is a dead letter or its arrival is not drawn', () => {
+  expect(legendOf([second, expiry(second), arrival(second, 60)], [second])).toEqual(['1 to 2: "a"'])
+})
+
+it('an arrival on another channel, or after the violation, does not count', () => {
+  const other = { ...second, channel: 'jobs' }
+  const trace: TraceEvent[] = [
+    second,
+    other,
+    arrival(other),
+    { type: 'violated', ...violation },
+    arrival(second, 101),
+  ]
+  expect(legendOf(trace, [second])).toEqual(['1 to 2: "a" (does not arrive at 2)'])
+})
+
+it('retries with one msgId each have their own fate', () => {
+  const retry = { ...second, atMs: 10 }
+  expect(legendOf([second, retry, arrival(second, 20), arrival(retry, 20)])).toEqual([
+    '1 to 2: "a"',
+  ])
+  expect(legendOf([second, hit(second, 'drop next a'), retry, arrival(retry)])).toEqual([
+    '1 to 2: "a" (dropped)',
+    '1 to 2: "a"',
+  ])
+})
+
+it('a last send is in flight, unless a fault follows it', () => {
+  const last = sent(99.5, 1, 2, 'a')
+  expect(legendOf([last])).toEqual(['1 to 2: "a"'])
+  expect(legendOf([last, fault(99.6, 'crash 1 losing 2')])).toContain(
+    '1 to 2: "a" (does not arrive at 2)',
+  )
+})
+
+it('a trip that a fault has prolonged hides no later loss', () => {
+  expect(legendOf([second, fault(80, 'heal'), arrival(second, 81), sent(90, 1, 3, 'b')])).toContain(
+    '1 to 3: "b" (does not arrive at 3)',
+  )
+})
+
+it("a change of peers is a step in its node's lane", () => {
+  const change: TraceEvent = {
+    type: 'peers',
+    atMs: 5,
+    pid: 3,
+    peers: [{ pid: 2, endpoint: 'inproc://2' }],
+  }
+  expect(legendOf([change], [])).toEqual(['peers are now [2]'])
+  expect(storyOf(planOf(), [], [change]).steps).toMatchObject([{ kind: 'peers', pids: [3] }])
+})
