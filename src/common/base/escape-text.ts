@@ -7,6 +7,10 @@
 const UNPRINTABLE =
   /(?!\p{Join_Control}|\p{Emoji_Component})[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}\uFFFE\uFFFF]/gu
 
+/** A terminal's sequence for a colour, with which assertion libraries mark their diffs. */
+// oxlint-disable-next-line no-control-regex
+const COLOUR = /\u001b\[[\d;]*m/g
+
 /**
  * Escapes the characters that could move the cursor, start a line or reorder text. The escapes are
  * JSON's, so a line of JSON keeps its value, and escaping twice changes nothing.
@@ -20,12 +24,24 @@ export function escapeLines(text: string): string {
   return text.split('\n').map(escapeText).join('\n')
 }
 
+/**
+ * Escapes a text that may rightly have several lines, such as a stack or a diff. Its later lines are
+ * indented, so that none can pass for the start of another message. Colours are removed.
+ */
+export function escapeIndented(text: string): string {
+  return escapeLines(text.replace(COLOUR, '')).replace(/\n(?=[^ \n])/g, '\n  ')
+}
+
 /** Formats JSON that is one line for every reader: some also split at U+0085 and U+2028. */
 export function jsonLine(value: unknown): string {
   return escapeText(JSON.stringify(value))
 }
 
 function escapeUnit(unit: string): string {
-  if (unit < ' ') return JSON.stringify(unit).slice(1, -1)
+  return unit < ' ' ? JSON.stringify(unit).slice(1, -1) : unicodeEscape(unit)
+}
+
+/** Writes a UTF-16 unit by its number: `\u0020`. */
+export function unicodeEscape(unit: string): string {
   return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

@@ -1,5 +1,6 @@
 /** The default scheduler, random source, clock and environment, for callers that pass none. */
 import { type SchedulerLike, asyncScheduler } from 'rxjs'
+import { escapeIndented } from '../base/escape-text.ts'
 import type { Environment } from '../ports/environment.ts'
 import { runtime, runtimeScheduler } from './runtime.ts'
 
@@ -45,7 +46,7 @@ export const systemEnvironment: Environment = {
   microtask: (work) => runtime.queueMicrotask(work),
   task: (work) => void runtime.setImmediate(work),
   idleTimer: (work, delayMs) => void idleTimeout(work, delayMs),
-  warn: (message) => process.emitWarning(message, 'ClusterWarning'),
+  warn: (message) => process.emitWarning(escapeIndented(message), 'ClusterWarning'),
 }
 
 /** Runs `work` after a real delay, unless the process ends first. @returns cancels it */

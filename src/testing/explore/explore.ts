@@ -1,4 +1,5 @@
 /** `explore`: runs a scenario under many seeds, and shrinks the first failure. */
+import { escapeText } from '../../common/base/escape-text.ts'
 import { isUrl } from '../../common/base/built-ins.ts'
 import { type Absence, type ExploreFailure, errorOf, failureAt, missedFailure } from './failure.ts'
 import { NO_RESULTS, type OnTrace, type SeedResults, mergeResults, trySeeds } from './try-seeds.ts'
@@ -254,7 +255,9 @@ function absenceOf(
     ...Object.entries(coverageOf(counts)).map(
       ([name, count]) => `${String(count).padStart(7)} ${name}`,
     ),
-  ].join('\n')
+  ]
+    .map(escapeText)
+    .join('\n')
   return { check, detail: `never happened in ${seeds} seed${seeds === 1 ? '' : 's'}`, evidence }
 }
 
@@ -328,7 +331,7 @@ async function runInThisThread(
 }
 
 function logOf({ progress }: ExploreOptions): Log {
-  const toStderr = (line: string): void => void process.stderr.write(`${line}\n`)
+  const toStderr = (line: string): void => void process.stderr.write(`${escapeText(line)}\n`)
   return progress === false ? () => undefined : (progress ?? toStderr)
 }
 

@@ -1,10 +1,11 @@
 /** A failure that `explore` found: the shrunk plan, its drawing, and the line that replays it. */
+import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
 import { type Runs, finishNow } from './runs.ts'
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
-import { SimulationError } from '../simulation/checks/simulation-error.ts'
+import { SimulationError, violationText } from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
 import { commandsAdvice } from './check-repeatable.ts'
 import { renderFailure } from './render-failure.ts'
@@ -116,13 +117,13 @@ export function* failureAt(
     (shrunk.error === undefined ? '' : `; shrinking stopped at ${shrunk.error}`)
   const { mistake } = firstRun
   const text = [
-    `${violation.check}: ${violation.detail}`,
+    violationText(violation),
     ...(mistake
       ? [
-          `${mistake.remedy}. To accept it, set strict: { allow: [${JSON.stringify(mistake.name)}] }.`,
+          `${escapeText(mistake.remedy)}. To accept it, set strict: { allow: [${jsonLine(mistake.name)}] }.`,
         ]
       : []),
-    summary,
+    escapeText(summary),
     '',
     marbles,
     '',
@@ -160,7 +161,7 @@ function* pageOf(
   const changes = states.changes.filter(({ atMs }) => atMs <= violation.atMs)
   const replay = formatReplayCall(plan, scenario)
   return () => {
-    const story = storyOf(plan, history.events, run.trace)
+    const story = storyOf(plan, history.events, run.trace, violation.atMs)
     return renderPage({ plan, violation, story, changes, summary, replay })
   }
 }
@@ -187,7 +188,7 @@ export function* missedFailure(
   const violation = { atMs: plan.untilMs, check, detail }
   const size = fullSize(run, violation)
   const example = { ...unshrunk(run, violation), plan }
-  const text = `${check}: ${detail}${evidence}`
+  const text = `${violationText(violation)}${evidence}`
   return {
     seed,
     plan,
@@ -266,7 +267,7 @@ export function errorOf(failure: ExploreFailure): SimulationError {
 
 function formatReplayCall(plan: Plan, { async }: Scenario): string {
   const line = renderPlan(plan).replaceAll('\\', '\\\\').replaceAll("'", "\\'")
-  return `${async === true ? 'await replayAsync' : 'replay'}('${line}', scenario)`
+  return `${async === true ? 'await replayAsync' : 'replay'}('${escapeText(line)}', scenario)`
 }
 
 function plural(count: number, noun: string): string {

@@ -1,4 +1,5 @@
 /** A plan: everything that is done to a simulated cluster, as data and as one line of text. */
+import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Delay, TimedFault } from '../simulation/faults/fault.ts'
 import { A_STRING, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
@@ -16,7 +17,7 @@ export interface PlanCommand {
    */
   readonly atMs: number
   readonly pid: Pid
-  /** The name of the command, which must not contain spaces. */
+  /** The name of the command. In a plan's line, one that is not a plain word is quoted. */
   readonly name: string
   /** The command's arguments, as any value that JSON can represent. */
   readonly args?: unknown
@@ -88,16 +89,22 @@ export function renderPlan(plan: Plan): string {
 }
 
 function renderCommand({ atMs, pid, name, args }: PlanCommand): string {
-  const commandText = `${atMs} command ${pid} ${name}`
-  // A semicolon would end the part.
-  return args === undefined
-    ? commandText
-    : `${commandText} ${JSON.stringify(args).replaceAll(';', '\\u003b')}`
+  const isWord = /^[^\s;]+$/.test(name) && escapeText(`${name}`) === `${name}`
+  const commandText = `${atMs} command ${pid}${isWord ? ` ${name}` : `: ${renderJson(name)}`}`
+  return args === undefined ? commandText : `${commandText} ${renderJson(args)}`
 }
 
-/** `tell` is the deprecated word. */
-const COMMAND = /^(?:command|tell) (\d+) (\S+)(?: (.+))?$/
-const TIMED = /^(\d+(?:\.\d+)?) (.+)$/
+function renderJson(value: unknown): string {
+  // A semicolon would end the part.
+  return jsonLine(value).replaceAll(';', '\\u003b')
+}
+
+/**
+ * `command 1 add` or `command 1: "add item"`, and then the arguments. The colon marks a name in
+ * JSON, because quotes may also be part of a plain word. `tell` is the deprecated word.
+ */
+const COMMAND = /^(?:command|tell) (\d+)(?: (\S+)|: ("(?:[^"\\]|\\.)*"))(?: (.+))?$/
+const TIMED = /^(\d+(?:\.\d+)?(?:e[+-]\d+)?) (.+)$/
 const DRIFT = /^drift \d+(\.\d+)?(,\d+(\.\d+)?)*$/
 const DOWN = /^(down|cut-off) \d+(,\d+)*$/
 const SETTING = /^(seed|peers|until|healed) (-?\d+(?:\.\d+)?)$/
@@ -169,12 +176,15 @@ function warnOfBoth(first: string, second: string): void {
 }
 
 function parseCommand(atMs: number, match: RegExpExecArray, part: string): PlanCommand {
-  const [, pid, name = '', json] = match
-  if (json === undefined) return { atMs, pid: Number(pid), name }
+  const [, pid, word, nameJson = '', json] = match
   try {
-    return { atMs, pid: Number(pid), name, args: JSON.parse(json) as unknown }
+    const command = { atMs, pid: Number(pid), name: word ?? (JSON.parse(nameJson) as string) }
+    return json === undefined ? command : { ...command, args: JSON.parse(json) as unknown }
   } catch {
-    throw invalidPlan(`invalid JSON in ${quoted(part)}`)
+    const hint = /^[[{]/.test(json ?? '')
+      ? ''
+      : ` (write a name with spaces as command ${pid}: "add item")`
+    throw invalidPlan(`invalid JSON in ${quoted(part)}${hint}`)
   }
 }
 

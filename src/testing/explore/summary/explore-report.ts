@@ -1,5 +1,6 @@
 /** The report at the end of a search: what it has exercised, and what looks wrong. */
 import { stripVTControlCharacters } from 'node:util'
+import { escapeText } from '../../../common/base/escape-text.ts'
 import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
 import { hintsIn } from '../../simulation/census/hints.ts'
 import { allowedBy } from '../run-plan.ts'
@@ -130,7 +131,7 @@ export function reportOf(
     ...warningLines(report.warnings, scenario),
     ...hintLines(report.hints),
   ]
-  return { ...report, text: lines.join('\n') }
+  return { ...report, text: lines.map(escapeText).join('\n') }
 }
 
 /** Lists the warnings of a search. */
@@ -168,7 +169,7 @@ export function listLines(
       ]),
     ...(found.length > LISTED_MAX ? [`  - and ${found.length - LISTED_MAX} more`] : []),
     `  ${note}Accept one with strict: { allow: [${JSON.stringify(found[0].name)}] }.`,
-  ]
+  ].map(escapeText)
 }
 
 function callsOf(census: Counts): ExploreReport['calls'] {

@@ -1,4 +1,5 @@
 /** The error of a simulation with a failed check. */
+import { escapeIndented, escapeText } from '../../../common/base/escape-text.ts'
 import { ClusterError, nameErrors } from '../../../common/model/cluster-error.ts'
 import type { Violation } from '../world.ts'
 
@@ -15,10 +16,7 @@ export class SimulationError extends ClusterError {
   declare readonly toHtml?: (() => string) | undefined
 
   constructor(violation: Violation, seed: number, cause?: unknown) {
-    const { atMs, check, detail } = violation
-    // Marbles begin on a line of their own.
-    const separator = detail.startsWith('\n') ? ':' : ': '
-    const message = `${check}${separator}${detail} (at ${atMs} ms, seed ${seed})`
+    const message = `${violationText(violation)} (at ${violation.atMs} ms, seed ${seed})`
     super('CHECK_FAILED', message, cause === undefined ? undefined : { cause })
     this.violation = violation
     this.seed = seed
@@ -26,3 +24,10 @@ export class SimulationError extends ClusterError {
 }
 
 nameErrors(SimulationError, 'SimulationError')
+
+/** Writes the name of a check and its detail, which are users' text, for a terminal. */
+export function violationText({ check, detail }: Violation): string {
+  // Marbles begin on a line of their own.
+  const separator = detail.startsWith('\n') ? ':' : ': '
+  return escapeIndented(`${escapeText(`${check}${separator}`)}${detail}`)
+}

@@ -1,5 +1,6 @@
 /** The text form of faults on fakes: `fail next call db.insert from 2`. */
 import { defined } from '../../../common/base/defined.ts'
+import { unicodeEscape } from '../../../common/base/escape-text.ts'
 import type { CallFault } from './fault.ts'
 import { SELECTOR, parseDelay, renderDelay, renderSelector } from './fault-parts.ts'
 
@@ -10,19 +11,30 @@ const OF_CALL = new RegExp(
 const OF_PROCESS = new RegExp(
   String.raw`^(?<action>crash|pause)(?: for (?<delay>\S+))? before ${TARGET}$`,
 )
+/** Brackets would make a role. White space or a semicolon in a method would end its name. */
+const RESERVED = /[[\]]|[\s;](?<=\..*)/gs
+
+/** Writes the reserved characters of a method as in JSON: `cart.add\u0020item`. */
+export function renderCallName(name: string): string {
+  return name.replace(RESERVED, unicodeEscape)
+}
+
+function parseCallName(text: string): string {
+  return text.replace(/\\u[\da-f]{4}/g, (escape) => JSON.parse(`"${escape}"`) as string)
+}
 
 /** Parses a fault whose words are separated by one blank; undefined if it is not one on a fake. */
 export function parseCallFault(text: string): CallFault | undefined {
   const groups = (OF_CALL.exec(text) ?? OF_PROCESS.exec(text))?.groups
   if (groups === undefined) return undefined
-  const { action, leg, name, pid, nth, percent } = groups
+  const { action, leg, name = '', pid, nth, percent } = groups
   const delay = groups['delay'] === undefined ? undefined : parseDelay(groups['delay'])
   if (groups['delay'] !== undefined && delay === undefined) return undefined
   return defined({
     type: 'call',
     action,
     leg,
-    name,
+    name: parseCallName(name),
     pid: pid && Number(pid),
     nth: nth && Number(nth),
     probability: percent && Number(percent) / 100,
@@ -34,7 +46,7 @@ export function parseCallFault(text: string): CallFault | undefined {
 export function renderCallFault(fault: CallFault): string {
   const { action, leg, name, pid, probability, delay } = fault
   const process = pid === undefined ? '' : ` ${leg === 'call' ? 'from' : 'to'} ${pid}`
-  const target = `${renderSelector(fault)} ${leg}${probability === undefined ? '' : 's'} ${name}${process}`
+  const target = `${renderSelector(fault)} ${leg}${probability === undefined ? '' : 's'} ${renderCallName(`${name}`)}${process}`
   if (action === 'crash' || action === 'pause')
     return `${action}${delay ? ` for ${renderDelay(delay)}` : ''} before ${target}`
   return `${action} ${target}${delay ? ` ${renderDelay(delay)}` : ''}`

@@ -8,6 +8,7 @@ import { describeValue, truncate } from '../../../common/base/describe-value.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
 import { type Pid, isPid, textPidAdvice } from '../../../common/model/pid.ts'
 import { isMessageName } from '../envelopes/message-name.ts'
+import { renderCallName } from './call-syntax.ts'
 import { withExamplePids } from './role-syntax.ts'
 import { quoted } from './fault-parts.ts'
 import { renderFault } from './fault-syntax.ts'
@@ -126,7 +127,8 @@ function callProblem(fault: CallFault): string | undefined {
   if (!LEGS.includes(leg)) return `leg: expected one of ${LEGS.join(', ')}`
   if (action === 'fail' ? leg !== 'call' : action === 'lose' && leg !== 'answer')
     return 'only a call can fail, and only an answer can be lost'
-  if (!isCallName(name)) return 'name: expected one word'
+  if (typeof name !== 'string' || !isCallName(renderCallName(name)))
+    return 'name: expected one word'
   if (nth !== undefined && probability !== undefined) return 'expected nth or probability, not both'
   if (nth !== undefined && !(Number.isInteger(nth) && nth >= 1)) return 'calls are numbered from 1'
   if (probability !== undefined && !isNumber(probability, 0, 1))

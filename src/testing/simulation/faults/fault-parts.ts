@@ -1,5 +1,6 @@
 /** The text form of what several kinds of faults have: delays, paths and probabilities. */
 import { truncate } from '../../../common/base/describe-value.ts'
+import { escapeText } from '../../../common/base/escape-text.ts'
 import type { CallFault, Delay, Path } from './fault.ts'
 
 /** The pattern of a number, as one group. */
@@ -54,7 +55,7 @@ export function renderPercent(probability: number): string {
 
 /** Quotes a fault or a part of a plan for an error, and cuts a long one. */
 export function quoted(text: string): string {
-  return `"${truncate(text, QUOTED_LENGTH_MAX)}"`
+  return `"${escapeText(truncate(text, QUOTED_LENGTH_MAX))}"`
 }
 
 /** Writes which envelopes or calls a fault hits: `next`, `2nd` or `30% of`. */
