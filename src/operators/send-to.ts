@@ -7,11 +7,15 @@ import {
   withMethods,
 } from '../common/model/check-arguments.ts'
 import type { OutgoingEnvelope } from '../common/model/envelope.ts'
+import { BROADCAST } from '../common/model/pid.ts'
 
 const AN_OUTBOX: Rule = {
   ...withMethods('an outbox, such as node.outbox', 'next'),
-  advice: (value) =>
-    A_RECEIVER.accepts(value) ? `: write pipe(toPeer(${value}), sendTo(node.outbox))` : '',
+  advice: (value) => {
+    if (!A_RECEIVER.accepts(value)) return ''
+    const addressing = value === BROADCAST ? 'broadcast()' : `toPeer(${value})`
+    return `: write pipe(${addressing}, sendTo(node.outbox))`
+  },
 }
 
 /**

@@ -48,6 +48,7 @@ it('an outbox that throws fails the result, and releases the source', () => {
 
 it('a pid is refused with the name of toPeer, and a node with that of its outbox', () => {
   expect(() => sendTo(2 as never)).toThrow('got 2: write pipe(toPeer(2), sendTo(node.outbox))')
+  expect(() => sendTo(-1 as never)).toThrow('write pipe(broadcast(), sendTo(node.outbox))')
   expect(() => sendTo({ outbox: new Subject() } as never)).toThrow('such as node.outbox')
 })
 

@@ -29,7 +29,9 @@ export function escapeLines(text: string): string {
  * indented, so that none can pass for the start of another message. Colours are removed.
  */
 export function escapeIndented(text: string): string {
-  return escapeLines(text.replace(COLOUR, '')).replace(/\n(?=[^ \n])/g, '\n  ')
+  const escaped = escapeLines(text.replace(COLOUR, ''))
+  // All lines move alike, so that a diff keeps its columns.
+  return /\n[^ \n]/.test(escaped) ? escaped.replace(/\n(?=.)/g, '\n  ') : escaped
 }
 
 /** Formats JSON that is one line for every reader: some also split at U+0085 and U+2028. */

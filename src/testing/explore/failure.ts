@@ -103,7 +103,7 @@ export function* failureAt(
   const whole = fullSize(run, violation)
   const size = sizeOf(plan, history)
   const replayCall = formatReplayCall(plan, scenario)
-  const marbles = renderFailure(plan, violation, history, run.trace)
+  const marbles = renderFailure(withDelay(plan, scenario), violation, history, run.trace)
   const shrinkNote =
     options === false
       ? 'not shrunk'
@@ -161,9 +161,14 @@ function* pageOf(
   const changes = states.changes.filter(({ atMs }) => atMs <= violation.atMs)
   const replay = formatReplayCall(plan, scenario)
   return () => {
-    const story = storyOf(plan, history.events, run.trace, violation.atMs)
+    const story = storyOf(withDelay(plan, scenario), history.events, run.trace, violation.atMs)
     return renderPage({ plan, violation, story, changes, summary, replay })
   }
+}
+
+/** A drawing needs the network's delay, to tell a lost message from one that is on its way. */
+function withDelay(plan: Plan, { conditions }: Scenario): Plan {
+  return { ...plan, delay: plan.delay ?? conditions?.delay }
 }
 
 /** Returns a generated plan with the faults that the search aims at its run. */
@@ -198,7 +203,7 @@ export function* missedFailure(
     shrunk: size,
     whole: size,
     runs: 0,
-    marbles: renderFailure(plan, violation, example.history, trace),
+    marbles: renderFailure(withDelay(plan, scenario), violation, example.history, trace),
     replay: formatReplayCall(plan, scenario),
     toString: () => text,
     toHtml: yield* pageOf(scenario, example, `seed ${seed}, as an example`),
@@ -234,7 +239,7 @@ export function* drawingsOf(
   const page = (): Runs<() => string> =>
     pageOf(scenario, whole, `seed ${run.plan.seed}, replayed`, run.hasStates)
   return {
-    marbles: renderFailure(whole.plan, violation, whole.history, run.trace),
+    marbles: renderFailure(withDelay(whole.plan, scenario), violation, whole.history, run.trace),
     toHtml: scenario.async === true ? yield* page() : () => finishNow(page())(),
   }
 }

@@ -84,11 +84,18 @@ export function shortened(
 ): { readonly steps: readonly Step[]; readonly omitted?: string } {
   const momentOf = ({ atMs }: Step): number => Math.floor(atMs)
   const moments = [...new Set(all.map(momentOf))]
+  // Changes of peers need not be related to the failure, so they must not displace other steps.
+  const isChange = ({ kind }: Step): boolean => kind === 'peers'
+  const changes = [...new Set(all.filter(isChange).map(momentOf))]
+  const others = [...new Set(all.filter((step) => !isChange(step)).map(momentOf))]
+  const limited = (list: readonly number[]): readonly number[] =>
+    keepsFirst ? list.slice(0, momentsMax) : list.slice(-momentsMax)
   const causes = new Set(all.filter(isCause).map(momentOf))
   const kept = new Set([
-    ...(keepsFirst ? moments.slice(0, momentsMax) : moments.slice(-momentsMax)),
-    ...moments.flatMap((atMs, at) =>
-      causes.has(atMs) ? moments.slice(at, at + 1 + EFFECT_MOMENTS) : [],
+    ...limited(changes),
+    ...limited(others),
+    ...others.flatMap((atMs, at) =>
+      causes.has(atMs) ? others.slice(at, at + 1 + EFFECT_MOMENTS) : [],
     ),
   ])
   const left = moments.filter((atMs) => !kept.has(atMs))

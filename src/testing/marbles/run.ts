@@ -95,10 +95,14 @@ function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePar
   })
 }
 
-/** Of an expected lane only the marks count, because its length is derived from the others. */
+/**
+ * A late input gets as much time for its effects as a first one. Of an expected lane only the marks
+ * count, because its length is derived from the others.
+ */
 function lastFrameOf({ given, expected }: MarbleTest): number {
+  const inputFrame = Math.max(...given.lanes.map(({ drawing }) => drawing.marks.at(-1)?.frame ?? 0))
   return Math.max(
-    LAST_FRAME,
+    LAST_FRAME + (inputFrame > LAST_FRAME ? inputFrame : 0),
     ...given.lanes.map(({ drawing }) => drawing.frames - 1),
     ...expected.lanes.map(({ drawing }) => drawing.marks.at(-1)?.frame ?? 0),
   )

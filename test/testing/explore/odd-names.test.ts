@@ -52,7 +52,7 @@ it('quotes belong to a name, unless a colon precedes them', () => {
   expect(() => planOf('1 command 1 "a b"')).toThrow('command 1: "add item"')
 })
 
-it.each(['api.GET /cart', 'store.[Cart]Add', 'db.a;b', 'db[0].get'])(
+it.each(['api.GET /cart', 'store.[Cart]Add', 'db.a;b', 'db[0].get', 'db.a\\u0041'])(
   'a line can have a fault on the method %s',
   (name) => {
     const plan = {
@@ -82,5 +82,5 @@ it('a failure, a report and a warning have no escape and no forged line', async 
 
 it('any warning is escaped, loses its colours, and keeps a stack readable', () => {
   systemEnvironment.warn!(`\u001b[31m${FORGED}\r\n    at main`)
-  expect(takeUnexpectedWarnings()).toEqual(['a\\u001b[2J\n  forged\\r\n    at main'])
+  expect(takeUnexpectedWarnings()).toEqual(['a\\u001b[2J\n  forged\\r\n      at main'])
 })

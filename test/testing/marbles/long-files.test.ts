@@ -26,6 +26,11 @@ it.each([
   expect(one!.difference === undefined).toBe(passes)
 })
 
+it('the effect of an input after 100 s is seen beyond the end of the lanes', () => {
+  const [one] = runMarbleTests(fileOf('2m a', '120000ms -'), 'a.txt', commandsOf(delay(5)))
+  expect(one!.actual).toEqual(['result 120005ms a'])
+})
+
 it('an endless timer in a short test stops at 100 s', () => {
   const [one] = runMarbleTests(
     fileOf('a', '-'),

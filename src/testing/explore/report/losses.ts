@@ -1,9 +1,18 @@
 /** Finds the envelopes of a failure that have not arrived, and that no fault on envelopes explains. */
 import { isLibraryChannel } from '../../../common/model/channel.ts'
 import type { DeadReason } from '../../../common/model/dead-letter.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { SentEvent, TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { AnnotatedEvent } from '../causal-history.ts'
 import { fateOf } from '../../simulation/envelopes/message-name.ts'
+import { pidsOf } from '../../simulation/faults/check-fault.ts'
+import { parseFault } from '../../simulation/faults/fault-syntax.ts'
+import type { Delay, Fault } from '../../simulation/faults/fault.ts'
+
+/** The faults that neither lose nor hold up what has been sent. */
+const HARMLESS = new Set<Fault['type']>(['skew', 'disk', 'timeout', 'call', 'role'])
+/** An exponential delay exceeds this many times its mean in less than 1% of the trips. */
+const MEANS_MAX = 5
 
 /** An envelope that had not arrived at the violation. */
 export interface Loss {
@@ -16,28 +25,49 @@ export interface Loss {
 /** An envelope between its send and its arrival. */
 interface Pending {
   readonly sent: SentEvent
-  /** The number of faults of processes and of the network before the send. */
+  /** The number of faults before the send. */
   readonly faults: number
+  readonly wasReceiverDown: boolean
   isHit?: true
   reason?: DeadReason
 }
 
-/** Returns the losses of a whole run by their sends. `endMs` is the time of its violation. */
+/**
+ * Returns the losses of a whole run by their sends.
+ *
+ * @param endMs the time of its violation
+ * @param delay that of a path without a fault
+ */
 export function lossesIn(
   run: readonly AnnotatedEvent[],
   endMs: number,
+  delay: Delay | undefined,
 ): ReadonlyMap<TraceEvent, Loss> {
   /** A key has a queue, because the retries of a request share their `msgId`. */
   const queues = new Map<string, Pending[]>()
-  let faults = 0
-  /** The longest trip without a fault, and at least the default delay of a path. */
-  let delayMs = 1
+  /** For each fault so far, the nodes that it names. One without any affects all. */
+  const faults: (readonly Pid[])[] = []
+  const down = new Set<Pid>()
+  const isUndisturbed = ({ sent, faults: before, wasReceiverDown, reason }: Pending): boolean =>
+    !reason &&
+    !wasReceiverDown &&
+    faults
+      .slice(before)
+      .every((pids) => pids.length > 0 && !pids.includes(sent.pid) && !pids.includes(sent.to))
+  /** The longest trip without a fault. */
+  let delayMs = longestMsOf(delay)
   for (const { event, messageKey } of run) {
-    if (event.type === 'fault' && messageKey === undefined) faults++
+    if (event.type === 'crashed') down.add(event.pid)
+    if (event.type === 'started') down.delete(event.pid)
+    if (event.type === 'fault' && messageKey === undefined) {
+      const parts = event.fault.split(';').flatMap(parseFault)
+      faults.push(...parts.filter(({ type }) => !HARMLESS.has(type)).map(pidsOf))
+    }
     if (messageKey === undefined) continue
     const queue = queues.get(messageKey) ?? []
     queues.set(messageKey, queue)
-    if (event.type === 'sent') queue.push({ sent: event, faults })
+    if (event.type === 'sent')
+      queue.push({ sent: event, faults: faults.length, wasReceiverDown: down.has(event.to) })
     else if (event.type === 'fault') {
       const hit = queue.find(({ isHit, sent }) => !isHit && !isLibraryChannel(sent.channel))
       if (hit === undefined) continue
@@ -50,16 +80,22 @@ export function lossesIn(
       if (first === undefined) continue
       if (event.type === 'dead') first.reason = event.reason
       else queue.splice(queue.indexOf(first), 1)
-      if (!first.reason && !first.isHit && first.faults === faults)
+      if (!first.isHit && isUndisturbed(first))
         delayMs = Math.max(delayMs, event.atMs - first.sent.atMs)
     }
   }
   const losses = new Map<TraceEvent, Loss>()
-  for (const { sent, reason, isHit, faults: before } of [...queues.values()].flat()) {
-    const isInFlight = !reason && before === faults && sent.atMs + delayMs >= endMs
+  for (const pending of [...queues.values()].flat()) {
+    const { sent, reason, isHit } = pending
+    const isInFlight = isUndisturbed(pending) && sent.atMs + delayMs >= endMs
     if (reason || !isHit) losses.set(sent, { isInFlight, reason })
   }
   return losses
+}
+
+function longestMsOf(delay: Delay = { kind: 'fixed', ms: 1 }): number {
+  if (delay.kind === 'exponential') return MEANS_MAX * delay.meanMs
+  return delay.kind === 'fixed' ? delay.ms : delay.toMs
 }
 
 /** Describes a loss, as in `does not arrive at 3: expired`. The receivers are optional. */

@@ -73,7 +73,7 @@ export function storyOf(
   endMs: number = plan.untilMs,
 ): Story {
   const run = annotate(trace)
-  const losses = lossesIn(run, endMs)
+  const losses = lossesIn(run, endMs, plan.delay)
   const events = run.map(({ event }) => event).filter(isDrawnWith(history, losses))
   const envelopes = envelopesOf(events, trace)
   for (const envelope of envelopes.values()) envelope.loss = losses.get(envelope.sent)

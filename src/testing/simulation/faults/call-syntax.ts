@@ -11,7 +11,7 @@ const OF_CALL = new RegExp(
 const OF_PROCESS = new RegExp(
   String.raw`^(?<action>crash|pause)(?: for (?<delay>\S+))? before ${TARGET}$`,
 )
-/** Brackets would make a role. White space or a semicolon in a method would end its name. */
+/** Brackets mark a role, as in `sender[accept]`. White space or a semicolon in a method would end its name. */
 const RESERVED = /[[\]]|[\s;](?<=\..*)/gs
 
 /** Writes the reserved characters of a method as in JSON: `cart.add\u0020item`. */
@@ -20,7 +20,10 @@ export function renderCallName(name: string): string {
 }
 
 function parseCallName(text: string): string {
-  return text.replace(/\\u[\da-f]{4}/g, (escape) => JSON.parse(`"${escape}"`) as string)
+  return text.replace(/\\u[\da-f]{4}/g, (escape) => {
+    const character = JSON.parse(`"${escape}"`) as string
+    return /[[\]\s;]/.test(character) ? character : escape
+  })
 }
 
 /** Parses a fault whose words are separated by one blank; undefined if it is not one on a fake. */

@@ -145,7 +145,8 @@ export function unknownNode(pid: Pid, pids: readonly Pid[]): string {
   return `there is no node ${pid}: the nodes are ${pids.join(', ')}`
 }
 
-function pidsOf(fault: Fault): readonly Pid[] {
+/** Returns the nodes that a fault names. */
+export function pidsOf(fault: Fault): readonly Pid[] {
   switch (fault.type) {
     case 'heal':
     case 'role':

@@ -1,5 +1,8 @@
 /** How a failure shows the envelopes that do not arrive, and changes of peers. */
+import { filter, map, merge, timer } from 'rxjs'
 import { expect, it } from 'vitest'
+import { sendTo, toPeer } from '../../../../src/index.ts'
+import { type Scenario, replay } from '../../../../src/testing.ts'
 import type { SentEvent, TraceEvent } from '../../../../src/node/recording/trace-event.ts'
 import { renderFailure } from '../../../../src/testing/explore/render-failure.ts'
 import { rowsOf } from '../../../../src/testing/explore/report/page-rows.ts'
@@ -71,6 +74,43 @@ it('a last send is in flight, unless a fault follows it', () => {
   expect(legendOf([last, fault(99.6, 'crash 1 losing 2')])).toContain(
     '1 to 2: "a" (does not arrive at 2)',
   )
+})
+
+it.each([
+  ['', false],
+  ['; 502 skew 2 x1.1 +5ms', false],
+  ['; 502 crash 3', false],
+  ['; 502 crash 2', true],
+  ['; 400 crash 2', true],
+])('a send 5 ms before the end, on a path of 20 ms%s, is marked: %s', (faults, isMarked) => {
+  const scenario: Scenario = {
+    peers: 3,
+    untilMs: 1_000,
+    conditions: { delay: { kind: 'fixed', ms: 20 } },
+    protocol: ({ pid, inbox, outbox }) =>
+      pid === 1 ? merge(timer(500).pipe(toPeer(2), sendTo(outbox)), timer(505)) : inbox,
+    checks: (world) =>
+      world.check('silence', (trace) =>
+        trace.pipe(
+          filter(({ type }) => type === 'output'),
+          map(() => 'an output'),
+        ),
+      ),
+  }
+  const line = `1 to 2: 0${isMarked ? ' (does not arrive at 2)' : ''}\n`
+  expect(() => replay(`seed 1; peers 3; until 1000${faults}`, scenario)).toThrow(
+    expect.objectContaining({ marbles: expect.stringContaining(line) }),
+  )
+})
+
+it('many changes of peers do not displace an earlier message', () => {
+  const changes = Array.from({ length: 300 }, (_, at): TraceEvent => ({
+    type: 'peers',
+    atMs: 10 + at,
+    pid: 3,
+    peers: [],
+  }))
+  expect(legendOf([second, arrival(second), ...changes])).toContain('1 to 2: "a"')
 })
 
 it('a trip that a fault has prolonged hides no later loss', () => {
