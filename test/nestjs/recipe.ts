@@ -59,6 +59,8 @@ export async function recipeCluster(state: State, service: string, pattern: stri
     // Events share their calls only once they have proved to be quick.
     while (!tap.hasSeenBatch) await emit(BURST)
     await server.close()
+    // Until the client has heard of the close, it sends events there, which then move and arrive late.
+    await eventually(() => expect(node.stats().flow?.presences).toBe(0))
   } else {
     await emit(1)
     tap.isMuted = true
