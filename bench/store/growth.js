@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { linesOfFaults, measureFaults } from '../recovery/table.js'
 
 export const about =
-  'CPU time of a store against its keys, leases, watchers, waiters, groups and writes'
+  'CPU time of a store against its keys, leases, watchers, waiters, groups and writes; or of faults'
 export const onlyByName = true
 export const options = {
   kind: { default: '', about: 'keys, leases, watchers, waiters, groups or writes (default all)' },
