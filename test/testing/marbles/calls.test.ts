@@ -14,6 +14,7 @@ const PRELUDE = [
   "import type { ClusterNode, OutgoingEnvelope, Peers } from 'rx-cluster'",
   "import { dns, steady, union } from 'rx-cluster/discovery'",
   'declare const node: ClusterNode',
+  'const { outbox } = node',
   'declare const a: OutgoingEnvelope',
   'declare const peers: Observable<Peers>',
   'declare const one: Observable<Peers>, two: Observable<Peers>',
