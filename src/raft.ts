@@ -30,6 +30,8 @@ export {
   type StoreMailbox,
   connectStore,
 } from './raft/store/client/connect-store.ts'
+export { type UpdateOnceOptions, updateOnce } from './raft/store/client/update-once.ts'
+export type { UpdateOnceResult } from './raft/store/client/update-batch.ts'
 export type {
   ClientOptions,
   Condition,

@@ -1,9 +1,10 @@
 /** The options that every store has, with or without a replica. */
 import { A_SCHEMA, type Decode, decodeWith } from '../../../common/handlers/decode-with.ts'
 import type { ClientOptions } from './store.ts'
+import type { Random } from '../../../common/base/seeded-random.ts'
 import type { SchedulerLike } from 'rxjs'
 import { countFrom } from '../../../common/model/check-arguments.ts'
-import { defaultScheduler } from '../../../common/runtime/system.ts'
+import { defaultScheduler, systemRandom } from '../../../common/runtime/system.ts'
 
 const VALUE_BYTES = 1024 * 1024
 const PENDING_MAX = 10_000
@@ -11,6 +12,7 @@ const PENDING_MAX = 10_000
 /** The options of a store handle, with their defaults. */
 export interface ClientSetup {
   readonly scheduler: SchedulerLike
+  readonly random: Random
   readonly maxValueBytes: number
   readonly maxPending: number
   /** Decodes the values. */
@@ -23,10 +25,19 @@ export const CLIENT_RULES = { maxValueBytes: countFrom({ min: 1 }), schema: A_SC
 /** @param call the function with the options, for messages */
 export function clientSetupOf(
   call: string,
-  options: ClientOptions & { readonly maxPending?: number | undefined },
+  options: ClientOptions & {
+    readonly maxPending?: number | undefined
+    readonly random?: Random | undefined
+  },
 ): ClientSetup {
   const { maxValueBytes = VALUE_BYTES, maxPending = PENDING_MAX } = options
-  const { schema, scheduler = defaultScheduler } = options
+  const { schema, scheduler = defaultScheduler, random = systemRandom } = options
   const decode = schema === undefined ? undefined : decodeWith([call, 'schema'], schema)
-  return { scheduler, maxPending, maxValueBytes: Math.min(maxValueBytes, VALUE_BYTES), decode }
+  return {
+    scheduler,
+    random,
+    maxPending,
+    maxValueBytes: Math.min(maxValueBytes, VALUE_BYTES),
+    decode,
+  }
 }

@@ -19,7 +19,6 @@ import { RemoteAccess } from './remote-access.ts'
 import type { RequestMailbox } from '../../../services/requests/request.ts'
 import type { ClientOptions, Store } from './store.ts'
 import { StoreClient } from './store-client.ts'
-import { systemRandom } from '../../../common/runtime/system.ts'
 import { groupChannel, mailboxOfGroup } from '../../../common/ports/node-services.ts'
 
 /** Options for `connectStore`. */
@@ -90,9 +89,8 @@ export function connectStore(mailbox: StoreMailbox, options: ConnectOptions): St
   // A message would carry another name.
   if (!options.group.isWellFormed())
     throw invalidArgument('connectStore', ['group: expected well-formed Unicode'])
-  const { random = systemRandom } = options
   const setup = clientSetupOf('connectStore', options)
   const channel = groupChannel(mailbox, 'store', options.group)
-  const access = new RemoteAccess(channel, { ...options, ...setup, random })
+  const access = new RemoteAccess(channel, { ...options, ...setup })
   return new StoreClient(mailbox, access, setup)
 }

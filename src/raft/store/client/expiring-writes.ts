@@ -168,7 +168,8 @@ export class ExpiringWrites {
         map(({ result }) => {
           if (typeof result === 'number') return [ttlMs, result] as const
           const { maxLeaseMs } = result as { readonly maxLeaseMs: number }
-          const issue = `ttlMs: the store allows up to ${maxLeaseMs} ms, got ${ttlMs}`
+          const option = call === 'updateOnce' ? 'markerTtlMs' : 'ttlMs'
+          const issue = `${option}: the store allows up to ${maxLeaseMs} ms, got ${ttlMs}`
           throw invalidArgument(call, [`${issue}: raise maxLeaseMs on every replica`])
         }),
       ),

@@ -20,7 +20,6 @@ import {
   filter,
   identity,
   map,
-  noop,
   of,
   reduce,
   repeat,
@@ -32,7 +31,6 @@ import {
   throwError,
 } from 'rxjs'
 import type {
-  RejectedEntry,
   StoreReadOptions,
   StoreUpdate,
   StoreView,
@@ -40,84 +38,28 @@ import type {
   TransactionResult,
   Written,
 } from './store.ts'
-import {
-  type Page,
-  type ReadMode,
-  type StoreAccess,
-  repairedError,
-  retryAfter,
-} from './store-access.ts'
-import type {
-  Revision,
-  StoreChange,
-  StoreCommand,
-  StoreEntry,
-  TransactResult,
-} from '../state/store-command.ts'
-import { type Sink, emitTo } from '../../../common/handlers/sink.ts'
-import { type StoreRecord, entryOf } from '../state/store-record.ts'
+import { type Page, type ReadMode, repairedError, retryAfter } from './store-access.ts'
+import type { Revision, StoreChange, StoreEntry, TransactResult } from '../state/store-command.ts'
+import type { StoreRecord } from '../state/store-record.ts'
 import { awaitable } from '../../../common/runtime/awaitable.ts'
-import {
-  type TimedWrite,
-  type WriteSetup,
-  checkWriteOptions,
-  fullKey,
-  fullPrefix,
-  ofValue,
-  updateTtlOf,
-  writeCommand,
-} from './write-command.ts'
+import { checkWriteOptions, fullKey, fullPrefix, updateTtlOf } from './write-command.ts'
 import { type Sliced, inSlices, joinSlices, slicing } from './change-slices.ts'
-import type { ChangeFeed } from './change-feed.ts'
-import type { ClientSetup } from './client-options.ts'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
-import type { LateGuard } from '../../../common/runtime/late-subscriptions.ts'
-import type { KeyTurns } from './key-turns.ts'
+import { type KeySetup, decodedEntry, proposeInTurn, watchSchema, writeStep } from './key-steps.ts'
 import type { ChangeBatch, ListQuery } from '../state/store-query.ts'
-import type { WriteGate } from './write-gate.ts'
-import { decodeValue } from '../state/stored-value.ts'
 import { isObject, isPromiseLike } from '../../../common/base/fields.ts'
-import type { TraceStoreCall } from '../../../common/runtime/store-calls.ts'
-import { type MeterOf, countedWatch } from '../../replication/admin/store-meters.ts'
+import { countedWatch } from '../../replication/admin/store-meters.ts'
 import { deleteInParts } from './delete-in-parts.ts'
 import { liveMap } from './live-map.ts'
-import { lostError } from './hold-lease.ts'
 import {
   inSubscriberContext,
   mapInSubscriberContext,
 } from '../../../common/runtime/subscriber-context.ts'
 import { marked } from '../../../common/runtime/awaited-calls.ts'
-import { describeLoss, differencesOf } from './schema-losses.ts'
-import { remember } from '../../../common/base/remember.ts'
-import type { WriteGuards } from './pending-writes.ts'
-import type { ExpiringWrites } from './expiring-writes.ts'
 
 const READ_OPTIONS = { read: oneOf('linearizable', 'lease', 'local') }
 const LIST_OPTIONS = { ...READ_OPTIONS, limit: countFrom({ min: 1 }), first: A_STRING }
-/** How many prefixes to remember as warned. Applications can generate any number of them. */
-const LOSSY_VIEWS_MAX = 256
-/** Far longer than the few rounds that an update loses to writers who take turns. */
-const CONFLICTS_MS = 5_000
 const WATCH_OPTIONS = { from: integerFrom({ min: 1 }) }
-
-/** What a store shares with its views, and what is a view's own. */
-export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
-  readonly access: StoreAccess
-  readonly feed: ChangeFeed
-  readonly gate: WriteGate
-  readonly turns: KeyTurns
-  readonly expiring: ExpiringWrites
-  /** The prefixes of the views whose schema has caused a warning of `update`. */
-  readonly lossyViews: Map<string, true>
-  /** Whether an `update` of the handle has warned of its conflicts. */
-  readonly conflicts: { hasWarned: boolean }
-  readonly guard: LateGuard
-  readonly meterOf: MeterOf
-  readonly traced: TraceStoreCall
-  /** Counts a stored value that does not match the schema. */
-  readonly onInvalid: () => void
-  readonly rejected?: Sink<RejectedEntry> | undefined
-}
 
 type PutOptions = NonNullable<Parameters<StoreView['put']>[2]>
 type Listing = Extract<StoreUpdate, { readonly type: 'state' }>
@@ -164,7 +106,7 @@ export class KeyCalls implements StoreView {
           `is still on an earlier version: ${advice}`,
       )
     }
-    return inSubscriberContext(this.#propose(command)).pipe(
+    return inSubscriberContext(proposeInTurn(this.#setup, command)).pipe(
       // A member of an earlier release throws at a command that it does not know.
       catchError((error: unknown) =>
         isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),
@@ -182,7 +124,8 @@ export class KeyCalls implements StoreView {
   #deleteInParts(fullName: string): ReturnType<StoreView['deletePrefix']> {
     const { access, guard, writeGuard, prefix } = this.#setup
     const remove = (keys: readonly string[]): Observable<Written> =>
-      this.#writeStep(
+      writeStep(
+        this.#setup,
         'transact',
         { then: keys.map((key) => ({ delete: key.slice(prefix.length) })) },
         guard,
@@ -214,7 +157,7 @@ export class KeyCalls implements StoreView {
     change: (value: unknown) => unknown,
     options?: unknown,
   ): ReturnType<StoreView['update']> {
-    const { access, prefix, turns } = this.#setup
+    const { access, busyKeys, prefix, turns } = this.#setup
     const full = fullKey('update', prefix, key)
     checkArgument('update', 'change', change, A_FUNCTION)
     const ttlMs = updateTtlOf(this.#setup, options)
@@ -226,7 +169,8 @@ export class KeyCalls implements StoreView {
       const then = [
         { put: key, value, ...(lease === undefined ? { ttlMs } : { lease: { lease } }) },
       ]
-      const result = this.#writeStep(
+      const result = writeStep(
+        this.#setup,
         'update',
         { if: [{ key, ifRevision: revision }], then },
         this.#setup.guard,
@@ -238,8 +182,8 @@ export class KeyCalls implements StoreView {
     ).pipe(
       switchMap(({ records: [record] }) => {
         // Without the sink: an invalid value must not be overwritten as if it were absent.
-        const present = this.#entry(record, undefined)?.value
-        const checkLoss = this.#watchSchema(record, present)
+        const present = decodedEntry(this.#setup, record, undefined)?.value
+        const checkLoss = watchSchema(this.#setup, 'update', record, present)
         const value = defer(() => {
           const changed = change(present)
           return isPromiseLike(changed) ? changed : of(changed)
@@ -256,7 +200,7 @@ export class KeyCalls implements StoreView {
       filter(({ isDone }) => {
         if (isDone) return true
         written = undefined
-        this.#onConflict(full, (firstConflictMs ??= this.#setup.scheduler.now()))
+        busyKeys.onConflict('update', full, (firstConflictMs ??= this.#setup.scheduler.now()))
         return false
       }),
       repeat(),
@@ -267,33 +211,9 @@ export class KeyCalls implements StoreView {
       'store.update',
       this.#setup.traced(
         'update',
-        this.#setup.updateGuard(inSubscriberContext(turns.take(full, loop))),
+        this.#setup.updateGuard(inSubscriberContext(turns.take(full, loop, busyKeys.onWaited))),
       ),
     )
-  }
-
-  #onConflict(key: string, firstConflictMs: number): void {
-    const { access, conflicts, scheduler } = this.#setup
-    if (conflicts.hasWarned || scheduler.now() - firstConflictMs < CONFLICTS_MS) return
-    conflicts.hasWarned = true
-    access.warn(
-      `an update of "${key}" has met conflicts for ${CONFLICTS_MS / 1_000} s, because other ` +
-        'writers keep changing that key first: send its requests to one node with oneOf({ key }) ' +
-        'and call update there, or use one key per node',
-    )
-  }
-
-  /** @returns warns if the new value of an `update` lacks what the schema has taken from the old one */
-  #watchSchema(record: StoreRecord | undefined, decoded: unknown): (written: unknown) => void {
-    const { access, decode, prefix, lossyViews } = this.#setup
-    if (record?.value === undefined || decode === undefined || lossyViews.has(prefix)) return noop
-    const differences = differencesOf(decodeValue(record.value), decoded)
-    return (written) => {
-      const loss = describeLoss(differences, written)
-      if (loss === undefined || lossyViews.has(prefix)) return
-      remember(lossyViews, prefix, true, LOSSY_VIEWS_MAX)
-      access.warn(`update is writing "${record.key}" back after its schema has ${loss}`)
-    }
   }
 
   get(key: string, options?: StoreReadOptions): Observable<StoreEntry | undefined> {
@@ -308,7 +228,7 @@ export class KeyCalls implements StoreView {
   }
 
   readonly #firstEntry = ({ records }: Page): StoreEntry | undefined =>
-    this.#entry(records[0], this.#setup.rejected)
+    decodedEntry(this.#setup, records[0], this.#setup.rejected)
 
   list(
     prefix: string,
@@ -405,7 +325,7 @@ export class KeyCalls implements StoreView {
       return firstPage.pipe(
         expand(({ records, more = EMPTY }) => {
           for (const record of records) {
-            const entry = this.#entry(record, rejected)
+            const entry = decodedEntry(this.#setup, record, rejected)
             if (entry !== undefined && entries.push(entry) >= limit) return EMPTY
           }
           return more
@@ -417,52 +337,15 @@ export class KeyCalls implements StoreView {
   }
 
   #write(call: string, transaction: Transaction): Observable<TransactionResult> {
-    return this.#setup.traced(call, this.#writeStep(call, transaction, this.#setup.writeGuard))
-  }
-
-  /** Returns a write without a span, because it may be one step of a call. */
-  #writeStep(
-    call: string,
-    transaction: Transaction,
-    guard: LateGuard,
-  ): Observable<TransactionResult> {
-    const { access, maxPending, meterOf } = this.#setup
-    const command = writeCommand(call, transaction, this.#setup, access.version)
-    const written =
-      command.then.some(expires) || command.else.some(expires)
-        ? this.#setup.expiring.propose(call, command, maxPending)
-        : this.#propose(command)
-    return mapInSubscriberContext(written, outcomeOf, meterOf(call), guard)
-  }
-
-  /** Proposes a write that does not expire, in its turn. */
-  #propose(command: StoreCommand): ReturnType<StoreAccess['propose']> {
-    const { access, expiring, gate, maxPending } = this.#setup
-    return gate.pass(access.propose(command), maxPending, () => expiring.onWrite(command))
-  }
-
-  /** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
-  #entry(record: StoreRecord | undefined, rejected: KeySetup['rejected']): StoreEntry | undefined {
-    if (record?.value === undefined) return undefined
-    const { prefix, decode } = this.#setup
-    const key = record.key.slice(prefix.length)
-    const value = decodeValue(record.value)
-    const decoded = decode?.(value) ?? { value }
-    if ('value' in decoded) return entryOf(record, decoded.value, key)
-    const issues = decoded.issues.map(ofValue)
-    this.#setup.onInvalid()
-    if (rejected === undefined) {
-      const stored = `the value of "${record.key}" at revision ${record.revision}`
-      const what = `${stored} does not match the schema`
-      throw new ClusterError('VALUE_INVALID', `${what}: ${issues[0]}`, { issues })
-    }
-    emitTo(rejected, { entry: entryOf(record, value, key), issues })
-    return undefined
+    return this.#setup.traced(
+      call,
+      writeStep(this.#setup, call, transaction, this.#setup.writeGuard),
+    )
   }
 
   #change(record: StoreRecord): StoreChange {
     const { prefix, rejected } = this.#setup
-    const entry = this.#entry(record, rejected)
+    const entry = decodedEntry(this.#setup, record, rejected)
     if (entry !== undefined) return { type: 'put', ...entry }
     return { type: 'delete', key: record.key.slice(prefix.length), revision: record.revision }
   }
@@ -483,18 +366,4 @@ export class KeyCalls implements StoreView {
     const hasMore = record.begin > 0 && following?.begin === record.begin
     return hasMore ? Object.assign(change, { hasMore }) : change
   }
-}
-
-function expires({ ttlMs }: TimedWrite): boolean {
-  return ttlMs !== undefined
-}
-
-function outcomeOf({ result }: { readonly result: unknown }): TransactionResult {
-  const { outcome, revision } = result as TransactResult
-  if (outcome === 'full') {
-    const advice = 'delete keys, or raise maxStoreBytes on every replica'
-    throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
-  }
-  if (outcome === 'no-lease') throw lostError('lease')
-  return { isDone: outcome === 'then', revision }
 }

@@ -16,7 +16,10 @@ import {
   defer,
 } from 'rxjs'
 import type { HeldLock, JobLock, Lease, Store, StoreView } from './store.ts'
-import { KeyCalls, type KeySetup } from './key-calls.ts'
+import { BusyKeyWarnings } from './busy-key-warnings.ts'
+import { KeyCalls } from './key-calls.ts'
+import type { KeySetup } from './key-steps.ts'
+import type { UpdateQueue } from './update-queue.ts'
 import { type StoreAccess, closedError, retryAfter } from './store-access.ts'
 import { fullKey, fullPrefix, warnOncePerOption } from './write-command.ts'
 import type { AnySchema } from '../../../common/ports/schema.ts'
@@ -55,6 +58,7 @@ export class StoreClient extends KeyCalls implements Store {
   readonly #holdings: Holdings
   readonly #holdingGuard: LateGuard
   readonly #work: RunningWork
+  readonly #updateQueues = new Map<string, UpdateQueue>()
   /** What ties the handle to its node. */
   readonly #subscriptions = new Subscription()
   #closed: Promise<void> | undefined
@@ -64,7 +68,11 @@ export class StoreClient extends KeyCalls implements Store {
     access: StoreAccess,
     options: ClientSetup,
   ) {
-    const shared = { feed: new ChangeFeed(access), gate: new WriteGate(), turns: new KeyTurns() }
+    const shared = {
+      feed: new ChangeFeed(access),
+      gate: new WriteGate(),
+      turns: new KeyTurns(options.scheduler),
+    }
     const services = servicesOf(mailbox)
     const guard = lateGuard(services?.late, () => this.#subscriptions.closed)
     const writes = pendingWrites(access, guard)
@@ -75,7 +83,7 @@ export class StoreClient extends KeyCalls implements Store {
       ...shared,
       expiring: new ExpiringWrites(access, shared.gate, options.scheduler),
       lossyViews: new Map<string, true>(),
-      conflicts: { hasWarned: false },
+      busyKeys: new BusyKeyWarnings(access.warn, options.scheduler),
       access,
       prefix: '',
       meterOf: metersFor(mailbox, access.group),
@@ -104,6 +112,13 @@ export class StoreClient extends KeyCalls implements Store {
   /** For backups, which work below schemas and in pages. */
   static accessOf(store: StoreClient): StoreAccess {
     return store.#setup.access
+  }
+
+  /** Returns what `updateOnce` needs of a handle, or undefined for any other object. */
+  static updatesOf(
+    store: object,
+  ): readonly [KeySetup, queues: Map<string, UpdateQueue>] | undefined {
+    return #setup in store ? [store.#setup, store.#updateQueues] : undefined
   }
 
   /** Counts the watches of a handle and its views. */

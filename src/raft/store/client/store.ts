@@ -244,7 +244,8 @@ export interface StoreView<Value = unknown, Input = Value> extends Omit<
    * undefined. It may still take effect after a `timeout`, so a second call can apply a change twice.
    *
    * It does not suit a key that several nodes change all the time: the node nearest to the leader
-   * wins every conflict, and the others wait.
+   * wins every conflict, and the others wait. For such a key, and for requests that may be repeated,
+   * use `updateOnce`.
    *
    * @param change receives the current value as the schema has decoded it, or undefined if the key
    *   is missing. It returns the value to store, and may run several times

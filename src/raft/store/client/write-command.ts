@@ -19,13 +19,16 @@ import { isObject } from '../../../common/base/fields.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 
-const KEY_BYTES_MAX = 1_024
+/** The longest key, in bytes of UTF-8. */
+export const KEY_BYTES_MAX = 1_024
 const IGNORED_MAX = 50
-const WRITES_MAX = 100
+/** The most conditions and writes in one transaction. */
+export const WRITES_MAX = 100
 /** With more keys and values than this, a command may be too complex in its decoded form. */
 const SURELY_SIMPLE = 64_000
 const A_REVISION = integerFrom({ min: 0 })
-const A_TTL = numberFrom({ min: 1, max: Number.MAX_SAFE_INTEGER })
+/** Accepts the time after which a key expires. */
+export const A_TTL = numberFrom({ min: 1, max: Number.MAX_SAFE_INTEGER })
 const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
 const A_LEASE: Rule = {
   ...integerFrom({ min: 0 }),

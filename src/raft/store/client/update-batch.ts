@@ -1,0 +1,94 @@
+/** Folds the changes of several `updateOnce` calls on one key into one transaction. */
+import { noop } from 'rxjs'
+import { isPromise } from '../../../common/base/built-ins.ts'
+import { isPromiseLike } from '../../../common/base/fields.ts'
+import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import { StoreRecord } from '../state/store-record.ts'
+import { decodeValue } from '../state/stored-value.ts'
+import { type KeySetup, decodedEntry, watchSchema } from './key-steps.ts'
+import type { Transaction, TransactionWrite } from './store.ts'
+import { WRITES_MAX, encodeWritten } from './write-command.ts'
+
+/** The key and each marker take a condition and a write. */
+export const BATCH_CALLS_MAX = WRITES_MAX / 2 - 1
+
+/** The result of `updateOnce`: the value that its function returned, unless the request is a repeat. */
+export type UpdateOnceResult<Value = unknown> =
+  | { readonly isRepeat: false; readonly value: Value }
+  | { readonly isRepeat: true; readonly value?: undefined }
+
+/** How a call ends. */
+export type UpdateOutcome = UpdateOnceResult | { readonly error: unknown }
+
+/** One call of `updateOnce`. */
+export interface UpdateCall {
+  /** That of the store handle, with the call's schema. */
+  readonly setup: KeySetup
+  /** The key that exists once the request has been applied. */
+  readonly marker: string
+  readonly markerTtlMs: number
+  readonly change: (value: unknown) => unknown
+  readonly settle: (outcome: UpdateOutcome) => void
+}
+
+/** The calls of one transaction. */
+export class UpdateBatch {
+  /** They hold only if the transaction succeeds: even a refusal may rest on an unstored value. */
+  readonly outcomes = new Map<UpdateCall, UpdateOutcome>()
+  readonly #stored: StoreRecord
+  readonly #markers = new Map<string, TransactionWrite>()
+  /** Has the latest result, encoded, so that no two calls share an object. */
+  #latest: StoreRecord
+
+  constructor(key: string, stored: StoreRecord = new StoreRecord(key, 0, 0)) {
+    this.#stored = stored
+    this.#latest = stored
+  }
+
+  /** Runs the function of a call whose marker is not in the store. */
+  add(call: UpdateCall): void {
+    try {
+      const isRepeat = this.#markers.has(call.marker)
+      this.outcomes.set(call, isRepeat ? { isRepeat } : { isRepeat, value: this.#apply(call) })
+    } catch (error) {
+      this.outcomes.set(call, { error })
+    }
+  }
+
+  /** Returns undefined if all calls were refused. Each has then seen the stored value. */
+  transaction(): Transaction | undefined {
+    const { value } = this.#latest
+    if (value === undefined || this.#markers.size === 0) return undefined
+    const { key, revision, lease } = this.#stored
+    const unmarked = [...this.outcomes.keys()].map(({ marker }) => ({ key: marker, ifRevision: 0 }))
+    return {
+      if: [{ key, ifRevision: revision }, ...unmarked],
+      then: [
+        { put: key, value: decodeValue(value), lease: lease === undefined ? undefined : { lease } },
+        ...this.#markers.values(),
+      ],
+    }
+  }
+
+  #apply({ setup, marker, markerTtlMs, change }: UpdateCall): unknown {
+    const present = decodedEntry(setup, this.#latest, undefined)?.value
+    const checkLoss = watchSchema(setup, 'updateOnce', this.#latest, present)
+    const value = change(present)
+    checkReturned(value)
+    const { data } = encodeWritten('updateOnce', value, setup)
+    checkLoss(value)
+    this.#latest = new StoreRecord(this.#stored.key, this.#stored.revision, 0, data)
+    this.#markers.set(marker, { put: marker, value: true, ttlMs: markerTtlMs })
+    return value
+  }
+}
+
+function checkReturned(value: unknown): void {
+  if (value === undefined)
+    throw invalidArgument('updateOnce', ['change: the function returned no value'])
+  if (!isPromiseLike(value)) return
+  // The call fails either way, and an unhandled rejection would end the process as well.
+  if (isPromise(value)) value.catch(noop)
+  const problem = 'change: expected a synchronous function, but it returned a promise'
+  throw invalidArgument('updateOnce', [`${problem}: await what it needs before the call`])
+}

@@ -1,0 +1,165 @@
+/** The function `updateOnce`. */
+import { AsyncSubject, Observable } from 'rxjs'
+import { A_SCHEMA, type Decode, decodeWith } from '../../../common/handlers/decode-with.ts'
+import {
+  A_FUNCTION,
+  A_STRING,
+  checkArgument,
+  checkOptions,
+  invalidArgument,
+} from '../../../common/model/check-arguments.ts'
+import type { AnySchema, InputOf, OutputOf } from '../../../common/ports/schema.ts'
+import { awaitable } from '../../../common/runtime/awaitable.ts'
+import { inSubscriberContext } from '../../../common/runtime/subscriber-context.ts'
+import { StoreClient } from './store-client.ts'
+import type { Store } from './store.ts'
+import type { UpdateCall, UpdateOnceResult, UpdateOutcome } from './update-batch.ts'
+import { UpdateQueue } from './update-queue.ts'
+import { A_TTL, KEY_BYTES_MAX, fullKey } from './write-command.ts'
+
+/** The longest time that members with the default `maxLeaseMs` allow. */
+const MARKER_TTL_MS = 600_000
+const OPTIONS = {
+  required: {
+    key: A_STRING,
+    requestId: {
+      expected: 'a non-empty string',
+      accepts: (value: unknown) => typeof value === 'string' && value !== '',
+    },
+  },
+  optional: { schema: A_SCHEMA, markerTtlMs: A_TTL },
+}
+
+/** A decoder probes its schema and may warn of it, which must not happen at every call. */
+const decoders = new WeakMap<AnySchema, Decode<unknown>>()
+
+/** Options for `updateOnce`, apart from `schema`. */
+export interface UpdateOnceOptions {
+  /** The key to change. */
+  readonly key: string
+  /** Identifies the request among those for this key. Every repeat must have the same id. */
+  readonly requestId: string
+  /**
+   * How long a repeat is recognized, in milliseconds. At most the members' `maxLeaseMs`. Default:
+   * 600,000.
+   */
+  readonly markerTtlMs?: number | undefined
+}
+
+/**
+ * Changes a key once per request, however often and on whichever nodes the request is repeated.
+ * The waiting calls of a key share one transaction, so it suits stock, money and bids. Subscribe to
+ * the result, or await it.
+ *
+ * ```ts no-run
+ * const order = { key: 'stock/lamps', requestId: 'order 17', schema: z.number() }
+ * const { isRepeat } = await updateOnce(store, order, (count = 0) => {
+ *   if (count === 0) throw new Error('sold out')
+ *   return count - 1
+ * })
+ * ```
+ *
+ * It writes a marker under `done/` together with the value, and the key keeps its expiry. It fails
+ * like `store.update`, and has no timeout of its own. Once `change` has run, the call may take
+ * effect even if you unsubscribe, so after a `timeout`, repeat it with the same `requestId`.
+ *
+ * @param store a store from `openStore` or `connectStore`, without a schema, and not a view
+ * @param options `schema` is an io-ts codec, a Standard Schema or a type guard, which the old and
+ *   the new value must match
+ * @param change receives a decoded copy of the value, or undefined if the key is missing. It returns
+ *   the value to store, or throws to refuse the request. It must be synchronous, and may run several
+ *   times
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function updateOnce<S extends AnySchema>(
+  store: Store,
+  options: UpdateOnceOptions & { readonly schema: S },
+  change: (value: OutputOf<S> | undefined) => InputOf<S>,
+): Observable<UpdateOnceResult<InputOf<S>>> & PromiseLike<UpdateOnceResult<InputOf<S>>>
+/** Changes a key once per request, without a schema. */
+export function updateOnce<Value>(
+  store: Store,
+  options: UpdateOnceOptions & { readonly schema?: undefined },
+  change: (value: unknown) => Value,
+): Observable<UpdateOnceResult<Value>> & PromiseLike<UpdateOnceResult<Value>>
+/** Changes a key once per request, with or without a schema. */
+export function updateOnce(
+  store: Store,
+  options: UpdateOnceOptions & { readonly schema?: AnySchema | undefined },
+  change: (value: unknown) => unknown,
+): Observable<UpdateOnceResult> & PromiseLike<UpdateOnceResult> {
+  const [setup, queues] = updatesOf(store)
+  checkOptions('updateOnce', options, OPTIONS)
+  checkArgument('updateOnce', 'change', change, A_FUNCTION)
+  const { requestId, schema, markerTtlMs = MARKER_TTL_MS } = options
+  const key = fullKey('updateOnce', '', options.key)
+  const marker = markerOf(key, requestId)
+  const decode = schema && decoderOf(schema)
+  const queueOfKey = (): UpdateQueue => {
+    const queue = queues.get(key) ?? new UpdateQueue(setup, key, () => queues.delete(key))
+    queues.set(key, queue)
+    return queue
+  }
+  const result = resultOf({ setup: { ...setup, decode }, marker, markerTtlMs, change }, queueOfKey)
+  const guarded = setup.updateGuard(inSubscriberContext(result))
+  return awaitable('updateOnce', setup.traced('updateOnce', guarded))
+}
+
+/** Lets a call wait while it has subscribers. It keeps its result, and starts anew after an error. */
+function resultOf(
+  request: Omit<UpdateCall, 'settle'>,
+  queueOfKey: () => UpdateQueue,
+): Observable<UpdateOnceResult> {
+  let result = new AsyncSubject<UpdateOnceResult>()
+  let hasResult = false
+  const settle = (outcome: UpdateOutcome): void => {
+    if ('error' in outcome) {
+      const failed = result
+      result = new AsyncSubject()
+      failed.error(outcome.error)
+    } else {
+      hasResult = true
+      result.next(outcome)
+      result.complete()
+    }
+  }
+  const call = { ...request, settle }
+  return new Observable((subscriber) => {
+    result.subscribe(subscriber)
+    if (hasResult) return undefined
+    const queue = queueOfKey()
+    queue.add(call)
+    return () => {
+      if (!result.observed) queue.remove(call)
+    }
+  })
+}
+
+function updatesOf(store: unknown): NonNullable<ReturnType<typeof StoreClient.updatesOf>> {
+  const updates = StoreClient.updatesOf(Object(store) as object)
+  if (updates === undefined) {
+    const problem = 'store: expected a store returned by openStore or connectStore'
+    const advice = 'instead of a view, pass its store, with the whole key and the option schema'
+    throw invalidArgument('updateOnce', [`${problem}: ${advice}`])
+  }
+  const [{ decode }] = updates
+  if (decode === undefined) return updates
+  const problem = 'store: expected a store without a schema, which the markers would not match'
+  const advice = 'open the store without one, and pass the option schema to updateOnce and to views'
+  throw invalidArgument('updateOnce', [`${problem}: ${advice}`])
+}
+
+/** Applications write markers of this form themselves, so it must never change. */
+function markerOf(key: string, requestId: string): string {
+  const marker = `done/${JSON.stringify([key, requestId])}`
+  const bytes = Buffer.byteLength(marker)
+  if (bytes <= KEY_BYTES_MAX) return marker
+  const problem = `requestId: its marker takes ${bytes} bytes, and a key has up to ${KEY_BYTES_MAX}`
+  throw invalidArgument('updateOnce', [`${problem}: use a shorter id or key`])
+}
+
+function decoderOf(schema: AnySchema): Decode<unknown> {
+  const decode = decoders.get(schema) ?? decodeWith(['updateOnce', 'schema'], schema)
+  decoders.set(schema, decode)
+  return decode
+}

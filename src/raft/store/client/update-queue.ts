@@ -1,0 +1,187 @@
+/**
+ * Serves the waiting `updateOnce` calls of one key in rounds. A round reads the key and the markers
+ * of some calls, runs their functions, and writes one transaction. A call waits until a round has
+ * settled it, so after a conflict it simply takes part in the next one.
+ */
+import {
+  EMPTY,
+  type Observable,
+  type Subscription,
+  asapScheduler,
+  catchError,
+  defer,
+  forkJoin,
+  map,
+  of,
+  repeat,
+  subscribeOn,
+  switchMap,
+  takeUntil,
+  tap,
+  timer,
+} from 'rxjs'
+import { isClusterError } from '../../../common/model/cluster-error.ts'
+import { type Context, currentContext } from '../../../common/runtime/subscriber-context.ts'
+import { type KeySetup, writeStep } from './key-steps.ts'
+import type { Page } from './store-access.ts'
+import {
+  BATCH_CALLS_MAX,
+  UpdateBatch,
+  type UpdateCall,
+  type UpdateOutcome,
+} from './update-batch.ts'
+
+/** A wait of this length marks a backlog. It leaves most of the usual timeout of 5 s. */
+const BACKLOG_MS = 1_000
+/** Enough for another instance in the same region to read and write. */
+const PAUSE_MS_MAX = 100
+/** A round runs no further function after this time, which is far below an election timeout. */
+const CHANGES_MS_MAX = 100
+
+interface Waiting {
+  readonly sinceMs: number
+  readonly context: Context
+}
+
+/** Emits whether it has changed the key. */
+type Round = Observable<boolean>
+
+/** The calls of one store handle on one key. It lasts while a call waits or a write is under way. */
+export class UpdateQueue {
+  readonly #setup: KeySetup
+  readonly #key: string
+  /** In the order of subscription. */
+  readonly #waiting = new Map<UpdateCall, Waiting>()
+  readonly #rounds: Subscription
+  /** A write goes on without subscribers, so that a later one gets its outcome. */
+  #isWriting = false
+  #callsMax = BATCH_CALLS_MAX
+  #firstConflictMs: number | undefined
+
+  constructor(setup: KeySetup, key: string, onEnded: () => void) {
+    this.#setup = setup
+    this.#key = key
+    const round = defer(() => {
+      const startMs = setup.scheduler.now()
+      return this.#read(this.#nextCalls()).pipe(
+        map((hasWon) => (hasWon ? setup.scheduler.now() - startMs : 0)),
+      )
+    })
+    this.#rounds = setup.turns
+      .take(key, round)
+      .pipe(
+        // The calls of one task share a round.
+        subscribeOn(asapScheduler),
+        switchMap((wonInMs) => this.#afterRound(wonInMs)),
+        repeat(),
+      )
+      .subscribe()
+    this.#rounds.add(onEnded)
+  }
+
+  /** Lets a call wait. Its function will run in the present async context. */
+  add(call: UpdateCall): void {
+    if (this.#waiting.has(call)) return
+    this.#waiting.set(call, { sinceMs: this.#setup.scheduler.now(), context: currentContext() })
+  }
+
+  /** Keeps the function of a call from running again. */
+  remove(call: UpdateCall): void {
+    this.#waiting.delete(call)
+    this.#endIfIdle()
+  }
+
+  #endIfIdle(): void {
+    if (this.#waiting.size === 0 && !this.#isWriting) this.#rounds.unsubscribe()
+  }
+
+  /** In a backlog, the oldest calls would time out during their write, so the newest go first. */
+  #nextCalls(): UpdateCall[] {
+    const [oldest] = this.#waiting.values()
+    const isBacklog =
+      oldest !== undefined && this.#setup.scheduler.now() - oldest.sinceMs >= BACKLOG_MS
+    const calls = [...this.#waiting.keys()]
+    return (isBacklog ? calls.slice(-BATCH_CALLS_MAX) : calls).slice(0, this.#callsMax)
+  }
+
+  #read(calls: readonly UpdateCall[]): Round {
+    const get = (key: string): Observable<Page> =>
+      this.#setup.access.read({ type: 'get', key }, 'linearizable')
+    return forkJoin([get(this.#key), forkJoin(calls.map(({ marker }) => get(marker)))]).pipe(
+      switchMap(([page, markers]) => {
+        // With a marker that is older than the value, a request could be refused by its own result.
+        if (markers.some(({ revision }) => revision < page.revision)) return of(false)
+        this.#isWriting = true
+        const repeats = calls.filter((_, at) => markers[at]?.records.length === 1)
+        for (const call of repeats) this.#settle(call, { isRepeat: true })
+        return this.#write(this.#batchOf(calls, page))
+      }),
+      catchError((error: unknown) => this.#fail(calls, error)),
+    )
+  }
+
+  #batchOf(calls: readonly UpdateCall[], { records }: Page): UpdateBatch {
+    const { scheduler } = this.#setup
+    const batch = new UpdateBatch(this.#key, records[0])
+    const startMs = scheduler.now()
+    for (const call of calls) {
+      this.#waiting.get(call)?.context.runInAsyncScope(() => batch.add(call))
+      if (scheduler.now() - startMs >= CHANGES_MS_MAX) break
+    }
+    return batch
+  }
+
+  #write(batch: UpdateBatch): Round {
+    const transaction = batch.transaction()
+    if (transaction === undefined) {
+      this.#onDone(batch)
+      return of(false)
+    }
+    return defer(() => writeStep(this.#setup, 'updateOnce', transaction, this.#setup.guard)).pipe(
+      map(({ isDone }) => isDone),
+      tap((isDone) => (isDone ? this.#onDone(batch) : this.#onConflict())),
+      catchError((error: unknown) => {
+        const calls = [...batch.outcomes.keys()]
+        // Nothing was written, perhaps because of one call. Smaller batches single it out.
+        const isRefusal = isClusterError(error, 'INVALID_ARGUMENT', 'STORE_FULL', 'LEASE_LOST')
+        if (!isRefusal || calls.length === 1) return this.#fail(calls, error)
+        this.#callsMax = Math.floor(calls.length / 2)
+        return of(false)
+      }),
+    )
+  }
+
+  #onDone({ outcomes }: UpdateBatch): void {
+    this.#firstConflictMs = undefined
+    this.#callsMax = Math.min(2 * this.#callsMax, BATCH_CALLS_MAX)
+    for (const [call, outcome] of outcomes) this.#settle(call, outcome)
+  }
+
+  #onConflict(): void {
+    this.#firstConflictMs ??= this.#setup.scheduler.now()
+    this.#setup.busyKeys.onConflict('updateOnce', this.#key, this.#firstConflictMs)
+  }
+
+  #fail(calls: readonly UpdateCall[], error: unknown): Round {
+    for (const call of calls) this.#settle(call, { error })
+    return of(false)
+  }
+
+  #settle(call: UpdateCall, outcome: UpdateOutcome): void {
+    this.#waiting.delete(call)
+    call.settle(outcome)
+  }
+
+  /** A winner pauses, because the instance nearest to the leader would otherwise always win. */
+  #afterRound(wonInMs: number): Observable<unknown> {
+    const { access, random, scheduler } = this.#setup
+    this.#isWriting = false
+    this.#endIfIdle()
+    if (this.#rounds.closed) return EMPTY
+    return timer(random() * Math.min(2 * wonInMs, PAUSE_MS_MAX), scheduler).pipe(
+      takeUntil(access.ended),
+      // The next read brings this error to the calls.
+      catchError(() => EMPTY),
+    )
+  }
+}
