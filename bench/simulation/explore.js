@@ -19,6 +19,7 @@ const SCENARIOS = {
   'retained-instances': 'test/scenarios/flow/retained-instances.ts#retainedInstancesScenario',
   'async-calls': 'test/scenarios/async/calls.ts#callsScenario',
   'async-locks': 'test/scenarios/async/locks.ts#locksScenario',
+  'async-sale': 'test/scenarios/async/sale.ts#saleScenario',
   'async-one-node': 'test/scenarios/async/one-node.ts#oneNodeScenario',
   'async-nest': 'test/scenarios/async/nest.ts#nestScenario',
   shop: 'test/scenarios/planted/shop.ts#correctShop',

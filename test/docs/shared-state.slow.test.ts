@@ -2,14 +2,15 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { transformSync } from 'rolldown/utils'
-import { firstValueFrom } from 'rxjs'
+import { firstValueFrom, timeout } from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { Program } from '../../harness/program.js'
 import { seededRandom } from '../../src/common/base/seeded-random.ts'
 import { type ClusterNode, retainedMap } from '../../src/index.ts'
-import { type Store, openStore } from '../../src/raft.ts'
+import { type Store, type UpdateOnceResult, openStore } from '../../src/raft.ts'
 import { type AsyncWorld, simStorage, simulateAsync } from '../../src/testing.ts'
+import { updateOnce as copiedRecipe } from '../compatibility/update-once-recipe.ts'
 import { collectWarnings } from '../habits/kit.ts'
 import { upTo } from '../services/flow/cluster.ts'
 import { textOf } from './documents.ts'
@@ -20,7 +21,7 @@ import { recipeOf } from './recipes.ts'
 const { Readings, report, deviceState } = await recipeOf('shared-state', 'deviceState')
 const { dailyCounts } = await recipeOf('shared-state', 'dailyCounts')
 const { stockOf } = await recipeOf('shared-state', 'stockOf')
-const { updateOnce } = await recipeOf('shared-state', 'updateOnce')
+const { updateOnce } = await recipeOf('upgrade', 'updateOnce')
 
 const MEMBERS = [1, 2, 3]
 const INSTANCES = [4, 5, 6, 7]
@@ -78,7 +79,7 @@ describe.each(OUTAGES_S)('with calls on both sides of an outage of %i s, and a d
   })
 })
 
-type Stock = { store: Store; add(item: string, amount: number): Promise<number> }
+type Stock = { store: Store; add(item: string, amount: number, requestId: string): Promise<UpdateOnceResult<number>> }
 
 function shopOf(world: AsyncWorld, stocks: Map<number, Stock>) {
   const at = <T>(pid: number, call: (stock: Stock) => T) => world.as(pid, () => call(stocks.get(pid)!))
@@ -102,10 +103,10 @@ function withShop(body: (shop: ReturnType<typeof shopOf>) => Promise<void>) {
   })
 }
 
-describe('store.update', () => {
+describe('the stock', () => {
   it.each(OUTAGES_S)('undoes no confirmed update, with calls on both sides of an outage of %i s', (seconds) =>
     withShop(async ({ world, at, read }) => {
-      const results = await callThroughOutage(world, seconds, (pid) => at(pid, ({ add }) => add('lamps', 1)).catch(({ name }) => name))
+      const results = await callThroughOutage(world, seconds, (pid, id) => at(pid, ({ add }) => add('lamps', 1, id)).then(({ value }) => value, ({ name }) => name))
       const confirmed = results.filter((result) => result !== 'TimeoutError')
       expect(confirmed.length).toSatisfy((count: number) => count > results.length / 2 && count < results.length)
       expect(new Set(confirmed).size).toBe(confirmed.length)
@@ -115,8 +116,8 @@ describe('store.update', () => {
 
   it('sells the last item once', () =>
     withShop(async ({ at }) => {
-      await at(4, ({ add }) => add('lamps', 1))
-      const sales = INSTANCES.map((pid) => at(pid, ({ add }) => add('lamps', -1)).catch(({ message }) => message))
+      await at(4, ({ add }) => add('lamps', 1, 'delivery'))
+      const sales = INSTANCES.map((pid) => at(pid, ({ add }) => add('lamps', -1, `${pid}`)).then(({ value }) => value, ({ message }) => message))
       expect((await Promise.all(sales)).toSorted()).toEqual([0, ...Array(3).fill('only 0 lamps are left')])
     }))
 
@@ -129,7 +130,7 @@ describe('store.update', () => {
       const node = await joinCluster({ cluster: 'shop', minPeers: 1 })
       const { store, add } = stockOf(node, [1])
       await firstValueFrom(store.get('any'))
-      console.log(String(await add('lamps', 9)))
+      console.log(String((await add('lamps', 9, crypto.randomUUID())).value))
       await node.close()`
     function start(name: string, text: string) {
       // Other tests on this machine use the printed name too.
@@ -149,7 +150,8 @@ describe('store.update', () => {
 describe('updateOnce', () => {
   it('applies a request once that is repeated after a timeout, where update can apply it twice', () =>
     withShop(async ({ world, at, read, once }) => {
-      const plain = (pid: number, item: string): Promise<unknown> => at(pid, ({ add }) => add(item, 1))
+      const plain = (pid: number, item: string): Promise<unknown> =>
+        at(pid, ({ store }) => firstValueFrom(store.update(`stock/${item}`, (count = 0) => Number(count) + 1).pipe(timeout(5_000))))
       const marked = (pid: number, item: string): Promise<unknown> => once(pid, `stock/${item}`, 'order')
       for (const [sell, expected] of [[plain, [1, 2]], [marked, [1]]] as const) {
         const counts = new Set()
@@ -189,6 +191,18 @@ describe('updateOnce', () => {
       }
     }))
 
+  it('applies a request once beside instances with the recipe of 0.11.0', () =>
+    withShop(async ({ world, at, read, once }) => {
+      for (const ms of upTo(30)) {
+        const order = { key: 'sold', schema: z.number(), requestId: `"é/${ms}` }
+        await Promise.all([
+          world.sleep(15).then(() => once(4, order.key, order.requestId)),
+          world.sleep(ms).then(() => at(5, ({ store }) => copiedRecipe(store, order, (count = 0) => count + 1))),
+        ])
+      }
+      expect(await read('sold')).toBe(30)
+    }))
+
   it('tells keys and ids apart that have slashes, and keeps their markers under done/ for ten minutes', () =>
     withShop(async ({ world, at, read, once }) => {
       const markers = () => at(5, ({ store }) => firstValueFrom(store.list('done/')))
@@ -200,7 +214,7 @@ describe('updateOnce', () => {
       expect([await markers(), await read('a'), await read('a/b')]).toEqual([[], 1, 1])
     }))
 
-  it('takes about two tries at 40 updates a second on one key', () =>
+  it('takes fewer than two tries at 40 updates a second on one key', () =>
     withShop(async ({ world, once }) => {
       const random = seededRandom(1)
       const addOne = vi.fn((count = 0) => count + 1)
@@ -210,13 +224,13 @@ describe('updateOnce', () => {
         await world.sleep(Math.round(-25 * Math.log(1 - random())))
       }
       await Promise.all(calls)
-      expect(addOne.mock.calls.length / calls.length).toBeCloseTo(2, 0)
+      expect(addOne.mock.calls.length / calls.length).toBeLessThan(2)
     }))
 
   it('writes nothing without an id, or if the old or the new value fails the schema', () =>
     withShop(async ({ at, once }) => {
       await at(4, ({ store }) => firstValueFrom(store.put('text', 'nine')))
-      await expect(once(4, 'a', undefined)).rejects.toThrow('needs a requestId')
+      await expect(once(4, 'a', undefined)).rejects.toThrow('requestId: expected a non-empty string')
       await expect(once(4, 'a', 'order', async () => 1)).rejects.toThrow('expected number')
       await expect(once(4, 'text', 'order', () => 1)).rejects.toThrow('expected number')
       expect(await at(4, ({ store }) => firstValueFrom(store.list('')))).toMatchObject([{ value: 'nine' }])

@@ -116,6 +116,8 @@ const WARNS: Rows = {
   'store.singleton': ({ store }) => store.singleton('l', () => NEVER),
   'store.closing': ({ store }) => store.closing,
   'store.update after pipe': ({ store }) => store.update('k', () => 1).pipe(retry(1)),
+  'updateOnce after pipe': ({ store }) =>
+    raft.updateOnce(store, { key: 'k', requestId: 'a' }, () => 1).pipe(retry(1)),
   'store.withLock after pipe': ({ store }) => store.withLock('l', () => of(1)).pipe(retry(1)),
 }
 
@@ -124,6 +126,10 @@ const hasKey = async ({ store }: Parts) => (await first(store.get('k'))) !== und
 /** Each returns the call, and how to tell right after `await` that it has had its effect. */
 const TAKES_EFFECT: Rows<readonly [call: unknown, hasEffect: () => unknown]> = {
   'store.update': (parts) => [parts.store.update('k', () => 1), () => hasKey(parts)],
+  updateOnce: (parts) => [
+    raft.updateOnce(parts.store, { key: 'k', requestId: 'a' }, () => 1),
+    () => hasKey(parts),
+  ],
   'store.withLock': (parts) => [
     parts.store.withLock('l', () => parts.store.put('k', 1)),
     () => hasKey(parts),

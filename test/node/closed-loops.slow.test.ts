@@ -5,7 +5,7 @@ import * as lib from '../../src/index.ts'
 import { simulate } from '../../src/testing.ts'
 import { News, Numbers, Online, Work, see, upTo } from '../services/flow/cluster.ts'
 import { withGroup } from '../raft/store/simulated-group.ts'
-import type { Replica, ReplicatedStore } from '../../src/raft.ts'
+import { type Replica, type ReplicatedStore, updateOnce } from '../../src/raft.ts'
 import { LateSubscriptions } from '../../src/common/runtime/late-subscriptions.ts'
 import { VirtualClock } from '../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../src/testing/simulation/time/virtual-scheduler.ts'
@@ -56,6 +56,7 @@ const OF_A_STORE: Sources<ReplicatedStore> = {
   get: (store) => store.get('a'),
   list: (store) => store.list(''),
   update: (store) => store.update('a', () => 1),
+  updateOnce: (store) => updateOnce(store, { key: 'a', requestId: 'b' }, () => 1),
   deletePrefix: (store) => store.deletePrefix('a'),
   watch: (store) => store.watch(''),
   watchAll: (store) => store.watchAll(''),

@@ -23,5 +23,5 @@ it.each([
     expect(starved.map((one) => group.first(one).value)).toEqual([1, 1])
   })
   const warnings = spy.mock.calls.map(([text]) => text)
-  expect(warnings).toEqual(Array(count).fill(expect.stringMatching(/an update of "hits\/[ab]" has met conflicts for 5 s/)))
+  expect(warnings).toEqual(Array(count).fill(expect.stringMatching(/an update of "hits\/[ab]" has met conflicts for 5 s.*updateOnce/)))
 })

@@ -7,9 +7,10 @@ import { callsScenario } from '../../scenarios/async/calls.ts'
 import { locksScenario } from '../../scenarios/async/locks.ts'
 import { nestScenario } from '../../scenarios/async/nest.ts'
 import { oneNodeScenario } from '../../scenarios/async/one-node.ts'
+import { saleScenario } from '../../scenarios/async/sale.ts'
 
 // More seeds: `npm run bench -- explore --scenario async-calls --seeds 2000`.
-it.each(Object.entries({ callsScenario, locksScenario, oneNodeScenario, nestScenario }))(
+it.each(Object.entries({ callsScenario, locksScenario, oneNodeScenario, nestScenario, saleScenario }))(
   '%s holds under faults and deploys',
   async (_, scenario) => {
     const { failure, coverage } = await explore({ scenario, seeds: 5, progress: false })

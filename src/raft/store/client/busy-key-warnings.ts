@@ -9,7 +9,7 @@ const BACKLOG_MS = 2_000
 const TO_ONE_NODE = 'send its requests to one node with oneOf({ key })'
 const CONFLICT_ADVICE = {
   update: `${TO_ONE_NODE} and call update there, or use one key per node, or use updateOnce on all nodes`,
-  updateOnce: `write it only with updateOnce, or ${TO_ONE_NODE}`,
+  updateOnce: `${TO_ONE_NODE} and call updateOnce there`,
 }
 
 /** The warnings of one store handle, each of which appears once. */
