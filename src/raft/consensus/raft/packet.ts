@@ -126,7 +126,8 @@ function decodeMessage(fields: Fields): RaftMessage | undefined {
       return isValid ? { type, term, id, offset } : undefined
     }
     case 'read-request':
-      return isCount(id) && typeof lease === 'boolean' ? { type, id, lease } : undefined
+      if (!isCount(id) || typeof lease !== 'boolean') return undefined
+      return isCount(term) ? { type, id, lease, term } : { type, id, lease }
     case 'read-answer':
       return isCount(id) && isCount(index) ? { type, id, index } : undefined
     case 'proposal': {

@@ -167,6 +167,8 @@ export interface ReadRequest {
   readonly id: number
   /** Whether the lease of the leader will do. */
   readonly lease: boolean
+  /** The sender's term after its reads had begun. Releases up to 0.11.0 omit and ignore it. */
+  readonly term?: Term
 }
 
 /** Answers a read request. */

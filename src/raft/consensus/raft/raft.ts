@@ -212,7 +212,7 @@ function onMessage(raft: Raft, event: Received, context: StepContext, effects: R
       awaitCommit(raft, from, raft.log.last.index)
       return
     case 'read-request':
-      onReadRequest(raft, from, message)
+      onReadRequest(raft, from, message, effects)
       return
     case 'read-answer':
       onReadAnswer(raft, message, effects)

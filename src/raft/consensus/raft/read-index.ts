@@ -3,12 +3,17 @@
  *
  * The leader notes its commit index, and then makes sure that it still leads: by a round of
  * heartbeats that a quorum answers, or by its lease. The read may run where that index is applied.
+ *
+ * A round shows that a quorum had voted for no later leader when the read began. The request of a
+ * follower shows the same of that follower, however late it arrives, because its reads began before
+ * it was sent. So where the follower and the leader are a quorum, the leader answers at once.
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Raft, RaftEffect, ReadTicket } from './raft-state.ts'
 import type { ReadAnswer, ReadRequest } from './raft-message.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { quorumOf, sendCommit, sendHeartbeats } from './leadership.ts'
+import { voteResult } from './quorum.ts'
 
 /** Adds a read of this replica, or of another one. */
 export function addRead({ reads }: Raft, read: ReadTicket): void {
@@ -16,8 +21,27 @@ export function addRead({ reads }: Raft, read: ReadTicket): void {
 }
 
 /** Takes a read of a follower. Where this replica does not lead, the follower will ask again. */
-export function onReadRequest(raft: Raft, from: Pid, { id, lease }: ReadRequest): void {
-  if (raft.role === 'leader') addRead(raft, { from, id, lease })
+export function onReadRequest(
+  raft: Raft,
+  from: Pid,
+  { id, lease, term }: ReadRequest,
+  effects: RaftEffect[],
+): void {
+  if (raft.role !== 'leader') return
+  const read = { from, id, lease }
+  const isConfirmed = term === raft.term && isQuorumWith(raft, from)
+  if (isConfirmed && hasCommittedInTerm(raft)) release(raft, [read], raft.commitIndex, effects)
+  else addRead(raft, read)
+}
+
+/** Returns whether the leader and one follower are a quorum. Each counts only where it votes. */
+function isQuorumWith({ log, pid: leader }: Raft, follower: Pid): boolean {
+  return voteResult(log.membership, (pid) => pid === leader || pid === follower) === 'won'
+}
+
+/** Returns whether a leader has committed an entry of its own. Until then its index may be behind. */
+function hasCommittedInTerm({ log, commitIndex, term }: Raft): boolean {
+  return log.termAt(commitIndex) === term
 }
 
 /** Releases the reads that were forwarded to the leader. */
@@ -40,9 +64,7 @@ export function serveReads(raft: Raft, nowMs: number, effects: RaftEffect[]): vo
     release(raft, reads.inFlight, reads.index, effects)
     reads.inFlight = EMPTY_LIST
   }
-  // The commit index of a new leader may be behind until it has committed an entry of its own.
-  const isCurrent = raft.log.termAt(raft.commitIndex) === raft.term
-  if (reads.waiting.length === 0 || reads.inFlight.length > 0 || !isCurrent) return
+  if (reads.waiting.length === 0 || reads.inFlight.length > 0 || !hasCommittedInTerm(raft)) return
   if (hasLease(raft, nowMs)) {
     const served = reads.waiting.filter(({ lease }) => lease)
     reads.waiting = reads.waiting.filter(({ lease }) => !lease)
@@ -75,7 +97,7 @@ function forwardReads(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
   // A repetition has the same id and the same reads, so that a late answer still counts.
   reads.requestedMs = nowMs
   const lease = reads.inFlight.every((read) => read.lease)
-  const request = { type: 'read-request', id: reads.requestId, lease } as const
+  const request = { type: 'read-request', id: reads.requestId, lease, term: raft.term } as const
   effects.push({ type: 'send', to: leader, message: request })
 }
 

@@ -59,6 +59,7 @@ const MESSAGES: readonly RaftMessage[] = [
   },
   { type: 'snapshot-answer', term: 3, id: 2 ** 40, offset: 20 },
   { type: 'read-request', id: 1, lease: false },
+  { type: 'read-request', id: 1, lease: false, term: 3 },
   { type: 'read-answer', id: 1, index: 7 },
   { type: 'proposal', count: 2, bytes: encodeEntries([{ kind: 1, payload: new Uint8Array(4) }]) },
   { type: 'introduction', hasLog: false, members: [1, 2, 3], replicaId: 0 },

@@ -185,16 +185,42 @@ export const PLANTED_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   ],
   'a read answered by a former leader': [['roles', '  reads.requestId++\n', '']],
   'a read before the leader has committed an entry': [
-    [
-      'read-index',
-      'const isCurrent = raft.log.termAt(raft.commitIndex) === raft.term',
-      'const isCurrent = true',
-    ],
+    ['read-index', ' || !hasCommittedInTerm(raft)', ''],
   ],
   'a lease of a leader that ignores how clocks differ': [
     ['read-index', 'electionTimeoutMs * (1 - leaseClockDrift)', 'electionTimeoutMs'],
   ],
   'a lease that a leader keeps when it hands over': [['read-index', ' || hasHandedOver', '']],
+}
+
+const PAIR_IS_QUORUM =
+  "voteResult(log.membership, (pid) => pid === leader || pid === follower) === 'won'"
+
+/** Mistakes in answering a follower's read at once. Each shows in a group that is led into one rare state. */
+export const FOLLOWER_READ_BUGS: Readonly<Record<string, readonly Edit[]>> = {
+  'a read of a follower before the leader has committed an entry': [
+    ['read-index', 'isConfirmed && hasCommittedInTerm(raft)', 'isConfirmed'],
+  ],
+  'a read that two of five voters confirm': [
+    [
+      'read-index',
+      PAIR_IS_QUORUM,
+      `${PAIR_IS_QUORUM} || (log.membership.voters.length === 5 && log.membership.voters.includes(follower))`,
+    ],
+  ],
+  'a read that a learner confirms': [
+    ['read-index', PAIR_IS_QUORUM, `${PAIR_IS_QUORUM} || log.membership.learners.includes(follower)`],
+  ],
+  'a read that only the new voters of a joint change confirm': [
+    ['read-index', 'voteResult(log.membership,', 'voteResult({ ...log.membership, outgoing: [] },'],
+  ],
+  'a read that a removed leader confirms': [
+    [
+      'read-index',
+      PAIR_IS_QUORUM,
+      `${PAIR_IS_QUORUM} || (!log.membership.voters.includes(leader) && log.membership.outgoing.length === 0)`,
+    ],
+  ],
 }
 
 /** Where the search begins, so that rare ones are found soon. Others begin with seed 1. */
@@ -223,7 +249,7 @@ export const FIRST_SEEDS: Readonly<Record<string, number>> = {
  * @param folderOfCopies where the edited sources go
  */
 export async function plantedCore(bug: string, folderOfCopies: string): Promise<RaftCore> {
-  const edits = PLANTED_BUGS[bug]
+  const edits = PLANTED_BUGS[bug] ?? FOLLOWER_READ_BUGS[bug]
   if (edits === undefined) throw new Error(`there is no planted bug "${bug}"`)
   const inRaft = edits.map(([name, ...texts]) => [`raft/consensus/raft/${name}`, ...texts] as const)
   const load = editedCopy(bug, inRaft, ['raft'], folderOfCopies)
