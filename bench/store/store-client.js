@@ -42,11 +42,32 @@ let writing
 /** When the latest write was answered, and the longest time between two. */
 let answeredMs = 0
 let longestGapMs = 0
+/** The calls of `repeat` so far. They show progress, because a slow store needs minutes for them. */
+let repeated = 0
 
-serve({
+/** @type {(operation: 'put' | 'get', number: number) => Promise<unknown>} */
+function call(operation, number) {
+  const key = `k${number % KEYS}`
+  return operation === 'put' ? client.put(key, VALUE) : client.get(key)
+}
+
+const commands = {
   connect: async (server) => {
     client = await CONNECT[server.kind](server)
     await client.put('k0', VALUE)
+  },
+
+  /** Makes a fixed number of calls. @returns calls per second */
+  repeat: async ({ operation, clients, calls }) => {
+    const startMs = performance.now()
+    const run = async (at) => {
+      for (let number = at; number < calls; number += clients) {
+        await call(operation, number)
+        repeated++
+      }
+    }
+    await Promise.all(Array.from({ length: clients }, (_, at) => run(at)))
+    return (calls * 1_000) / (performance.now() - startMs)
   },
 
   /** @returns operations per second, and how long one takes */
@@ -57,8 +78,7 @@ serve({
     const run = async (at) => {
       for (let key = at; !end.isOver; key += clients) {
         const startMs = performance.now()
-        const name = `k${key % KEYS}`
-        await (operation === 'put' ? client.put(name, VALUE) : client.get(name))
+        await call(operation, key)
         if (isMeasured && !end.isOver) times.push(performance.now() - startMs)
       }
     }
@@ -94,4 +114,6 @@ serve({
     longestGapMs = 0
     return gapMs
   },
-})
+}
+
+serve(commands, () => repeated)

@@ -1,6 +1,6 @@
 /** A store of three members beside etcd and NATS: writes, reads, failover, memory and watchers. */
 import { SERVERS } from './store-servers.js'
-import { alternate, median, ratio, table } from '../runner/contest.js'
+import { alternate, median, medians, ratio, table } from '../runner/contest.js'
 import { WorkerPool } from '../runner/worker-pool.js'
 import { fileURLToPath } from 'node:url'
 import { join } from 'node:path'
@@ -10,8 +10,10 @@ import { tmpdir } from 'node:os'
 
 const CLIENT = fileURLToPath(new URL('store-client.js', import.meta.url))
 const CLIENTS = [1, 64, 1_000]
-/** Few, so that the paths of a lone request are compiled, too. */
-const WARM_UP_CLIENTS = 4
+/** The cold rate is that of this many writes after the start. The next thousand are much faster. */
+const COLD_WRITES = 1_000
+/** Batches and lone calls take different paths. The lone ones come last, as they are measured first. */
+const WARM_UP_CLIENTS = [64, 1]
 const OPERATIONS = ['put', 'get']
 const OWN = 'rx-cluster'
 const SETTLE_MS = 1_500
@@ -31,22 +33,24 @@ export const options = {
   stalls: { default: 10, about: "how often the leader's disk stalls" },
   'sync-ms': { default: 2, about: 'what the slow disk adds to each sync' },
   tls: { default: false, about: 'mutual TLS on every connection, of etcd too; without NATS' },
-  'warm-up': {
-    default: 2,
+  // V8 compiles by the number of calls, so a warm-up by time would leave a slower store colder.
+  // One writer's rate levels off after 4,000 to 6,000 writes.
+  'warm-up-calls': {
+    default: 7_000,
     min: 0,
-    about: 'seconds of writes and of reads before a store is measured',
+    about: 'writes, and as many reads, by 64 clients and then by one, before a store counts as warm',
   },
   only: { default: '', about: 'measures only the stores with this text in their name' },
 }
 
 export async function run(
-  { runs, seconds, kills, stalls, only, tls, 'warm-up': warmUp, 'sync-ms': syncMs },
+  { runs, seconds, kills, stalls, only, tls, 'warm-up-calls': warmUpCalls, 'sync-ms': syncMs },
   log,
 ) {
   const names = Object.keys(SERVERS).filter(
     (name) => name.includes(only) && (!tls || name === OWN || name === 'etcd'),
   )
-  const measure = (name) => measureStore(name, { seconds, syncMs, tls, warmUp })
+  const measure = (name) => measureStore(name, { seconds, syncMs, tls, warmUpCalls })
   const { reached, absent } = await alternate(names, { runs, measure, draw, log })
   const figuresOf = (name, key) => reached[name]?.map((figures) => figures[key]) ?? []
   const byClients = (name, operation, key) =>
@@ -66,10 +70,12 @@ export async function run(
         return [clients, ratio(figuresOf(OWN, key), figuresOf(other, key))]
       }),
     )
+  const cold = medians(Object.fromEntries(names.map((name) => [name, figuresOf(name, 'cold')])))
   const stores = Object.fromEntries(
     names.map((name) => [
       name,
       {
+        coldWritesPerSecond: cold[name],
         writesPerSecond: byClients(name, 'put', 'perSecond'),
         readsPerSecond: byClients(name, 'get', 'perSecond'),
         p50Ms: byClients(name, 'put', 'p50'),
@@ -83,6 +89,7 @@ export async function run(
     tls,
     ...stores[OWN],
     vsEtcd: beside('etcd', 'put'),
+    vsEtcdCold: ratio(figuresOf(OWN, 'cold'), figuresOf('etcd', 'cold')),
     vsEtcdReads: beside('etcd', 'get'),
     vsNats: beside('nats.js', 'put'),
     ...own,
@@ -117,14 +124,13 @@ async function measureStore(name, settings) {
   return withServers(name, settings, async ({ server, pool }) => {
     const client = pool.start(CLIENT)
     await client.call('connect', clientView(server))
-    for (const operation of settings.warmUp > 0 ? OPERATIONS : []) {
-      await client.call('measure', {
-        operation,
-        clients: WARM_UP_CLIENTS,
-        seconds: settings.warmUp - 1,
-      })
+    const cold = await client.call('repeat', { operation: 'put', clients: 1, calls: COLD_WRITES })
+    for (const clients of WARM_UP_CLIENTS) {
+      for (const operation of OPERATIONS) {
+        await client.call('repeat', { operation, clients, calls: settings.warmUpCalls })
+      }
     }
-    const figures = {}
+    const figures = { cold }
     for (const operation of OPERATIONS) {
       for (const clients of CLIENTS) {
         const { seconds } = settings
@@ -216,13 +222,14 @@ function clientView({ kind, urls, peers, members, pid, tls }) {
 }
 
 function draw(figures) {
-  return OPERATIONS.map((operation) => {
+  const warm = OPERATIONS.map((operation) => {
     const rates = CLIENTS.map((clients) => Math.round(figures[`${operation} ${clients} perSecond`]))
     return `${operation}/s ${rates.join(', ')}`
-  }).join('; ')
+  })
+  return [`cold put/s ${Math.round(figures.cold)}`, ...warm].join('; ')
 }
 
-export function lines({ stores, absent, vsEtcd, vsEtcdReads, vsNats, ...own }) {
+export function lines({ stores, absent, vsEtcd, vsEtcdCold, vsEtcdReads, vsNats, ...own }) {
   const cells = (figures) => CLIENTS.map((clients) => figures[clients] ?? '-')
   const part = (title, key) => [
     `  ${title}, by the number of clients`,
@@ -232,12 +239,19 @@ export function lines({ stores, absent, vsEtcd, vsEtcdReads, vsNats, ...own }) {
       absent,
     ),
   ]
+  const oneWriter = Object.entries(stores).map(([name, store]) => [
+    name,
+    [store.coldWritesPerSecond, store.writesPerSecond[1]],
+  ])
   return [
+    '  writes/s of one client',
+    ...table(['cold', 'warm'], Object.fromEntries(oneWriter), absent),
     ...part('writes/s', 'writesPerSecond'),
     ...part('write p50, ms', 'p50Ms'),
     ...part('write p99, ms', 'p99Ms'),
     ...part('reads/s', 'readsPerSecond'),
     `  writes, × etcd: ${cells(vsEtcd).join(', ')}; × NATS: ${cells(vsNats).join(', ')}`,
+    `  cold writes of one client, × etcd: ${vsEtcdCold ?? '-'}`,
     `  reads, × etcd: ${cells(vsEtcdReads).join(', ')}`,
     ...(own.failoverMs === undefined ? [] : ownLines(own)),
   ]

@@ -64,6 +64,12 @@ describe('npm run bench', () => {
     expect(cases).toMatchObject({ broadcasts: measured, fetchSockets: measured, '4 servers, 200/s': measured })
   }, 180_000)
 
+  it('store: measures one writer both cold and warm', async () => {
+    const few = ['--runs', '1', '--seconds', '1', '--kills', '0', '--warm-up-calls', '100']
+    const result = await bench('store', '--tls', '--only', 'rx-cluster', ...few)
+    expect(result).toMatchObject({ coldWritesPerSecond: aNumber, writesPerSecond: { 1: aNumber }, vsEtcdCold: null })
+  }, 180_000)
+
   it('start: measures the import, and then the first node', async () => {
     const { importCpuMs, firstNodeCpuMs } = await bench('start', '--runs', '1')
     expect(importCpuMs).toBeGreaterThan(0)
