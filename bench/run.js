@@ -47,6 +47,7 @@ const NAMES = [
   'store/store',
   'store/growth',
   'store/backup',
+  'sale/sale',
   'simulation/simulate',
   'simulation/explore',
   'simulation/planted',

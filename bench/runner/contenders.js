@@ -20,6 +20,7 @@ const NEEDS = {
   'nest redis': { packages: ['@nestjs/microservices', 'ioredis'], programs: ['redis-server'] },
   'nest nats': { packages: ['@nestjs/microservices', '@nats-io/transport-node'], programs: ['nats-server'] },
   'redis adapter': { packages: ['@socket.io/redis-adapter', 'ioredis'], programs: ['redis-server'] },
+  redis: { packages: ['ioredis'], programs: ['redis-server'] },
   etcd: { packages: [], programs: ['etcd'] },
   moleculer: { packages: ['moleculer'], programs: [] },
   'node net': { packages: ['msgpackr'], programs: [] },

@@ -7,7 +7,11 @@ import { connect } from 'node:http2'
 const PUT = '/etcdserverpb.KV/Put'
 const TXN = '/etcdserverpb.KV/Txn'
 const RANGE = '/etcdserverpb.KV/Range'
+const GRANT = '/etcdserverpb.Lease/LeaseGrant'
+const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive'
 const STATUS = '/etcdserverpb.Maintenance/Status'
+/** The target of a comparison that is the revision of a key's last change. */
+const MOD_REVISION = 2
 
 /** @param urls of the members; every call goes to the leader, by one of `connections` connections */
 export async function openEtcd(urls, tls, connections = 4) {
@@ -22,6 +26,38 @@ export async function openEtcd(urls, tls, connections = 4) {
       return call(TXN, Buffer.concat(puts.map((put) => field(2, field(2, put)))))
     },
     get: (key) => call(RANGE, field(1, key)),
+    /** @type {(key: string) => Promise<{ value: string, revision: string } | undefined>} */
+    entry: async (key) => {
+      const { 2: found } = decode(await call(RANGE, field(1, key)))
+      if (found === undefined) return undefined
+      const { 3: revision, 5: value } = decode(found)
+      return { value: `${value}`, revision }
+    },
+    /**
+     * Writes if every key has its revision, which is 0 for a missing key.
+     *
+     * @param {{ key: string, revision: string | 0, value: string, lease?: string }[]} writes
+     * @returns {Promise<boolean>} whether it has written
+     */
+    swapAll: async (writes) => {
+      const parts = writes.flatMap(({ key, revision, value, lease = 0 }) => {
+        const compare = [integer(2, MOD_REVISION), field(3, key), integer(6, revision)]
+        const put = [field(1, key), field(2, value), integer(3, lease)]
+        return [field(1, Buffer.concat(compare)), field(2, field(2, Buffer.concat(put)))]
+      })
+      const { 2: succeeded } = decode(await call(TXN, Buffer.concat(parts)))
+      return succeeded === '1'
+    },
+    /** @type {(ttlMs: number) => Promise<string>} */
+    grant: async (ttlMs) => {
+      const { 2: lease } = decode(await call(GRANT, integer(1, ttlMs / 1_000)))
+      return lease
+    },
+    /** @type {(lease: string) => Promise<boolean>} whether the lease still exists */
+    renew: async (lease) => {
+      const { 3: ttl } = decode(await call(KEEP_ALIVE, integer(1, lease)))
+      return ttl !== undefined
+    },
     close: () => sessions.forEach((session) => session.destroy()),
   }
 }
@@ -77,6 +113,14 @@ function field(number, bytes) {
   let { length } = content
   for (; length > 127; length >>>= 7) head.push((length & 127) | 128)
   return Buffer.concat([Buffer.from([...head, length]), content])
+}
+
+/** @type {(number: number, value: number | string) => Buffer} an integer field of a protocol buffer */
+function integer(number, value) {
+  const head = [number << 3]
+  let rest = BigInt(value)
+  for (; rest > 127n; rest >>= 7n) head.push(Number(rest & 127n) | 128)
+  return Buffer.from([...head, Number(rest)])
 }
 
 /** @returns the fields of a protocol buffer by their numbers: bytes, or integers as texts */

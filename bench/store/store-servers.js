@@ -4,18 +4,21 @@ import { freePorts } from '../../harness/ports.js'
 import { join } from 'node:path'
 import { leaderOf } from './etcd-client.js'
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { WorkerPool } from '../runner/worker-pool.js'
 import { spawn } from 'node:child_process'
 import { loopbackCertificate, nodeCertificates, readPems } from '../../harness/certificates.js'
 
 const REPLICA = fileURLToPath(new URL('store-replica.js', import.meta.url))
 const PIDS = [1, 2, 3]
-/** The node of the clients. */
+/** The first node of the clients. Any others have the next pids. */
 const CLIENT = 4
 
 /** By contender: starts the members. Returns what a client connects to, and how to stop them. */
 export const SERVERS = {
-  'rx-cluster': (folder, pool, { isFaulty, tls }) =>
-    startReplicas(folder, pool, isFaulty ? 0 : undefined, tls),
+  'rx-cluster': (folder, pool, { isFaulty, tls, clientNodes }) =>
+    startReplicas(folder, pool, isFaulty ? 0 : undefined, tls, clientNodes),
   'rx-cluster, slow disk': (folder, pool, { syncMs }) => startReplicas(folder, pool, syncMs),
 
   etcd: async (folder, _pool, settings) => {
@@ -72,9 +75,38 @@ export const SERVERS = {
   },
 }
 
-async function startReplicas(folder, pool, syncMs, isTls) {
-  const tls = isTls ? await nodeCertificates(folder, 'bench-store', [...PIDS, CLIENT]) : undefined
-  const ports = await freePorts(CLIENT)
+/**
+ * Runs `use` with the members of a store, in a folder of their own.
+ *
+ * @template T
+ * @param {(folder: string, pool: WorkerPool, settings: any) => Promise<{ stop: () => void }>} start
+ * @param {object} settings for `start`
+ * @param {(running: { server: any, pool: WorkerPool }) => Promise<T>} use
+ * @returns {Promise<T>}
+ */
+export async function withServers(start, settings, use) {
+  const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-bench-'))
+  const pool = new WorkerPool()
+  let server
+  try {
+    server = await start(folder, pool, settings)
+    return await use({ server, pool })
+  } finally {
+    server?.stop()
+    pool.terminate()
+    await rm(folder, { recursive: true, force: true, maxRetries: 5 })
+  }
+}
+
+/** What a client process needs: no process can be sent to another one. */
+export function clientView({ kind, urls, peers, members, pid, tls }) {
+  return { kind, urls, peers, members, pid, tls }
+}
+
+async function startReplicas(folder, pool, syncMs, isTls, clientNodes = 1) {
+  const pids = [...PIDS, ...Array.from({ length: clientNodes }, (_, at) => CLIENT + at)]
+  const tls = isTls ? await nodeCertificates(folder, 'bench-store', pids) : undefined
+  const ports = await freePorts(pids.length)
   const peers = ports.map((port, at) => ({
     pid: at + 1,
     endpoint: `${tls ? 'tls' : 'tcp'}://127.0.0.1:${port}`,

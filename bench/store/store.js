@@ -1,12 +1,8 @@
 /** A store of three members beside etcd and NATS: writes, reads, failover, memory and watchers. */
-import { SERVERS } from './store-servers.js'
+import { SERVERS, clientView, withServers } from './store-servers.js'
 import { alternate, median, medians, ratio, table } from '../runner/contest.js'
-import { WorkerPool } from '../runner/worker-pool.js'
 import { fileURLToPath } from 'node:url'
-import { join } from 'node:path'
-import { mkdtemp, rm } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { tmpdir } from 'node:os'
 
 const CLIENT = fileURLToPath(new URL('store-client.js', import.meta.url))
 const CLIENTS = [1, 64, 1_000]
@@ -107,7 +103,7 @@ export const figures = Object.fromEntries(LOADS.map(([name]) => [name, 'higher']
 /** @type {(settings: any) => import('../runner/slices.js').Rig[]} */
 export function rigs({ tls }) {
   const open = (use) =>
-    withServers(OWN, { tls }, async ({ server, pool }) => {
+    withServers(SERVERS[OWN], { tls }, async ({ server, pool }) => {
       const client = pool.start(CLIENT)
       await client.call('connect', clientView(server))
       const loadOf = (name, load) => async (ms) => {
@@ -121,7 +117,7 @@ export function rigs({ tls }) {
 
 /** @returns what one store reaches, by operation and number of clients */
 async function measureStore(name, settings) {
-  return withServers(name, settings, async ({ server, pool }) => {
+  return withServers(SERVERS[name], settings, async ({ server, pool }) => {
     const client = pool.start(CLIENT)
     await client.call('connect', clientView(server))
     const cold = await client.call('repeat', { operation: 'put', clients: 1, calls: COLD_WRITES })
@@ -146,7 +142,7 @@ async function measureStore(name, settings) {
 
 /** Leaders that are killed and stopped, a large store, and many watchers. */
 async function measureFaults({ kills, stalls, tls }, log) {
-  return withServers(OWN, { isFaulty: true, tls }, async ({ server, pool }) => {
+  return withServers(SERVERS[OWN], { isFaulty: true, tls }, async ({ server, pool }) => {
     const client = pool.start(CLIENT)
     await client.call('connect', clientView(server))
     await client.call('load', { clients: 16 })
@@ -199,26 +195,6 @@ async function measureFaults({ kills, stalls, tls }, log) {
       ...{ stoppedMs, stallsMs, memoryMb, watchersMs },
     }
   })
-}
-
-/** Runs `use` with the members of a store, in a folder of their own. */
-async function withServers(name, settings, use) {
-  const folder = await mkdtemp(join(tmpdir(), 'rx-cluster-bench-'))
-  const pool = new WorkerPool()
-  let server
-  try {
-    server = await SERVERS[name](folder, pool, settings)
-    return await use({ server, pool })
-  } finally {
-    server?.stop()
-    pool.terminate()
-    await rm(folder, { recursive: true, force: true, maxRetries: 5 })
-  }
-}
-
-/** What a client process needs: no process can be sent to another one. */
-function clientView({ kind, urls, peers, members, pid, tls }) {
-  return { kind, urls, peers, members, pid, tls }
 }
 
 function draw(figures) {

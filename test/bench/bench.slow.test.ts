@@ -70,6 +70,17 @@ describe('npm run bench', () => {
     expect(result).toMatchObject({ coldWritesPerSecond: aNumber, writesPerSecond: { 1: aNumber }, vsEtcdCold: null })
   }, 180_000)
 
+  it('sale: every present subject takes one ticket for each buyer', async () => {
+    const few = ['--buyers', '21', '--warm-up-calls', '20', '--seconds', '1', '--pending', '2']
+    const { subjects, absent } = (await bench('sale', ...few)) as Record<string, object>
+    expect(Object.keys({ ...subjects, ...absent }).toSorted()).toEqual(['etcd', 'redis', 'update', 'updateOnce'])
+    const sale = { served: 21, errors: 0, tooMany: 0, lostLeases: aNumber, p99Ms: aNumber }
+    for (const subject of Object.values(subjects!)) {
+      expect(subject).toMatchObject({ cold: sale, warm: sale, steadyPerSecond: aNumber })
+    }
+    await expect(bench('sale', '--only', 'up')).rejects.toThrow('--only takes one of updateOnce, update, etcd, redis')
+  }, 180_000)
+
   it('start: measures the import, and then the first node', async () => {
     const { importCpuMs, firstNodeCpuMs } = await bench('start', '--runs', '1')
     expect(importCpuMs).toBeGreaterThan(0)
