@@ -225,22 +225,22 @@ export const FOLLOWER_READ_BUGS: Readonly<Record<string, readonly Edit[]>> = {
 
 /** Where the search begins, so that rare ones are found soon. Others begin with seed 1. */
 export const FIRST_SEEDS: Readonly<Record<string, number>> = {
-  'a leader that ignores a later term in an answer': 94,
+  'a leader that ignores a later term in an answer': 365,
   'the newer log judged by its length first': 664,
-  'a leader that does not need a quorum': 33,
+  'a leader that does not need a quorum': 43,
   'a late conflict that lowers what a follower has': 9,
-  'a snapshot that never arrives where a part is lost': 222,
-  'an acknowledgement of entries that were not compared': 16,
+  'a snapshot that never arrives where a part is lost': 834,
+  'an acknowledgement of entries that were not compared': 14,
   'the term of the previous entry not compared': 50,
   'a snapshot that removes the entries behind it': 284,
-  'a snapshot that is older than the state': 1192,
-  'parts of two snapshots in one': 69,
-  'a late order to stand for election': 34,
+  'a snapshot that is older than the state': 422,
+  'parts of two snapshots in one': 24,
+  'a late order to stand for election': 21,
   'a removed replica that never stands, although it alone has the entries': 2335,
   'a read that is served without a round': 33,
-  'a read answered by a former leader': 922,
-  'a lease of a leader that ignores how clocks differ': 63,
-  'a lease that a leader keeps when it hands over': 140,
+  'a read answered by a former leader': 86,
+  'a lease of a leader that ignores how clocks differ': 546,
+  'a lease that a leader keeps when it hands over': 777,
 }
 
 /**
