@@ -6,6 +6,8 @@ import {
   asyncScheduler,
   defer,
   merge,
+  mergeMap,
+  range,
   repeat,
   retry,
   switchMap,
@@ -209,11 +211,56 @@ describe.each([
   it('takes the newest calls once the oldest has waited for a second', () =>
     withShop(({ world, together, outcomes }) => {
       for (const member of [1, 2, 3]) world.inject(`disk ${member} slow 100ms`)
-      const values = outcomes(together(upTo(490).map((id) => [id]))) as number[]
+      const values = outcomes(together(upTo(735).map((id) => [id]))) as number[]
       const overtaken = values.findIndex((value, id) => value !== id + 1)
       expect(overtaken).toSatisfy((count: number) => count >= 98 && count % 49 === 0)
       expect(values.slice(-49)).toEqual(upTo(49).map((at) => overtaken + at + 1))
     }))
+
+  it('returns to the oldest calls of a pool of workers after a stall', () =>
+    withShop(({ group, world, store }) => {
+      const waiting = new Set<number>()
+      const work = (id: number) =>
+        once(store, id).pipe(
+          tap({ subscribe: () => waiting.add(id), next: () => waiting.delete(id) }),
+        )
+      const pool = group.record(pid, () => range(10_000).pipe(mergeMap(work, 60)))
+      world.partition(
+        [pid],
+        world.pids.filter((other) => other !== pid),
+      )
+      world.run(1_100)
+      world.heal()
+      group.until('some rounds', () => pool.values.length >= 300)
+      expect(Math.min(...waiting)).toBe(pool.values.length)
+      pool.stop()
+      world.run(100)
+    }))
+
+  it('does not pause between the calls of a serial writer', () =>
+    withShop(({ group, world, store }) => {
+      world.inject('delay 3ms')
+      const updates = group.record(pid, () =>
+        defer(() => store.update('other', () => 1)).pipe(repeat()),
+      )
+      const serial = group.record(pid, () => range(30).pipe(mergeMap((id) => once(store, id), 1)))
+      group.until('all calls', () => serial.hasEnded)
+      expect(updates.values.length).toBeLessThan(40)
+    }))
+
+  it.each([
+    ['maxLeaseMs', addOne, { markerTtlMs: 600_001 }],
+    ['maxMessageBytes', () => 'x'.repeat(70_000), {}],
+  ])('keeps its transactions large beside many calls that exceed %s', (__, change, options) =>
+    withShop(
+      ({ group, together, outcomes, stored }) => {
+        const watch = group.record(pid, (store) => store.watch('k'))
+        outcomes(together(upTo(200).map((id) => (id % 10 === 0 ? [id, change, options] : [id]))))
+        expect([stored(), watch.values.length]).toEqual([180, 5])
+      },
+      { limits: { maxMessageBytes: 65_536 } },
+    ),
+  )
 
   it.each<[string, Change, object, RegExp]>([
     ['returns nothing', () => {}, {}, /returned no value/],

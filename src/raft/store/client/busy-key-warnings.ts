@@ -40,7 +40,7 @@ export class BusyKeyWarnings {
     this.#hasWarnedOfBacklog = true
     this.#warn(
       `an update of "${key}" has waited for ${BACKLOG_MS / 1_000} s behind other updates of that ` +
-        'key, because each needs a write of its own: use updateOnce, whose calls share a write',
+        'key, which run one at a time: use updateOnce, whose calls share a write',
     )
   }
 }

@@ -43,6 +43,8 @@ import { ClusterError, isClusterError } from '../../../common/model/cluster-erro
 
 const FRESH_MS = 250
 const ATTEMPTS_MAX = 3
+/** Longer than a slow write, and shorter than the restarts that raise `maxLeaseMs`. */
+const REFUSAL_MS = 2_000
 const KEPT = { resetOnError: false, resetOnComplete: false, resetOnRefCountZero: false }
 
 type Answer = { readonly result: StoreResult }
@@ -67,6 +69,8 @@ export class ExpiringWrites {
   readonly #latest = new Map<string, WriteCommand>()
   /** The renewals of the leases whose writes have no answer. */
   readonly #renewals = new Map<LeaseId, Observable<never>>()
+  /** The latest refusal of a lease that was too long. */
+  #refusal = { maxLeaseMs: Infinity, atMs: -Infinity }
 
   constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike) {
     this.#access = access
@@ -115,6 +119,13 @@ export class ExpiringWrites {
       const write = defer(() => (granted === undefined ? EMPTY : (outcome ??= begin(granted))))
       return this.#gate.pass(write, heldMax).subscribe(subscriber)
     })
+  }
+
+  /** @throws ClusterError `INVALID_ARGUMENT` if the store has just refused such a `ttlMs` */
+  checkTtl(call: string, ttlMs: number): void {
+    const { maxLeaseMs, atMs } = this.#refusal
+    if (ttlMs > maxLeaseMs && this.#scheduler.now() - atMs < REFUSAL_MS)
+      throw tooLongError(call, ttlMs, maxLeaseMs)
   }
 
   /** Takes note of a write without `ttlMs`, which no earlier write may follow. */
@@ -168,9 +179,8 @@ export class ExpiringWrites {
         map(({ result }) => {
           if (typeof result === 'number') return [ttlMs, result] as const
           const { maxLeaseMs } = result as { readonly maxLeaseMs: number }
-          const option = call === 'updateOnce' ? 'markerTtlMs' : 'ttlMs'
-          const issue = `${option}: the store allows up to ${maxLeaseMs} ms, got ${ttlMs}`
-          throw invalidArgument(call, [`${issue}: raise maxLeaseMs on every replica`])
+          this.#refusal = { maxLeaseMs, atMs: this.#scheduler.now() }
+          throw tooLongError(call, ttlMs, maxLeaseMs)
         }),
       ),
     )
@@ -208,6 +218,12 @@ export class ExpiringWrites {
     const renewals = leases.map((lease) => this.#access.upkeep({ type: 'renew', lease }))
     return onErrorResumeNext(renewals).pipe(ignoreElements())
   }
+}
+
+function tooLongError(call: string, ttlMs: number, maxLeaseMs: number): ClusterError {
+  const option = call === 'updateOnce' ? 'markerTtlMs' : 'ttlMs'
+  const issue = `${option}: the store allows up to ${maxLeaseMs} ms, got ${ttlMs}`
+  return invalidArgument(call, [`${issue}: raise maxLeaseMs on every replica`])
 }
 
 function overtakenError(call: string): ClusterError {

@@ -84,7 +84,9 @@ export function decodedEntry(
   const issues = decoded.issues.map(ofValue)
   setup.onInvalid()
   if (rejected === undefined) {
-    const stored = `the value of "${record.key}" at revision ${record.revision}`
+    // A value without a revision is the result of an earlier call in the same transaction.
+    const origin = record.revision > 0 ? `at revision ${record.revision}` : 'from the previous call'
+    const stored = `the value of "${record.key}" ${origin}`
     const what = `${stored} does not match the schema`
     throw new ClusterError('VALUE_INVALID', `${what}: ${issues[0]}`, { issues })
   }

@@ -70,14 +70,20 @@ export class UpdateBatch {
     }
   }
 
+  /** Checks the known limits here, because a refused transaction delays all other calls. */
   #apply({ setup, marker, markerTtlMs, change }: UpdateCall): unknown {
+    setup.expiring.checkTtl('updateOnce', markerTtlMs)
     const present = decodedEntry(setup, this.#latest, undefined)?.value
     const checkLoss = watchSchema(setup, 'updateOnce', this.#latest, present)
     const value = change(present)
     checkReturned(value)
     const { data } = encodeWritten('updateOnce', value, setup)
+    if (data.length > setup.access.commandBytesMax) {
+      const problem = `value: its ${data.length} bytes do not fit into a message`
+      throw invalidArgument('updateOnce', [`${problem}: raise maxMessageBytes`])
+    }
     checkLoss(value)
-    this.#latest = new StoreRecord(this.#stored.key, this.#stored.revision, 0, data)
+    this.#latest = new StoreRecord(this.#stored.key, 0, 0, data)
     this.#markers.set(marker, { put: marker, value: true, ttlMs: markerTtlMs })
     return value
   }

@@ -57,22 +57,21 @@ export class UpdateQueue {
   #isWriting = false
   #callsMax = BATCH_CALLS_MAX
   #firstConflictMs: number | undefined
+  /** When the latest batch was done, and how long that was after the one before. */
+  #doneMs: number
+  #batchMs = 0
 
   constructor(setup: KeySetup, key: string, onEnded: () => void) {
     this.#setup = setup
     this.#key = key
-    const round = defer(() => {
-      const startMs = setup.scheduler.now()
-      return this.#read(this.#nextCalls()).pipe(
-        map((hasWon) => (hasWon ? setup.scheduler.now() - startMs : 0)),
-      )
-    })
+    this.#doneMs = setup.scheduler.now()
+    const round = defer(() => this.#round())
     this.#rounds = setup.turns
       .take(key, round)
       .pipe(
         // The calls of one task share a round.
         subscribeOn(asapScheduler),
-        switchMap((wonInMs) => this.#afterRound(wonInMs)),
+        switchMap((pauseMs) => this.#afterRound(pauseMs)),
         repeat(),
       )
       .subscribe()
@@ -95,13 +94,29 @@ export class UpdateQueue {
     if (this.#waiting.size === 0 && !this.#isWriting) this.#rounds.unsubscribe()
   }
 
-  /** In a backlog, the oldest calls would time out during their write, so the newest go first. */
-  #nextCalls(): UpdateCall[] {
+  /** Emits how long to pause afterwards. */
+  #round(): Observable<number> {
+    const { random, scheduler } = this.#setup
+    const startMs = scheduler.now()
+    // In a backlog, the oldest calls would time out during their write, so the newest go first.
+    const candidates = [...this.#waiting.keys()].slice(this.#hasBacklog() ? -BATCH_CALLS_MAX : 0)
+    return this.#read(candidates.slice(0, this.#callsMax)).pipe(
+      map((hasWon) => {
+        const isSerial = candidates.length === 1 && this.#waiting.size <= 1
+        if (!hasWon || isSerial) return 0
+        // Without a pause, the instance nearest to the leader would win every round.
+        return random() * Math.min(2 * (scheduler.now() - startMs), PAUSE_MS_MAX)
+      }),
+    )
+  }
+
+  /** Age alone makes no backlog: after one stall, a pool of workers would pass its oldest for ever. */
+  #hasBacklog(): boolean {
+    const nowMs = this.#setup.scheduler.now()
     const [oldest] = this.#waiting.values()
-    const isBacklog =
-      oldest !== undefined && this.#setup.scheduler.now() - oldest.sinceMs >= BACKLOG_MS
-    const calls = [...this.#waiting.keys()]
-    return (isBacklog ? calls.slice(-BATCH_CALLS_MAX) : calls).slice(0, this.#callsMax)
+    if (oldest === undefined || nowMs - oldest.sinceMs < BACKLOG_MS) return false
+    const batches = Math.ceil(this.#waiting.size / BATCH_CALLS_MAX)
+    return batches * Math.max(this.#batchMs, nowMs - this.#doneMs) >= BACKLOG_MS
   }
 
   #read(calls: readonly UpdateCall[]): Round {
@@ -152,6 +167,8 @@ export class UpdateQueue {
   }
 
   #onDone({ outcomes }: UpdateBatch): void {
+    this.#batchMs = this.#setup.scheduler.now() - this.#doneMs
+    this.#doneMs += this.#batchMs
     this.#firstConflictMs = undefined
     this.#callsMax = Math.min(2 * this.#callsMax, BATCH_CALLS_MAX)
     for (const [call, outcome] of outcomes) this.#settle(call, outcome)
@@ -172,13 +189,12 @@ export class UpdateQueue {
     call.settle(outcome)
   }
 
-  /** A winner pauses, because the instance nearest to the leader would otherwise always win. */
-  #afterRound(wonInMs: number): Observable<unknown> {
-    const { access, random, scheduler } = this.#setup
+  #afterRound(pauseMs: number): Observable<unknown> {
+    const { access, scheduler } = this.#setup
     this.#isWriting = false
     this.#endIfIdle()
     if (this.#rounds.closed) return EMPTY
-    return timer(random() * Math.min(2 * wonInMs, PAUSE_MS_MAX), scheduler).pipe(
+    return timer(pauseMs, scheduler).pipe(
       takeUntil(access.ended),
       // The next read brings this error to the calls.
       catchError(() => EMPTY),
