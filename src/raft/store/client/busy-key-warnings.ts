@@ -1,5 +1,4 @@
 /** Names a key whose updates wait because it is busy. */
-import type { SchedulerLike } from 'rxjs'
 import type { Warn } from './store-access.ts'
 
 /** Far longer than the few rounds that an update loses to writers who take turns. */
@@ -15,18 +14,16 @@ const CONFLICT_ADVICE = {
 /** The warnings of one store handle, each of which appears once. */
 export class BusyKeyWarnings {
   readonly #warn: Warn
-  readonly #scheduler: SchedulerLike
   #hasWarnedOfConflicts = false
   #hasWarnedOfBacklog = false
 
-  constructor(warn: Warn, scheduler: SchedulerLike) {
+  constructor(warn: Warn) {
     this.#warn = warn
-    this.#scheduler = scheduler
   }
 
-  /** Another writer has changed the key between a call's read and its write. */
-  onConflict(call: keyof typeof CONFLICT_ADVICE, key: string, firstConflictMs: number): void {
-    if (this.#hasWarnedOfConflicts || this.#scheduler.now() - firstConflictMs < CONFLICTS_MS) return
+  /** For this long, other writers have changed the key between a call's read and its write. */
+  onConflict(call: keyof typeof CONFLICT_ADVICE, key: string, conflictsMs: number): void {
+    if (this.#hasWarnedOfConflicts || conflictsMs < CONFLICTS_MS) return
     this.#hasWarnedOfConflicts = true
     this.#warn(
       `an update of "${key}" has met conflicts for ${CONFLICTS_MS / 1_000} s, because other ` +

@@ -157,7 +157,7 @@ export class KeyCalls implements StoreView {
     change: (value: unknown) => unknown,
     options?: unknown,
   ): ReturnType<StoreView['update']> {
-    const { access, busyKeys, prefix, turns } = this.#setup
+    const { access, busyKeys, prefix, scheduler, turns } = this.#setup
     const full = fullKey('update', prefix, key)
     checkArgument('update', 'change', change, A_FUNCTION)
     const ttlMs = updateTtlOf(this.#setup, options)
@@ -200,7 +200,8 @@ export class KeyCalls implements StoreView {
       filter(({ isDone }) => {
         if (isDone) return true
         written = undefined
-        busyKeys.onConflict('update', full, (firstConflictMs ??= this.#setup.scheduler.now()))
+        firstConflictMs ??= scheduler.now()
+        busyKeys.onConflict('update', full, scheduler.now() - firstConflictMs)
         return false
       }),
       repeat(),

@@ -3,7 +3,7 @@ import { Observable, type SchedulerLike, asapScheduler, tap } from 'rxjs'
 import { contextForOneRun } from '../../../common/runtime/subscriber-context.ts'
 
 /** A read and a commit take far less. A longer turn has met an outage, and not a busy key. */
-const TURN_MS_MAX = 1_000
+export const TURN_MS_MAX = 1_000
 
 interface Queue {
   /** The first is running, or about to. */

@@ -83,7 +83,7 @@ export class StoreClient extends KeyCalls implements Store {
       ...shared,
       expiring: new ExpiringWrites(access, shared.gate, options.scheduler),
       lossyViews: new Map<string, true>(),
-      busyKeys: new BusyKeyWarnings(access.warn, options.scheduler),
+      busyKeys: new BusyKeyWarnings(access.warn),
       access,
       prefix: '',
       meterOf: metersFor(mailbox, access.group),

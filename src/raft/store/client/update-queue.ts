@@ -23,6 +23,7 @@ import {
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import { type Context, currentContext } from '../../../common/runtime/subscriber-context.ts'
 import { type KeySetup, writeStep } from './key-steps.ts'
+import { TURN_MS_MAX } from './key-turns.ts'
 import type { Page } from './store-access.ts'
 import {
   BATCH_CALLS_MAX,
@@ -56,7 +57,9 @@ export class UpdateQueue {
   /** A write goes on without subscribers, so that a later one gets its outcome. */
   #isWriting = false
   #callsMax = BATCH_CALLS_MAX
-  #firstConflictMs: number | undefined
+  /** The time that conflicts have cost since the latest batch was done, and when the round began. */
+  #conflictsMs = 0
+  #roundStartMs = 0
   /** When the latest batch was done, and how long that was after the one before. */
   #doneMs: number
   #batchMs = 0
@@ -97,7 +100,7 @@ export class UpdateQueue {
   /** Emits how long to pause afterwards. */
   #round(): Observable<number> {
     const { random, scheduler } = this.#setup
-    const startMs = scheduler.now()
+    this.#roundStartMs = scheduler.now()
     // In a backlog, the oldest calls would time out during their write, so the newest go first.
     const candidates = [...this.#waiting.keys()].slice(this.#hasBacklog() ? -BATCH_CALLS_MAX : 0)
     return this.#read(candidates.slice(0, this.#callsMax)).pipe(
@@ -105,7 +108,7 @@ export class UpdateQueue {
         const isSerial = candidates.length === 1 && this.#waiting.size <= 1
         if (!hasWon || isSerial) return 0
         // Without a pause, the instance nearest to the leader would win every round.
-        return random() * Math.min(2 * (scheduler.now() - startMs), PAUSE_MS_MAX)
+        return random() * Math.min(2 * (scheduler.now() - this.#roundStartMs), PAUSE_MS_MAX)
       }),
     )
   }
@@ -169,14 +172,15 @@ export class UpdateQueue {
   #onDone({ outcomes }: UpdateBatch): void {
     this.#batchMs = this.#setup.scheduler.now() - this.#doneMs
     this.#doneMs += this.#batchMs
-    this.#firstConflictMs = undefined
+    this.#conflictsMs = 0
     this.#callsMax = Math.min(2 * this.#callsMax, BATCH_CALLS_MAX)
     for (const [call, outcome] of outcomes) this.#settle(call, outcome)
   }
 
   #onConflict(): void {
-    this.#firstConflictMs ??= this.#setup.scheduler.now()
-    this.#setup.busyKeys.onConflict('updateOnce', this.#key, this.#firstConflictMs)
+    const { busyKeys, scheduler } = this.#setup
+    this.#conflictsMs += Math.min(scheduler.now() - this.#roundStartMs, TURN_MS_MAX)
+    busyKeys.onConflict('updateOnce', this.#key, this.#conflictsMs)
   }
 
   #fail(calls: readonly UpdateCall[], error: unknown): Round {
