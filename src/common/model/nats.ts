@@ -39,6 +39,8 @@ export interface NatsAccess extends NatsConfig {
   readonly servers: readonly string[]
   readonly password?: string | undefined
   readonly token?: string | undefined
+  /** The `{pid}` or `{ordinal}` in `RX_CLUSTER_NATS_USER`, for the error of a refused login. */
+  readonly userPlaceholder?: string | undefined
 }
 
 /** The fields that name files. */

@@ -145,8 +145,8 @@ function discreet<A>(name: string, is: (value: unknown) => boolean): t.Type<A, u
 }
 
 /** The codec of `nats.servers`. */
-export const NATS_SERVERS = discreet<readonly string[]>(
-  'a list of addresses such as "tls://nats-1:4222", without a user or password',
+const NATS_SERVERS = discreet<readonly string[]>(
+  'a list of addresses such as ["tls://nats-1:4222"], without a user or password',
   (value) =>
     Array.isArray(value) &&
     value.length > 0 &&

@@ -4,12 +4,12 @@ import { ClusterError } from '../../common/model/cluster-error.ts'
 import {
   NATS_FILES,
   type NatsAccess,
+  hostOfServer,
   isLocalServer,
   plainServerError,
   usesTls,
 } from '../../common/model/nats.ts'
 import type { NodeConfig } from './config.ts'
-import { NATS_SERVERS } from './config-codecs.ts'
 import { invalidConfig } from './decode-config.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
@@ -26,24 +26,17 @@ export function natsAccessOf(
   const variable = (field: string): string | undefined =>
     variables[`RX_CLUSTER_NATS_${field.replace('File', '_FILE').toUpperCase()}`] || undefined
   const listed = variable('servers')
-    ?.split(',')
-    .map((one) => one.trim())
-  if (listed !== undefined && !NATS_SERVERS.is(listed)) {
-    throw new ClusterError(
-      'INVALID_ARGUMENT',
-      `RX_CLUSTER_NATS_SERVERS: expected ${NATS_SERVERS.name}`,
-    )
-  }
   const fields = ['user' as const, ...NATS_FILES].map((field): [string, string | undefined] => {
     const text = variable(field) ?? nats[field]
     return [field, text && withPid(text, pid)]
   })
-  const servers = listed ?? nats.servers ?? []
+  const servers = listed === undefined ? (nats.servers ?? []) : parseServers(listed)
   const access: NatsAccess = {
     ...Object.fromEntries(fields),
     servers,
     password: variable('password'),
     token: variable('token'),
+    userPlaceholder: variable('user')?.match(/\{(pid|ordinal)\}/)?.[0],
   }
   const problem = problemOf(access)
   if (problem !== undefined) throw invalidConfig([problem])
@@ -60,6 +53,19 @@ export function requireServers({ servers }: NatsAccess): void {
   throw invalidConfig([
     `nats.servers: expected NATS servers for the nats:// endpoints, got nothing: ${advice}`,
   ])
+}
+
+/** @throws ClusterError `INVALID_ARGUMENT`, which quotes no entry because it may hold a password */
+function parseServers(text: string): readonly string[] {
+  const entries = text.match(/[^\s,]+/g) ?? ['']
+  const servers = entries.map((entry) => entry.replace(/\/$/, ''))
+  const wrong = servers.findIndex((server) => hostOfServer(server) === undefined)
+  if (wrong === -1) return servers
+  const advice = text.includes('@')
+    ? 'put credentials in RX_CLUSTER_NATS_USER and RX_CLUSTER_NATS_PASSWORD, or RX_CLUSTER_NATS_TOKEN'
+    : 'write a list such as tls://nats-1:4222,tls://nats-2:4222, without quotes'
+  const problem = `RX_CLUSTER_NATS_SERVERS: entry ${wrong + 1} is not the address of a server`
+  throw new ClusterError('INVALID_ARGUMENT', `${problem}: ${advice}`)
 }
 
 function problemOf({

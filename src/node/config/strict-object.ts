@@ -8,8 +8,8 @@ const SECRET_MISPLACED =
   'a shared config must not contain a secret: pass it to the node as an option, ' +
   'or set RX_CLUSTER_KEY_FILE or RX_CLUSTER_SECRET_FILE'
 const PASSWORD_MISPLACED =
-  'unknown key. A shared config must not contain a password: use nats.passwordFile ' +
-  'or nats.tokenFile'
+  'unknown key. Keep a password or token in a file or a variable: use nats.user with ' +
+  'nats.passwordFile or RX_CLUSTER_NATS_PASSWORD, or else nats.tokenFile or RX_CLUSTER_NATS_TOKEN'
 
 /** The type that a strict object decodes to. */
 export type StrictObject<R extends t.Props, O extends t.Props> = {

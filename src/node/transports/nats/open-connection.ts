@@ -156,7 +156,7 @@ async function explain(
   const at = `NATS at ${access.servers.join(', ')}`
   if (/authoriz|authentication (expired|revoked)/i.test(cause.message)) {
     const [who, advice] = describeCredential(access)
-    const message = `${at} refused ${who} (${cause.message}): ${advice}`
+    const message = `${at} refused ${who} (${cause.message}): ${[advice, ...likelyMistakes(access)].join('. ')}`
     return new ClusterError('NOT_ADMITTED', message, { cause })
   }
   const isUnreported = hasHungUp && /timeout/i.test(cause.message)
@@ -168,6 +168,9 @@ async function explain(
     advice = await describeClientCertificate(access)
   } else if (/tls|ssl|cert/i.test(found)) {
     advice = "check the server's TLS settings, and nats.caFile, certFile and keyFile"
+  } else if (/timeout/i.test(found)) {
+    // Client 3.3 reports a full account as a timeout.
+    advice += ', and that the account is below its connection limit'
   }
   const message = `cannot connect to ${at} (${found}): ${advice}`
   return new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })
@@ -187,6 +190,25 @@ function describeCredential(access: NatsAccess): readonly [who: string, advice: 
   const who = user === undefined ? 'a client without a user name' : `the user "${user}"`
   const settings = 'nats.user (with its password), nats.credsFile or nats.tokenFile'
   return [who, `check ${settings}, whichever the server requires`]
+}
+
+/** Returns a sentence for each setting that may explain a refused login. None quotes a secret. */
+function likelyMistakes(access: NatsAccess): readonly string[] {
+  const { user, password, passwordFile, token, userPlaceholder } = access
+  const mistakes: string[] = []
+  for (const [name, secret = ''] of Object.entries({ PASSWORD: password, TOKEN: token })) {
+    if (/[\r\n]$/.test(secret))
+      mistakes.push(`RX_CLUSTER_NATS_${name} ends with a newline: remove it`)
+  }
+  if (user !== undefined && (password ?? passwordFile) === undefined)
+    mistakes.push('The password is empty: set nats.passwordFile or RX_CLUSTER_NATS_PASSWORD')
+  if (userPlaceholder !== undefined) {
+    mistakes.push(
+      `RX_CLUSTER_NATS_USER contains ${userPlaceholder}, which needs a fixed pid: ` +
+        'let instances without one share a user',
+    )
+  }
+  return mistakes
 }
 
 async function describeClientCertificate({ certFile }: NatsAccess): Promise<string> {

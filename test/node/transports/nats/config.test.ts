@@ -24,9 +24,11 @@ it.each([
   [{ nats: { servers: ['nats://me:hunter2@a'] } }, 'without a user or password'],
   [{ nats: { servers: ['a:99999'] } }, 'nats.servers: expected a list'],
   [{ nats: { password: 'hunter2' } }, 'nats.password'],
+  [{ nats: { servers: 'localhost:4222' } }, 'such as ["tls://nats-1:4222"]'],
+  [{ nats: { pass: 'hunter2' } }, 'nats.passwordFile or RX_CLUSTER_NATS_PASSWORD'],
   [{ nats: { passwordFile: 'a' } }, 'nats.user: expected'],
   [{ nats: { user: 'a', credsFile: 'b' } }, 'got both'],
-  [{ nats: { token: 'hunter2' } }, 'nats.tokenFile'],
+  [{ nats: { token: 'hunter2' } }, 'nats.tokenFile or RX_CLUSTER_NATS_TOKEN'],
   [{ nats: { user: 'a', tokenFile: 'b' } }, 'a token or user, got both'],
   [{ nats: { certFile: 'a' } }, 'certFile and keyFile'],
   [{ nats: { servers: ['localhost', 'nats.invalid'] } }, 'nats.invalid would be used without TLS'],
@@ -49,4 +51,21 @@ it('allows a remote server with TLS or insecure, and prefers the environment', (
     servers: ['tls://a.invalid', 'tls://b.invalid'],
     passwordFile: '/p6',
   })
+})
+
+it.each(['tls://a:1/,tls://b/', 'tls://a:1,tls://b,', 'tls://a:1 tls://b', ' tls://a:1 ,\ttls://b\r\n'])(
+  'reads the servers %j',
+  (text) => {
+    expect(access({}, { RX_CLUSTER_NATS_SERVERS: text }).servers).toEqual(['tls://a:1', 'tls://b'])
+  },
+)
+
+it.each([
+  ['tls://a,tls://me:hunter2@b', /entry 2 .* RX_CLUSTER_NATS_PASSWORD/],
+  ['tls://a;tls://b', /entry 1 .* a list such as/],
+  [' , ', /entry 1 .* a list such as/],
+])('names the wrong entry of the servers %j by its position', (text, message) => {
+  const read = () => access({}, { RX_CLUSTER_NATS_SERVERS: text })
+  expect(read).toThrow(message)
+  expect(read).not.toThrow('hunter2')
 })
