@@ -5,6 +5,9 @@
  *
  * A lost member has no records, but is still a peer. A note makes it present again, even if it was
  * forgotten. A goodbye ends its incarnation for good.
+ *
+ * A NATS server can lose the subject of the heartbeats on one route, while all else still arrives.
+ * So a silent member is asked on its own subject before it is lost.
  */
 import { AsyncSubject, Observable, Subject, Subscription, audit, interval, noop } from 'rxjs'
 import { takeUntil, throttleTime, timer } from 'rxjs'
@@ -30,6 +33,10 @@ const DELAY_MS = 500
 const SHARE_MS = 100
 /** So many members name the others to a newcomer. All would make a join quadratic. */
 const NAMERS = 8
+/** When a silent member is first asked: its heartbeat is overdue, and two questions fit before its loss. */
+const ASK_MS = LOSS_MS - 2 * PING_MS
+/** So many answers without a heartbeat cause a warning. A pause explains one, and a reconnection another. */
+const BARE_ANSWERS_MAX = 3
 
 interface Member {
   /** Its last note; undefined while it has only been named. */
@@ -43,6 +50,8 @@ interface Member {
   helloMs: number
   /** When it last returned after either side had given the other up. */
   reunitedMs?: number
+  /** How often an answer has ended its silence since its last heartbeat. */
+  bareAnswers: number
 }
 
 export class BusRoster implements BusMembers {
@@ -182,6 +191,8 @@ export class BusRoster implements BusMembers {
     if (isOver || member.silentMs > LOSS_MS) this.#lose(pid, member)
     if (isOver) this.#forget(pid)
     else if (member.silentMs === LOSS_MS) this.#loseOnTime(pid, member)
+    else if (!isDown && [ASK_MS, ASK_MS + PING_MS].includes(member.silentMs))
+      this.#send(pid, { type: 'hello', host: this.#host })
   }
 
   /** Loses a member between two ticks, when the others do, so that keys move and maps repair once. */
@@ -220,6 +231,8 @@ export class BusRoster implements BusMembers {
     const isNew = member.note?.incarnation !== incarnation
     const wasGivenUp = this.#lost.get(pid) === incarnation
     this.#lost.delete(pid)
+    if (type === 'beat') member.bareAnswers = 0
+    else if (type === 'welcome' && member.silentMs >= ASK_MS) this.#onBareAnswer(pid, member)
     member.note = note
     member.silentMs = member.downMs = 0
     member.heardMs = this.#environment.monotonicMs()
@@ -249,6 +262,14 @@ export class BusRoster implements BusMembers {
     }
     // Last, so that a member which was given up withholds its offers before it is asked for them.
     this.beats.next({ pid, incarnation, digest })
+  }
+
+  #onBareAnswer(pid: Pid, member: Member): void {
+    if (++member.bareAnswers < BARE_ANSWERS_MAX) return
+    const problem =
+      `gets answers from node ${pid}, but no heartbeats, so a new instance may not find all others: ` +
+      'check the permissions on NATS, or restart its servers in turn, since one may have lost a subscription'
+    this.#warn(problem, 'no heartbeats')
   }
 
   /** Whether all these joined while this node was away. None of them knows that it was given up. */
@@ -291,7 +312,14 @@ export class BusRoster implements BusMembers {
       return undefined
     }
     const addedMs = this.#environment.monotonicMs()
-    const member = { silentMs: 0, downMs: 0, addedMs, heardMs: -Infinity, helloMs: -Infinity }
+    const member = {
+      silentMs: 0,
+      downMs: 0,
+      addedMs,
+      heardMs: -Infinity,
+      helloMs: -Infinity,
+      bareAnswers: 0,
+    }
     this.#members.set(pid, member)
     return member
   }
@@ -323,7 +351,7 @@ export class BusRoster implements BusMembers {
       this.#warn(`cannot send its heartbeat, and its peers may give it up: ${failure}`)
   }
 
-  #warn(problem: string): void {
-    internalsOf(this.#node).errors.warnOnce(problem, `node ${this.#node.pid} ${problem}`)
+  #warn(problem: string, key: string = problem): void {
+    internalsOf(this.#node).errors.warnOnce(key, `node ${this.#node.pid} ${problem}`)
   }
 }

@@ -5,7 +5,7 @@ import { type Pid, isPid } from '../../../common/model/pid.ts'
 import type { Digest } from '../../../common/ports/bus-members.ts'
 import { isIncarnation } from '../../../services/flow/bus/bus-messages.ts'
 
-/** `hello` asks everyone for a `welcome`. An unknown type counts as a `beat`, for later releases. */
+/** `hello` asks its receivers for a `welcome`. An unknown type counts as a `beat`, for later releases. */
 export interface Note {
   readonly type: 'hello' | 'welcome' | 'beat' | 'bye'
   readonly incarnation: Incarnation
