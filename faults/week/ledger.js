@@ -6,8 +6,8 @@ const IN_FLIGHT_MS = 2_000
 
 /** @typedef {'event' | 'call' | 'broadcast' | 'fetchSockets' | 'emitWithAck' | 'topic' | 'update' | 'reading'} Kind */
 /** @typedef {'lost' | 'repeated' | 'reordered' | 'incomplete' | 'failed' | 'undone'} Symptom */
-/** @typedef {{ fromMs: number, toMs: number, isKilled: boolean, service: string, calls: string }} Life */
-/** @typedef {[operation: Operation, symptom: Symptom, receiver?: string | undefined]} Finding */
+/** @typedef {{ fromMs: number, toMs: number, isKilled: boolean }} Life */
+/** @typedef {[operation: Operation, symptom: Symptom]} Finding */
 
 /**
  * @typedef {object} Operation
@@ -27,7 +27,6 @@ const IN_FLIGHT_MS = 2_000
  * @property {number} fromMs
  * @property {boolean} kills whether a process dies, and with it the events that were sent to it
  * @property {boolean} needsWholeAnswers
- * @property {readonly string[]} unprotected the instances that may lose what they exchange with others
  * @property {{ fromMs: number, toMs: number }} [troubled] the fault and the recovery from it. The rest
  *   is calm: no operation may fail or end incomplete there. By default, the whole period is troubled
  */
@@ -72,11 +71,10 @@ export class Ledger {
       const symptoms = {}
       /** @type {Map<string, number>} */
       const forbidden = new Map()
-      for (const [operation, symptom, receiver] of findings.filter(([one]) => isInside(one))) {
+      for (const [operation, symptom] of findings.filter(([one]) => isInside(one))) {
         const breaksCalm = (symptom === 'failed' || symptom === 'incomplete') && endsInCalm(operation, period)
         const label = `${operation.kind} ${symptom}${breaksCalm ? ' in a calm phase' : ''}`
         symptoms[label] = (symptoms[label] ?? 0) + 1
-        if (symptom === 'lost' && this.#mayBeLost(operation, receiver, period)) continue
         if (breaksCalm || isForbidden(operation.kind, symptom, period)) {
           forbidden.set(label, (forbidden.get(label) ?? 0) + 1)
         }
@@ -89,20 +87,6 @@ export class Ledger {
       return { name: period.name, operations: operations.length, symptoms }
     })
     return { rows, problems }
-  }
-
-  /**
-   * @param {Operation} operation
-   * @param {string | undefined} receiver undefined for an event, which any instance of its service may take
-   * @param {Period} period
-   * @returns {boolean} whether it was on its way to or from an unprotected instance
-   */
-  #mayBeLost({ kind, sender }, receiver, { unprotected }) {
-    // A reading is retained, so a map catches up with it on any transport.
-    if (receiver === sender || kind === 'reading') return false
-    if (unprotected.includes(sender)) return true
-    if (receiver !== undefined) return unprotected.includes(receiver)
-    return unprotected.some((name) => this.lives.get(name)?.service === this.lives.get(sender)?.calls)
   }
 
   /** @returns {Iterable<Finding>} */
@@ -125,19 +109,19 @@ export class Ledger {
       arrived.add(copy)
     }
     for (const operation of this.#operations.values()) {
-      for (const { copy, receiver } of this.#copiesOf(operation)) {
-        if (!arrived.has(copy)) yield [operation, 'lost', receiver]
+      for (const copy of this.#copiesOf(operation)) {
+        if (!arrived.has(copy)) yield [operation, 'lost']
       }
     }
   }
 
-  /** @param {Operation} operation @returns {{ copy: string, receiver?: string }[]} the deliveries that it must cause */
+  /** @param {Operation} operation @returns {string[]} the deliveries that it must cause */
   #copiesOf({ id, kind, sender, atMs, error }) {
     const life = this.lives.get(sender)
     if (error !== undefined || (life?.isKilled && life.toMs < atMs + IN_FLIGHT_MS)) return []
-    if (kind === 'event') return [{ copy: id }]
+    if (kind === 'event') return [id]
     if (kind !== 'topic' && kind !== 'broadcast' && kind !== 'reading') return []
-    return this.#runningAt(atMs).map((receiver) => ({ copy: `${id} ${receiver}`, receiver }))
+    return this.#runningAt(atMs).map((receiver) => `${id} ${receiver}`)
   }
 
   /** @returns {Iterable<Finding>} */

@@ -26,7 +26,6 @@ const RESET_EVERY_MS = 4_000
  * @property {(site: Site, victim: Instance) => Promise<void>} cause
  * @property {boolean} [kills]
  * @property {boolean} [needsWholeAnswers]
- * @property {'victim' | 'all'} [silences] who is silent for so long that only `maxStallMs` keeps its messages
  * @property {boolean} [needsNats]
  */
 
@@ -36,10 +35,10 @@ const EVENTS = {
   kill: { cause: kill, kills: true },
   vanish: { cause: vanish, kills: true },
   resets: { cause: resets, needsWholeAnswers: true },
-  'stall-30': { cause: (_, victim) => stall(victim, 30_000), silences: 'victim' },
-  'outage-8': { cause: (site, victim) => outage(site, victim, 8_000), silences: 'victim' },
-  'outage-40': { cause: (site, victim) => outage(site, victim, 40_000), silences: 'victim' },
-  'no-nats-30': { cause: ({ nats }) => nats.outage(30_000), silences: 'all', needsNats: true },
+  'stall-30': { cause: (_, victim) => stall(victim, 30_000) },
+  'outage-8': { cause: (site, victim) => outage(site, victim, 8_000) },
+  'outage-40': { cause: (site, victim) => outage(site, victim, 40_000) },
+  'no-nats-30': { cause: ({ nats }) => nats.outage(30_000), needsNats: true },
   'lame-duck': { cause: ({ nats }) => nats.restartInTurn(), needsNats: true },
 }
 
@@ -70,15 +69,12 @@ export async function run({ transport, event, busy, logs }) {
         await site.open(transport, { busy })
         if (busy) await stayCalm(ledger)
         for (const [index, name] of (event === 'all' ? possible : [event]).entries()) {
-          const { cause, kills = false, silences } = EVENTS[name]
+          const { cause, kills = false } = EVENTS[name]
           // A Socket.IO request waits 1 s for a broken link, and a busy process needs longer to accept its peers.
           const needsWholeAnswers = !busy && EVENTS[name].needsWholeAnswers === true
           const victim = site.instances[index % site.instances.length]
-          const silent = { victim: [victim], all: site.instances }[silences] ?? []
-          // `maxStallMs` has no effect on NATS.
-          const unprotected = transport === 'nats' ? silent.map(({ host }) => host.name) : []
           /** @type {import('./ledger.js').Period} */
-          const period = { name, fromMs: Date.now(), kills, needsWholeAnswers, unprotected }
+          const period = { name, fromMs: Date.now(), kills, needsWholeAnswers }
           ledger.periods.push(period)
           await sleep(BEFORE_MS)
           say(name)
@@ -112,7 +108,7 @@ function describe({ name, operations, symptoms }) {
 
 /** Adds a period without a fault. @param {Ledger} ledger */
 async function stayCalm(ledger) {
-  const rules = { kills: false, needsWholeAnswers: true, unprotected: [], troubled: { fromMs: 0, toMs: 0 } }
+  const rules = { kills: false, needsWholeAnswers: true, troubled: { fromMs: 0, toMs: 0 } }
   ledger.periods.push({ name: 'calm', fromMs: Date.now(), ...rules })
   await sleep(AFTER_MS)
 }

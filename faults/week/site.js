@@ -123,7 +123,7 @@ export class Site {
     client.on('news', (id) => this.#ledger.heard(name, id))
     client.on('ask', (answer) => answer(name))
     await once(client, 'connect')
-    this.#ledger.lives.set(name, { fromMs: Date.now(), toMs: Infinity, isKilled: false, service, calls: CALLS[service] })
+    this.#ledger.lives.set(name, { fromMs: Date.now(), toMs: Infinity, isKilled: false })
     const instance = { host, child, service }
     this.instances.push(instance)
     return instance

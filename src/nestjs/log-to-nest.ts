@@ -3,7 +3,7 @@ import { Logger } from '@nestjs/common'
 import { filter, fromEvent, share, tap } from 'rxjs'
 import { messageOf } from '../common/base/thrown-text.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
-import { ALL_ARRIVED, type LogRecord } from '../observability/log-records.ts'
+import { ALL_ARRIVED, KEPT_ARRIVED, type LogRecord } from '../observability/log-records.ts'
 import { logRecords } from '../observability/log-to.ts'
 import { simulation } from '../common/ports/stand-ins.ts'
 import { watchEvents } from '../common/runtime/watch-events.ts'
@@ -32,7 +32,8 @@ export function logToNest(node: ClusterNode): void {
   logged.add(node)
   const write = (record: LogRecord): void => {
     const { level, text, fields } = record
-    if (text === ALL_ARRIVED) logger.log(`node ${node.pid}: ${lineOf(record)}`)
+    if (text === ALL_ARRIVED || text === KEPT_ARRIVED)
+      logger.log(`node ${node.pid}: ${lineOf(record)}`)
     if (level !== 'warn' && level !== 'error') return
     const advice = fields.reason === 'superseded' ? `: ${PID_ADVICE}` : ''
     logger[level](`node ${node.pid}: ${lineOf(record)}${advice}${stackOf(fields['err'])}`)

@@ -1,5 +1,5 @@
 /** Follows the announced patterns, from their first use until it is released. */
-import { Observable, Subscription, type Subscriber, auditTime } from 'rxjs'
+import { Observable, Subscription, type Subscriber, auditTime, filter } from 'rxjs'
 import { closedForGood } from '../common/model/closed-error.ts'
 import type { ClusterNode } from '../node/cluster-node.ts'
 import type { Flow } from '../services/flow/flow.ts'
@@ -87,6 +87,9 @@ export class RouteWatch {
     const flow = this.#keeping?.flow
     const changes = flow?.debts?.changes.pipe(auditTime(0, flow.mesh.environment.scheduler))
     this.#following.add(changes?.subscribe(() => this.#keepAbsent()))
+    // No event marks the end of `wasApartFrom`.
+    const beats = flow?.mesh.busRoster?.beats.pipe(filter(() => this.hasAbsent))
+    this.#following.add(beats?.subscribe(() => this.#keepAbsent()))
   }
 
   /** Stops following, unless a call still waits. A later use begins again. */
@@ -105,6 +108,8 @@ export class RouteWatch {
       const reach = debts.reachOf(entry)
       const association = mesh.peers.get(entry.pid)?.association
       if (reach !== 'up' || association === undefined) return reach !== 'gone'
+      // On a bus, the presence of a member may return later than its association.
+      if (mesh.busRoster?.wasApartFrom(entry.pid)) return true
       // The presence emits later than the records of an instance return.
       return directory
         .recordsOf(association, 'presence')

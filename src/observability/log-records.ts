@@ -73,6 +73,9 @@ export function recordOfCall(
 
 /** It takes back the warnings about a lost peer. */
 export const ALL_ARRIVED = 'peer is back, and all topic messages and broadcasts have arrived'
+/** It replaces `ALL_ARRIVED` on a node with bus topics, whose losses nobody counts. */
+export const KEPT_ARRIVED =
+  "peer is back, and the kept messages have arrived: topics with via: 'bus' may have a gap"
 
 const TALLY_TEXTS: Partial<Record<TallyType, string>> = {
   rejected: 'a value does not match its schema',

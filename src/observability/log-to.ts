@@ -13,6 +13,7 @@ import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
 import { defaultScheduler, systemEnvironment } from '../common/runtime/system.ts'
 import {
   ALL_ARRIVED,
+  KEPT_ARRIVED,
   type LogRecord,
   recordOfCall,
   recordOfDeadLetter,
@@ -107,12 +108,17 @@ export function logRecords(
   const log = new Subscription(() => limit.end())
   log.add(events.subscribe((event) => limit.add(recordOfEvent(event))))
   log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
+  const flow = findFlow(node)
   log.add(
-    findFlow(node)?.debts?.replays.complete.subscribe((peer) =>
-      limit.add({ level: 'info', text: ALL_ARRIVED, fields: { peer } }),
+    flow?.debts?.replays.complete.subscribe((peer) =>
+      limit.add({
+        level: 'info',
+        text: flow.hasBusTopics ? KEPT_ARRIVED : ALL_ARRIVED,
+        fields: { peer },
+      }),
     ),
   )
-  for (const meters of [findFlow(node)?.meters, storeMetersOf(node)]) {
+  for (const meters of [flow?.meters, storeMetersOf(node)]) {
     log.add(
       meters?.failures.subscribe(({ meter, code, error }) =>
         limit.add(recordOfCall(meter, code, error)),

@@ -14,15 +14,11 @@ it.each([
   ['event', 'b2 b1', {}, undefined, { 'event reordered': 1 }, false],
   ['event', 'b1', {}, undefined, { 'event lost': 1 }, true],
   ['event', 'b1', { kills: true }, undefined, { 'event lost': 1 }, false],
-  ['topic', 'a1 a2 b2', { unprotected: ['a'] }, undefined, { 'topic lost': 1 }, false],
-  ['topic', 'a1 a2 b2', { unprotected: ['b'] }, undefined, { 'topic lost': 1 }, false],
-  ['topic', 'a1 a2 b2', { unprotected: ['c'] }, undefined, { 'topic lost': 1 }, true],
-  ['topic', 'a2 b1 b2', { unprotected: ['a'] }, undefined, { 'topic lost': 1 }, true],
-  ['topic', 'a1 a2 b2 b1', { unprotected: ['b'] }, undefined, { 'topic reordered': 1 }, true],
-  ['event', 'b1', { unprotected: ['b'] }, undefined, { 'event lost': 1 }, false],
-  ['event', 'b1', { unprotected: ['c'] }, undefined, { 'event lost': 1 }, true],
+  ['topic', 'a1 a2 b2', {}, undefined, { 'topic lost': 1 }, true],
+  ['topic', 'a2 b1 b2', {}, undefined, { 'topic lost': 1 }, true],
+  ['topic', 'a1 a2 b2 b1', {}, undefined, { 'topic reordered': 1 }, true],
   ['reading', 'a1 a2 b2 b1', {}, undefined, {}, false],
-  ['reading', 'a1 a2 b2', { unprotected: ['b'] }, undefined, { 'reading lost': 1 }, true],
+  ['reading', 'a1 a2 b2', {}, undefined, { 'reading lost': 1 }, true],
   ['reading', 'a1 a2 b1 b2 b2', {}, undefined, { 'reading repeated': 1 }, true],
   ['fetchSockets', '', { troubled: { fromMs: 0, toMs: 1 } }, ['a'], { 'fetchSockets incomplete in a calm phase': 2 }, true],
   ['update', '', {}, WRITE, { 'update undone': 1 }, true],
@@ -30,8 +26,8 @@ it.each([
   ['emitWithAck', '', { needsWholeAnswers: true }, ['a'], { 'emitWithAck incomplete': 2 }, true],
 ] as const)('%s, heard as "%s" with %j', (kind, heard, period, result, symptoms, fails) => {
   const ledger = new Ledger()
-  ledger.periods.push({ name: 'day', fromMs: 0, kills: false, needsWholeAnswers: false, unprotected: [], ...period })
-  for (const name of 'ab') ledger.lives.set(name, { fromMs: 0, toMs: Infinity, isKilled: false, service: name, calls: 'b' })
+  ledger.periods.push({ name: 'day', fromMs: 0, kills: false, needsWholeAnswers: false, ...period })
+  for (const name of 'ab') ledger.lives.set(name, { fromMs: 0, toMs: Infinity, isKilled: false })
   for (const number of [1, 2]) {
     ledger.begun({ id: `${number}`, kind, sender: 'a', number, atMs: 10_000 })
     ledger.ended({ id: `${number}`, result })
@@ -49,7 +45,7 @@ it.each([
 ])('a call that fails %s, at %i ms, has the problems %j', (_, endedMs, problems) => {
   const ledger = new Ledger()
   const troubled = { fromMs: 3_000, toMs: 30_000 }
-  ledger.periods.push({ name: 'day', fromMs: 0, kills: false, needsWholeAnswers: false, unprotected: [], troubled })
+  ledger.periods.push({ name: 'day', fromMs: 0, kills: false, needsWholeAnswers: false, troubled })
   for (const number of [1, 2]) ledger.begun({ id: `${number}`, kind: 'call', sender: 'a', number, atMs: 1_000 })
   ledger.ended({ id: '1', endedMs, result: 'reply' })
   ledger.ended({ id: '2', endedMs, error: 'timeout' })

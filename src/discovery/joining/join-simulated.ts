@@ -10,8 +10,6 @@ export function joinSimulated(given: JoinSettings, host: SimulatedHost): Observa
   const { pid, port, permanentPids, environment, limits } = host
   if (given.pid !== undefined) permanentPids.add(pid)
   const { clusterSecret } = given.secrets
-  // The simulated mesh must not keep messages that NATS would lose.
-  const shared = { ...given.shared, ...limits, ...(given.nats && { maxStallMs: 0 }) }
   const settings: JoinSettings = {
     ...given,
     pid,
@@ -23,7 +21,7 @@ export function joinSimulated(given: JoinSettings, host: SimulatedHost): Observa
     seeds: [],
     resolver: { addresses: () => of(host.hosts), srv: () => of([]) },
     isPermanent: (other) => permanentPids.has(other),
-    shared: { ...shared, environment, insecure: true, hardened: false },
+    shared: { ...given.shared, ...limits, environment, insecure: true, hardened: false },
   }
   const plan = { settings, host: host.host, clusterSecret, isClient: false }
   return openMember(plan, host.transport, (config, _environment, _transport, setup = {}) =>

@@ -64,6 +64,8 @@ export class Flow {
         end(): void
       }
     | undefined
+  /** Whether a topic has gone over the bus, for which nothing is kept or replayed. */
+  hasBusTopics = false
   readonly #topics: TopicCarrier
   readonly #fanOut: TopicCarrier
   readonly #rendezvous: Rendezvous
@@ -112,7 +114,9 @@ export class Flow {
 
   /** Returns what carries a topic that is not retained. */
   topicsOf({ via }: TopicDefinition): TopicCarrier {
-    return via === 'bus' ? this.#fanOut : this.#topics
+    const carrier = via === 'bus' ? this.#fanOut : this.#topics
+    this.hasBusTopics ||= carrier !== this.#topics
+    return carrier
   }
 
   /** Returns undefined until something has used the network. */

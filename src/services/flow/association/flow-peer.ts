@@ -30,6 +30,7 @@ export interface PeerHost {
   readonly environment: Environment
   readonly limits: MessageLimits
   readonly clock: StallClock
+  readonly isOnDemand: boolean
   nextEpoch(): number
   /** Returns whether the peer keeps its side connected, too. */
   isInUse(pid: Pid): boolean
@@ -104,6 +105,16 @@ export class FlowPeer implements Carrier {
     return this.#idle === undefined && (this.state === 'connecting' || this.#host.isInUse(this.pid))
   }
 
+  /**
+   * On a bus, a link also ends when either node loses its server, so messages must be kept as for a
+   * silent peer. A recent stall of this node explains the end already.
+   */
+  get #mayLackServer(): boolean {
+    const { isOnDemand, clock } = this.#host
+    if (!isOnDemand || this.state !== 'away') return false
+    return this.association?.canResume === true && !clock.expectsPeersBack
+  }
+
   /** Applies the present state of the link. */
   update(link: FlowLink): void {
     if (link.state === 'idle') return this.#onIdleLink()
@@ -133,7 +144,7 @@ export class FlowPeer implements Carrier {
     // A transport may close a silent connection before the link or the ticks have noticed.
     const hasMissedPing =
       this.isAway && this.#host.clock.runningMs - this.#heardMs > PING_MS + TICK_MS
-    if (this.isBusy || hasMissedPing) this.noteSilence()
+    if (this.isBusy || hasMissedPing || this.#mayLackServer) this.noteSilence()
     if (this.isAway) this.awaySinceMs ??= this.#host.environment.monotonicMs()
     else this.awaySinceMs = undefined
     this.#isWaking &&= this.state === 'connecting'

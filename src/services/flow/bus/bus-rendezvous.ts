@@ -156,7 +156,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   /** Sends the connected listeners what they lack, because a silent member prolongs the search. */
   #serve({ topic, kept, dropped, served }: Search): void {
     if (served === undefined || kept === undefined) return
-    for (const association of this.#mesh.associations) {
+    for (const association of this.#sender.receivers) {
       const { pid } = association
       if (pid === this.#mesh.pid || !this.#connected.has(`${pid} ${topic}`)) continue
       const isNew = !served.has(pid)

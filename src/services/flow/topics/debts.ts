@@ -9,6 +9,7 @@
  * Both ends count the cells of topics, and begin their next association with `resume`. From these two
  * messages each reaches the same verdict. One of them must have stalled, or have been cut off alone.
  * Groups do not resume, because both serve calls at once, and a replay would delay their retained writes.
+ * Members on a bus also resume if neither has given the other up, because no key has moved then.
  * A debt that ends in any other way, or runs out of time or memory, leaves a gap.
  */
 import { type Observable, ReplaySubject, Subject, Subscription, first, interval } from 'rxjs'
@@ -42,7 +43,7 @@ interface Debt {
   holder: Association
   readonly queue: TopicQueue
   readonly listeners: readonly DirectoryRecord[]
-  /** Whether this node had stalled or was cut off alone. It does not change while the debt is `offered`. */
+  /** Whether this node has a reason to resume, such as a stall. It does not change while the debt is `offered`. */
   hasStalled: boolean
   /** Defined while the peer is `expected`: the reports of a gap that wait for its return. */
   reports: (() => void)[] | undefined
@@ -135,6 +136,7 @@ export class Debts implements Feature {
   opened(association: Association): void {
     const debt = this.#debtOf(association)
     if (debt === undefined) return this.#end(association.pid, 'it has restarted')
+    debt.hasStalled ||= this.#mesh.busRoster?.wasApartFrom(association.pid) === false
     const { holder, queue, listeners, hasStalled } = debt
     const lastRef = listeners.reduce((last, { ref }) => Math.max(last, ref), 0)
     debt.state = 'offered'

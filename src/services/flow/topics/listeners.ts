@@ -230,7 +230,7 @@ export class Listeners implements Feature, Emitter {
     const unaware = [...this.#topics]
       .filter(([, { listeners }]) => [...listeners].some(isUnaware))
       .map(([name]) => name)
-    this.#mesh.losses.warnOfStall(unaware, !this.#mesh.isOnDemand && !this.#mesh.keepsDebts)
+    this.#mesh.losses.warnOfStall(unaware, this.#mesh.canKeepDebts && !this.#mesh.keepsDebts)
   }
 
   /** A retained message reaches its history at once, however long the listeners need for a replay. */

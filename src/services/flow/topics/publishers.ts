@@ -67,6 +67,10 @@ export class Publishers implements Feature, TopicSender {
     return this.#queues.get(this.#mesh.self)?.position ?? 0
   }
 
+  get receivers(): readonly Association[] {
+    return [...this.#kept.keys(), ...this.#queues.keys()]
+  }
+
   announce(name: string): () => void {
     const announced = this.#announced.get(name) ?? this.#add(name)
     announced.publishers++
@@ -118,7 +122,7 @@ export class Publishers implements Feature, TopicSender {
     if (!this.#nodes.has(topic)) return
     for (const node of to ? [to] : this.#queues.keys()) {
       if (this.rendezvous.isStale(node.pid)) continue
-      this.#queues.get(node)?.drop(topic, count)
+      this.queueOf(node)?.drop(topic, count)
       this.dropTaps.get(topic)?.(node)
     }
   }

@@ -16,6 +16,8 @@ export interface Published {
 
 /** Queues messages for the listeners that are known. */
 export interface TopicSender {
+  /** The associations with a queue. A peer may have two, and then the first has its listeners. */
+  readonly receivers: readonly Association[]
   /** @param only the one node that is to get it, or all but this one @returns whether any listens */
   send(message: Published, only?: Association | 'peers'): boolean
   /** Tells one node, or all, that it has missed messages, if it listens to the topic. */

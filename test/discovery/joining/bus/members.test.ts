@@ -247,12 +247,12 @@ it('shares the first retained write of a handler no later than its reply', () =>
     expect([call.values.length, shop.totalOf(caller)]).toEqual([1, 1])
   }))
 
-it('joins in a simulation, where maxStallMs has no effect either', async () => {
+it('joins in a simulation, and keeps its maxStallMs', async () => {
   const nodes: rx.ClusterNode[] = []
   const protocol = async () => void nodes.push(await rx.joinCluster({ cluster: 'shop', nats: {}, maxStallMs: 60_000 }))
   await simulateAsync({ peers: 2, protocol }, async (world) => {
     await world.sleep(5_000)
-    expect(nodes.map((node) => [node.peers.value.size, internalsOf(node).limits.maxStallMs])).toEqual([[1, 0], [1, 0]])
+    expect(nodes.map((node) => [node.peers.value.size, internalsOf(node).limits.maxStallMs])).toEqual([[1, 60_000], [1, 60_000]])
   })
 })
 

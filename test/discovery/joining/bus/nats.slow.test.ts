@@ -2,7 +2,7 @@
 import 'reflect-metadata'
 import { execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { promisify } from 'node:util'
+import { inspect, promisify } from 'node:util'
 import * as rx from 'rx-cluster'
 import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { fileStorage, openStore } from 'rx-cluster/raft'
@@ -23,11 +23,48 @@ async function join(url: string, options: Partial<rx.JoinOptions> = {}) {
 }
 
 withNats('instances on NATS', { timeout: 90_000 }, () => {
-  it('warns once that maxStallMs has no effect', async () => {
+  it('keeps messages and Nest events through an outage of the server with maxStallMs', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
     onTestFinished(() => warn.mockRestore())
-    await join((await server()).url, { maxStallMs: 300_000 })
-    expect(warn.mock.calls.map(([text]) => `${text}`)).toEqual([expect.stringContaining('maxStallMs has no effect')])
+    const nats = await server()
+    const options = { maxStallMs: 300_000 }
+    const [node, other] = await Promise.all([join(nats.url, options), join(nats.url, options)])
+    expect(warn.mock.calls).toEqual([])
+    const News = rx.defineTopic({ name: 'news', value: z.number() })
+    const heard = { messages: [] as number[], events: [] as number[] }
+    const missed = vi.fn()
+    rx.listen(other, News, 'a', { missed }).subscribe(({ msg }) => heard.messages.push(msg))
+    const mailer = new ClusterServer({ node: other, service: 'mailer' })
+    mailer.addHandler('sale', async (value: number) => void heard.events.push(value), true)
+    await new Promise((resolve) => mailer.listen(resolve))
+    const client = new ClusterClient({ node })
+    const send = (value: number) => {
+      rx.publishOne(node, News, 'a', value)
+      return firstValueFrom(client.emit('sale', value), { defaultValue: undefined })
+    }
+    await send(1)
+    await eventually(() => expect(heard.messages).toEqual([1]))
+    await nats.kill()
+    await send(2)
+    await eventually(() => expect(missed).toHaveBeenCalled())
+    await send(3)
+    await nats.start()
+    await eventually(() => expect(heard).toEqual({ messages: [1, 2, 3], events: [1, 2, 3] }))
+  })
+
+  it.each([
+    [{ USER: 'shop', PASSWORD: 'hunter2\n' }, 'RX_CLUSTER_NATS_PASSWORD ends with a newline'],
+    [{ TOKEN: 'hunter2\r\n' }, 'RX_CLUSTER_NATS_TOKEN ends with a newline'],
+    [{ USER: 'shop', PASSWORD: '' }, 'The password is empty'],
+    [{ USER: 'node-{pid}', PASSWORD: 'hunter2' }, /"node-0".*RX_CLUSTER_NATS_USER contains \{pid\}/],
+    [{ USER: 'shop', PASSWORD: 'hunter22' }, /whichever the server requires$/],
+  ])('explains the refused login %j, and repeats no secret', async (variables, advice) => {
+    const { url } = await server('authorization { user: shop, password: hunter2 }')
+    for (const [name, value] of Object.entries(variables)) vi.stubEnv(`RX_CLUSTER_NATS_${name}`, value)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const error = await join(url).catch((thrown: unknown) => thrown)
+    expect(error).toMatchObject(failure('NOT_ADMITTED', advice))
+    expect(inspect(error, { depth: 9 })).not.toContain('hunter2')
   })
 
   it('names the subjects that its user must be allowed', async () => {
