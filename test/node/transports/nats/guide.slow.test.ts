@@ -66,10 +66,24 @@ withNats('the NATS guide', () => {
     rmSync(folder, { recursive: true })
   })
 
-  it('runs two instances, which SIGTERM ends', { timeout: 120_000 }, async () => {
-    const shop = await startNats(blocks('text')[0], { cwd: folder, env: { SHOP_PASSWORD: read('shop.password') } })
+  it('waits for a server that starts late', { timeout: 120_000 }, async () => {
+    const late = await server()
+    await late.kill()
+    writeFileSync(path('patient.mjs'), blocks('ts no-run')[1]!.replace('4222', new URL(late.url).port))
+    const child = spawn(process.execPath, ['--no-addons', 'patient.mjs'], { cwd: folder })
+    onTestFinished(() => void child.kill('SIGKILL'))
+    expect(`${await once(child.stderr, 'data')}`).toContain('cannot connect to NATS')
+    await late.start()
+    expect(`${await once(child.stdout, 'data')}`).toContain('has joined')
+  })
+
+  it.each([
+    ['plain', '', blocks('ts no-run')[0]!],
+    ['secured', blocks('text')[0]!, blocks('ts no-run')[2]!],
+  ])('runs two instances on a %s server, which SIGTERM ends', { timeout: 120_000 }, async (_, settings, program) => {
+    const shop = await startNats(settings, { cwd: folder, env: { SHOP_PASSWORD: read('shop.password') } })
     onTestFinished(() => shop.close())
-    writeFileSync(path('instance.mjs'), blocks('ts no-run')[0]!.replace('4222', new URL(shop.url).port))
+    writeFileSync(path('instance.mjs'), program.replace('4222', new URL(shop.url).port))
     const children = []
     for (const peers of [0, 1]) {
       const child = spawn(process.execPath, ['--no-addons', 'instance.mjs'], { cwd: folder })
@@ -188,7 +202,7 @@ withNats('the NATS guide', () => {
     writeFileSync(path('hanging.json'), JSON.stringify(configOf(hanging.url)))
     const program =
       "import('rx-cluster').then((rx) => rx.createNode('hanging.json', 1)).catch(console.log)"
-    expect(await run(`"${process.execPath}" -e "${program}"`)).toContain('(timeout)')
+    expect(await run(`"${process.execPath}" -e "${program}"`)).toMatch(/\(timeout\).*connection limit/)
   })
 
   it('names the missing client package', async () => {
