@@ -111,7 +111,7 @@ export class FlowPeer implements Carrier {
    */
   get #mayLackServer(): boolean {
     const { isOnDemand, clock } = this.#host
-    if (!isOnDemand || this.state !== 'away') return false
+    if (!isOnDemand || (this.state !== 'away' && this.state !== 'connecting')) return false
     return this.association?.canResume === true && !clock.expectsPeersBack
   }
 

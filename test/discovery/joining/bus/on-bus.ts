@@ -25,6 +25,8 @@ export class BusDeployment extends Deployment {
   readonly published: { host: number; subject: string }[] = []
   readonly unsubscribedMs = new Map<string, number>()
   frames = 0
+  /** While it is set, a link ends at its next frame, as after a server's "no responders". */
+  refusesFrames = false
   drops = (_subject: string) => false
   readonly #subscriptions = new Set<{ replica: Replica; subject: string; handler: BusHandler }>()
   readonly #away = new Map<Replica, 'hanging' | 'down'>()
@@ -50,7 +52,12 @@ export class BusDeployment extends Deployment {
     transport.connect = (...details) => {
       const connection = connect(...details)
       const send = connection.send.bind(connection)
-      connection.send = (...frame) => (this.frames++, send(...frame))
+      connection.send = (...frame) => {
+        this.frames++
+        if (!this.refusesFrames) return send(...frame)
+        connection.close(0)
+        environment.scheduler.schedule(() => details[2].closed('no responders'))
+      }
       return connection
     }
     const bind = transport.bind.bind(transport)

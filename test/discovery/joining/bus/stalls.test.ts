@@ -62,7 +62,18 @@ it.each([1, 2, 4])('nothing is lost if the server of %i of 4 instances hangs', (
   }),
 )
 
-it('two instances that lose only their links to each other lose nothing', () =>
+it('nothing is lost if the busy links end at once, while the idle ones still count as up', () =>
+  onBus((bus, world) => {
+    const { heard, expectAll } = open(bus)
+    world.run(12_000)
+    bus.refusesFrames = true
+    world.run(8_000)
+    expect(heard[0]!.gaps).toHaveLength(3)
+    bus.refusesFrames = false
+    expectAll()
+  }))
+
+it('two groups that lose only their links to each other lose nothing', () =>
   onBus((bus, world) => {
     const { heard, expectAll } = open(bus)
     bus.partition([1, 2], [3, 4])
