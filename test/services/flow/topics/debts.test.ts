@@ -7,6 +7,7 @@ import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
 import { onBus } from '../bus/on-bus.ts'
 import { AnyNews, News, Numbers, type On, cluster, upTo } from '../cluster.ts'
+import { withBus } from '../simulated-bus.ts'
 
 const Prices = rx.defineTopic({ name: 'prices', value: AnyNews.value, retain: 1 })
 const LOST = { pid: 1, reason: 'lost' }
@@ -64,7 +65,8 @@ it.each([15_000, 60_000])(
     }),
 )
 
-it('a publisher that wakes, publishes and closes at once loses nothing', () =>
+it.each(['mesh', 'bus'])('on a %s, a publisher that wakes, publishes and closes at once loses nothing', (kind) => {
+  if (kind === 'bus') withBus({ hasRoster: true })
   run(({ world, hear, count, send, stall }) => {
     const heard = hear(2)
     count(1)
@@ -73,7 +75,8 @@ it('a publisher that wakes, publishes and closes at once loses nothing', () =>
     world.as(1, (node) => void node.close())
     world.run(3_000)
     expect(heard).toEqual({ values: [0, 1, 2], gaps: [LOST, LATE] })
-  }))
+  })
+})
 
 it('two nodes whose stalls overlap lose nothing', () =>
   run(({ world, hear, count, stall }) => {
