@@ -146,7 +146,7 @@ function discreet<A>(name: string, is: (value: unknown) => boolean): t.Type<A, u
 
 /** The codec of `nats.servers`. */
 const NATS_SERVERS = discreet<readonly string[]>(
-  'a list of addresses such as ["tls://nats-1:4222"], without a user or password',
+  'a list of addresses such as ["tls://nats-1:4222"], without a user or password, and with no final slash',
   (value) =>
     Array.isArray(value) &&
     value.length > 0 &&

@@ -36,7 +36,8 @@ export function natsAccessOf(
     servers,
     password: variable('password'),
     token: variable('token'),
-    userPlaceholder: variable('user')?.match(/\{(pid|ordinal)\}/)?.[0],
+    // An instance without a fixed pid logs in before it has drawn one, with 0 in its place.
+    userPlaceholder: pid === 0 ? variable('user')?.match(/\{(pid|ordinal)\}/)?.[0] : undefined,
   }
   const problem = problemOf(access)
   if (problem !== undefined) throw invalidConfig([problem])

@@ -92,7 +92,7 @@ export class FlowPeer implements Carrier {
   }
 
   get wasSilent(): boolean {
-    return this.#unsettledMs > 0
+    return this.#unsettledMs > 0 || this.#mayLackServer
   }
 
   /** Whether an answer can be expected soon. */
@@ -107,7 +107,7 @@ export class FlowPeer implements Carrier {
 
   /**
    * On a bus, a link also ends when either node loses its server, so messages must be kept as for a
-   * silent peer. A recent stall of this node explains the end already.
+   * silent peer. Just after a stall of this node, the peer counts as reconnecting instead.
    */
   get #mayLackServer(): boolean {
     const { isOnDemand, clock } = this.#host

@@ -186,3 +186,17 @@ it('advises maxStallMs after a stall without it', () =>
     world.run(25_000)
     expect(listener.warnings).toEqual([expect.stringContaining('set maxStallMs')])
   }))
+
+it('a peer never counts as gone if the links end some seconds after a short pause', () =>
+  onBus((bus, world) => {
+    const [woken, peer] = open(bus).all
+    bus.block(woken, 4_000)
+    world.run(11_000)
+    bus.refusesFrames = true
+    const reaches = upTo(200).map(() => {
+      world.run(50)
+      return flowOf('test', woken.node).debts!.reachOf(peer.node)
+    })
+    expect([...new Set(reaches)].slice(-2)).toEqual(['expected', 'silent'])
+    expect(reaches).not.toContain('gone')
+  }))
