@@ -372,7 +372,7 @@ describe.each([
 
   it('takes turns with the updates of its handle', () =>
     withShop(({ group, store, order }) => {
-      const loop = defer(() => store.update('k', addOne)).pipe(repeat())
+      const loop = defer(() => store.update('k', () => 1)).pipe(repeat())
       group.record(pid, () => merge(loop, loop))
       const change = vi.fn(addOne)
       group.first(order('a', change), 'its turn', 200)
