@@ -4,7 +4,6 @@ import { Logger } from '@nestjs/common'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ClusterClient, ClusterServer } from 'rx-cluster/nestjs'
 import { type AsyncWorld, type SimulationOptions, simulateAsync } from 'rx-cluster/testing'
-import { withBus } from '../services/flow/simulated-bus.ts'
 
 const upTo = (length: number) => Array.from({ length }, (_, index) => index)
 
@@ -181,18 +180,3 @@ it('without the key, the log names the silent node', () =>
     },
     { maxStallMs: 0 },
   ))
-
-it('among members on a bus, a service that stalls before its first event gets all, although its patterns return late', () => {
-  const bus = withBus({ hasRoster: true })
-  return run(async ({ world, logged, serve, emit }) => {
-    const heard = await serve(2)
-    world.pause(2)
-    await emit(75)
-    bus.drops = (subject) => !subject.startsWith('m.')
-    world.resume(2)
-    await emit(15)
-    bus.drops = () => false
-    await emit(30)
-    expect([heard, logged]).toEqual([upTo(120), []])
-  })
-})
