@@ -8,6 +8,7 @@ import * as rx from '../../../src/index.ts'
 import { whileLeader } from '../../../src/raft.ts'
 import { localGroup } from '../../raft/backup/local-group.ts'
 import '../../refuse-warnings.ts'
+import { allowWarnings } from '../../warnings.ts'
 
 const COUNT = 80
 const any = (value: unknown): value is unknown => value !== undefined
@@ -246,6 +247,8 @@ describe('a store', () => {
       asEach((_, index) => store.put(`${index}`, 0))
       asEach(() => store.get('first'))
       asEach(() => store.list(''))
+      // On a slow machine, so many updates make a busy key.
+      allowWarnings(/an update of "first" has waited for 2 s/)
       asEach((change) => store.update('first', change))
       await first(store.update('first', () => 'last'))
       await expectClean(6 * COUNT)

@@ -400,13 +400,16 @@ it('lets other work run between slow functions', () =>
 it('names a key that other writers keep changing first', () => {
   const warnings = collectWarnings()
   withGroup({}, (group) => {
-    group.world.inject('delay 20ms')
-    group.record(group.leader, (store) => defer(() => store.put('k', 0)).pipe(repeat()))
+    group.world.inject('delay 50ms')
+    group.record(group.leader, (store) =>
+      defer(() => store.put('k', 0)).pipe(repeat({ delay: 20 })),
+    )
     group.record(5, (store) => once(store, 'a'))
     group.world.run(1_000)
     group.world.inject('partition 1,2,3,4,6|5')
     group.world.run(4_000)
     group.world.heal()
+    group.world.inject('delay 50ms')
     group.world.run(2_000)
     expect(warnings, 'an outage is no conflict').toEqual([])
     group.world.run(5_000)
