@@ -32,8 +32,8 @@ export interface Placement {
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
-  /** Whether a call without a key has had its first value. */
-  hasValue: boolean
+  /** Whether a request or a NestJS call has had no value yet. Any other stream may rightly be quiet. */
+  awaitsAnswer: boolean
   /** Whether the reputation has counted the call's result, and its time to the first value. */
   isCounted: boolean
   isTimed: boolean
@@ -70,7 +70,7 @@ export class CallResults {
 
   /** Notes that a call goes to an offer. */
   place(call: PlacedCall, offer: Offer, nowMs: number): Placement {
-    const { service, target, timeoutMs, errand } = call.setup
+    const { service, target, timeoutMs, errand, policy } = call.setup
     // Some keys fail or take longer than others, whichever provider has them.
     const isKeyed = (target as OneOf).key !== undefined
     const placement: Placement = {
@@ -81,7 +81,7 @@ export class CallResults {
       waitedMs: call.isSheddable ? Math.min(call.waitedMs, timeoutMs) : undefined,
       errand,
       isAccepted: false,
-      hasValue: false,
+      awaitsAnswer: service.kind !== 'stream' || policy !== undefined,
       isKeyed,
       isCounted: false,
       isTimed: false,
@@ -111,8 +111,8 @@ export class CallResults {
     placement.offer.answered()
     if (!hasAnswered || placement.isKeyed) return
     const durationMs = nowMs - placement.startMs
-    placement.hasValue = true
-    placement.offer.reputation.answered(durationMs)
+    placement.awaitsAnswer = false
+    placement.offer.reputation.answered(placement.startMs, nowMs)
     placement.offer.reputation.lastMs = durationMs
     if (placement.isTimed) this.#outliers.answeredLate(durationMs)
     else this.#time(placement, durationMs, 'answered')
@@ -132,7 +132,10 @@ export class CallResults {
     const hasFailed = outcome === 'failed' || outcome === 'timed-out'
     if (hasFailed) offer.failed(nowMs)
     if (placement.isKeyed) return
-    if (outcome === 'done' && !placement.hasValue) offer.reputation.answered(ageMs)
+    if (placement.awaitsAnswer) {
+      if (outcome === 'done') offer.reputation.answered(startMs, nowMs)
+      else if (outcome !== 'failed') offer.reputation.abandoned(startMs, nowMs)
+    }
     if (hasFailed)
       this.#failureAgeMs = Math.max(Math.min(ageMs, JUDGED_MS_MAX / 2), this.#failureAgeMs / 2)
     // Brief streams must count too, or no provider would be healthy. A probe has to prove more.

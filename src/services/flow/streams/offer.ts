@@ -82,7 +82,7 @@ export class Offer {
   /**
    * Returns whether this provider should answer in less time than another has been silent.
    * A provider that was already hanging gets only one call, which shows whether it has recovered.
-   * If the silent one was hanging too, the service probably has quiet feeds, and neither counts as hanging.
+   * If the silent one was hanging too, neither is the worse choice, so neither counts as hanging.
    */
   isQuickerThan(silent: Offer, nowMs: number): boolean {
     const hung = ({ reputation }: Offer): boolean => reputation.hangsSinceMs < silent.#askedMs

@@ -21,7 +21,7 @@ const STREAK_CALLS = 8
 const SLOW_FACTOR = 3
 /** Well above `SLOW_FACTOR`, because a silent stream is noted as if it had answered then. */
 const SILENT_FACTOR = 10
-/** A provider hangs after this many overdue calls in a row. Fewer may be feeds that are quiet. */
+/** A provider hangs after this many overdue calls in a row, as many as an ejection takes. */
 const HANGING_CALLS = 5
 
 /** What makes an outlier in one measure. */
@@ -70,21 +70,23 @@ export class Reputation {
   lastMs = 0
   /** Since when it has counted as hanging. Infinity while it does not. */
   hangsSinceMs = Infinity
-  /** How long its last answer took, and how many calls have been overdue since. */
+  /** When its last answer came and how long it took, and how many later calls have been overdue. */
+  #answeredMs = -Infinity
   #answerMs = 0
   #overdueCalls = 0
 
   /** Notes a call's first value, or its completion without one. */
-  answered(durationMs: number): void {
-    this.#answerMs = durationMs
+  answered(startMs: number, nowMs: number): void {
+    this.#answeredMs = nowMs
+    this.#answerMs = nowMs - startMs
     this.#overdueCalls = 0
     this.hangsSinceMs = Infinity
   }
 
-  /** Notes a call without a value. It is overdue, unless it was cancelled too early for an answer. */
-  unanswered({ startMs, durationMs }: CallResult, timing: Timing): void {
-    if (timing === 'cancelled' && durationMs <= this.#answerMs) return
-    if (++this.#overdueCalls === HANGING_CALLS) this.hangsSinceMs = startMs + durationMs
+  /** Notes that a caller has given up. The call is overdue if it had as much time as the last answer. */
+  abandoned(startMs: number, nowMs: number): void {
+    if (startMs < this.#answeredMs || nowMs - startMs <= this.#answerMs) return
+    if (++this.#overdueCalls === HANGING_CALLS) this.hangsSinceMs = nowMs
   }
 }
 
@@ -141,7 +143,6 @@ export class Outliers {
   timed(one: Reputation, result: CallResult, timing: Timing, providers: number): void {
     const score = scoreOf(result.durationMs)
     one.lastMs = Math.max(result.durationMs, timing === 'answered' ? 0 : one.lastMs)
-    if (timing !== 'answered') one.unanswered(result, timing)
     if (one.ejectedAs !== undefined) return this.#judgeSpeed(one, result, timing)
     const isSlow = score - this.#typical > CRITERIA.slow.excess / 3
     // A cancelled call would have taken at least as long.

@@ -1,7 +1,19 @@
 /** Whether node 3, which is ejected as slow, takes over while the quick node 2 is silent. */
-import { NEVER, type Observable, ignoreElements, timeout, timer } from 'rxjs'
+import {
+  NEVER,
+  Observable,
+  Subject,
+  concat,
+  ignoreElements,
+  map,
+  takeUntil,
+  timeout,
+  timer,
+} from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
+import { callSetup, defineService } from '../../../../src/nestjs/service.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { World } from '../../../../src/testing.ts'
 import { Numbers, Work, cluster, upTo } from '../cluster.ts'
 
@@ -15,6 +27,23 @@ interface Tools {
   load(count: number, call?: Call): number
 }
 
+const Orders = defineService('orders')
+const POLICY = {
+  waitsIfBusy: true,
+  outlastsTimeout: true,
+  isSheddable: false,
+  needsContext: true,
+  avoids: undefined,
+  isFailure: () => false,
+}
+
+/** The call that `ClusterClient.send` makes, without the promises around it. */
+const nestCall: Call = (node) =>
+  new Observable((subscriber) => {
+    const timing = { timeoutMs: 5_000, graceMs: 5_000 }
+    const setup = callSetup(Orders, { target: rx.oneOf(), value: '' }, undefined, timing, POLICY)
+    flowOf('test', node).calls.start(setup, subscriber)
+  })
 const stream: Call = (node) => rx.observe(node, rx.oneOf(), Numbers, 0)
 const request: Call = (node) => rx.request(node, rx.oneOf(), Work, 0)
 const within =
@@ -33,6 +62,7 @@ function run(usualCall: Call, body: (tools: Tools) => void) {
       }
       on(pid, (node) => rx.handle(node, Work, work, { offer: true }))
       on(pid, (node) => rx.serve(node, Numbers, work))
+      on(pid, (node) => rx.serve(node, Orders.stream, () => work().pipe(map(String))))
     }
     const load = (count: number, call = usualCall) => {
       starts[3] = 0
@@ -57,17 +87,17 @@ describe('a hanging provider gets only probes during a hiccup of the other', () 
     expect(tools.load(40)).toBeLessThanOrEqual(2)
   }
 
-  it('if it has never answered', () => run(within(1_000, stream), expectOnlyProbes))
+  it('if it has never answered', () => run(within(1_000, nestCall), expectOnlyProbes))
 
   it('if it has answered before', { tags: 'slow' }, () =>
-    run(within(1_000, stream), (tools) => {
+    run(within(1_000, nestCall), (tools) => {
       tools.load(20)
       expectOnlyProbes(tools)
     }),
   )
 
   it.each([
-    ['streams', within(200, stream)],
+    ['NestJS calls', within(200, nestCall)],
     ['requests', within(500, request)],
   ])('if the caller cancels its %s early', { tags: 'slow' }, (_, call) =>
     run(call, expectOnlyProbes),
@@ -91,14 +121,14 @@ describe('a dead host gets the calls of at most half a second', { tags: 'slow' }
   )
 
   it('beside a provider that has stopped hanging', () =>
-    run(within(1_000, stream), (tools) => {
+    run(within(1_000, nestCall), (tools) => {
       eject(tools, () => NEVER)
       eject(tools, () => timer(100))
       expectTakeOver(tools)
     }))
 
   it.each([0, 40, 80])('beside a provider that recovers just then, %i calls later', (calls) =>
-    run(within(1_000, stream), (tools) => {
+    run(within(1_000, nestCall), (tools) => {
       eject(tools, () => NEVER)
       tools.load(calls)
       tools.handlers[3] = () => timer(10)
@@ -107,23 +137,65 @@ describe('a dead host gets the calls of at most half a second', { tags: 'slow' }
   )
 
   it('beside a provider whose calls were cancelled before it could answer', () =>
-    run(stream, (tools) => {
+    run(nestCall, (tools) => {
       eject(tools, () => timer(100))
-      tools.load(300, within(50, stream))
-      while (tools.load(1, within(50, stream)) === 0);
+      tools.load(300, within(50, nestCall))
+      while (tools.load(1, within(50, nestCall)) === 0);
       expectTakeOver(tools)
     }))
 })
 
-it(
-  'the fewest pending calls decide beside a dead host if all feeds are quiet',
+it.each([
+  ['streams', stream, 50],
+  ['NestJS calls', nestCall, 100],
+])(
+  'the fewest pending calls decide beside a dead host if all %s are quiet',
   { tags: 'slow' },
-  () =>
-    run(within(1_000, stream), (tools) => {
+  (_, call, count) =>
+    run(within(1_000, call), (tools) => {
       eject(tools, () => NEVER)
       tools.handlers[2] = () => NEVER
-      tools.load(50)
+      tools.load(count)
       tools.world.inject('partition 1,3|2')
       expect(tools.load(100)).toBe(50)
     }),
 )
+
+describe('a provider of quiet feeds gets its share beside a dead host', { tags: 'slow' }, () => {
+  function ejectAsQuiet(tools: Tools) {
+    tools.handlers[2] = () => concat(timer(5), NEVER)
+    eject(tools, () => NEVER)
+  }
+
+  function expectShare({ world, load }: Tools) {
+    world.inject('partition 1,3|2')
+    expect(load(100)).toBeGreaterThanOrEqual(35)
+  }
+
+  it.each([
+    ['streams stay open', stream],
+    ['streams are cancelled', within(1_000, stream)],
+    ['NestJS calls stay open', nestCall],
+  ])('if its %s', (_, call) =>
+    run(call, (tools) => {
+      ejectAsQuiet(tools)
+      expectShare(tools)
+    }),
+  )
+
+  it('if it has answered since its cancelled NestJS calls began', () => {
+    const leaving = new Subject<void>()
+    run(
+      (node) => nestCall(node).pipe(takeUntil(leaving)),
+      (tools) => {
+        ejectAsQuiet(tools)
+        eject(tools, () => timer(100))
+        tools.handlers[3] = () => NEVER
+        tools.world.run(200)
+        tools.world.as(1, () => leaving.next())
+        tools.load(1)
+        expectShare(tools)
+      },
+    )
+  })
+})
