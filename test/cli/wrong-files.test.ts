@@ -1,6 +1,6 @@
-/** Large files of another kind are refused by their beginning. A named pipe counts what is read. */
+/** Large files of another kind are refused by their beginning, and pipes are read to their end. */
 import { execFileSync } from 'node:child_process'
-import { createWriteStream, readFileSync, writeFileSync } from 'node:fs'
+import { createWriteStream, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { describe, expect, it } from 'vitest'
@@ -15,19 +15,20 @@ const MIB = 2 ** 20
 const LOG = 'GET /orders 200\n'
 const RECORDING = new URL('../compatibility/fixtures/39af106a/recording.jsonl', import.meta.url)
 
-/** Writes `content` to a new named pipe, 64 times by default. `written` counts those that it took. */
-function pipeOf(content: Buffer, times = 64): { path: string; written: Promise<number> } {
+/** Writes `content` to a new named pipe. `written` rejects if the reader closes it early. */
+function pipeOf(content: Buffer): { path: string; written: Promise<void> } {
   const path = join(tempFolder(), 'pipe')
   execFileSync('mkfifo', [path])
-  let count = 0
-  function* copies(): Generator<Buffer> {
-    for (; count < times; count++) yield content
-  }
-  const ended = Promise.allSettled([pipeline(copies, createWriteStream(path))])
-  return { path, written: ended.then(() => count) }
+  return { path, written: pipeline([content], createWriteStream(path)) }
 }
 
-const largePipeOf = (text: string) => pipeOf(Buffer.alloc(MIB, text, 'latin1'))
+/** Returns a sparse file of 1 TiB, which no test could read to its end. */
+function hugeFileOf(text: string): string {
+  const path = join(tempFolder(), 'huge')
+  writeFileSync(path, Buffer.alloc(MIB, text, 'latin1'))
+  truncateSync(path, MIB * MIB)
+  return path
+}
 
 describe('show', { tags: 'slow' }, () => {
   it.for([
@@ -35,13 +36,11 @@ describe('show', { tags: 'slow' }, () => {
     ['a video', '\0\xe9\n', 'line 1, column 2: byte 0xE9 is not valid UTF-8'],
     ['one line of JSON', '{"a":1},', 'line 1: longer than 16,777,216 bytes'],
   ] as const)('refuses %s after 16 MiB', async ([, text, problem], { skip }) => {
-    skip(IS_WINDOWS, 'Windows has no mkfifo')
-    const { path, written } = largePipeOf(text)
-    await expect(readRecording(path)).rejects.toMatchObject({
+    skip(IS_WINDOWS, 'Windows makes no sparse file')
+    await expect(readRecording(hugeFileOf(text))).rejects.toMatchObject({
       code: 'RECORDING_INVALID',
       issues: [expect.stringContaining(problem)],
     })
-    expect(await written).toBeLessThan(18)
   })
 
   it.each([1, 2])(
@@ -59,34 +58,48 @@ describe('show', { tags: 'slow' }, () => {
 
 describe('restoreStore', { tags: 'slow' }, () => {
   it.for([
-    ['a log', LOG, 'line 1: expected the header of a backup', 2],
-    ['an archive', '\x1f\x8b', 'is compressed', 2],
-    ['a file without a line end', '\0', 'line 1: longer than 16,777,216 bytes', 18],
-  ] as const)('refuses %s by its beginning', async ([, text, problem, mibMax], { skip }) => {
-    skip(IS_WINDOWS, 'Windows has no mkfifo')
+    ['a log', LOG, 'line 1: expected the header of a backup'],
+    ['an archive', '\x1f\x8b', 'is compressed'],
+    ['a file without a line end', '\0', 'line 1: longer than 16,777,216 bytes'],
+  ] as const)('refuses %s by its beginning', async ([, text, problem], { skip }) => {
+    skip(IS_WINDOWS, 'Windows makes no sparse file')
     const store = (await localGroup()).store('store')
-    const { path, written } = largePipeOf(text)
-    await expect(restoreStore(store, path)).rejects.toMatchObject(
+    await expect(restoreStore(store, hugeFileOf(text))).rejects.toMatchObject(
       failure('BACKUP_INVALID', problem),
     )
-    expect(await written).toBeLessThan(mibMax)
   })
 
   it('restores a pipe of many chunks that begins with a BOM and blank lines', async ({ skip }) => {
     skip(IS_WINDOWS, 'Windows has no mkfifo')
     const store = (await localGroup()).store('store')
     const value = 'é'.repeat(100_000)
-    const { path } = pipeOf(Buffer.from(`\uFEFF\r\n\r\n${unversioned(2, value)}`), 1)
+    const { path } = pipeOf(Buffer.from(`\uFEFF\r\n\r\n${unversioned(2, value)}`))
     await restoreStore(store, path)
     expect(await contentOf(store)).toEqual({ 'k/0': value, 'k/1': value })
   })
 })
 
 it('restoreReplica refuses a log by its beginning', async ({ skip }) => {
-  skip(IS_WINDOWS, 'Windows has no mkfifo')
-  const { path, written } = largePipeOf(LOG)
-  await expect(restoreReplica(path, { to: tempFolder() })).rejects.toMatchObject(
+  skip(IS_WINDOWS, 'Windows makes no sparse file')
+  await expect(restoreReplica(hugeFileOf(LOG), { to: tempFolder() })).rejects.toMatchObject(
     failure('BACKUP_INVALID', 'was not written by backupReplica'),
   )
-  expect(await written).toBeLessThan(2)
 })
+
+it.for<[string, (path: string) => Promise<unknown>, string]>([
+  ['show', readRecording, 'RECORDING_INVALID'],
+  ['restoreReplica', (path) => restoreReplica(path, { to: tempFolder() }), 'BACKUP_INVALID'],
+  [
+    'restoreStore',
+    async (path) => restoreStore((await localGroup()).store('store'), path),
+    'BACKUP_INVALID',
+  ],
+])(
+  '%s does not fail the writer of a pipe that it refuses',
+  { tags: 'slow' },
+  async ([, read, code], { skip }) => {
+    skip(IS_WINDOWS, 'Windows has no mkfifo')
+    const { path, written } = pipeOf(Buffer.alloc(18 * MIB, LOG))
+    await Promise.all([expect(read(path)).rejects.toMatchObject({ code }), written])
+  },
+)

@@ -1,5 +1,5 @@
-/** Reads a recording from a file or a pipe, and refuses any other content by its beginning. */
-import { createReadStream } from 'node:fs'
+/** Reads a recording from a file or a pipe, and refuses any other file by its beginning. */
+import { createReadStream, statSync } from 'node:fs'
 import { type DecodedText, decodeUtf8 } from '../../common/base/decode-utf8.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
@@ -19,7 +19,9 @@ export async function readRecording(path: string): Promise<Recording> {
     const endsStart = size <= START_BYTES && size + chunk.length > START_BYTES
     chunks.push(chunk)
     size += chunk.length
-    if (endsStart) await checkStart(path, Buffer.concat(chunks))
+    // A pipe is read to its end, because its writer would fail with EPIPE.
+    if (endsStart && statSync(path, { throwIfNoEntry: false })?.isFile())
+      await checkStart(path, Buffer.concat(chunks))
   }
   return parseText(path, decodeUtf8(Buffer.concat(chunks.splice(0))), parseRecording)
 }

@@ -12,7 +12,7 @@ import {
 } from './backup-format.ts'
 import { INTERNAL, type StoreRecord } from '../store/state/store-record.ts'
 import { type StoredValue, decodeValue } from '../store/state/stored-value.ts'
-import { writeAtomically } from './safe-files.ts'
+import { chunksOf, writeAtomically } from './safe-files.ts'
 import { encodeWritten, fullKey } from '../store/client/write-command.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { FileHandle } from 'node:fs/promises'
@@ -81,7 +81,7 @@ export function writeBackup(
  * @throws ClusterError `BACKUP_INVALID`
  */
 export async function readBackup(
-  chunks: AsyncIterable<Uint8Array>,
+  file: FileHandle,
   path: string,
   visit: (saved: SavedKey, header: BackupHeader) => Promise<void> | void,
 ): Promise<BackupHeader> {
@@ -90,8 +90,8 @@ export async function readBackup(
   let header: BackupHeader | undefined
   let count = 0
   let previous: string | undefined
-  const lines = readLines(refuseBinary(chunks, path), LINE_BYTES_MAX)
-  for await (const { number, text, problem } of lines) {
+  await refuseBinary(file, path)
+  for await (const { number, text, problem } of readLines(chunksOf(file), LINE_BYTES_MAX)) {
     if (text === undefined) throw invalidBackup(`${path}, ${problem}`)
     const line = text.trim()
     if (line === '') continue
@@ -130,17 +130,10 @@ export async function readBackup(
   return header
 }
 
-/** Passes the chunks on, but names the files that are likely to be mistaken for a backup. */
-async function* refuseBinary(
-  chunks: AsyncIterable<Uint8Array>,
-  path: string,
-): AsyncGenerator<Uint8Array> {
-  let start = ''
-  for await (const chunk of chunks) {
-    start += String.fromCharCode(...chunk.subarray(0, 4 - start.length))
-    if (start.startsWith('\x1f\x8b')) throw invalidBackup(`${path} is compressed: gunzip it first`)
-    if (start === 'rxs1')
-      throw invalidBackup(`${path} is a replica snapshot, not a store backup: use restoreReplica`)
-    yield chunk
-  }
+/** Names the files that are likely to be mistaken for a backup. */
+async function refuseBinary(file: FileHandle, path: string): Promise<void> {
+  const start = (await file.read(Buffer.alloc(4), 0, 4, 0)).buffer.toString('latin1')
+  if (start.startsWith('\x1f\x8b')) throw invalidBackup(`${path} is compressed: gunzip it first`)
+  if (start === 'rxs1')
+    throw invalidBackup(`${path} is a replica snapshot, not a store backup: use restoreReplica`)
 }

@@ -76,8 +76,8 @@ export async function restoreReplica(
 ): Promise<readonly string[]> {
   checkArgument('restoreReplica', 'file', file, A_STRING)
   checkOptions('restoreReplica', options, { required: { to: A_STRING }, optional: NEW_GROUP_RULES })
-  return withInput(file, async (firstPass, handle) => {
-    const { group = options.group, last, membership } = await verifyImage(firstPass, file)
+  return withInput(file, async (handle) => {
+    const { group = options.group, last, membership } = await verifyImage(handle, file)
     if (group === undefined) {
       throw invalidArgument('restoreReplica', [
         `group: this option is required, because ${file} does not record the group's name`,

@@ -60,12 +60,12 @@ export function writeImage(path: string, { group, parts, ...head }: ReplicaImage
 
 /** Verifies a file. A copy of a replica's own snapshot has no label, and so no group. */
 export async function verifyImage(
-  chunks: AsyncIterable<Uint8Array>,
+  file: FileHandle,
   path: string,
 ): Promise<SnapshotHead & { readonly group: string | undefined }> {
   const decoder = new SnapshotDecoder(crc32)
   let label: { readonly version: number; readonly group?: string } = { version: VERSION }
-  for await (const part of allParts(chunks, path, decoder)) {
+  for await (const part of allParts(file, path, decoder)) {
     if (part[0] === LABEL) label = JSON.parse(Buffer.from(part).toString('utf8', 1)) as typeof label
   }
   if (label.version > VERSION) {
@@ -78,17 +78,17 @@ export async function verifyImage(
 
 /** Yields the parts that a replica loads. */
 export async function* imageParts(file: FileHandle, path: string): AsyncGenerator<Uint8Array> {
-  for await (const part of allParts(chunksOf(file), path, new SnapshotDecoder(crc32))) {
+  for await (const part of allParts(file, path, new SnapshotDecoder(crc32))) {
     if (part[0] !== LABEL) yield part
   }
 }
 
 async function* allParts(
-  chunks: AsyncIterable<Uint8Array>,
+  file: FileHandle,
   path: string,
   decoder: SnapshotDecoder,
 ): AsyncGenerator<Uint8Array> {
-  for await (const chunk of chunks) {
+  for await (const chunk of chunksOf(file)) {
     yield* decoder.push(chunk)
     if (decoder.isDamaged) break
   }

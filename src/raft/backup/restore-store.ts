@@ -17,7 +17,7 @@ import type { Store } from '../store/client/store.ts'
 import { floorAbove } from './clock-floor.ts'
 import { decodeValue } from '../store/state/stored-value.ts'
 import { lockKey } from '../store/state/store-record.ts'
-import { chunksOf, withInput } from './safe-files.ts'
+import { withInput } from './safe-files.ts'
 
 /** The group drops a restore that sends nothing for this long. */
 const RESTORE_TTL_MS = 60_000
@@ -67,9 +67,9 @@ export async function restoreStore<Value, Input>(
   options: BackupOptions & { readonly overwrite?: boolean | undefined } = {},
 ): Promise<RestoreSummary> {
   const link = new StoreLink('restoreStore', store, file, options, { overwrite: A_BOOLEAN })
-  return withInput(file, async (firstPass, handle) => {
+  return withInput(file, async (handle) => {
     let [keys, bytes] = [0, 0]
-    const header = await readBackup(firstPass, file, ({ key, data }, { keys: total }) => {
+    const header = await readBackup(handle, file, ({ key, data }, { keys: total }) => {
       bytes += SAVED_KEY_BYTES + key.length + data.length
       if (++keys % BATCH.keys === 0 || keys === total)
         link.report({ phase: 'verifying', keys, total })
@@ -169,7 +169,7 @@ async function sendBatches(
     // The next flush reports a failure.
     sent.catch(() => undefined)
   }
-  const again = await readBackup(chunksOf(file), path, (saved) => {
+  const again = await readBackup(file, path, (saved) => {
     const size = Buffer.byteLength(saved.key) + saved.data.length + OVERHEAD_BYTES
     const full = batch.length === max.keys || bytes + size > bytesMax ? batch : undefined
     if (full !== undefined) [batch, bytes] = [[], 0]

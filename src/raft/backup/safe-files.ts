@@ -57,36 +57,27 @@ export async function writeAtomically<T>(
   }
 }
 
-/**
- * Opens a file for several passes. `read` must finish `firstPass` before it uses `file`: that pass
- * copies a pipe to a temporary file, so that wrong content is refused before all of it has come.
- */
+/** Opens a file for several passes. A pipe is copied to a temporary file first. */
 export async function withInput<T>(
   path: string,
-  read: (firstPass: AsyncIterable<Uint8Array>, file: FileHandle) => Promise<T>,
+  read: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
+  const use = async (name: string): Promise<T> => {
+    const file = await whenReleased(() => open(name))
+    return read(file).finally(() => file.close())
+  }
   try {
-    if (!STANDARD_INPUT.has(path) && (await stat(path)).isFile()) {
-      const file = await whenReleased(() => open(path))
-      return await read(chunksOf(file), file).finally(() => file.close())
-    }
+    const isStandard = STANDARD_INPUT.has(path)
+    if (!isStandard && (await stat(path)).isFile()) return await use(path)
     return await withScratchFile(async (scratch) => {
-      const copy = await open(scratch, 'w+')
-      return read(copyPipe(path, copy), copy).finally(() => copy.close())
+      const source = isStandard ? process.stdin : createReadStream(path)
+      await pipeline(source, createWriteStream(scratch)).catch((error: NodeJS.ErrnoException) => {
+        throw error.syscall === 'write' ? scratchError(error) : error
+      })
+      return use(scratch)
     })
   } catch (error) {
     throw fileError(`cannot read ${path}`, error)
-  }
-}
-
-async function* copyPipe(path: string, copy: FileHandle): AsyncGenerator<Uint8Array> {
-  for await (const chunk of STANDARD_INPUT.has(path) ? process.stdin : createReadStream(path)) {
-    // The application may have set an encoding on its standard input.
-    const bytes = Buffer.from(chunk as Uint8Array | string)
-    await copy.writeFile(bytes).catch((error: unknown) => {
-      throw scratchError(error)
-    })
-    yield bytes
   }
 }
 
