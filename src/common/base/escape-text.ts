@@ -25,7 +25,15 @@ export function escapeLines(text: string): string {
 }
 
 /**
- * Escapes a text that may rightly have several lines, such as a stack or a diff. Its later lines are
+ * Escapes the message of a user's error or check, and removes its colours. It keeps its lines and
+ * tabs, so that a test can still find it.
+ */
+export function escapeMessage(text: string): string {
+  return text.replace(COLOUR, '').replace(/[^\t\r\n]+|\r(?!\n)/g, escapeText)
+}
+
+/**
+ * Escapes a warning, which may rightly have several lines, such as a stack. Its later lines are
  * indented, so that none can pass for the start of another message. Colours are removed.
  */
 export function escapeIndented(text: string): string {

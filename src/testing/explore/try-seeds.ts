@@ -2,7 +2,7 @@
 import { isError } from '../../common/base/built-ins.ts'
 import type { Runs } from './runs.ts'
 import type { Scenario } from './scenario.ts'
-import { escapeIndented } from '../../common/base/escape-text.ts'
+import { escapeMessage } from '../../common/base/escape-text.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { checkPlan } from './check-scenario.ts'
 import { NO_COUNTS, RunCoverage, type SeedCounts, addCounts } from './coverage.ts'
@@ -80,7 +80,7 @@ export function* seedRun(scenario: Scenario, seed: number, options: PlanRunOptio
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
     throw new ClusterError(
       code,
-      escapeIndented(
+      escapeMessage(
         `${message}${error instanceof ClusterError ? '' : placeOf(error)} (with ${line})`,
       ),
       { cause: error },

@@ -64,11 +64,11 @@ it.each(['api.GET /cart', 'store.[Cart]Add', 'db.a;b', 'db[0].get', 'db.a\\u0041
   },
 )
 
-it('a failure, a report and a warning have no escape and no forged line', async () => {
+it('a failure, a report and a warning have no escape, and a name forges no line', async () => {
   const scenario = scenarioOf(FORGED)
   const { failure, report } = await search(scenario)
   const line = renderPlan(failure!.plan)
-  const head = 'a\\u001b[2J\\nforged: got a\\u001b[2J\n  forged'
+  const head = 'a\\u001b[2J\\nforged: got a\\u001b[2J\nforged'
   expect(() => replay(line, scenario)).toThrow(head)
   expect(`${failure}`).toContain(head)
   replay(line, scenarioOf('other'))
@@ -76,8 +76,20 @@ it('a failure, a report and a warning have no escape and no forged line', async 
   for (const text of [`${failure}`, report.text, warning]) {
     expect(text).toContain('a\\u001b[2J\\nforged')
     expect(text).not.toContain('\u001b')
-    expect(text).not.toMatch(/^forged/m)
+    expect(text!.replace(head, '')).not.toMatch(/^forged/m)
   }
+})
+
+it('a test finds its own text in an error, with its lines and tabs', async () => {
+  const text = 'two leaders:\n1\tterm 4\r\n2\tterm 4'
+  const scenario = scenarioOf(text)
+  const { failure } = await search(scenario)
+  expect(`${failure}`).toContain(`got ${text}`)
+  expect(() => replay(renderPlan(failure!.plan), scenario)).toThrow(`got ${text}`)
+  const checks = () => {
+    throw new Error(`${text}\r!`)
+  }
+  await expect(search({ ...scenario, checks })).rejects.toThrow(`${text}\\r!`)
 })
 
 it('any warning is escaped, loses its colours, and keeps a stack readable', () => {

@@ -1,5 +1,5 @@
 /** The error of a simulation with a failed check. */
-import { escapeIndented, escapeText } from '../../../common/base/escape-text.ts'
+import { escapeMessage, escapeText } from '../../../common/base/escape-text.ts'
 import { ClusterError, nameErrors } from '../../../common/model/cluster-error.ts'
 import type { Violation } from '../world.ts'
 
@@ -29,5 +29,5 @@ nameErrors(SimulationError, 'SimulationError')
 export function violationText({ check, detail }: Violation): string {
   // Marbles begin on a line of their own.
   const separator = detail.startsWith('\n') ? ':' : ': '
-  return escapeIndented(`${escapeText(`${check}${separator}`)}${detail}`)
+  return escapeText(`${check}${separator}`) + escapeMessage(detail)
 }
