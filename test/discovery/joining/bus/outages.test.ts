@@ -26,7 +26,7 @@ function load(bus: BusDeployment, callers: Replica[], ms: number) {
 
 const confirmed = (calls: { values: unknown[] }[]) => calls.filter(({ values }) => values.length > 0).length
 
-describe.each(['down', 'hanging'] as const)('while the server is %s', (how) => {
+describe.each(['down', 'hanging'] as const)('while the server is %s', { tags: 'slow' }, (how) => {
   it('jobs, keys and presence stay, also if the clients return one by one', () =>
     onBus((bus, world) => {
       const { shop, all } = open(bus, 4)
@@ -115,7 +115,7 @@ describe.each(['down', 'hanging'] as const)('while the server is %s', (how) => {
     }))
 })
 
-describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s alone', (how) => {
+describe.each(['down', 'hanging', 'frozen'] as const)('an instance that was %s alone', { tags: 'slow' }, (how) => {
   it.each([7_000, 12_000, 14_000, 40_000])('for %i ms undoes no update', (awayMs) =>
     onBus((bus, world) => {
       const { shop, all } = open(bus, 4)
@@ -189,7 +189,7 @@ it('serves the first instance that returns from an outage, without waiting for t
     expect(call.values).toHaveLength(1)
   }))
 
-it.each([25_000, 26_100])('undoes no update when two sides meet after %i ms, if only one has written', (ms) =>
+it.each([25_000, 26_100])('undoes no update when two sides meet after %i ms, if only one has written', { tags: 'slow' }, (ms) =>
   onBus((bus, world) => {
     const { shop, all } = open(bus, 4)
     bus.split([1, 2])
@@ -202,7 +202,7 @@ it.each([25_000, 26_100])('undoes no update when two sides meet after %i ms, if 
     for (const one of all) expect(shop.totalOf(one)).toBeGreaterThanOrEqual(confirmed(calls))
   }))
 
-it.each(['kill', 'close'] as const)('spreads a write that only one instance had got before its writer\'s %s', (end) =>
+it.each(['kill', 'close'] as const)('spreads a write that only one instance had got before its writer\'s %s', { tags: 'slow' }, (end) =>
   onBus((bus, world) => {
     const { shop, all } = open(bus, 3)
     const [writer, , behind] = all as [Replica, Replica, Replica]
@@ -216,7 +216,7 @@ it.each(['kill', 'close'] as const)('spreads a write that only one instance had 
     expect(shop.totalOf(behind)).toBe(1)
   }))
 
-it.each(['down', 'hanging'] as const)('lets an instance catch up with the successors of all its peers (%s)', (how) =>
+it.each(['down', 'hanging'] as const)('lets an instance catch up with the successors of all its peers (%s)', { tags: 'slow' }, (how) =>
   onBus((bus, world) => {
     const { shop, all } = open(bus, 3)
     const [victim, ...others] = all as [Replica, ...Replica[]]
