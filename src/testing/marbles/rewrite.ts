@@ -104,7 +104,8 @@ export function compareMarbleTest(
         return align(line, lane?.name)
       return renderLane(lane, layout)
     })
-    const same = comparable.join('\n') === actual.map(withPlainSpaces).join('\n')
+    // An error's line break may be written as `\n`, or as the end of a line.
+    const same = comparable.join('\\n') === actual.map(withPlainSpaces).join('\\n')
     const difference = same
       ? {}
       : { difference: sideBySide(comparable.map(escapeText), actual.map(escapeText)) }

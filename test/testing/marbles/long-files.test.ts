@@ -58,3 +58,12 @@ it.each([
   expect(text).toBe(`${fileOf('a', '#')}# = ${written}\n`)
   expect(runMarbleTests(text, 'a.txt', commands)[0]!.difference).toBeUndefined()
 })
+
+it.each([
+  ['ECONNRESET', true],
+  ['EPIPE', false],
+])('an error that goes on with the line %s passes: %s', (line, passes) => {
+  const commands = commandsOf(mergeMap(() => throwError(() => new Error('failed\nECONNRESET'))))
+  const [one] = runMarbleTests(`${fileOf('a', '#')}# = failed\n${line}\n`, 'a.txt', commands)
+  expect(one!.difference === undefined).toBe(passes)
+})
