@@ -32,6 +32,12 @@ interface Pending {
   reason?: DeadReason
 }
 
+/** The envelopes with one id. Dead letters are apart, so that a search need not pass them all. */
+interface Queue {
+  readonly living: Pending[]
+  readonly dead: Pending[]
+}
+
 /**
  * Returns the losses of a whole run by their sends.
  *
@@ -44,7 +50,7 @@ export function lossesIn(
   delay: Delay | undefined,
 ): ReadonlyMap<TraceEvent, Loss> {
   /** A key has a queue, because the retries of a request share their `msgId`. */
-  const queues = new Map<string, Pending[]>()
+  const queues = new Map<string, Queue>()
   /** For each fault so far, the nodes that it names. One without any affects all. */
   const faults: (readonly Pid[])[] = []
   const down = new Set<Pid>()
@@ -64,33 +70,44 @@ export function lossesIn(
       faults.push(...parts.filter(({ type }) => !HARMLESS.has(type)).map(pidsOf))
     }
     if (messageKey === undefined) continue
-    const queue = queues.get(messageKey) ?? []
+    const queue = queues.get(messageKey) ?? { living: [], dead: [] }
     queues.set(messageKey, queue)
     if (event.type === 'sent')
-      queue.push({ sent: event, faults: faults.length, wasReceiverDown: down.has(event.to) })
+      queue.living.push({ sent: event, faults: faults.length, wasReceiverDown: down.has(event.to) })
     else if (event.type === 'fault') {
-      const hit = queue.find(({ isHit, sent }) => !isHit && !isLibraryChannel(sent.channel))
+      const hit = findIn(queue, ({ isHit, sent }) => !isHit && !isLibraryChannel(sent.channel))
       if (hit === undefined) continue
       hit.isHit = true
-      if (['dropped', 'lost'].includes(fateOf(event.fault))) queue.splice(queue.indexOf(hit), 1)
+      if (['dropped', 'lost'].includes(fateOf(event.fault))) removeFrom(queue, hit)
     } else if (event.type === 'dead' || event.type === 'received') {
-      const alike = queue.filter(({ sent }) => sent.channel === event.channel)
-      // A dead letter whose outcome is unknown may still arrive.
-      const first = alike.find(({ reason }) => reason === undefined) ?? alike[0]
+      const first = findIn(queue, ({ sent }) => sent.channel === event.channel)
       if (first === undefined) continue
-      if (event.type === 'dead') first.reason = event.reason
-      else queue.splice(queue.indexOf(first), 1)
+      removeFrom(queue, first)
+      if (event.type === 'dead') {
+        first.reason = event.reason
+        queue.dead.push(first)
+      }
       if (!first.isHit && isUndisturbed(first))
         delayMs = Math.max(delayMs, event.atMs - first.sent.atMs)
     }
   }
   const losses = new Map<TraceEvent, Loss>()
-  for (const pending of [...queues.values()].flat()) {
+  for (const pending of [...queues.values()].flatMap(({ living, dead }) => living.concat(dead))) {
     const { sent, reason, isHit } = pending
     const isInFlight = isUndisturbed(pending) && sent.atMs + delayMs >= endMs
     if (reason || !isHit) losses.set(sent, { isInFlight, reason })
   }
   return losses
+}
+
+/** A dead letter whose outcome is unknown may still arrive, so those are searched too. */
+function findIn({ living, dead }: Queue, matches: (one: Pending) => boolean): Pending | undefined {
+  return living.find(matches) ?? dead.find(matches)
+}
+
+function removeFrom({ living, dead }: Queue, pending: Pending): void {
+  const list = pending.reason === undefined ? living : dead
+  list.splice(list.indexOf(pending), 1)
 }
 
 function longestMsOf(delay: Delay = { kind: 'fixed', ms: 1 }): number {

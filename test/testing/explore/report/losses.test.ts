@@ -5,6 +5,8 @@ import { sendTo, toPeer } from '../../../../src/index.ts'
 import { type Scenario, replay } from '../../../../src/testing.ts'
 import type { SentEvent, TraceEvent } from '../../../../src/node/recording/trace-event.ts'
 import { renderFailure } from '../../../../src/testing/explore/render-failure.ts'
+import { annotate } from '../../../../src/testing/explore/causal-history.ts'
+import { lossesIn } from '../../../../src/testing/explore/report/losses.ts'
 import { rowsOf } from '../../../../src/testing/explore/report/page-rows.ts'
 import { storyOf } from '../../../../src/testing/explore/report/story.ts'
 import { arrival, fault, hit, planOf, sent } from '../events.ts'
@@ -66,6 +68,21 @@ it('retries with one msgId each have their own fate', () => {
     '1 to 2: "a" (dropped)',
     '1 to 2: "a"',
   ])
+})
+
+it('a dead letter does not look at all sends with its msgId', () => {
+  let looks = 0
+  const sends = Array.from({ length: 500 }, () => ({
+    ...second,
+    get channel() {
+      looks++
+      return 'jobs'
+    },
+  }))
+  const run = annotate([...sends, ...sends.map((one) => ({ ...expiry(one), channel: 'jobs' }))])
+  const reasons = [...lossesIn(run, 100, undefined).values()].map(({ reason }) => reason)
+  expect(reasons).toEqual(sends.map(() => 'expired'))
+  expect(looks).toBeLessThan(5 * sends.length)
 })
 
 it('a last send is in flight, unless a fault follows it', () => {
