@@ -3,17 +3,23 @@ import 'reflect-metadata'
 import { Logger } from '@nestjs/common'
 import { throwError } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { ClusterError, synced } from '../../src/index.ts'
+import { ClusterError, listen, synced } from '../../src/index.ts'
 import { logToNest } from '../../src/nestjs/log-to-nest.ts'
-import { cluster } from '../services/flow/cluster.ts'
+import { News, cluster } from '../services/flow/cluster.ts'
+import { withBus } from '../services/flow/simulated-bus.ts'
 
-it('after a stall, one line says that all has arrived', () => {
+it.each([
+  [false, 'all topic messages and broadcasts have arrived'],
+  [true, "the kept messages have arrived: topics with via: 'bus' may have a gap"],
+])('after a stall, one line says what has arrived (with a bus topic: %s)', (hasBusTopic, text) => {
+  if (hasBusTopic) withBus({ hasRoster: true })
   const [log] = (['log', 'warn'] as const).map((level) => vi.spyOn(Logger.prototype, level).mockReturnValue())
   onTestFinished(() => void vi.restoreAllMocks())
   cluster(
     (on, world) => {
       world.as(1, logToNest)
       for (const pid of [1, 2]) on(pid, (node) => synced(node), 500)
+      if (hasBusTopic) on(1, (node) => listen(node, { ...News, via: 'bus' }))
       world.pause(2)
       world.run(15_000)
       world.resume(2)
@@ -23,7 +29,7 @@ it('after a stall, one line says that all has arrived', () => {
     },
     { peers: 2, limits: { maxStallMs: 60_000 } },
   )
-  expect(log!.mock.calls).toEqual([['node 1: peer is back, and all topic messages and broadcasts have arrived (peer: 2)']])
+  expect(log!.mock.calls).toEqual([[`node 1: peer is back, and ${text} (peer: 2)`]])
 })
 
 it.each([

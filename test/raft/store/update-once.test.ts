@@ -380,6 +380,23 @@ describe.each([
     }))
 })
 
+it('takes a refused markerTtlMs once the members have raised maxLeaseMs', () => {
+  const store = { maxLeaseMs: 600_000 }
+  withGroup({ store }, (group) => {
+    const order = () =>
+      group.call(5, (client) => once(client, 'a', addOne, { markerTtlMs: 700_000 }))
+    expect(order).toThrow('raise maxLeaseMs')
+    store.maxLeaseMs = 700_000
+    for (const pid of group.members) {
+      group.world.crash(pid)
+      group.world.restart(pid)
+      group.open(pid)
+      group.world.run(3_000)
+    }
+    expect(order().value).toBe(1)
+  })
+})
+
 it('lets other work run between slow functions', () =>
   withGroup({}, (group) => {
     let workedMs = 0

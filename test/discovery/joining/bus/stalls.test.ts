@@ -117,6 +117,21 @@ it.each([0, 15_000, 29_400])(
     }),
 )
 
+it('a listener that has stalled learns of first messages that were dropped for it', () =>
+  onBus((bus, world) => {
+    const [sender, listener] = bus.joinAll([1, 2], KEEPING)
+    const heard = hear(listener)
+    count(sender, 80)
+    world.run(2_000)
+    bus.block(listener, 30_000)
+    world.run(15_000)
+    const { publishers } = flowOf('test', sender.node)
+    const [kept] = publishers.listenersOf('news', 'a')
+    sender.process.runAs(() => publishers.reportDropped('news', 7, kept))
+    world.run(30_000)
+    expect(heard.gaps).toContainEqual(expect.objectContaining({ count: 7 }))
+  }))
+
 it('an instance that wakes, publishes and closes at once loses nothing', () =>
   onBus((bus, world) => {
     const [sender, listener] = bus.joinAll([1, 2], KEEPING)

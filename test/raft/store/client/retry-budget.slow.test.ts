@@ -14,16 +14,16 @@ const CRASHED = [1, 2]
 const WRITES = 900
 
 /** Each write comes from a task of its own, as those of HTTP requests do. */
-function writeDuringOutage(group: SimulatedGroup) {
+function writeDuringOutage(group: SimulatedGroup, count = WRITES, ms = 12_000) {
   group.call(CLIENT, (store) => store.put('first', 0))
   for (const pid of CRASHED) group.world.crash(pid)
   const written = group.record(CLIENT, (store) =>
     interval(1).pipe(
-      take(WRITES),
+      take(count),
       mergeMap((index) => store.put(`key/${index}`, index)),
     ),
   )
-  group.world.run(12_000)
+  group.world.run(ms)
   return written
 }
 
@@ -46,6 +46,23 @@ it('few writes are repeated while the majority is down, and then each applies on
     expect(written.error).toBeUndefined()
     const { revision } = group.call(CLIENT, (store) => store.put('last', 0))
     expect(revision).toBe(WRITES + 2)
+  })
+})
+
+it('a served write ends the outage, so that the next one begins without a budget', () => {
+  const attempts = vi.spyOn(MemberList.prototype, 'choose')
+  onTestFinished(() => attempts.mockRestore())
+  withGroup({}, (group) => {
+    const written = writeDuringOutage(group, 1)
+    for (const pid of CRASHED) {
+      group.world.restart(pid)
+      group.open(pid)
+    }
+    group.first(written)
+    writeDuringOutage(group, 200, 3_500)
+    attempts.mockClear()
+    group.world.run(1_000)
+    expect(attempts.mock.calls.length).toBeGreaterThan(2 * 5 * 32 * 3)
   })
 })
 
