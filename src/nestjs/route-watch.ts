@@ -87,7 +87,7 @@ export class RouteWatch {
     const flow = this.#keeping?.flow
     const changes = flow?.debts?.changes.pipe(auditTime(0, flow.mesh.environment.scheduler))
     this.#following.add(changes?.subscribe(() => this.#keepAbsent()))
-    // No event marks the end of `wasApartFrom`.
+    // A member that returns keeps its patterns for a while. No event ends that, so heartbeats check.
     const beats = flow?.mesh.busRoster?.beats.pipe(filter(() => this.hasAbsent))
     this.#following.add(beats?.subscribe(() => this.#keepAbsent()))
   }

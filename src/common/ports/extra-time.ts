@@ -15,7 +15,10 @@ import { TASK_MS_MAX } from './environment.ts'
  * after this many starts.
  */
 export const STARTS_PER_SLICE = 32
-/** After a longer turn, all doubling begins anew: a link bears a turn of 2 s, but not one of 4 s. */
+/**
+ * After a longer turn or pause, the budgets start small again. A doubling thus gives turns of at most
+ * 2 s, which do not yet make a link unresponsive.
+ */
 export const TURN_MS_MAX = 1_000
 /** The most extra time in one turn: a tenth of Raft's default election timeout. */
 const EXTRA_MS_MAX = 100

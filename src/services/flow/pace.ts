@@ -17,7 +17,7 @@ const VALUES_PER_READ_MAX = 16
  *
  * Learning where each task begins would cost a further task per message. So the first slice that
  * runs out only asks for a turn: if a second one runs out before that turn, the event loop is stuck.
- * Beside other work, the thread may grant that turn early, before timers and sockets have run.
+ * In a busy process, the next slice may come within the same turn, before timers and sockets have run.
  */
 export class Pace {
   /** Whether work must wait for a later turn. */

@@ -77,7 +77,7 @@ export interface RetainedMap<T = unknown> extends Observable<RetainedUpdate<T>> 
  *
  * `values` can be read while the map has a subscriber, and already has what this node has just
  * published or cleared. All subscribers of one map share its values, so do not modify them.
- * If a write depends on a value that another node may write too, use `store.update` instead.
+ * If a write depends on a value that another node may write too, use a store and `updateOnce`.
  *
  * @param pattern as for `listen`. Default: `>`
  * @returns an Observable that completes when the node closes. It errors with `OVERLOADED` if the

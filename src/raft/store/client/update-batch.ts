@@ -22,7 +22,7 @@ export type UpdateOutcome = UpdateOnceResult | { readonly error: unknown }
 
 /** One call of `updateOnce`. */
 export interface UpdateCall {
-  /** That of the store handle, with the call's schema. */
+  /** The store handle's setup, with the decoder of this call's schema. */
   readonly setup: KeySetup
   /** The key that exists once the request has been applied. */
   readonly marker: string

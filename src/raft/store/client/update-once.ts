@@ -149,7 +149,7 @@ function updatesOf(store: unknown): NonNullable<ReturnType<typeof StoreClient.up
   throw invalidArgument('updateOnce', [`${problem}: ${advice}`])
 }
 
-/** Applications write markers of this form themselves, so it must never change. */
+/** Other releases and users' code read and write these markers, so their form must never change. */
 function markerOf(key: string, requestId: string): string {
   const marker = `done/${JSON.stringify([key, requestId])}`
   const bytes = Buffer.byteLength(marker)

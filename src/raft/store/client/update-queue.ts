@@ -113,7 +113,10 @@ export class UpdateQueue {
     )
   }
 
-  /** Age alone makes no backlog: after one stall, a pool of workers would pass its oldest for ever. */
+  /**
+   * Returns whether the oldest call has waited long, and serving all would take long too. By age
+   * alone, one stall would let the new calls of a pool of workers pass the oldest for ever.
+   */
   #hasBacklog(): boolean {
     const nowMs = this.#setup.scheduler.now()
     const [oldest] = this.#waiting.values()

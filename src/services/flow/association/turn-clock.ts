@@ -10,7 +10,7 @@ const REST_MS = 100
 /** It stops after this many turns without a large packet: a round trip over hardened ZeroMQ. */
 const QUIET_TURNS_MAX = 6
 
-/** An environment without `task`, such as a simulation, has no turns to measure. */
+/** Times turns with a task in each. An environment without `task`, such as a simulation, has none. */
 export class TurnClock {
   /**
    * What long turns add to a round trip, or 0 unless the process is busy now. It follows the shorter

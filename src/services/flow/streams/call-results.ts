@@ -32,7 +32,10 @@ export interface Placement {
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
-  /** Whether a request or a NestJS call has had no value yet. Any other stream may rightly be quiet. */
+  /**
+   * Whether a request, or a call with a `policy` such as those of NestJS, has had no value yet.
+   * Any other stream may rightly be quiet.
+   */
   awaitsAnswer: boolean
   /** Whether the reputation has counted the call's result, and its time to the first value. */
   isCounted: boolean

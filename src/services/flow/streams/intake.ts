@@ -50,7 +50,8 @@ export class Intake {
 
   /**
    * Calls back once a turn has brought no further call, or after as long as the handler took.
-   * Beside other work, extra rounds count as turns, or each handler would wait for all of that work.
+   * A busy process may run deferred work several times in one turn. Each time counts as a turn here,
+   * or every handler would wait for the application's other work.
    */
   whenRead(onRead: () => void, turn = 1): void {
     const arrivals = this.#arrivals

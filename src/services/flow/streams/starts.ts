@@ -185,7 +185,8 @@ export class Starts {
 
   /**
    * Other work can make turns so rare that one slice in each starves cheap handlers. A backlog then
-   * gets twice as many starts in each turn, in its first slice. Extra rounds have plain slices.
+   * gets twice as many starts in each turn, in its first slice. If a busy process gives it
+   * further slices in the same turn, those have the usual length and number of starts.
    */
   readonly #resume = (): void => {
     const nowMs = this.#environment.monotonicMs()

@@ -16,7 +16,10 @@ export interface Published {
 
 /** Queues messages for the listeners that are known. */
 export interface TopicSender {
-  /** The associations with a queue. A peer may have two, and then the first has its listeners. */
+  /**
+   * The associations with a queue. A returning peer may appear twice: first with its lost
+   * association, which still has its listeners, and then with its new one.
+   */
   readonly receivers: readonly Association[]
   /** @param only the one node that is to get it, or all but this one @returns whether any listens */
   send(message: Published, only?: Association | 'peers'): boolean

@@ -96,7 +96,7 @@ function isTimerOf(timer: Step | undefined, send: Step | undefined): boolean {
   )
 }
 
-/** Each lost copy of a broadcast is drawn like a hit: as an arrow that ends short of its receiver. */
+/** Draws each lost copy of a broadcast as an arrow that ends short of its receiver. */
 function lostCopiesOf({ envelopes }: Message, source: Row): readonly Row[] {
   return envelopes.flatMap(({ name, sent, loss }): Row[] => {
     if (envelopes.length === 1 || loss === undefined || loss.isInFlight) return []
