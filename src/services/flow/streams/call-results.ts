@@ -33,8 +33,8 @@ export interface Placement {
   /** Only a stream is ever accepted. */
   isAccepted: boolean
   /**
-   * Whether a request, or a call with a `policy` such as those of NestJS, has had no value yet.
-   * Any other stream may rightly be quiet.
+   * Whether a call with a `policy`, as those of NestJS have, has had no value yet. Only these can show
+   * a hang: any other stream may rightly be quiet, and a request is timed at its end anyway.
    */
   awaitsAnswer: boolean
   /** Whether the reputation has counted the call's result, and its time to the first value. */
@@ -84,7 +84,7 @@ export class CallResults {
       waitedMs: call.isSheddable ? Math.min(call.waitedMs, timeoutMs) : undefined,
       errand,
       isAccepted: false,
-      awaitsAnswer: service.kind !== 'stream' || policy !== undefined,
+      awaitsAnswer: policy !== undefined,
       isKeyed,
       isCounted: false,
       isTimed: false,
@@ -115,7 +115,7 @@ export class CallResults {
     if (!hasAnswered || placement.isKeyed) return
     const durationMs = nowMs - placement.startMs
     placement.awaitsAnswer = false
-    placement.offer.reputation.answered(placement.startMs, nowMs)
+    placement.offer.reputation.answered(nowMs)
     placement.offer.reputation.lastMs = durationMs
     if (placement.isTimed) this.#outliers.answeredLate(durationMs)
     else this.#time(placement, durationMs, 'answered')
@@ -136,7 +136,7 @@ export class CallResults {
     if (hasFailed) offer.failed(nowMs)
     if (placement.isKeyed) return
     if (placement.awaitsAnswer) {
-      if (outcome === 'done') offer.reputation.answered(startMs, nowMs)
+      if (outcome === 'done') offer.reputation.answered(nowMs)
       else if (outcome !== 'failed') offer.reputation.abandoned(startMs, nowMs)
     }
     if (hasFailed)

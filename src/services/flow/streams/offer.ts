@@ -81,13 +81,15 @@ export class Offer {
 
   /**
    * Returns whether this provider should answer in less time than another has been silent.
-   * A provider that was already hanging gets only one call, which shows whether it has recovered.
+   * A provider that was already hanging gets one call, which shows whether it has recovered. After
+   * that, it counts as needing as long as its callers have waited in vain.
    * If the silent one was hanging too, neither is the worse choice, so neither counts as hanging.
    */
   isQuickerThan(silent: Offer, nowMs: number): boolean {
     const hung = ({ reputation }: Offer): boolean => reputation.hangsSinceMs < silent.#askedMs
     const isHanging = hung(this) && !hung(silent) && this.#lastAskedMs >= silent.#askedMs
-    return !isHanging && this.reputation.lastMs < silent.silenceMs(nowMs)
+    const { lastMs, abandonedAfterMs } = this.reputation
+    return Math.max(lastMs, isHanging ? abandonedAfterMs : 0) < silent.silenceMs(nowMs)
   }
 
   failed(nowMs: number): void {

@@ -21,7 +21,7 @@ const STREAK_CALLS = 8
 const SLOW_FACTOR = 3
 /** Well above `SLOW_FACTOR`, because a silent stream is noted as if it had answered then. */
 const SILENT_FACTOR = 10
-/** A provider hangs after this many overdue calls in a row, as many as an ejection takes. */
+/** A provider hangs after this many abandoned calls in a row, as many as an ejection takes. */
 const HANGING_CALLS = 5
 
 /** What makes an outlier in one measure. */
@@ -70,23 +70,24 @@ export class Reputation {
   lastMs = 0
   /** Since when it has counted as hanging. Infinity while it does not. */
   hangsSinceMs = Infinity
-  /** When its last answer came and how long it took, and how many later calls have been overdue. */
+  /** How long its last abandoned call had waited. */
+  abandonedAfterMs = 0
+  /** When its last answer came, and how many later calls have been abandoned. */
   #answeredMs = -Infinity
-  #answerMs = 0
-  #overdueCalls = 0
+  #abandonedCalls = 0
 
   /** Notes a call's first value, or its completion without one. */
-  answered(startMs: number, nowMs: number): void {
+  answered(nowMs: number): void {
     this.#answeredMs = nowMs
-    this.#answerMs = nowMs - startMs
-    this.#overdueCalls = 0
+    this.#abandonedCalls = 0
     this.hangsSinceMs = Infinity
   }
 
-  /** Notes that a caller has given up. The call is overdue if it had as much time as the last answer. */
+  /** Notes that a caller has given up before any answer. */
   abandoned(startMs: number, nowMs: number): void {
-    if (startMs < this.#answeredMs || nowMs - startMs <= this.#answerMs) return
-    if (++this.#overdueCalls === HANGING_CALLS) this.hangsSinceMs = nowMs
+    if (startMs < this.#answeredMs) return
+    this.abandonedAfterMs = nowMs - startMs
+    if (++this.#abandonedCalls === HANGING_CALLS) this.hangsSinceMs = nowMs
   }
 }
 

@@ -95,13 +95,6 @@ describe('a hanging provider gets only probes during a hiccup of the other', () 
       expectOnlyProbes(tools)
     }),
   )
-
-  it.each([
-    ['NestJS calls', within(200, nestCall)],
-    ['requests', within(500, request)],
-  ])('if the caller cancels its %s early', { tags: 'slow' }, (_, call) =>
-    run(call, expectOnlyProbes),
-  )
 })
 
 describe('a dead host gets the calls of at most half a second', { tags: 'slow' }, () => {
@@ -133,6 +126,16 @@ describe('a dead host gets the calls of at most half a second', { tags: 'slow' }
       tools.load(calls)
       tools.handlers[3] = () => timer(10)
       expectTakeOver(tools)
+    }),
+  )
+
+  it.each([
+    ['requests', request],
+    ['NestJS calls', nestCall],
+  ])('beside a provider whose %s were all cancelled early, as hedged ones are', (_, call) =>
+    run(within(100, call), (tools) => {
+      eject(tools, () => timer(200))
+      expectTakeOver({ ...tools, load: (count) => tools.load(count, call) })
     }),
   )
 
