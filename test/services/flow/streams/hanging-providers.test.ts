@@ -164,41 +164,55 @@ it.each([
     }),
 )
 
-describe('a provider of quiet feeds gets its share beside a dead host', { tags: 'slow' }, () => {
-  function ejectAsQuiet(tools: Tools) {
-    tools.handlers[2] = () => concat(timer(5), NEVER)
-    eject(tools, () => NEVER)
-  }
+describe(
+  'a provider whose calls have no value gets its share beside a dead host',
+  { tags: 'slow' },
+  () => {
+    function ejectAsQuiet(tools: Tools) {
+      tools.handlers[2] = () => concat(timer(5), NEVER)
+      eject(tools, () => NEVER)
+    }
 
-  function expectShare({ world, load }: Tools) {
-    world.inject('partition 1,3|2')
-    expect(load(100)).toBeGreaterThanOrEqual(35)
-  }
+    function expectShare({ world, load }: Tools) {
+      world.inject('partition 1,3|2')
+      expect(load(100)).toBeGreaterThanOrEqual(35)
+    }
 
-  it.each([
-    ['streams stay open', stream],
-    ['streams are cancelled', within(1_000, stream)],
-    ['NestJS calls stay open', nestCall],
-  ])('if its %s', (_, call) =>
-    run(call, (tools) => {
-      ejectAsQuiet(tools)
-      expectShare(tools)
-    }),
-  )
-
-  it('if it has answered since its cancelled NestJS calls began', () => {
-    const leaving = new Subject<void>()
-    run(
-      (node) => nestCall(node).pipe(takeUntil(leaving)),
-      (tools) => {
+    it.each([
+      ['streams stay open', stream],
+      ['streams are cancelled', within(1_000, stream)],
+      ['NestJS calls stay open', nestCall],
+    ])('if its %s', (_, call) =>
+      run(call, (tools) => {
         ejectAsQuiet(tools)
-        eject(tools, () => timer(100))
-        tools.handlers[3] = () => NEVER
-        tools.world.run(200)
-        tools.world.as(1, () => leaving.next())
-        tools.load(1)
         expectShare(tools)
-      },
+      }),
     )
-  })
-})
+
+    it.each([
+      ['requests', request],
+      ['NestJS calls', nestCall],
+    ])('if its %s keep being cancelled before it can answer', (_, call) =>
+      run(within(100, call), (tools) => {
+        eject(tools, () => timer(200))
+        expectShare(tools)
+      }),
+    )
+
+    it('if it has answered since its cancelled NestJS calls began', () => {
+      const leaving = new Subject<void>()
+      run(
+        (node) => nestCall(node).pipe(takeUntil(leaving)),
+        (tools) => {
+          ejectAsQuiet(tools)
+          eject(tools, () => timer(100))
+          tools.handlers[3] = () => NEVER
+          tools.world.run(200)
+          tools.world.as(1, () => leaving.next())
+          tools.load(1)
+          expectShare(tools)
+        },
+      )
+    })
+  },
+)
