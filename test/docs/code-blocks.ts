@@ -84,12 +84,13 @@ export function removeBlocks(path: string): void {
 
 /**
  * The errors that tsc reports in the blocks of documents, without those in their imports. One call
- * checks all of them, because each start of tsc checks the library again.
+ * checks all of them, because each start of tsc reads the library again.
  */
 export function checkTypes(...paths: readonly [string, ...string[]]): string {
   const folders = paths.map((path) => fileURLToPath(folderOf(path)))
   const config = join(folders[0] ?? '', 'tsconfig.json')
-  const compilerOptions = { noUnusedLocals: false, noUnusedParameters: false }
+  // Without `paths`, blocks import the built declarations as an application does, and tsc skips the source.
+  const compilerOptions = { noUnusedLocals: false, noUnusedParameters: false, paths: {} }
   const include = folders.map((folder) => join(folder, '*.ts'))
   const base = fileURLToPath(new URL('../../tsconfig.json', import.meta.url))
   writeFileSync(config, JSON.stringify({ extends: base, include, compilerOptions }))
