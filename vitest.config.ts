@@ -5,7 +5,7 @@ import { bindImports } from './test/bind-imports.ts'
 import { LongestFirst } from './test/longest-first.ts'
 import { resultsReporter } from './test/results-reporter.ts'
 import { SuiteReporter } from './test/suite-reporter.ts'
-import { SHARED, TAGGED, TOOLS } from './test/suites.ts'
+import { ALONE, SHARED, TAGGED, TOOLS } from './test/suites.ts'
 
 const source = (path: string): string => fileURLToPath(new URL(path, import.meta.url))
 
@@ -36,7 +36,8 @@ export default defineConfig({
       project({ name: 'quick', include: [ALL], exclude: [ISOLATED, SLOW], tagsFilter: ['!slow'], setupFiles, isolate: false }),
       project({ name: 'tagged', include: TAGGED, tagsFilter: ['slow'], setupFiles, isolate: false }),
       project({ name: 'isolated', include: [ISOLATED], setupFiles }),
-      project({ name: 'slow', include: [SLOW], exclude: [...SHARED, ...TOOLS] }),
+      project({ name: 'slow', include: [SLOW], exclude: [...ALONE, ...SHARED, ...TOOLS] }),
+      project({ name: 'alone', include: ALONE, fileParallelism: false, sequence: { groupOrder: 1 } }),
       project({ name: 'shared', include: SHARED, exclude: TOOLS, setupFiles, isolate: false }),
       project({ name: 'tools', include: TOOLS }),
     ],

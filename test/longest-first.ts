@@ -18,8 +18,6 @@ const LONGEST = [
   'deploy/deploy',
   'deploy/how-to',
   'faults/soak',
-  // Its Raft example needs most of a core, which the browser and the manual's samples do not leave.
-  'examples/programs',
 ]
 
 /** Its nine processes need both cores of a small machine, so it runs when the others are ending. */

@@ -21,6 +21,12 @@ export const TOOLS = slow([
 ])
 
 /**
+ * They run one at a time, after all other files. Their programs start many processes against a time
+ * limit, and keep two cores busy: the Raft example alone needs about 20 s of CPU.
+ */
+export const ALONE = slow(['examples/programs'])
+
+/**
  * They load no libzmq, change nothing of their process, and cause no warning that they do not allow.
  * Each takes under 10 s: a long simulation loses more in a process that others have used than it saves.
  */

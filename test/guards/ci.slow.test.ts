@@ -27,7 +27,7 @@ const PROJECT = {
   'checks/upgrade.js': 'console.log(JSON.stringify({ passed: 1, failed: 0 }))',
   'slow.test.js': "it('passes', () => {})",
   'vitest.config.js': `import { resultsReporter } from '${join(ROOT, 'test/results-reporter.ts')}'
-    const projects = ['quick', 'slow', 'shared', 'tagged'].map((name) => ({ test: { name, globals: true, include: [name + '.test.js'] } }))
+    const projects = ['quick', 'slow', 'shared', 'tagged', 'alone'].map((name) => ({ test: { name, globals: true, include: [name + '.test.js'] } }))
     export default { test: { projects, reporters: [resultsReporter(process.env.TEST_RESULTS)] } }`,
 }
 const RERUN = 'To run what has failed again: '
