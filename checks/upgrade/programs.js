@@ -64,6 +64,7 @@ EXAMPLES.d9588a5a = EXAMPLES.cf52dfcf
 EXAMPLES.ac3601b0 = EXAMPLES.cf52dfcf
 EXAMPLES['171f40e8'] = EXAMPLES.cf52dfcf
 EXAMPLES['39af106a'] = EXAMPLES.cf52dfcf
+EXAMPLES['01228765'] = EXAMPLES.cf52dfcf
 
 /**
  * @param {import('../steps.js').Check} check

@@ -3,13 +3,14 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { firstValueFrom as first, take, toArray } from 'rxjs'
-import { expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { releasesSince } from '../../checks/upgrade/releases.js'
 import { localConfig } from '../../examples/local-config.ts'
 import { type ClusterNode, createNode } from '../../src/index.ts'
-import { fileStorage, openReplica, openStore, restoreReplica } from '../../src/raft.ts'
+import { fileStorage, openReplica, openStore, restoreReplica, updateOnce } from '../../src/raft.ts'
 import { command, directory } from '../cli/command.ts'
 import { VALUES, fixture } from './fixtures.ts'
+import { REQUEST_IDS, addOne } from './fixtures/orders.js'
 
 const entriesOf = (part: string, from: number) =>
   Object.entries({ ...VALUES, leased: part }).map(([name, value], index) => ({
@@ -104,6 +105,8 @@ it.each([
   ['crashed', '171f40e8'],
   ['closed', '39af106a'],
   ['crashed', '39af106a'],
+  ['closed', '01228765'],
+  ['crashed', '01228765'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -114,6 +117,23 @@ it.each([
   expect(await keys()).toEqual([...lasting, 'snapshot/short', 'tail/short'].toSorted())
   await expect.poll(keys, { timeout: 20_000 }).toEqual(lasting)
   expect(await first(store.get('tail/long'))).toMatchObject({ lease: expect.any(Number) })
+})
+
+describe.each(releasesSince('01228765'))('the markers of updateOnce of %s', (release) => {
+  it.each(['closed', 'crashed'])('stop repeats in a %s folder until they expire', async (name) => {
+    const { open, path } = await unpack(release)
+    execFileSync('tar', ['-xzf', fixture(`${release}/markers.tar.gz`), '-C', path])
+    const [node, options] = await open('store', 1, [1])
+    const store = openStore(node, { ...options, storage: fileStorage(join(path, name)) })
+    const markers = () => first(store.list('done/'))
+    expect(await markers()).toHaveLength(10)
+    await expect.poll(markers, { timeout: 20_000 }).toHaveLength(8)
+    for (const key of ['snapshot', 'tail']) {
+      const order = (requestId: string) => updateOnce(store, { key, requestId }, addOne)
+      for (const id of REQUEST_IDS) expect(await order(id)).toEqual({ isRepeat: true })
+      expect(await order('short')).toEqual({ isRepeat: false, value: 6 })
+    }
+  })
 })
 
 it.each(RELEASES)("opens the folder of an application's state machine of %s", async (release) => {
@@ -145,6 +165,7 @@ it.each([
   ['ac3601b0', 2],
   ['171f40e8', 2],
   ['39af106a', 2],
+  ['01228765', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

@@ -8,6 +8,7 @@ import * as library from '../../src/index.ts'
 import * as testing from '../../src/testing.ts'
 import { COMMANDS } from '../testing/marbles/commands/registry.ts'
 import { VALUES, fixture } from './fixtures.ts'
+import { ODD_NAMES } from './fixtures/faults.js'
 import { runnerTestsOf, runnerVerdict } from './fixtures/runner-tests.js'
 import { callsUnder, marbleCommandsOf, paymentsOf, scenariosOf, verdictOf } from './fixtures/scenarios.js'
 import { lastingScenariosOf, searchOf, strictScenariosOf } from './fixtures/strict-scenarios.js'
@@ -37,6 +38,7 @@ describe.each([
   ['ac3601b0', marbleCommandsOf(library, testing)],
   ['171f40e8', marbleCommandsOf(library, testing)],
   ['39af106a', marbleCommandsOf(library, testing)],
+  ['01228765', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
@@ -77,6 +79,10 @@ it.each(releasesSince('b2c1d4b9').flatMap((release) => linesOf(`${release}/runne
     expect(await runnerVerdict(tests[runner], answer)).toBe(verdict)
   },
 )
+
+it.each(releasesSince('01228765'))('reads the quoted names in a plan of %s', (release) => {
+  expect(testing.parsePlan(read(`${release}/odd-names.txt`).trim())).toMatchObject(ODD_NAMES)
+})
 
 it('has saved plans of 3d6b6cf2 with each lasting fault and each fault of timing', () => {
   const decisive = linesOf('3d6b6cf2/plans.jsonl').filter(({ faulty, correct }) => faulty === 'fails' && correct !== 'fails')
