@@ -19,10 +19,10 @@ export const STARTS_PER_SLICE = 32
  * After a longer turn or pause, the budgets start small again. A doubling thus gives turns of at most
  * 2 s, which do not yet make a link unresponsive.
  */
-export const TURN_MS_MAX = 1_000
+export const LOOP_TURN_MS_MAX = 1_000
 /** The most extra time in one turn: a tenth of Raft's default election timeout. */
 const EXTRA_MS_MAX = 100
-/** Extra rounds fill a turn up to this length, so that a doubling stays below `TURN_MS_MAX`. */
+/** Extra rounds fill a turn up to this length, so that a doubling stays below `LOOP_TURN_MS_MAX`. */
 const LIMIT_MS = 450
 /** Other work that grows by this share is blamed on the extra rounds. The first would add 100%. */
 const GROWTH_MAX = 0.75
@@ -53,7 +53,7 @@ export class ExtraTime {
 
   /** Sets the budget after a turn in which other work took `otherMs`, and the backlogs `ownMs`. */
   grant(otherMs: number, ownMs: number, nowMs: number): void {
-    if (nowMs - this.#untilMs > TURN_MS_MAX) this.rounds = this.#starts.most = 0
+    if (nowMs - this.#untilMs > LOOP_TURN_MS_MAX) this.rounds = this.#starts.most = 0
     if (this.rounds === 0) this.#baseMs = otherMs
     const hasGrown = otherMs - this.#baseMs > Math.min(EXTRA_MS_MAX, GROWTH_MAX * this.#baseMs)
     this.#roundsMax = hasGrown ? Math.floor(this.rounds / 2) : Math.max(1, 2 * this.rounds)

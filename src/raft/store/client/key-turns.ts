@@ -2,8 +2,8 @@
 import { Observable, type SchedulerLike, asapScheduler, tap } from 'rxjs'
 import { contextForOneRun } from '../../../common/runtime/subscriber-context.ts'
 
-/** A read and a commit take far less. A longer turn has met an outage, and not a busy key. */
-export const TURN_MS_MAX = 1_000
+/** A read and a commit take far less. A longer update has met an outage, and not a busy key. */
+export const KEY_UPDATE_MS_MAX = 1_000
 
 interface Queue {
   /** The first is running, or about to. */
@@ -40,7 +40,7 @@ export class KeyTurns {
         const startMs = this.#scheduler.now()
         onWaited?.(key, Math.min(startMs - queuedMs, queue.busyMs - busyBeforeMs))
         const onSuccess = (): void => {
-          queue.busyMs += Math.min(this.#scheduler.now() - startMs, TURN_MS_MAX)
+          queue.busyMs += Math.min(this.#scheduler.now() - startMs, KEY_UPDATE_MS_MAX)
         }
         work.pipe(tap(onSuccess)).subscribe(subscriber)
       }

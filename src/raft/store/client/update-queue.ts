@@ -23,7 +23,7 @@ import {
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import { type Context, currentContext } from '../../../common/runtime/subscriber-context.ts'
 import { type KeySetup, writeStep } from './key-steps.ts'
-import { TURN_MS_MAX } from './key-turns.ts'
+import { KEY_UPDATE_MS_MAX } from './key-turns.ts'
 import type { Page } from './store-access.ts'
 import {
   BATCH_CALLS_MAX,
@@ -182,7 +182,7 @@ export class UpdateQueue {
 
   #onConflict(): void {
     const { busyKeys, scheduler } = this.#setup
-    this.#conflictsMs += Math.min(scheduler.now() - this.#roundStartMs, TURN_MS_MAX)
+    this.#conflictsMs += Math.min(scheduler.now() - this.#roundStartMs, KEY_UPDATE_MS_MAX)
     busyKeys.onConflict('updateOnce', this.#key, this.#conflictsMs)
   }
 

@@ -4,7 +4,7 @@ import type { Association } from '../association/association.ts'
 import { MESSAGE } from '../association/packet.ts'
 
 /** A caller that has not used its turn after this long is blocked or gone. */
-const TURN_MS_MAX = 1_000
+const SLOT_OFFER_MS_MAX = 1_000
 
 /** The calls that a provider is running. `handle` shares them with requests from its inbox. */
 export interface CallSlots {
@@ -169,7 +169,7 @@ export class Line {
     }
     former?.timer.unsubscribe()
     if (count === 0) return void this.#granted.delete(caller)
-    const timer = this.#scheduler.schedule(() => this.dismiss(caller), TURN_MS_MAX)
+    const timer = this.#scheduler.schedule(() => this.dismiss(caller), SLOT_OFFER_MS_MAX)
     this.#granted.set(caller, { count, timer })
   }
 }

@@ -14,7 +14,11 @@
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Environment, TASK_MS_MAX } from '../../../common/ports/environment.ts'
-import { STARTS_PER_SLICE, TURN_MS_MAX, sliceMsAfter } from '../../../common/ports/extra-time.ts'
+import {
+  STARTS_PER_SLICE,
+  LOOP_TURN_MS_MAX,
+  sliceMsAfter,
+} from '../../../common/ports/extra-time.ts'
 import type { Pace } from '../pace.ts'
 import { OVERTAKES_MAX } from './call-queue.ts'
 import { Intake } from './intake.ts'
@@ -192,7 +196,8 @@ export class Starts {
     const nowMs = this.#environment.monotonicMs()
     const turnMs = nowMs - this.#deferredMs
     if (this.#pace.thread.isExtra(turnMs)) return this.#run(undefined)
-    if (turnMs <= TASK_MS_MAX || turnMs > TURN_MS_MAX || this.#intake.isBlocking) this.#extra = 0
+    if (turnMs <= TASK_MS_MAX || turnMs > LOOP_TURN_MS_MAX || this.#intake.isBlocking)
+      this.#extra = 0
     else this.#extra ||= STARTS_PER_SLICE
     this.#run(undefined, nowMs + sliceMsAfter(turnMs))
   }
