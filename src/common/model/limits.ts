@@ -83,6 +83,14 @@ export interface Limits {
    * Default: 0, with which nothing is kept for a lost peer.
    */
   readonly maxStallMs?: number | undefined
+  /**
+   * The length to which backlogs may fill a turn of the event loop in a busy process, in
+   * milliseconds. Set it if your own protocol depends on punctual timers. While the node is open,
+   * it applies to all nodes of the thread. Hardened ZeroMQ halves it, because a round trip takes
+   * more turns there. It does not shorten your other work, or the first slice of each backlog.
+   * Default: none, so backlogs fill a turn up to 450 ms.
+   */
+  readonly maxTurnMs?: number | undefined
 }
 
 /** Overrides for a node's limits. A limit that is omitted or `undefined` keeps its default. */

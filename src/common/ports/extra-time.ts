@@ -6,7 +6,7 @@
  * of it, which would earn more extra time. So the extra rounds at most double from turn to turn, and
  * are halved if the other work has grown with them. After a slow query, that growth shows only many
  * turns later. So the number of calls and replies that a turn starts doubles only once per second,
- * and not at all while a replica or a lease depends on short turns.
+ * and not at all while a replica, a lease or `maxTurnMs` asks for short turns.
  */
 import { TASK_MS_MAX } from './environment.ts'
 

@@ -291,6 +291,43 @@ it('a node on hardened ZeroMQ keeps its turns half as long', () => {
   expect(turnsOf(thread).at(-1)).toBe(80)
 })
 
+describe('maxTurnMs', () => {
+  /** Opens one node with each of these options, on a thread with a backlog and turns of 80 ms. */
+  function busyNodes(...allOptions: rx.LimitOptions[]) {
+    const thread = new Thread()
+    const { nodes } = openHosts(
+      allOptions.map(() => thread),
+      (config, pid, options) => rx.openNode(config, pid, { ...options, ...allOptions[pid - 1] }),
+    )
+    thread.keepBusy(80)
+    backlog(thread)
+    return { nodes, turnMs: () => turnsOf(thread).at(-1) }
+  }
+
+  it.each([
+    [undefined, 160],
+    [1_000, 160],
+    [120, 120],
+    [80, 85],
+    [1, 85],
+  ])('of %s gives turns of %i ms', (maxTurnMs, turnMs) => {
+    expect(busyNodes({ maxTurnMs }).turnMs()).toBe(turnMs)
+  })
+
+  it('is the lowest among the open nodes of a thread', () => {
+    const { nodes, turnMs } = busyNodes({ maxTurnMs: 100 }, { maxTurnMs: 100 }, { maxTurnMs: 120 })
+    const afterEachClose = nodes.map((node) => {
+      void node.close()
+      return turnMs()
+    })
+    expect(afterEachClose).toEqual([100, 120, 160])
+  })
+
+  it.each([0, 0.5, Infinity, '80'])('refuses %s', (maxTurnMs) => {
+    expect(() => busyNodes({ maxTurnMs } as never)).toThrow('maxTurnMs: expected an integer from 1')
+  })
+})
+
 it('a burst that arrives in each long turn is done in that turn', () => {
   const thread = new Thread()
   const share = threadShareOf(thread.environment)
