@@ -39,6 +39,13 @@ export class ThreadShare {
   readonly #waiting = new Set<Waiting>()
   /** How many of the waiting still belong to the present round. */
   #due = 0
+  /**
+   * The kind of round that is running. It is `none` during other work.
+   *
+   *     none ── a backlog runs ──► usual ── all have run, after long other work ──► extra
+   *      ▲                           │ all have run, otherwise                        │
+   *      └───────────────────────────┴──────────── no backlog or extra time is left ──┘
+   */
   #round: 'none' | 'usual' | 'extra' = 'none'
   /** What other work has taken of the latest turn. */
   #otherMs = 0

@@ -10,7 +10,10 @@ const REST_MS = 100
 /** It stops after this many turns without a large packet: a round trip over hardened ZeroMQ. */
 const QUIET_TURNS_MAX = 6
 
-/** Times turns with a task in each. An environment without `task`, such as a simulation, has none. */
+/**
+ * Schedules one task in each turn of the event loop, and measures the time between them. It measures
+ * nothing in an environment without `task`, such as a simulation.
+ */
 export class TurnClock {
   /**
    * What long turns add to a round trip, or 0 unless the process is busy now. It follows the shorter
