@@ -1,6 +1,6 @@
 /**
  * Fails a simulation that ends with a byte, slot or turn counter which nothing accounts for, or with a broken feed.
- * It also fails one in which an inbox, a dispatcher, the waiting calls or a paced lane break an invariant.
+ * It also fails one in which an inbox, a dispatcher, a session, the waiting calls or a paced lane break an invariant.
  */
 import { findFlow } from '../src/services/flow/flow.ts'
 import { violationsOf } from '../src/services/flow/retained/retained-topics.ts'
@@ -9,11 +9,14 @@ import type { NodeLoopback } from '../src/node/sending/node-loopback.ts'
 import { servicesOf } from '../src/common/ports/node-services.ts'
 import { PacedLane } from '../src/raft/replication/members/paced-lane.ts'
 import type { SimWorld } from '../src/testing/simulation/sim-world.ts'
+import { brokenEquationsOf } from './node/protocol/session-equations.ts'
 
 /** Test files that share a process run the setup again. */
 const CHECKED = Symbol.for('rx-cluster tests: leaks are checked')
 /** One node is checked after this many events. A prime, so that no periodic event always comes last. */
 const EVENTS_PER_CHECK = Number(process.env['EVENTS_PER_CHECK'] ?? 61)
+/** A session with more entries is checked only at the end: adding them up would outweigh the events. */
+const SUMMED_MAX = 256
 
 function partsOf(node: ClusterNode) {
   const { channels, flow, calls } = node.stats()
@@ -34,11 +37,15 @@ function* idleCountersOf(node: ClusterNode): Iterable<readonly [string, number]>
   for (const part of [...flow.mesh.features, ...flow.mesh.associations]) yield* part.idleCounters?.() ?? []
 }
 
-function checkInvariants(node: ClusterNode): void {
+function checkInvariants(node: ClusterNode, entriesMax = Infinity): void {
   const { loopbacks, flow } = partsOf(node)
   const parts = {
     'an inbox': loopbacks.map(({ ends }) => ends.inbox),
     'a dispatcher': loopbacks.map(({ ends }) => ends.dispatcher),
+    'a session': loopbacks
+      .flatMap(({ ends }) => [...ends.dispatcher.outboxes.values()])
+      .filter(({ inFlight }) => inFlight <= entriesMax)
+      .map(({ session }) => ({ violations: () => brokenEquationsOf(session) })),
     'the waiting calls': flow === undefined ? [] : [flow.providers],
   }
   for (const [name, all] of Object.entries(parts))
@@ -77,7 +84,7 @@ export function checkLeaksOf({ prototype }: typeof SimWorld): void {
       if (count % EVENTS_PER_CHECK !== 0) return
       checkLane()
       const instance = this.cluster.instances.get(this.pids[(count / EVENTS_PER_CHECK) % this.pids.length]!)
-      if (instance !== undefined) checkInvariants(instance.node)
+      if (instance !== undefined) checkInvariants(instance.node, SUMMED_MAX)
     },
     conclude(this: SimWorld) {
       conclude.call(this)

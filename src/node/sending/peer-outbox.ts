@@ -177,6 +177,11 @@ export class PeerOutbox implements SessionObserver {
     return this.#peer.pid
   }
 
+  /** For tests, which check its equations. */
+  get session(): Readonly<OutboundSession> {
+    return this.#session
+  }
+
   get inFlight(): number {
     return inFlight(this.#session)
   }

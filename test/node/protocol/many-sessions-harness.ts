@@ -16,6 +16,7 @@ import {
   createOutboundSession,
 } from '../../../src/node/protocol/session/outbound-session.ts'
 import { LINK_TUNING, type LinkTuning } from '../../../src/node/protocol/link/tuning.ts'
+import { brokenEquationsOf } from './session-equations.ts'
 import { EntryCursor, readEntryHeader, sizeOf } from '../../../src/node/protocol/wire/entry.ts'
 import type { Rejection } from '../../../src/node/protocol/wire/frames.ts'
 import type { LinkEffect, LinkEvent } from '../../../src/node/protocol/link/link-state.ts'
@@ -372,7 +373,7 @@ export class ManySessions extends SessionNetwork {
     }
     for (const session of link.sessions.values()) {
       const { buffer, written, writtenBytes, credit, localNode } = session
-      for (const problem of outboundProblems(session)) addProblem(`${localNode.pid}: ${problem}`)
+      for (const problem of brokenEquationsOf(session)) addProblem(`${localNode.pid}: ${problem}`)
       const next = buffer.at(written) ?? buffer.queuedAt(0)
       if (next === undefined || session.status !== 'established' || link.phase !== 'open') continue
       const window = Math.min(localNode.limits.windowBytes, credit)
@@ -406,31 +407,8 @@ export class ManySessions extends SessionNetwork {
         this.problems.push(`${localNode.pid} has lost count`)
       sent += sentByPair
       ended += delivered + dead + inFlight(session)
-      const { buffer, queuedBytes, unackedBytes, written, writtenBytes } = session
-      const bytes = (count: number, at: (index: number) => Entry | undefined): number =>
-        Array.from({ length: count }, (_, index) => sizeOf(at(index)!)).reduce((a, b) => a + b, 0)
-      if (
-        queuedBytes !== bytes(buffer.queued, (index) => buffer.queuedAt(index)) ||
-        unackedBytes !== bytes(buffer.unacked, (index) => buffer.at(index)) ||
-        writtenBytes !== bytes(written, (index) => buffer.at(index))
-      ) {
-        this.problems.push(`wrong byte counts of ${localNode.pid}`)
-      }
+      for (const broken of brokenEquationsOf(session)) this.problems.push(`${localNode.pid}: ${broken}`)
     }
     if (sent !== ended) this.problems.push('wrong counts in total')
   }
-}
-
-/** The invariants of an outbound session that a link carries. */
-function outboundProblems(session: OutboundSession): string[] {
-  const { settled, received, written, buffer, status, disconnectedSinceMs, nextExpiryMs } = session
-  const problems: string[] = []
-  if (settled > received) problems.push(`settled ${settled} > received ${received}`)
-  if (written > buffer.unacked) problems.push(`written ${written} > unacked ${buffer.unacked}`)
-  if (status === 'established' && disconnectedSinceMs !== undefined)
-    problems.push('established and disconnected')
-  for (let index = 0; index < buffer.queued; index++) {
-    if (buffer.queuedAt(index)!.expiresAtMs < nextExpiryMs) problems.push('an expiry is missed')
-  }
-  return problems
 }

@@ -2,12 +2,11 @@
 import type { Incarnation } from '../../../src/common/model/envelope.ts'
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
-import type { Entry } from '../../../src/node/protocol/session/entries.ts'
 import { failAll } from '../../../src/node/protocol/session/settlement.ts'
 import { inFlight } from '../../../src/node/protocol/session/outbound-session.ts'
-import { sizeOf } from '../../../src/node/protocol/wire/entry.ts'
 import { LINK_TUNING } from '../../../src/node/protocol/link/tuning.ts'
 import { decodeFrame } from '../../../src/node/protocol/wire/decode-frame.ts'
+import { brokenEquationsOf } from './session-equations.ts'
 import { SessionHarness } from './session-harness.ts'
 
 const oneTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
@@ -17,16 +16,7 @@ const msgIds = (harness: SessionHarness): number[] => harness.deliveries.map(({ 
 function checkCounters(harness: SessionHarness): void {
   const { delivered, dead } = harness.settled
   expect(delivered + dead.length + inFlight(harness.session)).toBe(harness.sent)
-  const { buffer, queuedBytes, unackedBytes, written, writtenBytes } = harness.session
-  expect(queuedBytes).toBe(bytesOf(buffer.queued, (index) => buffer.queuedAt(index)))
-  expect(unackedBytes).toBe(bytesOf(buffer.unacked, (index) => buffer.at(index)))
-  expect(writtenBytes).toBe(bytesOf(written, (index) => buffer.at(index)))
-}
-
-function bytesOf(count: number, entryAt: (index: number) => Entry | undefined): number {
-  let bytes = 0
-  for (let index = 0; index < count; index++) bytes += sizeOf(entryAt(index)!)
-  return bytes
+  expect([...brokenEquationsOf(harness.session)]).toEqual([])
 }
 
 describe('a session', () => {
