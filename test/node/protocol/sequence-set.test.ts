@@ -62,9 +62,15 @@ it('takes no longer for a peer that repeats the first of very many ranges', () =
   const set = new SequenceSet()
   const ranges = Array.from({ length: 100_000 }, (_, at) => ({ first: at * 2, last: at * 2 }))
   set.add(ranges)
-  const startMs = performance.now()
-  const counts = ranges.slice(0, 1_024).map(({ first }) => set.countUpTo(first))
-  // A search from the end took over a second.
-  expect(performance.now() - startMs).toBeLessThan(300)
+  let comparisons = 0
+  const counted = (sequence: number) => ({
+    valueOf() {
+      comparisons++
+      return sequence
+    },
+  })
+  const counts = ranges.slice(0, 1_024).map(({ first }) => set.countUpTo(counted(first) as never))
+  // A binary search takes 17 steps.
+  expect(comparisons / counts.length).toBeLessThan(20)
   expect(counts).toEqual(counts.map((_, at) => at + 1))
 })
