@@ -178,3 +178,14 @@ describe('createNode', () => {
     expect(await shown(shared)).not.toContain(shared.slice(10, 20))
   })
 })
+
+it('the key of a removed peer is free for another pid', () => {
+  const world = new World()
+  const config = nodeConfig(decodeConfig(configOf(1, 2)), 1, { secretKey: secretKey(1) })
+  const node = openConfigured(config, world.environment, world.transport())
+  const successor = { pid: 3, endpoint: endpoint(3), publicKey: publicKey(2) }
+  expect(() => node.addPeer(successor)).toThrow('the peers were left unchanged')
+  node.removePeer(2)
+  node.addPeer(successor)
+  expect([...node.peers.value.values()]).toEqual([successor])
+})
