@@ -60,3 +60,11 @@ describe('dedupe', () => {
     }
   })
 })
+
+it('tells message 23 of node 1 from message 3 of node 12', () => {
+  const sent = [
+    { pid: 1, msgId: 23, incarnation: 'a' },
+    { pid: 12, msgId: 3, incarnation: 'a' },
+  ]
+  expect(recordNotifications(from(sent).pipe(dedupe(2))).values).toEqual(sent)
+})

@@ -143,6 +143,24 @@ describe('detectFailures', () => {
     expect(actual).toEqual(['10 alive', '20 suspect', '25 alive'])
   })
 
+  it('reads the sockets before each suspicion, and not only before the first', () => {
+    const clock = new Clock()
+    const beats = new Subject<Envelope>()
+    const seen = recordNotifications(beats.pipe(detectFailures({ ...STEADY, scheduler: clock })))
+    beats.next(heartbeat(2))
+    clock.runTo(30)
+    beats.next(heartbeat(3))
+    // It is read just after the timer that would suspect its sender.
+    clock.schedule(() => beats.next(heartbeat(3)), 10)
+    clock.runTo(40)
+    expect(seen.values.slice(-2)).toMatchObject([
+      { pid: 2, verdict: 'suspect' },
+      { pid: 3, verdict: 'alive' },
+    ])
+    expect(seen.values.filter(({ pid }) => pid === 3)).toHaveLength(1)
+    seen.unsubscribe()
+  })
+
   it('learns a slower rate, although the first long interval looks like an outage', () => {
     const clock = new Clock()
     const fast = Array.from({ length: 20 }, (_, n) => (n + 1) * 5)

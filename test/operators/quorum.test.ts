@@ -199,6 +199,20 @@ describe('quorum', () => {
 })
 
 describe('majority', () => {
+  it('gives an occasional client no vote', () => {
+    const peers = new Map(peersOf(2, 3)).set(9, { pid: 9, endpoint: 'inproc://9', occasional: true })
+    const seen = recordNotifications(of(yes(9), yes(2)).pipe(majority(of(peers))))
+    expect(seen.values).toEqual([{ answers: [yes(2)], missing: [3] }])
+  })
+
+  it('of given pids is more than half of them, without strangers or repeats', () => {
+    const answers = from([9, 1, 1, 2, 3, 4].map((pid) => ({ pid })))
+    for (const members of [[1, 2, 3, 4, 4, 4], new Set([1, 2, 3, 4])]) {
+      const seen = recordNotifications(answers.pipe(majority(members)))
+      expect(seen.values).toMatchObject([{ missing: [4] }])
+    }
+  })
+
   it('is fixed at subscription: added peers neither count nor make it larger', () => {
     const source = new Subject<Envelope<string>>()
     const peers = new BehaviorSubject<Peers>(peersOf(2, 3))

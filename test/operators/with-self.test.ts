@@ -33,6 +33,14 @@ const after = <T>(source: rx.Observable<T>, work: () => void) =>
   rx.merge(source, rx.defer(() => (work(), rx.EMPTY)))
 
 describe('withSelf', () => {
+  it('delivers a broadcast under one msgId, so that all replies match it', () => {
+    const seen = emitted((node) => {
+      const receipts = withSelf(node).deliver({ pid: BROADCAST, msg: 'vote' })
+      return receipts.pipe(rx.map(({ msgId }) => msgId === receipts.msgId))
+    })
+    expect(seen).toEqual([true, true, true])
+  })
+
   it('delivers later, in order and as copies', () => {
     const seen = emitted((node) => {
       const all = withSelf(node)

@@ -94,9 +94,3 @@ it('a search ends at its seconds or its seeds, whichever comes first', async () 
   const seedsOf = async (budget: object) => (await explore({ scenario: idle, ...budget, ...quiet })).seeds
   expect([await seedsOf({ seconds: 0 }), await seedsOf({ seconds: 600, seeds: 3 })]).toEqual([1, 3])
 })
-
-it('a majority of given pids is more than half of them, without strangers or repeats', async () => {
-  const answers = rx.from([9, 1, 1, 2, 3, 4].map((pid) => ({ pid })))
-  for (const members of [[1, 2, 3, 4, 4, 4], new Set([1, 2, 3, 4])])
-    expect((await rx.firstValueFrom(answers.pipe(majority(members)))).missing).toEqual([4])
-})
