@@ -158,8 +158,8 @@ From ${RETAIN_RELEASE}, the replicas also share a retained topic, whose history 
 From ${MAP_RELEASE}, each also follows a retainedMap, which must be complete and show every clearing.
 From ${NATS_JOIN_RELEASE}, the cluster of joinCluster is also replaced and rolled back on NATS.
 
-Then compiles and runs the examples of each release against this build. From ${JOIN_RELEASE} on, it
-also compiles the typed samples of the release's manual.
+Then compiles the examples of each release against this build, and runs each distinct one once.
+From ${JOIN_RELEASE} on, it also compiles the typed samples of the release's manual.
 
 Exit code 1 when a step fails.`
 

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { StepFailure } from '../steps.js'
+import { codeOf } from './program-code.js'
 import { TSC, dependOnThisBuild, extract } from './releases.js'
 
 /** They mostly wait. */
@@ -66,6 +67,9 @@ EXAMPLES['171f40e8'] = EXAMPLES.cf52dfcf
 EXAMPLES['39af106a'] = EXAMPLES.cf52dfcf
 EXAMPLES['01228765'] = EXAMPLES.cf52dfcf
 
+/** @type {Set<string>} Most examples are the same in several releases, and need to run only once. */
+const started = new Set()
+
 /**
  * @param {import('../steps.js').Check} check
  * @param {string} commit
@@ -77,12 +81,15 @@ export async function checkPrograms(check, commit, atOnce = EXAMPLES_AT_ONCE) {
   const waiting = Object.entries(EXAMPLES[commit]).values()
   const runInTurn = async () => {
     for (const [name, expected] of waiting) {
+      const [file, ...args] = name.split(' ')
+      // From b2c1d4b9 on, each program is a folder.
+      const path = existsSync(join(cwd, `out/${file}/main.js`)) ? `${file}/main` : file
+      const run = [name, expected, codeOf(join(cwd, `out/${path}.js`))].join('\0')
+      if (started.has(run)) continue
+      started.add(run)
       await check.step(`${commit}: ${name}`, async () => {
         const options = { cwd, env: { TMPDIR: cwd, NO_COLOR: '1' }, timeoutMs: 120_000 }
         const runner = name.endsWith('.test') ? ['node_modules/vitest/vitest.mjs', 'run'] : []
-        const [file, ...args] = name.split(' ')
-        // From b2c1d4b9 on, each program is a folder.
-        const path = existsSync(join(cwd, `out/${file}/main.js`)) ? `${file}/main` : file
         const out = await check.execute(process.execPath, [...runner, `out/${path}.js`, ...args], options)
         if (!expected.test(out)) throw new StepFailure(`expected ${expected} in:\n${out}`)
       })
