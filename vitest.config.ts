@@ -50,7 +50,7 @@ export default defineConfig({
     pool: 'forks',
     // The second suite, and each later run, transforms only the files that have changed.
     experimental: { fsModuleCache: true },
-    setupFiles: ['test/setup.ts'],
+    setupFiles: ['test/cpu-time.ts', 'test/setup.ts'],
     // Slow tests wait half of the time: with one worker per core, the cores do. Quick tests hardly
     // wait, and each worker loads the library, so `npm test` has one per core.
     maxWorkers: availableParallelism() + 1,

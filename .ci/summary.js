@@ -9,7 +9,7 @@ import { join } from 'node:path'
  * @property {number} failed
  * @property {{ title: string, skipped?: string }[]} [steps]
  * @property {string} [rerun] a command that runs only what has failed
- * @property {{ path: string, seconds: number }[]} [files] how long each test file took to load and run
+ * @property {{ path: string, seconds: number }[]} [files] the CPU time of each test file
  */
 
 const COSTLIEST_FILES = 20
@@ -52,7 +52,7 @@ const costs = new Map()
 for (const { path, seconds } of stages.flatMap(({ files }) => files)) costs.set(path, (costs.get(path) ?? 0) + seconds)
 const costliest = [...costs].toSorted(([, a], [, b]) => b - a).slice(0, COSTLIEST_FILES)
 
-if (costliest.length > 0) console.log('\nThe costliest test files, in wall seconds:')
+if (costliest.length > 0) console.log('\nThe costliest test files, in CPU seconds:')
 for (const [path, seconds] of costliest) console.log(`${seconds.toFixed(1).padStart(8)}  ${path}`)
 console.log()
 for (const { title, skipped } of stages.flatMap(({ steps }) => steps)) {

@@ -1,4 +1,4 @@
-/** Writes what `.ci/summary.js` reads: the counts, the files that have failed, the reasons of skips, and each file's time. */
+/** Writes what `.ci/summary.js` reads: the counts, the files that have failed, the reasons of skips, and each file's CPU time. */
 import { writeFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import type { Reporter, TestCase, TestModule } from 'vitest/node'
@@ -25,8 +25,9 @@ function skipsOf(file: TestModule): { title: string; skipped: string }[] {
 }
 
 function costOf(file: TestModule): { path: string; seconds: number } {
-  const { collectDuration, duration } = file.diagnostic()
-  return { path: pathOf(file), seconds: (collectDuration + duration) / 1_000 }
+  // A file whose process has died has no figure.
+  const { cpuSeconds = 0 } = file.meta() as { cpuSeconds?: number }
+  return { path: pathOf(file), seconds: cpuSeconds }
 }
 
 export const resultsReporter = (path: string): Reporter => ({

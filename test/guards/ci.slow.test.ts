@@ -1,6 +1,6 @@
 /** The verdicts of `.ci/run` and `check:release`, in a small project whose tests go wrong in several ways. */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
 import { tempFolder } from '../../harness/temp-folder.js'
@@ -25,9 +25,11 @@ const PROJECT = {
   // The real `npm ci` would empty the linked `node_modules`.
   'bin/npm': '#!/bin/sh\n[ "$1" != test ] || exec node_modules/.bin/vitest run --project quick',
   'checks/upgrade.js': 'console.log(JSON.stringify({ passed: 1, failed: 0 }))',
+  'cpu-time.ts': readFileSync(join(ROOT, 'test/cpu-time.ts'), 'utf8'),
   'slow.test.js': "it('passes', () => {})",
   'vitest.config.js': `import { resultsReporter } from '${join(ROOT, 'test/results-reporter.ts')}'
-    const projects = ['quick', 'slow', 'shared', 'tagged', 'alone'].map((name) => ({ test: { name, globals: true, include: [name + '.test.js'] } }))
+    const setupFiles = ['cpu-time.ts']
+    const projects = ['quick', 'slow', 'shared', 'tagged', 'alone'].map((name) => ({ test: { name, globals: true, setupFiles, include: [name + '.test.js'] } }))
     export default { test: { projects, reporters: [resultsReporter(process.env.TEST_RESULTS)] } }`,
 }
 const RERUN = 'To run what has failed again: '
@@ -43,6 +45,19 @@ it.each([
   expect(lines).toContain(line)
   expect(lines).toContainEqual(expect.stringMatching(/^ +\d+\.\d {2}quick\.test\.js$/))
   expect([status, lines.at(-1)]).toEqual([name === 'is skipped' ? 0 : 1, expect.stringMatching(last)])
+})
+
+it.runIf(process.platform === 'linux')('a file costs the CPU time of its children, and not its waits', () => {
+  const files = {
+    'quick.test.js': "it('waits', () => new Promise((done) => setTimeout(done, 2_000)))",
+    'slow.test.js': `import { spawnSync } from 'node:child_process'
+      spawnSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 1e6);'])
+      it('passes', () => {})`,
+  }
+  const { lines } = runIn({ ...PROJECT, ...files }, 'bash', '.ci/run')
+  const secondsOf = (path: string) => parseFloat(lines.find((line) => line.endsWith(`  ${path}`))!)
+  expect(secondsOf('quick.test.js')).toBeLessThan(1)
+  expect(secondsOf('slow.test.js')).toBeGreaterThanOrEqual(1)
 })
 
 it('the summary lists the 20 costliest test files, with their time in all stages', () => {
