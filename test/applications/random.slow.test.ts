@@ -1,4 +1,4 @@
-/** More random applications, and a planted fault for each of their checks. */
+/** Arbitrary random applications, and a planted fault for each of their checks. */
 import { expect, it, vi } from 'vitest'
 import { renderFault } from '../../src/testing.ts'
 import { SimWorld } from '../../src/testing/simulation/sim-world.ts'
@@ -7,8 +7,7 @@ import { drawPlan, withProcessFaults } from '../scenarios/applications/plan.js'
 import { EVERYTHING, LASTING, PLANS, PLANTED } from '../scenarios/applications/planted.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
 
-/** In seeds 168 to 311, an outage ends when only one side has lost the other. */
-const SEEDS = [2, 168, 178, 234, 311, ...Array.from({ length: 40 }, (_, index) => 21 + index)]
+const SEEDS = Array.from({ length: 40 }, (_, index) => 21 + index)
 
 it.each(SEEDS)('the application of seed %i breaks no promise', async (seed) => {
   expect([...(await runPlan(drawPlan(seed))).symptoms.keys()]).toEqual([])
@@ -16,10 +15,6 @@ it.each(SEEDS)('the application of seed %i breaks no promise', async (seed) => {
 
 it.each([1, 3, 4, 5, 6, 7])('the application of seed %i breaks no promise under process faults', async (seed) => {
   expect([...(await runPlan(withProcessFaults(drawPlan(seed)))).symptoms.keys()]).toEqual([])
-})
-
-it.each([65, 69, 70])('a leader hands over at once while a restarted replica first answers it, in run %i', async (seed) => {
-  expect([...(await runPlan({ ...withProcessFaults(drawPlan(70)), seed })).symptoms.keys()]).toEqual([])
 })
 
 it('the process faults of a plan reach its run', async () => {

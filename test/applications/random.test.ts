@@ -1,4 +1,4 @@
-/** A few random applications; `npm run applications` searches thousands. */
+/** A few random applications; `npm run applications` searches hundreds. */
 import { expect, it } from 'vitest'
 import { drawPlan } from '../scenarios/applications/plan.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'

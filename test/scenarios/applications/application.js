@@ -37,7 +37,10 @@ const repeatsOf = (step) =>
 const CALLS = {
   request({ self, step, scope }, message) {
     const options = { retry: step.retry, signal: signalOf(step, scope), ...repeatsOf(step) }
-    return self.rx.request(self.node, targetOf(step), requestOf(step.rank), message, options)
+    const reply = self.rx.request(self.node, targetOf(step), requestOf(step.rank), message, options)
+    // The manual advises this only where a retry outlives the node. Other requests must end unaided.
+    const outlivesClose = step.retry && (typeof step.to === 'string' || step.to === self.pid)
+    return outlivesClose ? reply.pipe(takeUntil(self.node.closed)) : reply
   },
   observe({ self, step, scope }, message) {
     const options = { signal: signalOf(step, scope), ...repeatsOf(step) }
