@@ -5,6 +5,9 @@ import { CHECKS } from './judges.js'
 import { drawPlan, withProcessFaults } from './plan.js'
 import { printHistory, runPlan, shrink } from './run-plan.js'
 
+/** About 200 seeds: short enough for the check of each release. */
+const MINUTES = 10
+
 const USAGE = `Usage: npm run -s applications -- [options]
 
 Each seed draws a small, correct application for three nodes with a store, and a few restarts,
@@ -20,8 +23,8 @@ Lists each symptom once, with its first seeds. Exit code 1 if there is any.`
 
 const { from, seeds, minutes, ...asked } = readOptions(USAGE, {
   from: { default: 1, about: 'the first seed' },
-  seeds: { default: 2_000, about: 'how many seeds to run' },
-  minutes: { fraction: true, min: 0, about: 'stop after this time' },
+  seeds: { min: 1, about: 'stop after this many seeds' },
+  minutes: { fraction: true, min: 0, about: `stop after this time (default ${MINUTES}, or none with --seeds)` },
   show: { value: 'seed or file', about: 'run one seed or saved plan, and print its history' },
   shrink: { value: 'text', about: 'print the smallest plan of the first seed with such a symptom' },
 }).values
@@ -30,8 +33,9 @@ const planOf = (seed) => withProcessFaults(drawPlan(seed))
 
 async function search() {
   const seedsOf = new Map()
+  const secondsMax = 60 * (minutes ?? (seeds === undefined ? MINUTES : Infinity))
   let count = 0
-  for (; count < seeds && process.uptime() < 60 * (minutes ?? Infinity); count++) {
+  for (; count < (seeds ?? Infinity) && process.uptime() < secondsMax; count++) {
     const seed = from + count
     for (const symptom of (await runPlan(planOf(seed))).symptoms.keys()) {
       if (!seedsOf.has(symptom)) console.error(`seed ${seed}: ${symptom}`)
