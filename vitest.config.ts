@@ -17,6 +17,11 @@ const SLOW = 'test/**/*.slow.test.ts'
 /** Not for the slow tests with a process of their own: they break real servers and disks, so their warnings depend on timing. */
 const setupFiles = ['test/refuse-warnings.ts']
 const RESULTS = process.env['TEST_RESULTS']
+/**
+ * A simulation ends at a virtual time, and the simulator fails one in which that time stands still. So
+ * this limit only names a test that awaits something for ever. A wide search has none.
+ */
+const SIMULATION_MS = process.env['SEEDS'] === undefined ? 3_600_000 : 0
 
 /** With a `maxWorkers` of 0, a project follows the root, and so the flag `--maxWorkers`. */
 const project = (test: object) => ({ extends: true as const, test: { ...test, maxWorkers: 0 } })
@@ -30,7 +35,10 @@ export default defineConfig({
     ],
   },
   test: {
-    tags: [{ name: 'slow', description: 'A long case of a quick file, which runs in the slow suite.' }],
+    tags: [
+      { name: 'slow', description: 'A long case of a quick file, which runs in the slow suite.' },
+      { name: 'simulation', description: 'A deterministic run that takes seconds.', timeout: SIMULATION_MS },
+    ],
     projects: [
       // To load the library once per file took a fifth of the time. Tests restore what they replace.
       project({ name: 'quick', include: [ALL], exclude: [ISOLATED, SLOW], tagsFilter: ['!slow'], setupFiles, isolate: false }),

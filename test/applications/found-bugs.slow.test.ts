@@ -1,4 +1,5 @@
 /** The random applications that have shown a fault. */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import { drawPlan, withProcessFaults } from '../scenarios/applications/plan.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'

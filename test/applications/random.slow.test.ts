@@ -1,4 +1,5 @@
 /** Arbitrary random applications, and a planted fault for each of their checks. */
+// @module-tag simulation
 import { expect, it, vi } from 'vitest'
 import { renderFault } from '../../src/testing.ts'
 import { SimWorld } from '../../src/testing/simulation/sim-world.ts'

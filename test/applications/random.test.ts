@@ -1,4 +1,5 @@
 /** A few random applications; `npm run applications` searches hundreds. */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import { drawPlan } from '../scenarios/applications/plan.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'

@@ -1,4 +1,5 @@
 /** The stalls of random applications without the rest, which is many times quicker. More: `SEEDS=1000`. */
+// @module-tag simulation
 import * as rx from 'rx-cluster'
 import { simulateAsync } from 'rx-cluster/testing'
 import { expect, it } from 'vitest'

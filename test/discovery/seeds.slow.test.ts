@@ -1,4 +1,5 @@
 /** `seeds`: simulated nodes that know one address find each other. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import type { Local } from '../../src/testing/simulation/world.ts'

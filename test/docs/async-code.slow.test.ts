@@ -1,4 +1,5 @@
 /** Follows "Testing async code under faults" with the packed package, under Vitest and node:test. */
+// @module-tag simulation
 import { spawnSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +14,6 @@ const blocks = (language: string) =>
 
 it(
   'finds the double charge that the page shows, and passes with its fix',
-  { timeout: 180_000 },
   () => {
     const cwd = createPackedProject(['zod', 'vitest', 'pg-mem'])
     onTestFinished(() => rmSync(cwd, { recursive: true }))

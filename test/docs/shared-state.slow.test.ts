@@ -50,7 +50,7 @@ async function deploy(world: AsyncWorld) {
   }
 }
 
-describe.each(OUTAGES_S)('with calls on both sides of an outage of %i s, and a deploy after it', (seconds) => {
+describe.each(OUTAGES_S)('with calls on both sides of an outage of %i s, and a deploy after it', { tags: 'simulation' }, (seconds) => {
   it('every instance has every field', () => {
     const protocol = (node: ClusterNode) => retainedMap(node, Readings).subscribe()
     return simulateAsync({ peers: INSTANCES, connected: true, protocol }, async (world) => {
@@ -104,7 +104,7 @@ function withShop(body: (shop: ReturnType<typeof shopOf>) => Promise<void>) {
 }
 
 describe('the stock', () => {
-  it.each(OUTAGES_S)('undoes no confirmed update, with calls on both sides of an outage of %i s', (seconds) =>
+  it.each(OUTAGES_S)('undoes no confirmed update, with calls on both sides of an outage of %i s', { tags: 'simulation' }, (seconds) =>
     withShop(async ({ world, at, read }) => {
       const results = await callThroughOutage(world, seconds, (pid, id) => at(pid, ({ add }) => add('lamps', 1, id)).then(({ value }) => value, ({ name }) => name))
       const confirmed = results.filter((result) => result !== 'TimeoutError')
@@ -147,7 +147,7 @@ describe('the stock', () => {
   })
 })
 
-describe('updateOnce', () => {
+describe('updateOnce', { tags: 'simulation' }, () => {
   it('applies a request once that is repeated after a timeout, where update can apply it twice', () =>
     withShop(async ({ world, at, read, once }) => {
       const plain = (pid: number, item: string): Promise<unknown> =>

@@ -1,4 +1,5 @@
 /** Slips that a user could make in the manual's three scenarios. None may pass the search. */
+// @module-tag simulation
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { transformSync } from 'rolldown/utils'

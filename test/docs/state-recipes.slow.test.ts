@@ -1,4 +1,5 @@
 /** The recipes of the manual that keep state in a retained topic, as they stand there, and one of earlier releases. */
+// @module-tag simulation
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Cron } from 'croner'
 import { type Observable, firstValueFrom } from 'rxjs'

@@ -1,4 +1,5 @@
 /** Follows "Making a search stronger" with the packed package. */
+// @module-tag simulation
 import { spawnSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -29,11 +30,11 @@ function search(file: string, ...edits: (readonly [string, string])[]) {
   return JSON.parse(run('search.js', ...edits).stdout) as { check?: string }
 }
 
-it.each(['scenario.js', 'consistent.js', 'twin.js'])('%s passes without a hint', { timeout: 120_000 }, (file) => {
+it.each(['scenario.js', 'consistent.js', 'twin.js'])('%s passes without a hint', (file) => {
   expect(search(file)).toEqual({ hints: [] })
 })
 
-it('a forgotten vote is a contradiction in more seeds than it is a disagreement', { timeout: 120_000 }, () => {
+it('a forgotten vote is a contradiction in more seeds than it is a disagreement', () => {
   writeFileSync(
     join(cwd, 'count.js'),
     `import { explore } from 'rx-cluster/testing'
@@ -49,12 +50,12 @@ it('a forgotten vote is a contradiction in more seeds than it is a disagreement'
   expect(contradictions).toBeGreaterThan(disagreements)
 })
 
-it('only a twin shows that a bare majority is too small', { timeout: 120_000 }, () => {
+it('only a twin shows that a bare majority is too small', () => {
   expect(search('scenario.js', ['peers: 4', 'peers: 5']).check).toBeUndefined()
   expect(search('twin.js', ['withTwin(4, 3)', 'withTwin(5, 3)']).check).toBe('agreement')
 })
 
-it('the search before a release ends with its report, or exits with the failure', { timeout: 120_000 }, () => {
+it('the search before a release ends with its report, or exits with the failure', () => {
   const short = ['seconds: 300', 'seconds: 2'] as const
   expect(run('release.js', short)).toMatchObject({ status: 0, stderr: expect.stringContaining('none violated a check') })
   const failed = run('release.js', FORGETS, ['seconds: 300', 'seconds: 100, shrink: false'])

@@ -1,4 +1,5 @@
 /** The Raft example: its story of Figure 8, its search, and its tutorial. */
+// @module-tag simulation
 import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -51,7 +52,7 @@ it('the example applies a burst of rows that one message cannot hold', async () 
   })
 })
 
-it('the tutorial quotes the example, and finds Figure 8', { timeout: 240_000 }, () => {
+it('the tutorial quotes the example, and finds Figure 8', () => {
   const text = read('docs/tutorial/raft-as-streams.md')
   const blocks = (language: string) => fencesOf(text).filter(({ info }) => info === language).map(({ body }) => body)
   const cwd = createPackedProject(['rxjs', 'io-ts', 'fp-ts'])

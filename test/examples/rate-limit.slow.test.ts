@@ -1,4 +1,5 @@
 /** The recipes for rate limits of docs/how-to/shared-state.md. */
+// @module-tag simulation
 import 'reflect-metadata'
 import { Controller, Get } from '@nestjs/common'
 import { APP_GUARD, NestFactory } from '@nestjs/core'

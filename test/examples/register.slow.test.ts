@@ -3,6 +3,7 @@
  *
  * More seeds: `SEEDS=1000 npx vitest run test/examples/register.slow`.
  */
+// @module-tag simulation
 import { concatMap, from, ignoreElements, merge, tap, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { Protocol } from '../../src/testing.ts'
@@ -80,7 +81,7 @@ function anomalies(operations: readonly Operation[]): readonly string[] {
 }
 
 describe('a register', () => {
-  it(`is atomic under ${SEEDS} seeds`, { timeout: 3_600_000 }, () => {
+  it(`is atomic under ${SEEDS} seeds`, () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const operations = history(seed)
       // All operations completed, because a majority was reachable in the end.

@@ -1,4 +1,5 @@
 /** Random faults in small clusters. More seeds: `SEEDS=200 npx vitest run test/node/fuzz`. */
+// @module-tag simulation
 import { Fuzz, type FuzzOptions } from './fuzz.ts'
 import { describe, expect, it } from 'vitest'
 
@@ -33,7 +34,7 @@ const modes: Record<string, FuzzOptions> = {
 }
 
 describe('every envelope is delivered once and in order, or dead with a true outcome, under', () => {
-  it.each(Object.entries(modes))('%s', { timeout: 600_000 }, (_, options) => {
+  it.each(Object.entries(modes))('%s', (_, options) => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       expect(new Fuzz(seed, options).run(), `seed ${seed}`).toEqual([])
     }

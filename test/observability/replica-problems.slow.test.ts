@@ -1,4 +1,5 @@
 /** Each problem of a replica shows in `health`, the metrics and `store status`, until it is cured. */
+// @module-tag simulation
 import { NEVER } from 'rxjs'
 import { expect, it } from 'vitest'
 import { diagnose, warningsOf } from '../problems/worded.ts'

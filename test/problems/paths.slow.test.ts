@@ -1,4 +1,5 @@
 /** A path that drops large packets, second by second for some minutes. */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import { ClusterWatch } from '../../src/dashboard/server/cluster-watch.ts'
 import { matrixOf } from '../../src/dashboard/server/matrix.ts'

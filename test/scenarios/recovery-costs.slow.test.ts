@@ -1,4 +1,5 @@
 /** Thousands of things go through the faults of `bench -- growth --faults`, on the built package. */
+// @module-tag simulation
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
@@ -16,5 +17,4 @@ it.each(['maps', 'retained-listeners', 'locked-jobs', 'lock-tries'])(
     const { stdout } = await promisify(execFile)(process.execPath, flags)
     expect(JSON.parse(stdout)).toEqual([])
   },
-  180_000,
 )

@@ -1,3 +1,4 @@
+// @module-tag simulation
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 import {

@@ -1,4 +1,5 @@
 /** Channels in virtual time: isolation, faults, bad input, and peers without the feature. */
+// @module-tag simulation
 import * as t from 'io-ts'
 import { interval, map, merge, tap } from 'rxjs'
 import { afterEach, describe, expect, it, vi } from 'vitest'

@@ -1,4 +1,5 @@
 /** Acknowledgements on DATA, between whole nodes under random faults. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import type { ClusterError } from '../../../src/common/model/cluster-error.ts'
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
@@ -75,7 +76,7 @@ function wrongFates(seed: number): string[] {
 }
 
 describe('nodes that answer each other', () => {
-  it('learn the true fate of every message, under random faults', { timeout: 300_000 }, () => {
+  it('learn the true fate of every message, under random faults', () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       expect(wrongFates(seed).slice(0, 5), `seed ${seed}`).toEqual([])
     }

@@ -1,4 +1,5 @@
 /** Many sessions on shared links: each delivers exactly once and in order. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import { ManySessions } from './many-sessions-harness.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
@@ -107,7 +108,7 @@ function runScenario(seed: number, resend: boolean): ManySessions {
 
 describe('many sessions on shared links', () => {
   for (const resend of [false, true]) {
-    it(`deliver exactly once and in order, resend ${resend}`, { timeout: 600_000 }, () => {
+    it(`deliver exactly once and in order, resend ${resend}`, () => {
       for (let seed = 1; seed <= SEEDS; seed++) {
         const { problems } = runScenario(seed, resend)
         expect([...new Set(problems)].slice(0, 8), `seed ${seed}`).toEqual([])

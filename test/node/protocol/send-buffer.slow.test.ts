@@ -1,4 +1,5 @@
 /** SendBuffer compared with two arrays. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
 import { SendBuffer } from '../../../src/node/protocol/session/send-buffer.ts'

@@ -1,4 +1,5 @@
 /** Wrong arguments, new shapes of the state, crashes and idle time. */
+// @module-tag simulation
 import { expect, it, vi } from 'vitest'
 import fc from 'fast-check'
 import { folderBytes } from '../../scenarios/folders.ts'

@@ -2,6 +2,7 @@
  * A replicated map under 30 seeds, and 15 of three more kinds. More:
  * `SEEDS=10000 npx vitest run test/raft/replication/store.slow`.
  */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import { explore } from '../../../src/testing.ts'
 import {
@@ -21,7 +22,7 @@ describe('a replicated map is linearizable and recovers', () => {
     ['where a disk is replaced by an old copy', copiesScenario, SEEDS / 2],
     ['where the operator makes mistakes', mistakesScenario, SEEDS / 2],
     ['where clocks differ, and reads trust a lease', leasesScenario, SEEDS / 2],
-  ])('%s', { timeout: 3_600_000 }, async (_, scenario, count) => {
+  ])('%s', async (_, scenario, count) => {
     const { failure, seeds } = await explore({ scenario, seeds: count, progress: false })
     if (failure !== undefined) throw new Error(`${failure}`)
     expect(seeds).toBe(count)

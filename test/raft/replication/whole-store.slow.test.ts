@@ -1,4 +1,5 @@
 /** A store under ten seeds. More: `npm run -s bench -- explore --scenario store --seeds 10000`. */
+// @module-tag simulation
 import { writeSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { explore } from '../../../src/testing.ts'
@@ -9,8 +10,7 @@ function showLongRun(line: string): void {
   if (/seed \d+ has run for/.test(line)) writeSync(2, `${line}\n`)
 }
 
-// Each run ends at a virtual time, and the simulator fails one in which that time stands still.
-it('answers, watches, leases and locks of all clients fit together', { timeout: 0 }, async () => {
+it('answers, watches, leases and locks of all clients fit together', async () => {
   const { failure, seeds } = await explore({
     scenario: wholeStoreScenario,
     seeds: 10,

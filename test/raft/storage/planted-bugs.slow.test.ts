@@ -1,4 +1,5 @@
 /** Every planted bug of the storage is found by power failures. */
+// @module-tag simulation
 import { PLANTED_BUGS } from './planted-bugs.ts'
 import { editedCopy } from '../consensus/edited-copy.ts'
 import { afterAll, describe, expect, it } from 'vitest'

@@ -1,4 +1,5 @@
 /** Logs whose machine loses power at random moments. */
+// @module-tag simulation
 import { it } from 'vitest'
 import { logStorage } from '../../../src/raft/storage/log-storage.ts'
 import { powerRun } from './power-run.ts'

@@ -1,4 +1,5 @@
 /** Writers that fill the links of a group. */
+// @module-tag simulation
 import { NEVER, defer, repeat } from 'rxjs'
 import { expect, it } from 'vitest'
 import '../../refuse-warnings.ts'

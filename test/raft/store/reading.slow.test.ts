@@ -1,4 +1,5 @@
 /** Whatever a store has accepted can be listed and watched, at any size and under faults. */
+// @module-tag simulation
 import * as rx from 'rxjs'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type SimulatedGroup, withGroup } from './simulated-group.ts'

@@ -1,4 +1,5 @@
 /** A client that holds many leases, at full size and under faults. */
+// @module-tag simulation
 import { NEVER, defer, interval, mergeMap, repeat, take } from 'rxjs'
 import { afterEach, expect, it, vi } from 'vitest'
 import { metricsText } from '../../../src/index.ts'

@@ -1,4 +1,5 @@
 /** Bursts on one key through four instances, in three simulated zones with syncs of 5 ms. */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import { type Store, connectStore, openStore, updateOnce } from '../../../src/raft.ts'
 import { simStorage, simulate } from '../../../src/testing.ts'

@@ -1,4 +1,5 @@
 /** A store on slow links and disks. More: `npm run -s bench -- explore --scenario slow-store`. */
+// @module-tag simulation
 import { NEVER, concatMap, from, interval, last, mergeMap } from 'rxjs'
 import { expect, it } from 'vitest'
 import { health } from '../../../src/index.ts'

@@ -1,4 +1,5 @@
 /** More seeds: `npm run -s bench -- explore --scenario flow --seeds 2000`, `handlers`, `retained`, `retained-map` or `retained-instances`. */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import { explore } from '../../../src/testing.ts'
 import { flowScenario } from '../../scenarios/flow/flow-scenario.ts'

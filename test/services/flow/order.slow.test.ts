@@ -1,4 +1,5 @@
 /** The order of what one node does, in long bursts and behind a backlog. */
+// @module-tag simulation
 import { type Observable, ignoreElements, merge, of } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'

@@ -1,4 +1,5 @@
 /** Searches for a confirmed update of a live map that a long pause undoes. More: `SEEDS=200`. */
+// @module-tag simulation
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as t from 'io-ts'
 import { NEVER, firstValueFrom, of } from 'rxjs'

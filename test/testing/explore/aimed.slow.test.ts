@@ -1,4 +1,5 @@
 /** The search with `envelopeFaults`. `npm run -s bench -- planted --only example` has all bugs. */
+// @module-tag simulation
 import * as examples from '../../scenarios/consensus/examples.ts'
 import { describe, expect, it } from 'vitest'
 import { runPlan } from './run-plan.ts'

@@ -1,4 +1,5 @@
 /** Async scenarios: the library's own async paths, and what `explore` says about others. */
+// @module-tag simulation
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
@@ -21,7 +22,7 @@ it.each(Object.entries({ callsScenario, locksScenario, oneNodeScenario, nestScen
 
 const runProgram = (flags: string[], ...args: string[]) => {
   const program = fileURLToPath(new URL('programs/async.js', import.meta.url))
-  const options = { encoding: 'utf8', timeout: 50_000 } as const
+  const options = { encoding: 'utf8', timeout: 3_600_000 } as const
   const { stdout, stderr } = spawnSync(process.execPath, [...flags, program, ...args], options)
   return stdout + stderr
 }

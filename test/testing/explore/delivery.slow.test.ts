@@ -2,13 +2,13 @@
  * The promises of docs/explanation/guarantees.md under some seeds. More:
  * `npm run -s bench -- explore --scenario delivery --seeds 10000`.
  */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import { deliveryScenario } from '../../scenarios/delivery/delivery-scenario.ts'
 import { explore } from '../../../src/testing.ts'
 
 it(
   'every envelope arrives once, or is a dead letter with a true outcome',
-  { timeout: 60_000 },
   async () => {
     const { failure, seeds } = await explore({
       scenario: deliveryScenario,

@@ -1,4 +1,5 @@
 /** `explore` finds what a disk may lose, and harms no protocol that syncs. */
+// @module-tag simulation
 import { DISK_KINDS, type Plan, type Scenario, chaos, explore } from '../../../src/testing.ts'
 import { Observable, type Subscriber } from 'rxjs'
 import { describe, expect, it } from 'vitest'
@@ -102,7 +103,7 @@ function journals(bug?: Bug): Scenario {
 }
 
 describe('disk faults', () => {
-  it('harm no protocol that syncs', { timeout: 60_000 }, async () => {
+  it('harm no protocol that syncs', async () => {
     const { failure } = await explore({ scenario: journals(), seeds: 200, progress: false })
     expect(`${failure}`).toBe('undefined')
   })
@@ -112,7 +113,7 @@ describe('disk faults', () => {
     ['syncs no folder', /power-off/],
     ['tries a failed sync again', /disk 1 fail/],
     ['leaves a gap where a write failed', /disk 1 full/],
-  ])('find a protocol that %s', { timeout: 60_000 }, async (bug, fault) => {
+  ])('find a protocol that %s', async (bug, fault) => {
     const { failure } = await explore({
       scenario: journals(bug),
       shrink: { runs: 100, seeds: 5, small: 20 },

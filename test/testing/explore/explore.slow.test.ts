@@ -1,4 +1,5 @@
 /** Exploring: many plans, long shrinking, and worker threads. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import { generatePlan, generateSmallPlan } from '../../../src/testing/explore/generate-plan.ts'
 import { explore } from '../../../src/testing/explore/explore.ts'

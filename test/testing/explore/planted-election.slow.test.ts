@@ -1,4 +1,5 @@
 /** Planted bugs of the election: `explore` finds, shrinks and replays each one. */
+// @module-tag simulation
 import { BUGS, plantedScenario } from '../../scenarios/planted/planted.ts'
 import { describe, expect, it } from 'vitest'
 import { explore } from '../../../src/testing/explore/explore.ts'
@@ -10,7 +11,7 @@ const FOUND_SOON = BUGS.election.filter(
 )
 
 describe('election', () => {
-  it('without a bug, every check holds under 40 seeds', { timeout: 60_000 }, async () => {
+  it('without a bug, every check holds under 40 seeds', async () => {
     const { failure, seeds, faults } = await explore({
       scenario: plantedScenario('election'),
       seeds: 40,
@@ -21,7 +22,7 @@ describe('election', () => {
     expect(faults / seeds).toBeGreaterThan(5)
   })
 
-  it.each(FOUND_SOON)('%s', { timeout: 60_000 }, async (bug) => {
+  it.each(FOUND_SOON)('%s', async (bug) => {
     await expectFound('election', bug)
   })
 })

@@ -1,4 +1,5 @@
 /** Planted bugs of the async services. `npm run -s bench -- planted` searches from more seeds. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import { explore, renderPlan, replayAsync } from '../../../src/testing.ts'
 import { SERVICES } from '../../scenarios/planted/services.ts'

@@ -1,4 +1,5 @@
 /** Planted bugs of the small protocols: `explore` finds, shrinks and replays them. */
+// @module-tag simulation
 import { BUGS, PROTOCOL_NAMES, plantedScenario } from '../../scenarios/planted/planted.ts'
 import { describe, expect, it } from 'vitest'
 import { expectFound } from './expect-found.ts'
@@ -7,7 +8,7 @@ import { explore } from '../../../src/testing/explore/explore.ts'
 const SMALL_PROTOCOLS = PROTOCOL_NAMES.filter((protocolName) => protocolName !== 'election')
 
 describe.each(SMALL_PROTOCOLS)('%s', (protocolName) => {
-  it('without a bug, every check holds under 100 seeds', { timeout: 60_000 }, async () => {
+  it('without a bug, every check holds under 100 seeds', async () => {
     const { failure, seeds, faults } = await explore({
       scenario: plantedScenario(protocolName),
       seeds: 100,
@@ -20,7 +21,6 @@ describe.each(SMALL_PROTOCOLS)('%s', (protocolName) => {
 
   it.each(BUGS[protocolName])(
     '%s',
-    { timeout: 60_000 },
     async (bug) => {
       await expectFound(protocolName, bug)
     },

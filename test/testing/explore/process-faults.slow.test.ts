@@ -1,4 +1,5 @@
 /** Searches for the bugs that real processes show, and the lines that they end with. */
+// @module-tag simulation
 import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { type Scenario, explore, renderPlan, replayAsync } from '../../../src/testing.ts'

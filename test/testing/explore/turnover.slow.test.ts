@@ -1,4 +1,5 @@
 /** The search for bugs of leader changes, and what a scenario can say of its faults. */
+// @module-tag simulation
 import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { raftScenario } from '../../scenarios/consensus/examples.ts'

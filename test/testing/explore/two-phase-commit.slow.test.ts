@@ -1,4 +1,5 @@
 /** A protocol whose bug is a race of milliseconds: the delays that the seeds draw find it. */
+// @module-tag simulation
 import { EMPTY, type Observable, filter, map, mergeMap, of, takeUntil, timer } from 'rxjs'
 import { type Scenario, explore, replay } from '../../../src/testing.ts'
 import { describe, expect, it } from 'vitest'

@@ -1,4 +1,5 @@
 /** The same seed gives the same trace, byte for byte, on every version of Node. */
+// @module-tag simulation
 import { createHash } from 'node:crypto'
 import { afterAll, expect, it } from 'vitest'
 import { EMPTY_LIST } from '../../../src/common/base/list.ts'

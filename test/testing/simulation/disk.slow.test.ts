@@ -1,4 +1,5 @@
 /** What a simulated disk keeps, loses and refuses under each fault. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import type { Files, FilesCallback, OpenFile } from '../../../src/common/ports/files.ts'
 import { type DiskRange, type World, simulate } from '../../../src/testing.ts'

@@ -1,4 +1,5 @@
 /** Every planted bug is found by random runs, or by a read behind an outdated leader. */
+// @module-tag simulation
 import { FIRST_SEEDS, PLANTED_BUGS, plantedCore } from './planted-bugs.ts'
 import { describe, expect, it } from 'vitest'
 import { beforeFirstCommit, inJointChange, twoOfFive, withLearner, withRemovedLeader } from './outdated-leaders.ts'
@@ -9,7 +10,7 @@ const SEEDS_MAX = 2_500
 const folder = tempFolder()
 
 describe('random runs find', () => {
-  it.each(Object.keys(PLANTED_BUGS))('%s', { timeout: 600_000 }, async (bug) => {
+  it.each(Object.keys(PLANTED_BUGS))('%s', async (bug) => {
     const core = await plantedCore(bug, folder)
     let violation: unknown
     const first = FIRST_SEEDS[bug] ?? 1

@@ -1,4 +1,5 @@
 /** Groups of replicas under random faults. More seeds: `SEEDS=100000 npx vitest run test/raft/consensus`. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import { nextTimerMs, stepRaft } from '../../../../src/raft/consensus/raft/raft.ts'
 import { RaftLog } from '../../../../src/raft/consensus/raft/raft-log.ts'
@@ -9,7 +10,7 @@ const SEEDS = Number(process.env['SEEDS'] ?? 300)
 const CORE = { stepRaft, nextTimerMs, createRaft, RaftLog }
 
 describe('a group of replicas', () => {
-  it(`is safe and recovers under ${SEEDS} seeds`, { timeout: 3_600_000 }, () => {
+  it(`is safe and recovers under ${SEEDS} seeds`, () => {
     let committed = 0
     for (let seed = 1; seed <= SEEDS; seed++) committed += randomRun(CORE, seed).committed
     expect(committed / SEEDS).toBeGreaterThan(50)

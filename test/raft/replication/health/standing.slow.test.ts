@@ -1,4 +1,5 @@
 /** What a replica says and serves while it starts, is cut off, is removed, and closes. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import { list, simGroup } from '../sim-group.ts'
 import { openReplica, whileLeader } from '../../../../src/raft.ts'

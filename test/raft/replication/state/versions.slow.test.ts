@@ -1,4 +1,5 @@
 /** Replicas stay identical: versions of the state machine, comparisons and repairs. */
+// @module-tag simulation
 import { seededRandom } from '../../../../src/common/base/seeded-random.ts'
 import { type List, type ListOptions, list, simGroup } from '../sim-group.ts'
 import { type World, raftSafety } from '../../../../src/testing.ts'

@@ -1,4 +1,5 @@
 /** A client with many waiting writes, while its group cannot serve them. */
+// @module-tag simulation
 import { interval, mergeMap, take } from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { expect, it, onTestFinished, vi } from 'vitest'

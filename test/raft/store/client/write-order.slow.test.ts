@@ -1,4 +1,5 @@
 /** The order of one key's writes, for each kind of writer and of fault. */
+// @module-tag simulation
 import { describe, it } from 'vitest'
 import '../../../refuse-warnings.ts'
 import { FAULTS, expectRising } from './rising-number.ts'

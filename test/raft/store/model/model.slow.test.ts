@@ -1,4 +1,5 @@
 /** More seeds: `STORE_SEEDS=2000 npx vitest run test/raft/store/model`; `STORE_SEED` is the first one. */
+// @module-tag simulation
 import fc from 'fast-check'
 import { it } from 'vitest'
 import { plans } from './plan.ts'

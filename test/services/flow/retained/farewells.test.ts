@@ -1,4 +1,5 @@
 /** When the close of a keeper makes the others compare their histories, and when it warns. */
+// @module-tag simulation
 import * as t from 'io-ts'
 import { map } from 'rxjs'
 import { describe, expect, it, onTestFinished } from 'vitest'

@@ -1,4 +1,5 @@
 /** A matrix of outages. More seeds: `SEEDS=20`. */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import { listen, publishOne } from '../../../../src/index.ts'
 import { AnyNews, upTo } from '../cluster.ts'
@@ -99,5 +100,4 @@ it.each(Object.entries(ROWS))(
       expect(result.delayMs).toBeLessThanOrEqual(500)
     }
   },
-  SEEDS * 600_000,
 )

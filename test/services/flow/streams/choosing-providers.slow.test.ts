@@ -1,4 +1,5 @@
 /** The ejection of providers, over thousands of calls. */
+// @module-tag simulation
 import {
   EMPTY,
   NEVER,

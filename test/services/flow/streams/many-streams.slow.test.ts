@@ -1,4 +1,5 @@
 /** Streams by the hundred: the limit per peer, and rolling restarts. */
+// @module-tag simulation
 import { NEVER, map, mergeMap, range, timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { type ClusterNode, observe, oneOf, serve } from '../../../../src/index.ts'

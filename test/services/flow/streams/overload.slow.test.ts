@@ -1,4 +1,5 @@
 /** How many calls an overloaded service answers, for several kinds of load. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import { cluster } from '../cluster.ts'
 import { ask, count, offer, pool } from '../offered-load.ts'

@@ -1,4 +1,5 @@
 /** A few seeds of `bench -- shedding`. */
+// @module-tag simulation
 import { expect, it } from 'vitest'
 import * as library from '../../../../src/index.ts'
 import * as nestjs from '../../../../src/nestjs.ts'

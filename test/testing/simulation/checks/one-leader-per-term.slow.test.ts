@@ -1,4 +1,5 @@
 /** The check `oneLeaderPerTerm`, and the election of the examples under it. */
+// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import {
   type Leadership,
@@ -62,7 +63,6 @@ const election: Scenario = {
 describe('one leader per term', () => {
   it(
     'holds for the example election, which elects a leader after faults, for 15 seeds',
-    { timeout: 60_000 },
     async () => {
       const { failure, seeds, faults } = await explore({
         scenario: election,

@@ -1,4 +1,5 @@
 /** A wrong lane ends a run that may never end, and no other run. */
+// @module-tag simulation
 import { BROADCAST } from 'rx-cluster'
 import { type Protocol, type World, clusterCommand, rewriteMarbleTests, runMarbleTests, simulate, simulateAsync } from 'rx-cluster/testing'
 import { distinct, map, take, tap } from 'rxjs'
