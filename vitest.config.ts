@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
+import { FULL_ONLY } from './.ci/full-only.js'
 import { bindImports } from './test/bind-imports.ts'
 import { LongestFirst } from './test/longest-first.ts'
 import { resultsReporter } from './test/results-reporter.ts'
@@ -17,6 +18,7 @@ const SLOW = 'test/**/*.slow.test.ts'
 /** Not for the slow tests with a process of their own: they break real servers and disks, so their warnings depend on timing. */
 const setupFiles = ['test/refuse-warnings.ts']
 const RESULTS = process.env['TEST_RESULTS']
+const LEFT_OUT = process.env['TEST_SCOPE'] === 'gate' ? FULL_ONLY : []
 /**
  * A simulation ends at a virtual time, and the simulator fails one in which that time stands still. So
  * this limit only names a test that awaits something for ever. A wide search has none.
@@ -44,9 +46,9 @@ export default defineConfig({
       project({ name: 'quick', include: [ALL], exclude: [ISOLATED, SLOW], tagsFilter: ['!slow'], setupFiles, isolate: false }),
       project({ name: 'tagged', include: TAGGED, tagsFilter: ['slow'], setupFiles, isolate: false }),
       project({ name: 'isolated', include: [ISOLATED], setupFiles }),
-      project({ name: 'slow', include: [SLOW], exclude: [...ALONE, ...SHARED, ...TOOLS] }),
-      project({ name: 'alone', include: ALONE, fileParallelism: false, sequence: { groupOrder: 1 } }),
-      project({ name: 'shared', include: SHARED, exclude: TOOLS, setupFiles, isolate: false }),
+      project({ name: 'slow', include: [SLOW], exclude: [...ALONE, ...SHARED, ...TOOLS, ...LEFT_OUT] }),
+      project({ name: 'alone', include: ALONE, exclude: LEFT_OUT, fileParallelism: false, sequence: { groupOrder: 1 } }),
+      project({ name: 'shared', include: SHARED, exclude: [...TOOLS, ...LEFT_OUT], setupFiles, isolate: false }),
       project({ name: 'tools', include: TOOLS }),
     ],
     reporters: [

@@ -2,6 +2,7 @@
 /** The end of `.ci/run`: `summary.js FOLDER STAGE…` prints the costliest test files, what was skipped, the times and the counts. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { FULL_ONLY } from './full-only.js'
 
 /**
  * @typedef {object} Results as checks/steps.js and test/results-reporter.ts write them
@@ -36,7 +37,7 @@ function stageOf(name) {
   const [user = 0, system = 0, seconds = 0] = times.map(Number)
   const { passed, failed, steps = [], files = [], rerun = command } = resultsOf(name)
   // A lint error or a file that cannot be loaded fails no test, and neither does a stage that ran none.
-  const isBroken = status !== '0' || (!['install', 'lint'].includes(name) && passed + steps.length === 0)
+  const isBroken = status !== '0' || (!['install', 'lint', 'types'].includes(name) && passed + steps.length === 0)
   return { name, passed, failed: Math.max(failed, Number(isBroken)), cpu: user + system, seconds, steps, files, rerun }
 }
 
@@ -61,6 +62,10 @@ for (const { title, skipped } of stages.flatMap(({ steps }) => steps)) {
 printRow('stage', ['passed', 'failed', 'CPU s', 'wall s'])
 for (const stage of stages) printRow(stage.name, FIELDS.map((field) => Math.round(stage[field])))
 printRow('all', FIELDS.map((field) => Math.round(sum(field))))
+if (process.env['TEST_SCOPE'] === 'gate') {
+  console.log(`The gate has left out the ${FULL_ONLY.length} slow files in .ci/full-only.js, all rolling upgrades but one,`)
+  console.log('and the examples and samples of earlier releases. To include them: .ci/run --full')
+}
 for (const { failed, rerun } of stages) if (failed > 0) console.log(`To run what has failed again: ${rerun}`)
 console.log(`${sum('passed')} passed, ${sum('failed')} failed`)
 process.exitCode = sum('failed') === 0 ? 0 : 1

@@ -1,12 +1,12 @@
 // @ts-check
-/** `npm run check:release`: all tests, and all other `check:*` commands. */
+/** `npm run check:release`: all tests, the linter, the type check, the search of applications, and all other `check:*` commands. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { readOptions } from '../harness/options.js'
 import { EXIT_SKIPPED } from './steps.js'
 
 const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
-const checks = Object.keys(scripts).filter((name) => /^check:(?!release$)/.test(name))
+const checks = Object.keys(scripts).filter((name) => /^(lint|typecheck|applications|check:(?!release$).*)$/.test(name))
 /** @type {string[]} The parts of `test:full` are steps of their own, so that one failure hides no other. */
 const COMMANDS = [...scripts['test:full'].split(' && '), ...checks.map((name) => `npm run -s ${name}`)]
 

@@ -13,7 +13,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  all:
+  gate:
     name: .ci/run on Node.js 20
     runs-on: ubuntu-24.04
     timeout-minutes: 60

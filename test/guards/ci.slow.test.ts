@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, it } from 'vitest'
+import { FULL_ONLY } from '../../.ci/full-only.js'
 import { tempFolder } from '../../harness/temp-folder.js'
 import { ROOT } from './sources.ts'
 
@@ -45,6 +46,42 @@ it.each([
   expect(lines).toContain(line)
   expect(lines).toContainEqual(expect.stringMatching(/^ +\d+\.\d {2}quick\.test\.js$/))
   expect([status, lines.at(-1)]).toEqual([name === 'is skipped' ? 0 : 1, expect.stringMatching(last)])
+})
+
+it.each([
+  { args: [], scope: 'gate', upgrades: '--from latest --only zeromq --json' },
+  { args: ['--full'], scope: 'full', upgrades: '--from latest --json' },
+])('the run $scope chooses its upgrades, and says if it leaves tests out', ({ args, scope, upgrades }) => {
+  const files = {
+    'quick.test.js': "it('passes', () => {})",
+    'slow.test.js': `it('has the scope', () => expect(process.env.TEST_SCOPE).toBe('${scope}'))`,
+    'checks/upgrade.js': 'process.exit(1)',
+  }
+  const { lines } = runIn({ ...PROJECT, ...files }, 'bash', '.ci/run', ...args)
+  expect(lines.slice(-2)).toEqual([`${RERUN}node checks/upgrade.js ${upgrades}`, '2 passed, 1 failed'])
+  expect(lines.at(-4)!.startsWith('The gate has left out')).toBe(scope === 'gate')
+})
+
+it('.ci/run refuses an unknown argument', () => {
+  expect(runIn(PROJECT, 'bash', '.ci/run', '--ful')).toEqual({ status: 2, lines: [''] })
+})
+
+it('the gate leaves out exactly the listed files', () => {
+  const filesOf = (scope: string): string[] => {
+    const options = { cwd: ROOT, env: { ...process.env, TEST_SCOPE: scope }, encoding: 'utf8' } as const
+    return spawnSync('node_modules/.bin/vitest', ['list', '--filesOnly'], options).stdout.match(/test\/\S+/g)!
+  }
+  const gate = new Set(filesOf('gate'))
+  const leftOut = filesOf('full').filter((path) => !gate.has(path))
+  expect(leftOut.toSorted()).toEqual(FULL_ONLY.toSorted())
+})
+
+it('check:release has each stage of the full run once, and the search of applications', () => {
+  const files = { 'package.json': readFileSync(join(ROOT, 'package.json'), 'utf8') }
+  const { lines } = runIn(files, process.execPath, join(ROOT, 'checks/release.js'), '--help')
+  const names = lines.filter((line) => line.startsWith('  npm')).map((line) => line.split(' ').at(-1))
+  for (const name of ['lint', 'typecheck', 'test', 'test:slow', 'check:upgrade', 'applications'])
+    expect(names.filter((one) => one === name)).toEqual([name])
 })
 
 it.runIf(process.platform === 'linux')('a file costs the CPU time of its children, and not its waits', () => {
