@@ -21,9 +21,10 @@ const RESULTS = process.env['TEST_RESULTS']
 const LEFT_OUT = process.env['TEST_SCOPE'] === 'gate' ? FULL_ONLY : []
 /**
  * A simulation ends at a virtual time, and the simulator fails one in which that time stands still. So
- * this limit only names a test that awaits something for ever. A wide search has none.
+ * this limit only names a test that awaits something for ever, before a hosted job is ended. A wide
+ * search has none.
  */
-const SIMULATION_MS = process.env['SEEDS'] === undefined ? 3_600_000 : 0
+const SIMULATION_MS = process.env['SEEDS'] === undefined ? 20 * 60_000 : 0
 
 /** With a `maxWorkers` of 0, a project follows the root, and so the flag `--maxWorkers`. */
 const project = (test: object) => ({ extends: true as const, test: { ...test, maxWorkers: 0 } })

@@ -1,5 +1,4 @@
 /** Runs the files of the page on protocol libraries as they are printed, with the packed package. */
-// @module-tag simulation
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
@@ -29,7 +28,7 @@ it('elects a leader over sockets, and ends with its nodes', async () => {
   expect(await run('--input-type=module', '-e', program)).toMatchObject({ code: 0, out: expect.stringMatching(/term: \d+, leader: [012]/) })
 })
 
-it('finds two leaders after a restart, and names the messages', async () => {
+it('finds two leaders after a restart, and names the messages', { tags: 'simulation' }, async () => {
   const { code, out } = await run('search.mjs')
   expect(code).toBe(0)
   for (const text of ['are both leaders in term', 'restart', 'voted']) expect(out).toContain(text)

@@ -1,5 +1,4 @@
 /** SendBuffer compared with two arrays. */
-// @module-tag simulation
 import { describe, expect, it } from 'vitest'
 import fc from 'fast-check'
 import { SendBuffer } from '../../../src/node/protocol/session/send-buffer.ts'
@@ -15,7 +14,7 @@ const action = fc.oneof(
 )
 
 describe('SendBuffer', () => {
-  it('behaves as two queues, one behind the other', () => {
+  it('behaves as two queues, one behind the other', { tags: 'simulation' }, () => {
     const model = fc.property(fc.array(action, { maxLength: 200, size: 'max' }), (actions) => {
       const buffer = new SendBuffer<number>()
       let unacked: number[] = []

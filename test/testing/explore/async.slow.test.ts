@@ -1,9 +1,9 @@
 /** Async scenarios: the library's own async paths, and what `explore` says about others. */
-// @module-tag simulation
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import { explore } from '../../../src/testing.ts'
+import { startNode } from '../../processes.ts'
 import { callsScenario } from '../../scenarios/async/calls.ts'
 import { locksScenario } from '../../scenarios/async/locks.ts'
 import { nestScenario } from '../../scenarios/async/nest.ts'
@@ -13,6 +13,7 @@ import { saleScenario } from '../../scenarios/async/sale.ts'
 // More seeds: `npm run bench -- explore --scenario async-calls --seeds 2000`.
 it.each(Object.entries({ callsScenario, locksScenario, oneNodeScenario, nestScenario, saleScenario }))(
   '%s holds under faults and deploys',
+  { tags: 'simulation' },
   async (_, scenario) => {
     const { failure, coverage } = await explore({ scenario, seeds: 5, progress: false })
     expect(failure?.toString()).toBeUndefined()
@@ -20,15 +21,16 @@ it.each(Object.entries({ callsScenario, locksScenario, oneNodeScenario, nestScen
   },
 )
 
+const program = fileURLToPath(new URL('programs/async.js', import.meta.url))
 const runProgram = (flags: string[], ...args: string[]) => {
-  const program = fileURLToPath(new URL('programs/async.js', import.meta.url))
-  const options = { encoding: 'utf8', timeout: 3_600_000 } as const
+  const options = { encoding: 'utf8', timeout: 50_000 } as const
   const { stdout, stderr } = spawnSync(process.execPath, [...flags, program, ...args], options)
   return stdout + stderr
 }
 
-it('finds the same seed with one thread and with two', () => {
-  expect(runProgram([], 'threads')).toMatch(/^1 (\d\d+)\n2 \1\n$/)
+it('finds the same seed with one thread and with two', { tags: 'simulation' }, async () => {
+  const { out, err } = await startNode([program, 'threads']).ended
+  expect(out + err).toMatch(/^1 (\d\d+)\n2 \1\n$/)
 })
 
 it('keeps no world after its run', () => {

@@ -193,7 +193,7 @@ describe('a module on several cores', () => {
     })
   }
 
-  it('ends its threads when its signal aborts', async () => {
+  it('ends its threads when its signal aborts', { timeout: 60_000 }, async () => {
     expect(await run('default', '100000000', '2', '1500')).toEqual({ error: expect.stringContaining('aborted due to timeout') })
   })
 

@@ -1,12 +1,11 @@
 /** Ordinary packages and harmless calls, in a process of their own: the order of imports matters. */
-// @module-tag simulation
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 
 const run = (name: string, ...flags: string[]) => {
   const program = fileURLToPath(new URL('programs/packages.js', import.meta.url))
-  const options = { encoding: 'utf8', timeout: 3_600_000 } as const
+  const options = { encoding: 'utf8', timeout: 50_000 } as const
   const { stdout, stderr } = spawnSync(process.execPath, [...flags, program, name], options)
   return stdout + stderr
 }
