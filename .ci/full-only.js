@@ -40,7 +40,6 @@ export const FULL_ONLY = [
   'node/transports/nats/guide',
   'node/transports/nats/scale',
   'node/transports/zmq/zmq-contract',
-  'raft/backup/how-to',
   'raft/replication/store',
   'raft/replication/whole-store',
   'raft/store/client/write-order',
