@@ -59,7 +59,7 @@ it.each([
   }
   const { lines } = runIn({ ...PROJECT, ...files }, 'bash', '.ci/run', ...args)
   expect(lines.slice(-2)).toEqual([`${RERUN}node checks/upgrade.js ${upgrades}`, '2 passed, 1 failed'])
-  expect(lines.at(-4)!.startsWith('The gate has left out')).toBe(scope === 'gate')
+  expect(lines.at(-5)!.startsWith('The gate has left out')).toBe(scope === 'gate')
 })
 
 it('.ci/run refuses an unknown argument', () => {
