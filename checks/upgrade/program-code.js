@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 
-const RELATIVE_MODULE = /['"`](\.\.?\/[\w./-]+)\.[jt]s['"`]/g
+const RELATIVE_MODULE = /['"`]([\w./-]+)\.[jt]s['"`]/g
 
 /**
  * Returns the code of a program, of its folder if it has its own, and of all modules that these name.

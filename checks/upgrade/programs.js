@@ -84,7 +84,9 @@ export async function checkPrograms(check, commit, atOnce = EXAMPLES_AT_ONCE) {
       const [file, ...args] = name.split(' ')
       // From b2c1d4b9 on, each program is a folder.
       const path = existsSync(join(cwd, `out/${file}/main.js`)) ? `${file}/main` : file
-      const run = [name, expected, codeOf(join(cwd, `out/${path}.js`))].join('\0')
+      const main = join(cwd, `out/${path}.js`)
+      // A missing program is left to fail its step.
+      const run = [name, expected, existsSync(main) ? codeOf(main) : main].join('\0')
       if (started.has(run)) continue
       started.add(run)
       await check.step(`${commit}: ${name}`, async () => {

@@ -8,7 +8,7 @@ import { tempFolder } from '../../harness/temp-folder.js'
 const FILES = {
   'chat/main.js': "import '../config.js'",
   'chat/worker.js': '',
-  'config.js': "new URL('./ports.ts', import.meta.url)",
+  'config.js': "new URL('ports.ts', import.meta.url)",
   'ports.js': "import './config.js'",
 }
 
