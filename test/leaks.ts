@@ -45,7 +45,8 @@ function checkInvariants(node: ClusterNode, entriesMax = Infinity): void {
     'a session': loopbacks
       .flatMap(({ ends }) => [...ends.dispatcher.outboxes.values()])
       .filter(({ inFlight }) => inFlight <= entriesMax)
-      .map(({ session }) => ({ violations: () => brokenEquationsOf(session) })),
+      .flatMap(({ carriedSession }) => carriedSession ?? [])
+      .map((session) => ({ violations: () => brokenEquationsOf(session) })),
     'the waiting calls': flow === undefined ? [] : [flow.providers],
   }
   for (const [name, all] of Object.entries(parts))

@@ -177,9 +177,9 @@ export class PeerOutbox implements SessionObserver {
     return this.#peer.pid
   }
 
-  /** For tests, which check its equations. */
-  get session(): Readonly<OutboundSession> {
-    return this.#session
+  /** For tests: the session while a link carries it, which is when its equations hold. */
+  get carriedSession(): Readonly<OutboundSession> | undefined {
+    return this.#link && this.#session
   }
 
   get inFlight(): number {

@@ -16,7 +16,7 @@ import {
   createOutboundSession,
 } from '../../../src/node/protocol/session/outbound-session.ts'
 import { LINK_TUNING, type LinkTuning } from '../../../src/node/protocol/link/tuning.ts'
-import { brokenEquationsOf } from './session-equations.ts'
+import { brokenEquationsOf, wrongCountsOf } from './session-equations.ts'
 import { EntryCursor, readEntryHeader, sizeOf } from '../../../src/node/protocol/wire/entry.ts'
 import type { Rejection } from '../../../src/node/protocol/wire/frames.ts'
 import type { LinkEffect, LinkEvent } from '../../../src/node/protocol/link/link-state.ts'
@@ -407,7 +407,7 @@ export class ManySessions extends SessionNetwork {
         this.problems.push(`${localNode.pid} has lost count`)
       sent += sentByPair
       ended += delivered + dead + inFlight(session)
-      for (const broken of brokenEquationsOf(session)) this.problems.push(`${localNode.pid}: ${broken}`)
+      for (const wrong of wrongCountsOf(session)) this.problems.push(`${localNode.pid}: ${wrong}`)
     }
     if (sent !== ended) this.problems.push('wrong counts in total')
   }

@@ -15,8 +15,8 @@ function entriesOf(end: number, entryAt: (index: number) => Entry | undefined): 
   return entries
 }
 
-/** Names each equation that does not hold. */
-export function* brokenEquationsOf(session: OutboundSession): Iterable<string> {
+/** Names each count that is wrong. The counts hold even while no link carries the session. */
+export function* wrongCountsOf(session: OutboundSession): Iterable<string> {
   const { settled, received, written, buffer, nextExpiryMs } = session
   const unacked = entriesOf(buffer.unacked, (index) => buffer.at(index))
   const queued = entriesOf(buffer.queueEnd, (index) => buffer.queuedAt(index))
@@ -27,6 +27,11 @@ export function* brokenEquationsOf(session: OutboundSession): Iterable<string> {
   if (session.queuedBytes !== bytesOf(queued)) yield 'queuedBytes is wrong'
   if (session.queuedReplies !== queued.filter(isReply).length) yield 'queuedReplies is wrong'
   if (queued.some(({ expiresAtMs }) => expiresAtMs < nextExpiryMs)) yield 'an expiry is missed'
+}
+
+/** Names each equation that does not hold for a session that a link carries. */
+export function* brokenEquationsOf(session: OutboundSession): Iterable<string> {
+  yield* wrongCountsOf(session)
   if (session.status === 'established' && session.disconnectedSinceMs !== undefined)
     yield 'it is both established and disconnected'
 }
