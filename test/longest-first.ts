@@ -6,6 +6,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
  * The runs under real faults mostly wait, so they begin beside the others.
  */
 const LONGEST = [
+  'node/leftovers',
   'dashboard/browser',
   'raft/consensus/raft/planted-bugs',
   'bench/bench',
