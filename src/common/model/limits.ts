@@ -88,7 +88,8 @@ export interface Limits {
    * milliseconds. Set it if your own protocol depends on punctual timers. While the node is open,
    * it applies to all nodes of the thread. Hardened ZeroMQ halves it, because a round trip takes
    * more turns there. It does not shorten your other work, or the first slice of each backlog.
-   * With any value, a turn that has started 32 calls or replies gets no further slice.
+   * With any value, a turn that has started 32 calls or replies gets no further slice. Calls whose
+   * handlers answer at once do not count.
    * Default: none, so backlogs fill a turn up to 450 ms.
    */
   readonly maxTurnMs?: number | undefined
