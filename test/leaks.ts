@@ -9,7 +9,7 @@ import type { NodeLoopback } from '../src/node/sending/node-loopback.ts'
 import { servicesOf } from '../src/common/ports/node-services.ts'
 import { PacedLane } from '../src/raft/replication/members/paced-lane.ts'
 import type { SimWorld } from '../src/testing/simulation/sim-world.ts'
-import { brokenEquationsOf } from './node/protocol/session-equations.ts'
+import { brokenEquationsOf, wrongCountsOf } from './node/protocol/session-equations.ts'
 
 /** Test files that share a process run the setup again. */
 const CHECKED = Symbol.for('rx-cluster tests: leaks are checked')
@@ -45,8 +45,10 @@ function checkInvariants(node: ClusterNode, entriesMax = Infinity): void {
     'a session': loopbacks
       .flatMap(({ ends }) => [...ends.dispatcher.outboxes.values()])
       .filter(({ inFlight }) => inFlight <= entriesMax)
-      .flatMap(({ carriedSession }) => carriedSession ?? [])
-      .map((session) => ({ violations: () => brokenEquationsOf(session) })),
+      .map((outbox) => outbox.inspect())
+      .map(({ session, hasLink }) => ({
+        violations: () => (hasLink ? brokenEquationsOf(session) : wrongCountsOf(session)),
+      })),
     'the waiting calls': flow === undefined ? [] : [flow.providers],
   }
   for (const [name, all] of Object.entries(parts))

@@ -177,9 +177,9 @@ export class PeerOutbox implements SessionObserver {
     return this.#peer.pid
   }
 
-  /** For tests: the session while a link carries it, which is when its equations hold. */
-  get carriedSession(): Readonly<OutboundSession> | undefined {
-    return this.#link && this.#session
+  /** For tests, which check the session's equations. Its status holds only while it has a link. */
+  inspect(): { session: Readonly<OutboundSession>; hasLink: boolean } {
+    return { session: this.#session, hasLink: this.#link !== undefined }
   }
 
   get inFlight(): number {
