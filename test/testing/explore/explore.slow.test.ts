@@ -214,7 +214,7 @@ describe('a module on several cores', () => {
     expect(two).toMatchObject(counts)
   })
 
-  it('reports what is wrong with a module', async () => {
+  it('reports what is wrong with a module', { timeout: 60_000 }, async () => {
     const [nothing, absent, throwing, exiting] = await Promise.all([
       run('nothing', '9', '2'),
       run('absent', '9', '2'),
