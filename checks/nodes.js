@@ -23,8 +23,10 @@ const SUITES = {
 }
 /** From this major on, a flag selects the other of two implementations of `AsyncLocalStorage`. */
 const CONTEXT_FRAMES_MAJOR = 24
-/** These tests have no deadline of their own; a busy machine must not fail them. */
+/** For tests without a deadline of their own; a busy machine must not fail them. */
 const TEST_TIMEOUT_MS = 120_000
+/** Twice the 20 minutes that a simulation may take, so that Vitest names one that hangs. */
+const STEP_TIMEOUT_MS = 40 * 60_000
 const IS_WINDOWS = process.platform === 'win32'
 
 const USAGE = `Usage: npm run -s check:nodes -- [options]
@@ -48,7 +50,7 @@ await runCheck('check:nodes', { keep, json }, async ({ step, execute, directory 
     const version = (await execute(node, ['--version'])).trim()
     // Child processes of the tests must find the same binary.
     const env = { PATH: [dirname(node), process.env.PATH].join(delimiter) }
-    const run = (...args) => execute(node, args, { cwd: ROOT, env, timeoutMs: 1_200_000 })
+    const run = (...args) => execute(node, args, { cwd: ROOT, env, timeoutMs: STEP_TIMEOUT_MS })
     const vitest = join('node_modules', 'vitest', 'vitest.mjs')
     await step(`${version}: demo`, () => run(join('dist', 'cli', 'main.js'), 'demo'))
     for (const [suite, folders] of Object.entries(SUITES)) {
@@ -59,7 +61,7 @@ await runCheck('check:nodes', { keep, json }, async ({ step, execute, directory 
     }
     if (Number(major) < CONTEXT_FRAMES_MAJOR) continue
     await step(`${version}: tests of contexts, without context frames`, () => {
-      const options = { cwd: ROOT, env: { ...env, NODE_OPTIONS: '--no-async-context-frame' }, timeoutMs: 1_200_000 }
+      const options = { cwd: ROOT, env: { ...env, NODE_OPTIONS: '--no-async-context-frame' }, timeoutMs: STEP_TIMEOUT_MS }
       return execute(node, [vitest, 'run', `--testTimeout=${TEST_TIMEOUT_MS}`, join('test', ...SUITES.contexts)], options)
     })
   }
