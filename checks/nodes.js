@@ -38,10 +38,12 @@ Exit code 1 when a step fails.`
 
 const { values, refuse } = readOptions(USAGE, {
   majors: { default: MAJORS.join(','), value: 'list', about: 'majors of Node, separated by commas' },
+  tested: { value: 'major', about: 'a major on which the tests have run, so that they are not repeated' },
   keep: KEEP,
 })
-const { majors, keep, json } = values
+const { majors, tested, keep, json } = values
 if (!/^\d+(,\d+)*$/.test(majors)) refuse('--majors takes numbers')
+if (tested !== undefined && !/^\d+$/.test(tested)) refuse('--tested takes a number')
 
 await runCheck('check:nodes', { keep, json }, async ({ step, execute, directory }) => {
   for (const major of majors.split(',')) {
@@ -53,7 +55,8 @@ await runCheck('check:nodes', { keep, json }, async ({ step, execute, directory 
     const run = (...args) => execute(node, args, { cwd: ROOT, env, timeoutMs: STEP_TIMEOUT_MS })
     const vitest = join('node_modules', 'vitest', 'vitest.mjs')
     await step(`${version}: demo`, () => run(join('dist', 'cli', 'main.js'), 'demo'))
-    for (const [suite, folders] of Object.entries(SUITES)) {
+    const suites = major === tested ? [] : Object.entries(SUITES)
+    for (const [suite, folders] of suites) {
       const paths = folders.map((folder) => join('test', folder))
       await step(`${version}: tests of ${suite}`, () =>
         run(vitest, 'run', `--testTimeout=${TEST_TIMEOUT_MS}`, ...paths),

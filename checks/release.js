@@ -7,8 +7,10 @@ import { EXIT_SKIPPED } from './steps.js'
 
 const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
 const checks = Object.keys(scripts).filter((name) => /^(lint|typecheck|applications|check:(?!release$).*)$/.test(name))
+/** @type {Record<string, string>} `test:full` has run the tests on this major of Node.js. */
+const FLAGS = { 'check:nodes': ` -- --tested ${parseInt(process.versions.node)}` }
 /** @type {string[]} The parts of `test:full` are steps of their own, so that one failure hides no other. */
-const COMMANDS = [...scripts['test:full'].split(' && '), ...checks.map((name) => `npm run -s ${name}`)]
+const COMMANDS = [...scripts['test:full'].split(' && '), ...checks.map((name) => `npm run -s ${name}${FLAGS[name] ?? ''}`)]
 
 const USAGE = `Usage: npm run check:release
 

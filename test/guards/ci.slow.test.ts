@@ -82,6 +82,7 @@ it('check:release has each stage of the full run once, and the search of applica
   const names = lines.filter((line) => line.startsWith('  npm')).map((line) => line.split(' ').at(-1))
   for (const name of ['lint', 'typecheck', 'test', 'test:slow', 'check:upgrade', 'applications'])
     expect(names.filter((one) => one === name)).toEqual([name])
+  expect(lines).toContain(`  npm run -s check:nodes -- --tested ${parseInt(process.versions.node)}`)
 })
 
 it.runIf(process.platform === 'linux')('a file costs the CPU time of its children, and not its waits', () => {
