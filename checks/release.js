@@ -26,9 +26,10 @@ const { json } = readOptions(USAGE, {}).values
 const failed = []
 /** @type {string[]} */
 const skipped = []
+const env = { ...process.env, TEST_SCOPE: 'full' }
 for (const command of COMMANDS) {
   console.error(`\n$ ${command}`)
-  const { status } = spawnSync(command, { shell: true, stdio: [0, json ? 2 : 1, 2] })
+  const { status } = spawnSync(command, { shell: true, env, stdio: [0, json ? 2 : 1, 2] })
   if (status === EXIT_SKIPPED) skipped.push(command)
   else if (status !== 0) failed.push(command)
 }

@@ -115,6 +115,13 @@ it('check:release goes on after a failure, and ends with the failed commands', (
   expect([status, lines.at(-4), ...lines.slice(-2)]).toEqual([1, 'check:release: 2 passed, 2 failed', '  npm test', '  npm run -s check:a'])
 })
 
+it('check:release leaves out no test, even in a shell with the scope of the gate', () => {
+  const scripts = { 'test:full': 'echo $TEST_SCOPE' }
+  const files = { 'package.json': JSON.stringify({ scripts }) }
+  const command = [process.execPath, join(ROOT, 'checks/release.js')]
+  expect(runIn(files, 'env', 'TEST_SCOPE=gate', ...command).lines[0]).toBe('full')
+})
+
 it('check:windows names what it lacks, and check:release reports it as skipped', () => {
   const scripts = { 'test:full': 'true', 'check:windows': `PATH=/nowhere "${process.execPath}" "${join(ROOT, 'checks/windows.js')}"` }
   const { status, lines } = runIn({ 'package.json': JSON.stringify({ scripts }) }, process.execPath, join(ROOT, 'checks/release.js'))
