@@ -15,8 +15,8 @@ import { drawOverload } from './overload-chart.js'
  */
 
 const WORKER = new URL('./overload-worker.js', import.meta.url)
-const DATA = new URL('../../docs/reference/overload.json', import.meta.url)
-const PICTURE = new URL('../../docs/reference/overload.svg', import.meta.url)
+const DATA = new URL('../../docs/appendix/overload.json', import.meta.url)
+const PICTURE = new URL('../../docs/appendix/overload.svg', import.meta.url)
 
 const CONTENDERS = ['rx-cluster', 'grpc', 'nest']
 /** Multiples of the capacity. */
@@ -37,7 +37,7 @@ export const options = {
   // V8 compiles a path after thousands of calls, which would take a minute at the capacity.
   calls: { default: 6_000, about: 'calls without work before each load, to warm up' },
   plot: { default: false, about: 'write overload.svg and overload.json into docs/reference' },
-  redraw: { default: false, about: 'draw docs/reference/overload.json without measuring' },
+  redraw: { default: false, about: 'draw docs/appendix/overload.json without measuring' },
 }
 
 /** It takes about six minutes. */

@@ -1,10 +1,10 @@
-/** Plots the results of `scale` by number of nodes into docs/reference/scale.svg and docs/reference/scale.json. */
+/** Plots the results of `scale` by number of nodes into docs/appendix/scale.svg and docs/appendix/scale.json. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { BLUE, FAINT, FONT, INK, RED, drawCharts } from '../../harness/chart.js'
 import { scale } from './scale.js'
 
-const DATA = new URL('../../docs/reference/scale.json', import.meta.url)
-const PICTURE = new URL('../../docs/reference/scale.svg', import.meta.url)
+const DATA = new URL('../../docs/appendix/scale.json', import.meta.url)
+const PICTURE = new URL('../../docs/appendix/scale.svg', import.meta.url)
 
 /** Nodes on the x axis, by the number of processes that share them. */
 const SIZES = {
@@ -21,7 +21,7 @@ export const about = 'plots delivered messages per second by nodes, into docs'
 
 export const options = {
   runs: { default: 3, about: 'runs of each size; the figure is their median' },
-  redraw: { default: 0, min: 0, about: '1 draws docs/reference/scale.json without measuring' },
+  redraw: { default: 0, min: 0, about: '1 draws docs/appendix/scale.json without measuring' },
 }
 
 /** It writes into docs. */

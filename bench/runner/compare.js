@@ -1,8 +1,8 @@
-/** Draws the results of `deployed`, `streams` and `store --tls` into docs/reference/peers.svg. */
+/** Draws the results of `deployed`, `streams` and `store --tls` into docs/appendix/peers.svg. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { BLUE, FAINT, INK, drawCharts } from '../../harness/chart.js'
 
-const PICTURE = new URL('../../docs/reference/peers.svg', import.meta.url)
+const PICTURE = new URL('../../docs/appendix/peers.svg', import.meta.url)
 const OURS = 'rx-cluster'
 const LABELS = {
   tls: `${OURS}, TLS`,
@@ -53,7 +53,7 @@ export async function run({ from }) {
 
 /** @returns {string[]} */
 export function lines() {
-  return ['  wrote docs/reference/peers.svg']
+  return ['  wrote docs/appendix/peers.svg']
 }
 
 /**

@@ -8,7 +8,7 @@ import { channelOfHello } from './protocol/wire/decode-frame.ts'
 
 /**
  * A part exceeds the message in it by headers, or by a batch of small messages beside it. Peers
- * keep to this number of `docs/reference/wire.md`, which is also the size of the largest control frame.
+ * keep to this number of `docs/appendix/wire.md`, which is also the size of the largest control frame.
  */
 const FRAME_OVERHEAD_BYTES = 2 ** 20
 

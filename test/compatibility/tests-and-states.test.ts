@@ -25,7 +25,7 @@ function statesOf(release: string) {
 }
 
 it('checks the releases that the manual lists', () => {
-  const page = readFileSync(new URL('../../docs/reference/versions.md', import.meta.url), 'utf8')
+  const page = readFileSync(new URL('../../docs/appendix/versions.md', import.meta.url), 'utf8')
   expect([...page.matchAll(/^\| [\d.]+ \| `(\w+)` \|/gm)].map(([, commit]) => commit)).toEqual(RELEASES)
 })
 

@@ -1,4 +1,4 @@
-/** Checks the Python example against docs/reference/wire.md, with bare sockets. */
+/** Checks the Python example against docs/appendix/wire.md, with bare sockets. */
 import {
   FEATURES,
   RawCaller,

@@ -1,4 +1,4 @@
-/** Keys between a Python node, which was written from docs/reference/wire.md, and nodes of this library. */
+/** Keys between a Python node, which was written from docs/appendix/wire.md, and nodes of this library. */
 import { type ClusterNode, type NodeEvent, createNode } from 'rx-cluster'
 import { PYTHON, PythonNode, stopAll } from './python-node.ts'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'

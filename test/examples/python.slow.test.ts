@@ -1,4 +1,4 @@
-/** A cluster of a Python node, which was written from docs/reference/wire.md alone, and a node of this library. */
+/** A cluster of a Python node, which was written from docs/appendix/wire.md alone, and a node of this library. */
 import {
   type ClusterNode,
   type Envelope,

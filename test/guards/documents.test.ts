@@ -15,7 +15,7 @@ const { scripts, ...manifest } = JSON.parse(read('package.json')) as Record<
 const NOTES = filesBelow('src', 'README.md')
 const TOOLS = ['bench/README.md', 'faults/README.md'].map((path) => ({ path, text: read(path) }))
 const DOCUMENTS = [...documents(), ...NOTES, ...TOOLS]
-const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/explanation\/decisions\/\d/.test(path))
+const DECISIONS = DOCUMENTS.filter(({ path }) => /^docs\/appendix\/decisions\/\d/.test(path))
 
 describe('docs/README.md', () => {
   it('links to every document for users', () => {
@@ -59,7 +59,7 @@ describe('the manual', () => {
   })
 
   it('names earlier releases only in the upgrade guides and in versions.md', () => {
-    const releases: string[] = read('docs/reference/versions.md').match(/(?<=^\| )[\d.]+(?= \| `)/gm) ?? []
+    const releases: string[] = read('docs/appendix/versions.md').match(/(?<=^\| )[\d.]+(?= \| `)/gm) ?? []
     expect(releases).toContain('0.1.0')
     const pages = DOCUMENTS.filter(
       ({ path }) =>
@@ -151,7 +151,7 @@ describe('faults/README.md', () => {
   })
 })
 
-describe('docs/explanation/decisions', () => {
+describe('docs/appendix/decisions', () => {
   const numbers = new Set([...DECISIONS, ...NOTES].flatMap(({ text }) => text.match(/(?<=^#+ D-)\d{3}/gm) ?? []))
 
   it('sources and documents cite only those, and the ones beside the code', () => {
@@ -163,7 +163,7 @@ describe('docs/explanation/decisions', () => {
 
 describe('package.json', () => {
   it('has just the dependencies of D-013', () => {
-    const decision = read('docs/explanation/decisions/013-dependencies.md')
+    const decision = read('docs/appendix/decisions/013-dependencies.md')
     const dependencies = Object.keys(manifest['dependencies'] ?? {})
     expect(dependencies.filter((name) => !decision.includes(`\`${name}\``))).toEqual([])
     // Only `rxjs` is installed with the package.

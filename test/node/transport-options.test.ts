@@ -1,4 +1,4 @@
-/** The limits that a node sets to its transport; peers read the sizes in `docs/reference/wire.md`. */
+/** The limits that a node sets to its transport; peers read the sizes in `docs/appendix/wire.md`. */
 import { CONTROL_FRAME_BYTES_MAX } from '../../src/node/protocol/wire/frames.ts'
 import { expect, it } from 'vitest'
 import { bindOptionsOf, connectOptionsOf } from '../../src/node/transport-options.ts'
@@ -8,7 +8,7 @@ const bind = 'tcp://127.0.0.1:1'
 const self = { cluster: 'default', pid: 1 }
 
 it('the largest part is what the wire document allows, and holds every control frame', () => {
-  const document = readFileSync(new URL('../../docs/reference/wire.md', import.meta.url), 'utf8')
+  const document = readFileSync(new URL('../../docs/appendix/wire.md', import.meta.url), 'utf8')
   const allowed = [...document.matchAll(/`maxMessageBytes`[^.`]* plus (\d+)\sMiB/g)]
   expect(allowed).toHaveLength(2)
   for (const [, mebibytes] of allowed) {

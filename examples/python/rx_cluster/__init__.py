@@ -1,4 +1,4 @@
-"""An rx-cluster node in Python, as specified by docs/reference/wire.md; needs zmq and msgpack.
+"""An rx-cluster node in Python, as specified by docs/appendix/wire.md; needs zmq and msgpack.
 
     from rx_cluster import Node
 

@@ -1,4 +1,4 @@
-"""Frames: bytes to records and back, by the tables in section 3 of docs/reference/wire.md."""
+"""Frames: bytes to records and back, by the tables in section 3 of docs/appendix/wire.md."""
 
 import struct
 from types import SimpleNamespace

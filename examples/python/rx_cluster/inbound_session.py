@@ -1,4 +1,4 @@
-"""The receiving end of a session, without I/O: sections 2 and 4 of docs/reference/wire.md."""
+"""The receiving end of a session, without I/O: sections 2 and 4 of docs/appendix/wire.md."""
 
 from dataclasses import dataclass, field
 from typing import Any

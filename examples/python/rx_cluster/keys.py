@@ -1,4 +1,4 @@
-"""The keys of a node: CURVE, and the proofs of section 3 of docs/reference/wire.md; needs nacl."""
+"""The keys of a node: CURVE, and the proofs of section 3 of docs/appendix/wire.md; needs nacl."""
 
 import hashlib
 import hmac

@@ -1,4 +1,4 @@
-"""A link to one peer, with a DEALER per connection: sections 1 and 4 of docs/reference/wire.md."""
+"""A link to one peer, with a DEALER per connection: sections 1 and 4 of docs/appendix/wire.md."""
 
 import random
 import secrets

@@ -1,4 +1,4 @@
-"""Messages as one MessagePack value, with the extensions of section 5 of docs/reference/wire.md."""
+"""Messages as one MessagePack value, with the extensions of section 5 of docs/appendix/wire.md."""
 
 import struct
 from typing import Any

@@ -1,4 +1,4 @@
-"""The sending end of a session, without I/O: sections 2 and 4 of docs/reference/wire.md."""
+"""The sending end of a session, without I/O: sections 2 and 4 of docs/appendix/wire.md."""
 
 from collections import deque
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-/** A reader that follows docs/reference/raft-log.md and src/raft/storage/README.md, and uses none of the library's decoders. */
+/** A reader that follows docs/appendix/formats.md and src/raft/storage/README.md, and uses none of the library's decoders. */
 import { expect, it } from 'vitest'
 import { list, simGroup } from '../replication/sim-group.ts'
 import { crc32 } from 'node:zlib'

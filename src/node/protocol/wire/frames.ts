@@ -1,4 +1,4 @@
-/** The frames of the wire protocol as values. Their specification is `docs/reference/wire.md`. */
+/** The frames of the wire protocol as values. Their specification is `docs/appendix/wire.md`. */
 import type { EntryRange } from './entry.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { RefusalReason } from '../../../common/model/node-event.ts'

@@ -1,4 +1,4 @@
-/** The messages of a virtual connection; `docs/reference/wire.md` describes them. */
+/** The messages of a virtual connection; `docs/appendix/wire.md` describes them. */
 
 /** The first byte. Its upper half is the version of this format. */
 export const PACKET = {
