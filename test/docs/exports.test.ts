@@ -7,13 +7,12 @@ import { anchorsOf } from './documents.ts'
 
 const PATH = 'docs/reference/exports.md'
 const LINK = /\[`(\w+)`\]\((\S+?)\)/g
-const SUMMARY = /(?<=^- \S+): .*/gm
 const PAGE = read(PATH)
 
 it('lists every function, class and constant under its entry point, and nothing else', async () => {
   const listed: string[] = []
   let entry = ''
-  const names = PAGE.slice(PAGE.indexOf('\n## ')).replaceAll(SUMMARY, '')
+  const names = PAGE.slice(PAGE.indexOf('\n## '))
   for (const [, name = ''] of names.matchAll(/`([^`]+)`/g)) {
     if (name.startsWith('rx-cluster')) entry = name.split('/')[1] ?? 'index'
     else listed.push(`${entry} ${name}`)
