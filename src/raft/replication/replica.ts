@@ -133,6 +133,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
   /**
    * This replica's role, its leader, and anything that prevents it from taking part. Errors if the
    * storage fails, and completes when the replica closes.
+   *
+   * A failure releases the folder. Its cause goes to `logTo`, or else into a warning.
    */
   readonly status: Observable<ReplicaStatus> & { readonly value: ReplicaStatus }
   /**
@@ -152,6 +154,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    * they have left all groups of the node. The config and discovery take precedence over the log:
    * their address counts, and a member that they or `removePeer` have removed stays out until the
    * group adds it anew, with another key if it had one.
+   *
+   * Restarting this node, `addPeer` or a source also brings such a member back.
    */
   readonly peers: Observable<Peers> & { readonly value: Peers }
   /**
@@ -181,6 +185,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    *
    * The state belongs to the state machine, so do not modify it, and copy anything that you keep.
    * `index` is the position of the last entry applied to the state.
+   *
+   * At a removed replica, local reads show its last state.
    */
   read<T>(look: (state: State, index: Index) => T, options?: ReadOptions): Observable<T>
   /**
@@ -209,6 +215,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
    * Transfers leadership on each subscription, to the given voter or else to the voter with the
    * most entries. Emits the new leader's pid, and completes. Commands wait during the transfer. If
    * it errors with `TRANSFER_FAILED`, the old leader carries on.
+   *
+   * A change of members pauses meanwhile, and continues whatever the outcome.
    */
   transfer(to?: Pid): Observable<Pid>
   /**

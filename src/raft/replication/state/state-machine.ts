@@ -23,6 +23,8 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    * then on, a replica with a lower `version` fails with `STORAGE_VERSION`. `apply`, `save`, `load`
    * and `hash` receive the active version. Declaring a version also enables automatic repair; see
    * `hash`.
+   *
+   * Default: 1. A new group starts at its founders' lowest version.
    */
   readonly version?: number | undefined
   /**
@@ -63,6 +65,8 @@ export interface StateMachine<State, Command = unknown, Result = unknown> {
    * `raftSafety` compares the hashes after every command.
    *
    * Without `hash` and `save`, states of up to 256 KiB are compared, but never repaired.
+   *
+   * A machine of version 2 or higher is compared from its first version entry on.
    */
   hash?(state: State, version?: number): number
   /**
