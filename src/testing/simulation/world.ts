@@ -141,6 +141,8 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
   /**
    * A hot stream of every event in the cluster. In the `checks` of a scenario, it begins with what
    * the protocols did as they started.
+   *
+   * It never completes. The first start of a process causes no `started` event.
    */
   readonly trace: Observable<TraceEvent<Output>>
   /** The map that processes have as `local.shared`. */
@@ -216,6 +218,9 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
   /**
    * Adds a check over the trace: each value that the Observable emits is a violation. If time has
    * not passed yet, the trace begins with what the protocols did as they started.
+   *
+   * The `EmptyError` of `first` or `throwIfEmpty()` passes with a hint. To fail, give
+   * `throwIfEmpty` your own error. No fault stops the timers of a check.
    */
   check(
     name: string,

@@ -37,7 +37,11 @@ export interface Expectations {
    * @param channel use this channel's inbox; default: the node's own inbox
    */
   expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation
-  /** Expects the values that a node's protocol emits. For its end, use `expectObservable`. */
+  /**
+   * Expects the values that a node's protocol emits. For its end, use `expectObservable`.
+   *
+   * To expect its error there, call the protocol with a folder and a `cold` of commands.
+   */
   expectOutput(pid: Pid): Expectation
   /**
    * Expects changes to a node's links, such as `{ 2: 'up' }`. Changes within one frame form one
@@ -51,6 +55,8 @@ export interface Expectations {
   expectDead(pid: Pid): Expectation
   /**
    * Sends marbles through a node's outbox, starting now.
+   *
+   * Here and in `commands`, any character with a value is a mark, and a final `|` is ignored.
    *
    * @param values the envelope for each letter; default: a broadcast of the letter itself
    * @throws DrawingError if the marbles cannot be parsed; ClusterError `INVALID_ARGUMENT` if a

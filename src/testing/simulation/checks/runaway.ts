@@ -1,6 +1,9 @@
 /**
  * Decides when a run with a wrong lane is given up. A whole run gives the better report, so only one
  * that may never end is. Work is counted and not timed, so that a seed always gives the same report.
+ *
+ * Only the positions of marks count here; values are compared at the end. A text test that is being
+ * rewritten, or has no output yet, throws only if a lane cannot be drawn.
  */
 
 /** Work is counted in envelopes. This many events of the clock take about as long as one. */

@@ -133,7 +133,11 @@ export type Fault =
   | {
       readonly type: 'pause' | 'resume'
       readonly pid: Pid
-      /** For `resume`: waiting messages come before overdue timers, as after a stall in a handler. */
+      /**
+       * For `resume`: waiting messages come before overdue timers, as after a stall in a handler.
+       *
+       * Waiting commands come first in both orders.
+       */
       readonly isInboxFirst?: boolean | undefined
     }
   /**
@@ -144,7 +148,11 @@ export type Fault =
       readonly type: 'crash' | 'restart'
       readonly pid: Pid
       readonly isLate?: true | undefined
-      /** For `crash`: what the process has sent to these nodes is lost, unless it has arrived. */
+      /**
+       * For `crash`: what the process has sent to these nodes is lost, unless it has arrived.
+       *
+       * The lost envelopes are the last of their link, and never have a receipt.
+       */
       readonly losing?: readonly Pid[] | undefined
     }
   /**
