@@ -46,7 +46,11 @@ export function allowHarmlessCalls(
   compileAtOnce(replacements)
 }
 
-/** The timeline of `performance`, with virtual times and for this run only. */
+/**
+ * The timeline of `performance`, with virtual times and for this run only.
+ *
+ * A `PerformanceObserver` hears nothing.
+ */
 function useVirtualMarks(replacements: Replacements): void {
   let entries: { name: string; entryType: string; startTime: number; duration: number }[] = []
   const add = (

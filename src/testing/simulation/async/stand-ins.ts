@@ -1,4 +1,10 @@
-/** What `createNode` and `joinCluster` do in a simulated process. */
+/**
+ * What `createNode` and `joinCluster` do in a simulated process.
+ *
+ * The simulation also names the cluster of `createNode`. `dns` and `seeds` lead to all processes,
+ * and variables with secrets are not read. `joinCluster`, or settings that differ from the
+ * simulation's, close the node that the process started with.
+ */
 import { isUrl } from '../../../common/base/built-ins.ts'
 import { existsSync, readFileSync } from 'node:fs'
 import { firstValueFrom } from 'rxjs'

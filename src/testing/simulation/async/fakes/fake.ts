@@ -91,6 +91,10 @@ const OPTION_RULES: Readonly<Record<string, Rule>> = {
  * event in the trace. A function among its arguments runs as the process that passed it, and never
  * after its crash. Calls from the test and from checks take effect at once.
  *
+ * A call has no effect if its process crashes first. A method may be async and use timers, which no
+ * fault stops; its calls of other fakes take effect at once. Callbacks run in order for each fake.
+ * One that its method calls at once, such as a predicate, returns its result directly.
+ *
  * @param name names the fake in faults, traces and diagrams
  * @param target the object, or a function that creates it once in each run, for all processes
  * @throws ClusterError `INVALID_ARGUMENT`
