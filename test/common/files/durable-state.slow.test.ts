@@ -102,7 +102,7 @@ describe('durableState on real files', () => {
 
   it('opens a file of format 1', async () => {
     const folder = newFolder()
-    const docs = readFileSync(new URL('../../../docs/reference/durable-state.md', import.meta.url), 'utf8')
+    const docs = readFileSync(new URL('../../../docs/appendix/formats.md', import.meta.url), 'utf8')
     const text = checked('{"format":1,"cluster":"orders","pid":1,"name":"protocol","value":{"starts":2}}')
     expect(docs).toContain(`\n${text}`)
     writeFileSync(join(folder, 'protocol.state'), text)
