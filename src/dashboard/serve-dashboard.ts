@@ -47,6 +47,9 @@ const LIVE: Buffering = { bufSize: 1_000, bufBytes: 2 ** 20, overflow: 'drop-old
  *
  *     serveDashboard(node).subscribe()
  *
+ * It does not connect lazy nodes to each other. The node keeps the dashboard out of its broadcasts,
+ * lanes, rates and recording, and samples envelopes only while a browser shows them.
+ *
  * @returns an Observable that emits nothing and completes when the node closes. It errors with
  *   `INVALID_ARGUMENT` if the node already serves the dashboard
  */

@@ -1,4 +1,9 @@
-/** Finds the peers whose connection for streams and topics has failed while the main link is up. */
+/**
+ * Finds the peers whose connection for streams and topics has failed while the main link is up.
+ *
+ * A path recovers when it answers, or a new connection has worked for 8 s. Peers that have closed,
+ * or do not use it, do not count.
+ */
 import type { Links } from '../common/model/peer.ts'
 import type { Flow } from '../services/flow/flow.ts'
 import type { DeadPath } from './node-status.ts'
