@@ -1,4 +1,9 @@
-/** Bounds the time that handlers, sources and subscribers take from one turn of the event loop. */
+/**
+ * Bounds the time that handlers, sources and subscribers take from one turn of the event loop.
+ *
+ * NestJS events, and an inbox with one sender, can take more than half of a busy thread. Work that
+ * follows a query can make turns about four times as long.
+ */
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { TASK_MS_MAX } from '../../common/ports/environment.ts'
 import { STARTS_PER_SLICE } from '../../common/ports/extra-time.ts'

@@ -70,9 +70,9 @@ export interface HandleOptions<Value, Reply = unknown> {
    */
   readonly offer?: boolean | undefined
   /**
-   * How many requests may run at once. Further requests are refused with `OVERLOADED`. A caller on
-   * another node that addressed this node by pid sees this as the `cause` of a `REMOTE_ERROR`.
-   * Default: Infinity.
+   * How many requests may run at once. Further calls to `oneOf()` go to another provider, or wait
+   * for a slot for up to their `timeoutMs`. Calls with a key or a pid are refused with `OVERLOADED`,
+   * which another node that calls by pid sees as the `cause` of a `REMOTE_ERROR`. Default: Infinity.
    */
   readonly concurrency?: number | undefined
   /**

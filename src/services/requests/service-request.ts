@@ -1,4 +1,9 @@
-/** Requests to `oneOf`, or to the own node. They travel as streams of one value. */
+/**
+ * Requests to `oneOf`, or to the own node. They travel as streams of one value.
+ *
+ * A request to the own pid fails with `NOT_DELIVERED` if its handler is missing or draining, and
+ * with `OVERLOADED` if it is full. Refusals do not count towards `maxAttempts`.
+ */
 import {
   type MonoTypeOperatorFunction,
   type Observable,

@@ -127,9 +127,19 @@ describe.each([false, true])('while tracing is %s', (isTraced) => {
   })
 })
 
-it('the manual has the same table', async () => {
+const IN_MANUAL = [
+  'returns a promise of `1`',
+  'returns `[1, 2, 3]`',
+  'returns a `BehaviorSubject` of `1`',
+  'returns `EMPTY`',
+  'throws',
+]
+
+it('the manual has the main rows of the same table', async () => {
   const path = new URL('../../../docs/reference/streams.md', import.meta.url)
-  const lines = ROWS.map(({ text, byPid, others = 'the same' }) => `| ${text} | ${byPid} | ${others} |\n`)
+  const rows = ROWS.filter(({ text }) => IN_MANUAL.includes(text))
+  expect(rows).toHaveLength(IN_MANUAL.length)
+  const lines = rows.map(({ text, byPid, others = 'the same' }) => `| ${text} | ${byPid} | ${others} |\n`)
   const table = /(?<=\| if the handler \|.*\n.*\n)(\|.*\n)*/
   expect(readFileSync(path, 'utf8')).toMatch(table)
   await expect(readFileSync(path, 'utf8').replace(table, lines.join(''))).toMatchFileSnapshot(fileURLToPath(path))

@@ -32,6 +32,9 @@ interface Packet {
  *
  * An acknowledgement also waits for the event loops of both ends. A smaller window would not
  * shorten that wait, so it counts as a part of the round trip.
+ *
+ * A busy process thus keeps about 1.5 turns of traffic in flight, so calls can time out if the link
+ * suddenly falls below a tenth of its speed.
  */
 export class SendWindow {
   /** The number of packets that were sent, and that the peer has acknowledged. */

@@ -1,6 +1,8 @@
 /**
  * Finds the providers of a service that fail or are slow while the others are not, and keeps calls
  * from them until they have recovered. The model is the outlier detection of Envoy.
+ *
+ * One provider always remains, and at most half are ejected as slow.
  */
 
 /** An ejected provider gets a probe after this long and this many other calls. */
