@@ -4,6 +4,9 @@
  *
  *     loading ── first round, or copy of a wider feed ──▶ live ── gap, or news ──▶ catching-up
  *                                                          ▲────────── round ──────────┘
+ *
+ * While a publisher is out of reach, its order holds only within each subject. With `retain: 1`, a
+ * message older than an emitted one is skipped.
  */
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'

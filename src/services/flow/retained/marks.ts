@@ -5,6 +5,8 @@
  * therefore *retired* once its publisher has gone and later entries have replaced its own. Two upper
  * bounds then stand for it: one per subject, and one per publisher. Neither would do alone. The first
  * would hide a new publisher with a slow clock, and the second a subject that has yet to be fetched.
+ *
+ * A mark takes about 70 bytes, outside `retainBytes`.
  */
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import { type Entry, compareEntries } from './entry.ts'
