@@ -1,4 +1,8 @@
-/** A closing server passes its waiting events to other instances: their senders rely on it. */
+/**
+ * A closing server passes its waiting events to other instances: their senders rely on it.
+ *
+ * There, `getPid()` names the closing node.
+ */
 import {
   EMPTY,
   Observable,

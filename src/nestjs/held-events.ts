@@ -4,6 +4,9 @@
  * Nothing is held before a loss. Then the events on their way are withdrawn together, because each would
  * time out at its own time, and later ones could pass it. An event that has left may have run, so it
  * is repeated only to the same process, which recognises it: see `TakenEvents`.
+ *
+ * If the client is not decoupled and another instance is healthy, such an event fails with
+ * `PEER_DOWN`.
  */
 import { Subscription } from 'rxjs'
 import { promiseOf } from '../common/base/promise-of.ts'

@@ -1,4 +1,8 @@
-/** Writes the warnings and errors of a node to Nest's logger. */
+/**
+ * Writes the warnings and errors of a node to Nest's logger.
+ *
+ * Every `ClusterWarning` of the process goes there too, although Node.js also prints it.
+ */
 import { Logger } from '@nestjs/common'
 import { filter, fromEvent, share, tap } from 'rxjs'
 import { messageOf } from '../common/base/thrown-text.ts'
