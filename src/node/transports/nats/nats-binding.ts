@@ -35,7 +35,11 @@ const UNSENT_BYTES_MAX = 8 * 2 ** 20
 const REPORT_EVERY_MS = 1_000
 const SUBJECT_SHOWN_MAX = 120
 
-/** NATS lets two processes subscribe to one subject, so it first calls its own address. */
+/**
+ * NATS lets two processes subscribe to one subject, so it first calls its own address.
+ *
+ * Both still open if their endpoints differ, they start together, or the first has stalled.
+ */
 export class NatsBinding implements Binding, Attendant {
   readonly #board: Switchboard
   readonly #options: BindOptions

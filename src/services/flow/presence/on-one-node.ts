@@ -1,4 +1,8 @@
-/** The creation function `onOneNode`. */
+/**
+ * The creation function `onOneNode`.
+ *
+ * On NATS, no job starts until 4 s after the server is back.
+ */
 import {
   BehaviorSubject,
   EMPTY,
