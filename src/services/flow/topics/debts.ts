@@ -11,6 +11,10 @@
  * Groups do not resume, because both serve calls at once, and a replay would delay their retained writes.
  * Members on a bus also resume if neither has given the other up, because no key has moved then.
  * A debt that ends in any other way, or runs out of time or memory, leaves a gap.
+ *
+ * The `maxStallMs` of the node that kept running applies, and stalls without a connection between
+ * them count as one. A listener that subscribes just after waking may get replayed messages. On a
+ * bus, a crash looks like a lost server, so it leaves a debt too.
  */
 import { type Observable, ReplaySubject, Subject, Subscription, first, interval } from 'rxjs'
 import { filter, observeOn, startWith, take, takeUntil } from 'rxjs'
