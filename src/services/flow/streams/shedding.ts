@@ -1,6 +1,6 @@
 /**
  * The rule for shedding, which learns only from calls that have run out of time after waiting.
- * docs/explanation/shedding.md describes it. `bench -- shedding` compares it with no shedding, and is
+ * The README of this folder describes it. `bench -- shedding` compares it with no shedding, and is
  * the source of each constant that names no other.
  */
 
