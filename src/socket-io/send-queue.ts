@@ -1,4 +1,8 @@
-/** Keeps messages in order while the node joins, or while a first request waits for the servers. */
+/**
+ * Keeps messages in order while the node joins, or while a first request waits for the servers.
+ *
+ * A `local` request never waits.
+ */
 import { RingQueue } from '../common/base/ring-queue.ts'
 import type { Packed } from './packing.ts'
 import type { Request } from './request.ts'
