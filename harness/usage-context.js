@@ -3,8 +3,8 @@
 
 const IMPORTS = {
   'node:events': 'once',
-  rxjs: 'EMPTY concatMap defer firstValueFrom from merge repeat',
-  'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne retainedMap subjectToken',
+  rxjs: 'EMPTY concatMap defer firstValueFrom from lastValueFrom merge repeat',
+  'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne reply retainedMap subjectToken',
   'rx-cluster/otel': 'instrument',
   'rx-cluster/raft': 'whileLeader',
   'rx-cluster/testing': 'explore linearizable registerModel renderHistory',

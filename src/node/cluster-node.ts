@@ -45,14 +45,16 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    *
    * The envelope is encoded immediately, so later changes to the object have no effect. Only
    * `close` ends the outbox: `complete()` does nothing, and `error(e)` emits an event, or throws
-   * `e` if nothing is subscribed to `events`.
+   * `e` if nothing is subscribed to `events`. Pass the outbox itself to `subscribe`, and not its
+   * unbound `next`. Its own subscribers see nothing of `deliver` or `request`.
    */
   readonly outbox: Subject<OutgoingEnvelope>
   /**
    * All peers, excluding this node. Call `next(map)`, or subscribe this subject to a stream of
    * maps, to open and close links. An entry for this node is ignored. If any peer in the map is
    * invalid, nothing changes and the node emits an event; if nothing is subscribed to `events`,
-   * `next` throws instead.
+   * `next` throws instead. A change inside a subscriber takes effect after that has returned, so use
+   * `addPeer` there, and send to the new peer once it has been emitted.
    */
   readonly peers: BehaviorSubject<Peers>
   /**
@@ -62,7 +64,7 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
   readonly links: Observable<Links> & { readonly value: Links }
   /**
    * A hot stream of every envelope that will not be delivered, with the reason. It completes after
-   * the node's other streams.
+   * the node's other streams. Later envelopes are only counted, and the first causes a warning.
    */
   readonly deadLetters: Observable<DeadLetter>
   /** A hot stream of node events, such as link changes and peer restarts. */
@@ -169,6 +171,11 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * letters with the reason `closed`, as do envelopes that are still unacknowledged at the
    * deadline. Then `inbox`, `links`, `peers` and `events` complete, followed by `deadLetters`. The
    * promise also waits for the node's replicas to release their folders.
+   *
+   * Once it waits for the writes, a new one fails with `CLOSED`, except while the function of an
+   * earlier `update` runs. A request by pid to a handler that has already ended times out. A request
+   * to `oneOf` or to the own pid that is waiting for its `retry` keeps the process alive for that
+   * delay, unless it has `takeUntil(node.closed)`.
    */
   close(): Promise<void>
   /**

@@ -74,7 +74,9 @@ export interface OutgoingEnvelope<T = unknown> {
   /**
    * The buffers to transfer rather than copy, as with `postMessage`. Each must back a `Uint8Array`
    * in `msg`. Afterwards their `byteLength` is 0. A buffer that cannot be detached is copied as
-   * usual, and counted in `stats().copied`.
+   * usual, and counted in `stats().copied`: WebAssembly memory, shared memory, a pooled `Buffer`, or
+   * memory received over ZeroMQ. Nothing is detached if this node refuses the envelope as invalid,
+   * unencodable or too large. A later dead letter contains a copy.
    */
   readonly transfer?: readonly ArrayBufferLike[] | undefined
   /**

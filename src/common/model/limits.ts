@@ -60,7 +60,10 @@ export interface Limits {
    * Default: `eager`.
    */
   readonly connect?: 'eager' | 'lazy' | undefined
-  /** How long an idle lazy session stays open, in milliseconds. Default: 60,000. */
+  /**
+   * How long an idle lazy session stays open, in milliseconds, or up to a quarter longer. It is not
+   * idle while an envelope, a request, a stream or a store watch is pending. Default: 60,000.
+   */
   readonly idleMs?: number | undefined
   /**
    * The maximum number of open streams or requests per service between two nodes. Default: 4,096.
