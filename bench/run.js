@@ -46,6 +46,7 @@ const NAMES = [
   'raft/raft',
   'store/store',
   'store/growth',
+  'store/held',
   'store/backup',
   'sale/sale',
   'simulation/simulate',

@@ -1,6 +1,7 @@
 // A replica of a store in a process of its own.
 import { library, loadRaft, openSlowStorage, rxjs } from '../runner/adapters.js'
 import { nowMs, serve } from '../runner/worker-pool.js'
+import { GAUGES } from './gauges.js'
 
 const { createNode } = library
 const { filter, firstValueFrom, lastValueFrom, mergeMap, range } = rxjs
@@ -13,6 +14,8 @@ let stopWriting
 let watched = []
 
 serve({
+  ...GAUGES,
+
   open: async ({ pid, peers, members, folder, syncMs, tls }) => {
     const node = await createNode({ cluster: 'bench-store', peers, ...(tls && { tls }) }, pid)
     disk = syncMs === undefined ? undefined : await openSlowStorage(folder, syncMs)

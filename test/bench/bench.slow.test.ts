@@ -70,6 +70,12 @@ describe('npm run bench', () => {
     expect(result).toMatchObject({ coldWritesPerSecond: aNumber, writesPerSecond: { 1: aNumber }, vsEtcdCold: null })
   }, 180_000)
 
+  it('held: measures the three members and their client', async () => {
+    const each = [aNumber, aNumber, aNumber, aNumber]
+    const result = await bench('held', '--locks', '10', '--markers', '10', '--seconds', '1')
+    expect(result).toMatchObject({ lockPercent: each, lockBytes: each, markerBytes: each })
+  })
+
   it('sale: every present subject takes one ticket for each buyer', async () => {
     const few = ['--buyers', '21', '--warm-up-calls', '20', '--seconds', '1', '--pending', '2']
     const { subjects, absent } = (await bench('sale', ...few)) as Record<string, object>
