@@ -1,6 +1,10 @@
 /**
  * Finds what a message carries in place of a class instance: what JSON would see of it, unless that
  * would be empty or wrong. Stored data does not use this, because it must come back as it was.
+ *
+ * A subclass of Array, Date or bytes travels as its base. The `toJSON` of a plain object is used only
+ * if the object cannot be sent as it is. A bare Observable is left out of an object, and is
+ * `undefined` in an array; a spread of one is a plain object, and carries what it has copied.
  */
 import { isBareObservable, isObservableObject, userFieldsOf } from '../runtime/observable-fields.ts'
 import { isError, isMap, isSet } from '../base/built-ins.ts'

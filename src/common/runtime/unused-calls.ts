@@ -1,4 +1,7 @@
-/** Warns of the calls and operators that were awaited, and that nobody has used since. */
+/**
+ * Warns of the calls and operators that were awaited, and that nobody has used since. Streams that
+ * only observe, such as `listen` or `watch`, cause no warning.
+ */
 import { simulation } from '../ports/stand-ins.ts'
 import { idleTimeout, systemEnvironment } from './system.ts'
 
