@@ -78,7 +78,8 @@ const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT), cluste
  * To use a config file instead, pass `config` and `pid`. If `joinCluster` or `createNode` fails,
  * the application fails to start with that error.
  *
- * If another provider fails at the start, Nest calls no hook, so the node stays open.
+ * If another provider fails at the start, Nest calls no hook, so the node stays open. Nest then
+ * ends the process, unless you set `abortOnError: false`.
  */
 // oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by a class
 export class ClusterModule {

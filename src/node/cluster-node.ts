@@ -172,10 +172,10 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * deadline. Then `inbox`, `links`, `peers` and `events` complete, followed by `deadLetters`. The
    * promise also waits for the node's replicas to release their folders.
    *
-   * Once it waits for the writes, a new one fails with `CLOSED`, except while the function of an
-   * earlier `update` runs. A request by pid to a handler that has already ended times out. A request
-   * to `oneOf` or to the own pid that is waiting for its `retry` keeps the process alive for that
-   * delay, unless it has `takeUntil(node.closed)`.
+   * Once the handlers and jobs have ended, a new write fails with `CLOSED`, except while the
+   * function of an earlier `update` runs. A request by pid to a handler that has already ended
+   * times out. A request to `oneOf` or to the own pid that is waiting for its `retry` keeps the
+   * process alive for that delay, unless it has `takeUntil(node.closed)`.
    */
   close(): Promise<void>
   /**

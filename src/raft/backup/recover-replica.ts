@@ -61,8 +61,8 @@ export interface RecoveryReport extends FolderReport {
  * in microseconds. A store loses its leases and locks. For any other state machine, the new
  * replicas replay the snapshot and the log.
  *
- * Keys keep their revisions. Replayed commands keep their indexes, terms and versions, and do not
- * appear in `applied`.
+ * Keys keep their revisions. For a custom machine, replayed commands keep their indexes, terms and
+ * versions, and do not appear in `applied`.
  *
  * @throws ClusterError `STORAGE_CORRUPT` if the folder is damaged, `RESTORE_FAILED` if it is empty
  *   or a new folder already exists, or any error that `inspectReplica` throws

@@ -57,8 +57,8 @@ interface Source {
  * be empty: keys in the backup are replaced, and other keys are kept. If any member runs release
  * 0.2.0, the restore uses ordinary transactions instead, and warns that it is not atomic.
  *
- * Restored keys get new revisions, and bypass the handle's schema. The tokens of `whileLeader` do
- * not jump.
+ * Restored keys get new revisions, and bypass the handle's schema. The tokens of `whileLeader` are
+ * not raised above those of a former group.
  *
  * @throws ClusterError `BACKUP_INVALID`, `RESTORE_FAILED`, `STORE_FULL`, `NO_ANSWER`,
  *   `STORAGE_FAILED` if the file cannot be read, or `PROPOSAL_UNKNOWN` if the last step got no

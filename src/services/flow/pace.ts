@@ -1,8 +1,9 @@
 /**
  * Bounds the time that handlers, sources and subscribers take from one turn of the event loop.
  *
- * NestJS events, and an inbox with one sender, can take more than half of a busy thread. Work that
- * follows a query can make turns about four times as long.
+ * NestJS events, and an inbox with one sender, can take more than half of a busy thread. What a
+ * subscriber does after a query or a timer counts as other work. Under a backlog, it can make turns
+ * four times as long as the first slices alone would.
  */
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { TASK_MS_MAX } from '../../common/ports/environment.ts'

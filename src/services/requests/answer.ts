@@ -1,8 +1,9 @@
 /**
  * Turns the result of a handler into replies, whichever way its request has come.
  *
- * A promised Observable is not subscribed to after a cancellation. If `handle` is unsubscribed, its
- * running calls time out by pid, and otherwise get a remote `NOT_SERVED`.
+ * A promised Observable is not subscribed to after a cancellation. If `handle` is unsubscribed,
+ * running calls that came by pid from another node time out, and the others get a remote
+ * `NOT_SERVED`.
  */
 import {
   Observable,

@@ -32,7 +32,8 @@ export type TypedOptions = DecodeMessageOptions
  *
  * Its inbox emits the messages that match, with the type that the schema returns. Its outbox takes
  * messages of the type that the schema accepts; they are not checked again, since the receiver
- * checks them. Nothing calls a codec's `encode`, so send the encoded form.
+ * checks them. Nothing calls a codec's `encode`, so send the encoded form. The compiler cannot
+ * always tell: `t.Int` accepts any number, and with `io-ts/Codec` the decoded form compiles too.
  *
  * Without a `rejected` sink, the first message that is dropped causes a warning. A message that
  * another typed mailbox on the same inbox takes does not count as dropped.

@@ -40,7 +40,8 @@ export interface Expectations {
   /**
    * Expects the values that a node's protocol emits. For its end, use `expectObservable`.
    *
-   * To expect its error there, call the protocol with a folder and a `cold` of commands.
+   * To expect its error, call the protocol inside `expectObservable`, with a folder as its disk and
+   * a `cold` as its commands.
    */
   expectOutput(pid: Pid): Expectation
   /**
