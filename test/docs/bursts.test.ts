@@ -25,9 +25,9 @@ it.each([
   const sender = await library.createNode({ peers }, 2)
   onTestFinished(async () => void (await Promise.all([node.close(), sender.close()])))
 
-  const handled = []
+  const handled: number[] = []
   const failure = new Error('the database is down')
-  async function save(msg) {
+  async function save(msg: number) {
     await setImmediate()
     handled.push(msg)
     if (msg === FAILING) throw failure
@@ -35,7 +35,15 @@ it.each([
   const console = { log: () => {}, warn: () => {}, error: vi.fn() }
   const fences = fencesOf(readFileSync(absolute(path), 'utf8'))
   const { body } = fences.find((fence) => /(save|work)\(msg\)/.test(fence.body))!
-  const names = { ...rxjs, ...library, node, Orders, save, work: save, console }
+  const names: Record<string, unknown> = {
+    ...rxjs,
+    ...library,
+    node,
+    Orders,
+    save,
+    work: save,
+    console,
+  }
   const used = Object.keys(names).filter((name) => body.includes(name))
   new Function(...used, transformSync('sample.ts', body).code)(...used.map((name) => names[name]))
 
