@@ -3,7 +3,7 @@
 
 const IMPORTS = {
   'node:events': 'once',
-  rxjs: 'EMPTY concatMap defer firstValueFrom from lastValueFrom merge repeat',
+  rxjs: 'EMPTY concatMap defer firstValueFrom from lastValueFrom merge repeat retry tap',
   'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne reply retainedMap subjectToken',
   'rx-cluster/otel': 'instrument',
   'rx-cluster/raft': 'whileLeader',
