@@ -1,7 +1,7 @@
 /**
  * A closing server passes its waiting events to other instances: their senders rely on it.
  *
- * There, `getPid()` names the closing node.
+ * In the handler of such an event, `getPid()` names the closing node instead of the first sender.
  */
 import {
   EMPTY,
