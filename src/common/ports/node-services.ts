@@ -41,6 +41,11 @@ export interface NodeServices {
   isDiscovered(pid: Pid): boolean
   /** Times the next batch to each peer. Steady traffic has no PING, and its ACKs are delayed. */
   measureRoundTrips(): void
+  /**
+   * After a long stall of this process, holds the envelopes of a mailbox until their peer has
+   * confirmed the connection, or accepted a new one. @returns whether it does
+   */
+  confirmLink(links: Mailbox['links'], pid: Pid): boolean
   /** Returns the tap points of the node and of the channels that are open now. */
   tapPoints(): readonly TapPoint[]
   /** Warns of a mistake that no stream can report. A hint in a simulation. */

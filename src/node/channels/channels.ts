@@ -85,6 +85,15 @@ export class Channels {
     return channel
   }
 
+  /** See `NodeServices.confirmLink`. The client of a store does not wait, but asks the next member. */
+  confirmLink(links: object, pid: Pid): boolean {
+    const owns = ({ linkStates }: Pipeline): boolean => linkStates.published === links
+    const pipeline = owns(this.main)
+      ? this.main
+      : this.names.map((name) => this.get(name)).find(owns)
+    return pipeline?.dispatcher.outboxes.get(pid)?.confirm() === true
+  }
+
   /** Returns the receiver for a connection whose HELLO names this channel. */
   receiverOf(name: string | undefined): ReceiverDriver {
     if (name === undefined) return this.main.receiver

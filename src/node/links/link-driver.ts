@@ -32,6 +32,7 @@ import { LinkKeys } from './link-keys.ts'
 import { SerialQueue } from '../../common/base/serial-queue.ts'
 import { MalformedFrame } from '../../common/codec/bytes/frame-bytes.ts'
 import { stepLink } from '../protocol/link/link.ts'
+import { hasWoken } from '../protocol/link/long-stall.ts'
 import { decodeFrame } from '../protocol/wire/decode-frame.ts'
 
 /** How long a closing connection may take to send LEAVE. */
@@ -238,6 +239,14 @@ export class LinkDriver implements ConnectionHandler {
       this.#ready = append(this.#ready, session)
     }
     this.#flusher.enqueued(awaited)
+  }
+
+  /** See `NodeServices.confirmLink`. */
+  confirm(): boolean {
+    const isInDoubt =
+      this.#link.pingsAtStall !== undefined || hasWoken(this.#link, this.#environment.monotonicMs())
+    if (isInDoubt) this.#queue.run({ type: 'confirm' })
+    return isInDoubt
   }
 
   /** Writes the queued entries without waiting for the end of the task. */

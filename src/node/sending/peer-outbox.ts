@@ -259,6 +259,10 @@ export class PeerOutbox implements SessionObserver {
     this.#link?.flushNow()
   }
 
+  confirm(): boolean {
+    return this.#link?.confirm() === true
+  }
+
   measureRoundTrip(): void {
     this.#session.wantsRoundTrip = true
   }

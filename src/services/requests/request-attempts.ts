@@ -70,6 +70,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
   #sentByCurrent = false
   /** How an attempt lost the peer. */
   #loss: string | undefined
+  /** Whether it has waited for a connection to be confirmed, whose end is then no loss of the peer. */
+  #isAfterStall = false
 
   /** @param subscriber of the reply; it may be closed when this returns */
   constructor(
@@ -123,6 +125,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
     this.#loss = message
     // Only its delivery knows whether a request without a receipt has left this node.
     if (failsDeliveries && this.#state === 'sent') return
+    const isHeld = this.#isAfterStall && this.#state === 'sent'
+    if (isHeld && this.#mailbox.links.value.get(this.#outgoing.pid)?.goodbye !== true) return
     this.#fail(new ClusterError('PEER_DOWN', message))
   }
 
@@ -168,6 +172,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
     if (this.#state === 'lost' && !this.#deliverAgain()) return
     this.#state = 'sent'
     this.#sentByCurrent = true
+    this.#isAfterStall =
+      servicesOf(this.#mailbox)?.confirmLink(this.#mailbox.links, this.#outgoing.pid) === true
     this.#delivery = unmarked(this.#receipts).subscribe({
       next: ({ msgId }) => {
         this.#state = 'delivered'

@@ -96,6 +96,7 @@ function onPong(link: Link, context: StepContext, effects: LinkEffect[]): void {
   const roundTripMs = context.nowMs - sentMs
   link.pingSentMs = undefined
   link.skippedProbes = 0
+  if (link.pingsAtStall !== link.pingCount) link.pingsAtStall = undefined
   link.unreadBytes = link.bytesSincePing
   let unanswered: OutboundSession[] = EMPTY_LIST
   let rewoundSincePing = false
@@ -208,6 +209,7 @@ function isOfSuperseded({ sessions }: Link, frame: WelcomeFrame, nowMs: number):
 /** The receiver answered the handshake: the connection works, even if a session was refused. */
 function markOpen(link: Link): void {
   if (link.phase !== 'open' || link.failedSinceOpen) link.allDirty = true
+  if (link.phase !== 'open') link.pingsAtStall = undefined
   link.phase = 'open'
   link.attempts = 0
   link.isPeerWaiting = false

@@ -28,6 +28,7 @@ import {
   suspend,
 } from './handshake.ts'
 import { earlierDeadlineMs, nextDeadlineMs, phaseDeadlineMs, checkUnread, tick } from './timers.ts'
+import { confirm, hasWoken } from './long-stall.ts'
 import { describeUnknownKey, knowsListener } from './listener-key.ts'
 import { leaveSuperseded, onAccepted, onPeerStarted } from './peer-started.ts'
 import { flush, markReady } from './send.ts'
@@ -36,6 +37,7 @@ import { onAcknowledged, onAnswer } from './answers.ts'
 /** Applies one event to a link: called once per frame, flush or tick, never per envelope. */
 export const stepLink: Step<Link, LinkEvent, LinkEffect> = (link, event, context) => {
   const effects: LinkEffect[] = []
+  if (hasWoken(link, context.nowMs)) link.pingsAtStall ??= link.pingCount
   applyEvent(link, event, context, effects)
   // A link may carry hundreds of sessions: check all of them only if all may have changed, or after
   // PONG, so that an idle link sleeps until its next PING.
@@ -130,6 +132,9 @@ function applyEvent(
       for (const session of event.sessions) markReady(link, session)
       flush(link, context, effects)
       checkUnread(link, context, effects)
+      return
+    case 'confirm':
+      confirm(link, context, effects)
       return
     case 'tick':
       tick(link, event.lagMs, context, effects)
