@@ -1,0 +1,118 @@
+/** Calls that begin just after their process has woken from a stall. */
+import { type Observable, map, merge, of, switchMap, timer } from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import * as rx from '../../../src/index.ts'
+import type { World } from '../../../src/testing.ts'
+import { Numbers, type On, Work, cluster, upTo } from './cluster.ts'
+import { withBus } from './simulated-bus.ts'
+
+type Call = (node: rx.ClusterNode, value: number) => Observable<unknown>
+
+const CALLS: Record<string, Call> = {
+  'a request by pid': (node, value) => rx.request(node, 2, Work, value),
+  'a request on a channel': (node, value) => rx.request(node.channel('bulk'), 2, Work, value),
+  'a request to oneOf': (node, value) => rx.request(node, rx.oneOf(), Work, value),
+  'a request by key': (node, value) => rx.request(node, rx.oneOf({ key: 'a' }), Work, value),
+  'a stream by pid': (node, value) => rx.observe(node, 2, Numbers, value),
+  'a stream of oneOf': (node, value) => rx.observe(node, rx.oneOf(), Numbers, value),
+}
+
+/** @returns the values that the handlers of this node get */
+function provide(on: On, pid: number) {
+  const seen: unknown[] = []
+  const answer = ({ msg }: { msg: unknown }) => {
+    seen.push(msg)
+    return of(pid)
+  }
+  on(pid, (node) => rx.handle(node, Work, answer, { offer: true }))
+  on(pid, (node) => rx.handle(node.channel('bulk'), Work, answer))
+  on(pid, (node) => rx.serve(node, Numbers, answer), 1_000)
+  return seen
+}
+
+/** Pauses node 1, which makes the calls as its first act after that. */
+function onWaking<T>(on: On, world: World, calls: (node: rx.ClusterNode) => Observable<T>) {
+  const seen = on(1, (node) => timer(1).pipe(switchMap(() => calls(node))), 0)
+  world.pause(1)
+  return seen
+}
+
+describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
+  function run(body: (on: On, world: World) => void, peers = 2) {
+    if (kind === 'bus') withBus({ hasRoster: true })
+    cluster(body, { peers, limits: { maxStallMs: 60_000 } })
+  }
+
+  describe.each(Object.entries(CALLS))('%s', (_, call) => {
+    it('waits for the new connection, and keeps its order', () =>
+      run((on, world) => {
+        const handled = provide(on, 2)
+        on(1, (node) => call(node, -1), 1_000)
+        const calls = onWaking(on, world, (node) => merge(...upTo(5).map((at) => call(node, at))))
+        world.run(15_000)
+        world.inject('reset 1-2')
+        world.resume(1)
+        world.run(2_000)
+        expect([calls.end, handled]).toEqual(['complete', [-1, ...upTo(5)]])
+      }))
+
+    it('fails within its timeout if the peer has died', () =>
+      run((on, world) => {
+        provide(on, 2)
+        on(1, (node) => call(node, -1), 1_000)
+        const calls = onWaking(on, world, (node) => call(node, 0))
+        world.run(15_000)
+        world.crash(2)
+        world.resume(1)
+        world.run(5_010)
+        expect(calls.end).toMatch(/PEER_DOWN|NOT_SERVED/)
+      }))
+  })
+
+  it('the provider that returns first does not get the keys of the others', () =>
+    run((on, world) => {
+      for (const pid of [2, 3]) provide(on, pid)
+      const ownerOf = (node: rx.ClusterNode, key: number) =>
+        rx
+          .request(node, rx.oneOf({ key: `${key}` }), Work, 0)
+          .pipe(map(({ msg }) => `${key} at ${msg}`))
+      const owners = (node: rx.ClusterNode) => merge(...upTo(10).map((key) => ownerOf(node, key)))
+      const before = on(1, owners, 1_000)
+      const after = onWaking(on, world, owners)
+      world.run(15_000)
+      world.inject('delay 200ms 1>3')
+      world.resume(1)
+      world.run(3_000)
+      expect(after.values.toSorted()).toEqual(before.values.toSorted())
+    }, 3))
+
+  it('a close ends a call that waits', () =>
+    run((on, world) => {
+      const handled = provide(on, 2)
+      on(1, (node) => rx.request(node, rx.oneOf(), Work, -1), 1_000)
+      const call = onWaking(on, world, (node) => rx.request(node, rx.oneOf(), Work, 0))
+      world.run(15_000)
+      world.partition([1], [2])
+      world.resume(1)
+      world.run(10)
+      world.as(1, (node) => void node.close())
+      world.run(100)
+      expect([call.end, handled]).toEqual(['CLOSED', [-1]])
+    }))
+})
+
+it.each(Object.entries(CALLS))('after a short stall, %s needs no answer to leave', (_, call) =>
+  cluster(
+    (on, world) => {
+      const handled = provide(on, 2)
+      on(1, (node) => call(node, -1), 1_000)
+      onWaking(on, world, (node) => call(node, 0))
+      world.run(4_000)
+      world.inject('delay 500ms 2>1')
+      world.resume(1)
+      world.run(100)
+      expect(handled).toEqual([-1, 0])
+    },
+    { peers: 2 },
+  ),
+)
