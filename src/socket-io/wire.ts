@@ -6,7 +6,7 @@
  * everything, so it also knows at once which other servers have a new adapter's namespace.
  */
 import { NEVER, Subject, type Subscription, auditTime, filter, interval } from 'rxjs'
-import { merge, noop, pairwise, tap } from 'rxjs'
+import { merge, noop, pairwise, switchMap, tap } from 'rxjs'
 import * as base from 'socket.io-adapter'
 import { messageOf } from '../common/base/thrown-text.ts'
 import type { Link } from '../common/model/peer.ts'
@@ -17,6 +17,7 @@ import type { TopicDefinition } from '../services/flow/definitions.ts'
 import { type Flow, flowOf } from '../services/flow/flow.ts'
 import { listen, publish, publishOne } from '../services/flow/publish.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
+import { CATCH_UP_MS } from '../services/flow/tuning.ts'
 import type { KnownServers } from './known-servers.ts'
 import { followBreaks } from './link-breaks.ts'
 import { type Packed, isPacked } from './packing.ts'
@@ -62,6 +63,8 @@ export class Wire {
   #search: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
   /** The peers that have come up or were lost. A greeting reaches them once their listeners are known. */
   readonly #ungreeted = new Set<Pid>()
+  /** After a long stall of this node: the peers whose hubs have not answered on a confirmed connection. */
+  readonly #unconfirmed = new Set<Pid>()
 
   constructor(node: ClusterNode, name: string, host: WireHost) {
     this.flow = flowOf('createAdapter', node)
@@ -70,8 +73,15 @@ export class Wire {
     this.#host = host
   }
 
+  /** Whether some of the other servers may have given this node up during its stall. */
+  get isWaking(): boolean {
+    this.flow.mesh.noticeStall()
+    return this.#unconfirmed.size > 0
+  }
+
   /** Returns whether the running servers of a namespace are known. */
   knows(nsp: string): boolean {
+    if (this.isWaking) return false
     if (this.#search === undefined) return true
     const { isReady, answered } = this.#search
     const nodes = this.flow.publishers.listenersOf(this.#topic.name, ALL)
@@ -82,6 +92,7 @@ export class Wire {
   }
 
   endSearch(): void {
+    this.#unconfirmed.clear()
     this.#search = undefined
     this.#host.onFound()
   }
@@ -137,6 +148,11 @@ export class Wire {
       auditTime(0, this.flow.mesh.environment.scheduler),
     )
     const beats = interval(HEARTBEAT_MS, this.flow.mesh.environment.scheduler)
+    const catchUps = this.flow.mesh.longStalls.pipe(
+      tap(() => this.#onWoken()),
+      switchMap(() => this.flow.mesh.clock.after(CATCH_UP_MS)),
+    )
+    life.add(catchUps.subscribe(() => this.endSearch()))
     life.add(followBreaks(node, servers, this.flow.mesh.environment.scheduler).subscribe())
     life.add(chances.subscribe(() => this.#greetReturned()))
     life.add(beats.subscribe((index) => this.#beat(index)))
@@ -160,6 +176,17 @@ export class Wire {
     if (this.flow.isEnded) return
     this.send(['', EMITTER_UID, base.MessageType.INITIAL_HEARTBEAT, '{}', []], subject)
     this.#sendRoster(false, subject)
+  }
+
+  #onWoken(): void {
+    for (const { pid, carrier, isEnded } of this.flow.publishers.listenersOf(
+      this.#topic.name,
+      ALL,
+    )) {
+      if (pid === this.node.pid || isEnded || carrier.isAway) continue
+      this.#unconfirmed.add(pid)
+      this.#ungreeted.add(pid)
+    }
   }
 
   #greetReturned(): void {
@@ -203,6 +230,7 @@ export class Wire {
 
   #onRoster(pid: Pid, { names = [], isLast = false }: Roster): void {
     for (const [nsp, uid] of names) this.#host.servers.heard(nsp, uid, pid, true)
+    if (isLast && !this.#ungreeted.has(pid) && this.#unconfirmed.delete(pid)) this.#host.onFound()
     const search = this.#search
     if (isLast) search?.answered.add(pid)
     if (search === undefined || search.isDue) return

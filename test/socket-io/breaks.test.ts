@@ -71,6 +71,19 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
       expect(await answers).toEqual([[1, 3], expect.toSatisfy((ms: number) => ms <= 1_000)])
     }))
 
+  it.each([
+    ['delay 50ms', [1, 2, 3], 1_000],
+    ['crash 2', [1, 3], 2_510],
+  ])('just after a long stall and "%s", has the answers of %j', (fault, pids, withinMs) =>
+    run(async ({ world, ask }) => {
+      world.pause(1)
+      await world.sleep(15_000)
+      world.inject(fault)
+      world.resume(1)
+      expect(await ask()).toEqual([pids, expect.toSatisfy((ms: number) => ms <= withinMs)])
+    }),
+  )
+
   it('does not hold up a close', () =>
     run(async ({ world, ask, breakLink }) => {
       await breakLink(2, 'crash 2')
