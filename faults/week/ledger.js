@@ -29,6 +29,8 @@ const IN_FLIGHT_MS = 2_000
  * @property {boolean} needsWholeAnswers
  * @property {{ fromMs: number, toMs: number }} [troubled] the fault and the recovery from it. The rest
  *   is calm: no operation may fail or end incomplete there. By default, the whole period is troubled
+ * @property {{ name: string, atMs: number }} [woken] the instance that has stalled, and the end of that.
+ *   Its later operations may fail only within `troubled`
  */
 
 /** @typedef {{ name: string, operations: number, symptoms: Record<string, number> }} Row */
@@ -72,10 +74,13 @@ export class Ledger {
       /** @type {Map<string, number>} */
       const forbidden = new Map()
       for (const [operation, symptom] of findings.filter(([one]) => isInside(one))) {
-        const breaksCalm = (symptom === 'failed' || symptom === 'incomplete') && endsInCalm(operation, period)
-        const label = `${operation.kind} ${symptom}${breaksCalm ? ' in a calm phase' : ''}`
+        const isUnanswered = symptom === 'failed' || symptom === 'incomplete'
+        const breaksCalm = isUnanswered && endsInCalm(operation, period)
+        const followsStall = isUnanswered && beginsAfterWaking(operation, period)
+        const phase = `${followsStall ? ' after waking' : ''}${breaksCalm ? ' in a calm phase' : ''}`
+        const label = `${operation.kind} ${symptom}${phase}`
         symptoms[label] = (symptoms[label] ?? 0) + 1
-        if (breaksCalm || isForbidden(operation.kind, symptom, period)) {
+        if (breaksCalm || (followsStall && !period.troubled) || isForbidden(operation.kind, symptom, period)) {
           forbidden.set(label, (forbidden.get(label) ?? 0) + 1)
         }
       }
@@ -153,6 +158,11 @@ export class Ledger {
 /** @param {Operation} operation @param {Period} period @returns {boolean} */
 function endsInCalm({ atMs, endedMs = atMs }, { troubled }) {
   return troubled !== undefined && (endedMs < troubled.fromMs || endedMs > troubled.toMs)
+}
+
+/** @param {Operation} operation @param {Period} period @returns {boolean} */
+function beginsAfterWaking({ sender, atMs }, { woken }) {
+  return sender === woken?.name && atMs >= woken.atMs
 }
 
 /** @param {Kind} kind @param {Symptom} symptom @param {Period} period @returns {boolean} */

@@ -20,10 +20,11 @@ const RESETS = 4
 const RESET_EVERY_MS = 4_000
 
 /** @typedef {import('./site.js').Instance} Instance */
+/** @typedef {import('./ledger.js').Period} Period */
 
 /**
  * @typedef {object} Event
- * @property {(site: Site, victim: Instance) => Promise<void>} cause
+ * @property {(site: Site, victim: Instance, period: Period) => Promise<void>} cause
  * @property {boolean} [kills]
  * @property {boolean} [needsWholeAnswers]
  * @property {boolean} [needsNats]
@@ -35,7 +36,7 @@ const EVENTS = {
   kill: { cause: kill, kills: true },
   vanish: { cause: vanish, kills: true },
   resets: { cause: resets, needsWholeAnswers: true },
-  'stall-30': { cause: (_, victim) => stall(victim, 30_000) },
+  'stall-30': { cause: (_, victim, period) => stall(victim, period, 30_000) },
   'outage-8': { cause: (site, victim) => outage(site, victim, 8_000) },
   'outage-40': { cause: (site, victim) => outage(site, victim, 40_000) },
   'no-nats-30': { cause: ({ nats }) => nats.outage(30_000), needsNats: true },
@@ -73,13 +74,13 @@ export async function run({ transport, event, busy, logs }) {
           // A Socket.IO request waits 1 s for a broken link, and a busy process needs longer to accept its peers.
           const needsWholeAnswers = !busy && EVENTS[name].needsWholeAnswers === true
           const victim = site.instances[index % site.instances.length]
-          /** @type {import('./ledger.js').Period} */
+          /** @type {Period} */
           const period = { name, fromMs: Date.now(), kills, needsWholeAnswers }
           ledger.periods.push(period)
           await sleep(BEFORE_MS)
           say(name)
           const fromMs = Date.now()
-          await cause(site, victim)
+          await cause(site, victim, period)
           if (busy) {
             period.troubled = { fromMs, toMs: Date.now() + RECOVERY_MS }
             await sleep(RECOVERY_MS)
@@ -152,10 +153,11 @@ async function resets({ network }, { host }) {
   }
 }
 
-/** @param {Instance} victim @param {number} ms */
-async function stall({ child }, ms) {
+/** @param {Instance} victim @param {Period} period @param {number} ms */
+async function stall({ child, host }, period, ms) {
   child.stop()
   await sleep(ms)
+  period.woken = { name: host.name, atMs: Date.now() }
   child.resume()
 }
 
