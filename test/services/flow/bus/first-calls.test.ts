@@ -1,0 +1,56 @@
+/** How long the first calls of a service wait for its providers on a bus. */
+import { map, merge } from 'rxjs'
+import { expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import type { World } from '../../../../src/testing.ts'
+import { type On, Work, cluster, upTo } from '../cluster.ts'
+import { withBus } from '../simulated-bus.ts'
+
+/** Nodes 2 and 3 answer with their pid. */
+function run(hasRoster: boolean, body: (on: On, world: World) => void) {
+  withBus({ hasRoster })
+  cluster((on, world) => {
+    for (const pid of [2, 3])
+      on(pid, (node) => rx.handle(node, Work, () => pid, { offer: true }), 1_000)
+    body(on, world)
+  })
+}
+
+it('a first burst leaves once the slowest known provider has answered, and spreads', () =>
+  run(true, (on, world) => {
+    world.inject('delay 15ms 3>1')
+    const call = (node: rx.ClusterNode) =>
+      rx.request(node, rx.oneOf(), Work, 0).pipe(map(({ msg }) => msg))
+    const { values } = on(1, (node) => merge(...upTo(6).map(() => call(node))), 180)
+    expect(values.toSorted()).toEqual([2, 2, 2, 3, 3, 3])
+  }))
+
+it.each([
+  ['by key', true, { key: 'a' }],
+  ['without a roster', false, {}],
+])('a first call %s waits for unknown providers too', (_, hasRoster, choice) =>
+  run(hasRoster, (on, world) => {
+    const call = on(1, (node) => rx.request(node, rx.oneOf(choice), Work, 0), 180)
+    expect(call.end).toBe('open')
+    world.run(300)
+    expect(call.end).toBe('complete')
+  }),
+)
+
+it.each([true, false])(
+  'a timeout in that wait blames no provider, and may be retried (roster: %s)',
+  (hasRoster) =>
+    run(hasRoster, (on, world) => {
+      world.pause(3)
+      const retried = on(
+        1,
+        (node) => rx.request(node, rx.oneOf(), Work, 0, { timeoutMs: 150, retry: 8 }),
+        0,
+      )
+      const call = on(1, (node) => rx.request(node, rx.oneOf(), Work, 0, { timeoutMs: 150 }), 3_000)
+      expect([call.end, retried.end]).toEqual(['NOT_SERVED', 'complete'])
+      expect(call.error?.message).toContain(
+        'the first search for the providers of request "work" did not end',
+      )
+    }),
+)
