@@ -75,6 +75,7 @@ const WARNS: Rows = {
   publish: ({ node }) => of(1).pipe(rx.publish(node, News, 'a'), retry(1)),
   'publish without a source': ({ node }) => rx.publish(node, News, 'a'),
   'retainedMap whenComplete': ({ node }) => rx.retainedMap(node, Kept).whenComplete(),
+  'whenTracked after pipe': ({ node }) => rx.whenTracked(node, Online, 'k').pipe(retry(1)),
   'whenShared after pipe': ({ node }) => rx.whenShared(node, Kept, 'k').pipe(retry(1)),
   quorum: ({ node }) => node.inbox.pipe(rx.quorum(1), rxjs.timeout(100)),
   majority: ({ node }) =>
@@ -137,6 +138,11 @@ const TAKES_EFFECT: Rows<readonly [call: unknown, hasEffect: () => unknown]> = {
   whenShared: ({ node }) => {
     rx.publishOne(node, Kept, 'k', 1)
     const call = rx.whenShared(node, Kept, 'k', { timeoutMs: Infinity })
+    return [call, () => call]
+  },
+  whenTracked: ({ node }) => {
+    of(1).pipe(rx.track(node, Online, 'k')).subscribe()
+    const call = rx.whenTracked(node, Online, 'k', { timeoutMs: Infinity })
     return [call, () => call]
   },
   'state.save': ({ state, folder }) => [

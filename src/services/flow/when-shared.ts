@@ -1,5 +1,6 @@
-/** The creation function `whenShared`. */
-import { type Observable, defaultIfEmpty, take } from 'rxjs'
+/** The creation functions `whenShared` and `whenTracked`. */
+import { type Observable, defaultIfEmpty, map, take, takeUntil } from 'rxjs'
+import { A_TEXT } from '../../common/handlers/service-rules.ts'
 import {
   checkArgument,
   checkOptions,
@@ -10,7 +11,7 @@ import { delayOf } from '../../common/ports/long-timer.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { awaitable } from '../../common/runtime/awaitable.ts'
 import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
-import { type TopicDefinition, checkDefinition } from './definitions.ts'
+import { type PresenceDefinition, type TopicDefinition, checkDefinition } from './definitions.ts'
 import { flowOf } from './flow.ts'
 import { retainedTopicOf } from './retained/retained-topics.ts'
 import { A_SUBJECT } from './topics/subjects.ts'
@@ -43,6 +44,8 @@ export function whenShared(
 ): Observable<boolean> & PromiseLike<boolean> {
   const call = 'whenShared'
   const flow = flowOf(call, node)
+  if ((definition?.kind as string) === 'presence')
+    throw invalidArgument(call, [`definition: "${definition.name}" is a presence: use whenTracked`])
   checkDefinition(call, definition, 'topic')
   checkArgument(call, 'subject', subject, A_SUBJECT)
   checkOptions(call, options, OPTIONS)
@@ -54,5 +57,43 @@ export function whenShared(
       .sharing.wait(subject, timeout)
       .subscribe(subscriber),
   )
+  return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
+}
+
+/**
+ * Emits true once every connected node that follows a presence has this node's entries for a key.
+ * Subscribe to the result, or await it.
+ *
+ *     of('available').pipe(track(node, Online, user), takeUntil(disconnected)).subscribe()
+ *     const isTracked = await whenTracked(node, Online, user)
+ *
+ * It emits false at the timeout, if the node closes, or if those entries have ended meanwhile. It
+ * emits false at once if this node has no entry for the key, so the source of `track` must have
+ * emitted. A node that is cut off from all others gets true.
+ *
+ * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
+ */
+export function whenTracked(
+  node: Mailbox<unknown, never>,
+  definition: PresenceDefinition,
+  key: string,
+  options: { readonly timeoutMs?: number | undefined } = {},
+): Observable<boolean> & PromiseLike<boolean> {
+  const call = 'whenTracked'
+  const flow = flowOf(call, node)
+  checkDefinition(call, definition, 'presence')
+  checkArgument(call, 'key', key, A_TEXT)
+  checkOptions(call, options, OPTIONS)
+  const { mesh, directory, presences } = flow
+  const timeout = delayOf(options.timeoutMs ?? TIMEOUT_MS, mesh.environment.scheduler)
+  const ownRefs = (): number[] => presences.refsOf(definition.name, key, mesh.pid)
+  const outcome = flow.whileOpen<boolean>((subscriber) => {
+    const refs = new Set(ownRefs())
+    if (refs.size === 0) return subscriber.next(false)
+    // A bus does not tell who follows. Its entries and the question share a connection, and so an order.
+    if (mesh.isOnDemand) for (const pid of mesh.connect().pids()) mesh.reach(pid)
+    const hasLasted = (): boolean => ownRefs().some((ref) => refs.has(ref))
+    return directory.shown().pipe(map(hasLasted), takeUntil(timeout)).subscribe(subscriber)
+  })
   return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
 }

@@ -12,6 +12,8 @@ export interface OwnRecords {
   /** The bits of `FEATURE` that the node has. */
   readonly features: number
   readonly awaitsConfirmation: boolean
+  /** Whether a peer is to confirm only what its subscribers of presences have got. */
+  readonly awaitsViewers: boolean
   /** The first version after the node's last stall, or 0. */
   readonly wokenVersion: number
 }
@@ -93,7 +95,9 @@ export class RecordSender implements OrderedWriter {
       const mustConfirm = awaitsConfirmation || Math.max(0, this.#markedVersion) < this.required
       this.#markedVersion = firstUnsent - 1
       const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, this.#records.features]
-      packet.message([...mark, ...fieldsOfGreeting(this.#greeting)])
+      const greeting = fieldsOfGreeting(this.#greeting)
+      const rest = this.#records.awaitsViewers ? [greeting[0], greeting[1], true] : greeting
+      packet.message([...mark, ...rest])
       this.#greeting = undefined
     }
     return isDone

@@ -1,4 +1,5 @@
 /** The subscribers of one presence, or of one of its keys. */
+import { type Observable, Subject, first } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import { WAIT_MS_MAX } from '../association/arrivals.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
@@ -43,6 +44,8 @@ export class Audience {
   readonly #pending = new Set<Change>()
   /** By their result, the pending changes into which a later one may merge. */
   readonly #mergeable = new Map<DirectoryRecord | undefined, Change>()
+  /** Emits after each round the number of its last change. */
+  readonly #rounds = new Subject<number>()
   #owners = new Set<Pid>()
   #changes = 0
   #isDue = false
@@ -86,6 +89,12 @@ export class Audience {
     this.#start()
   }
 
+  /** Emits once the viewers have got the changes so far. Some must still be under way. */
+  caughtUp(): Observable<unknown> {
+    const changes = this.#changes
+    return this.#rounds.pipe(first((last) => last >= changes))
+  }
+
   get #isBehind(): boolean {
     const sinceMs = this.#busySinceMs
     return sinceMs !== undefined && this.#host.pace.nowMs - sinceMs > WAIT_MS_MAX
@@ -127,6 +136,7 @@ export class Audience {
       if (this.#newcomers.size > 0) yield* this.#greet()
     }
     for (const owner of owners) if (!this.#owners.has(owner)) this.#host.onDelivered(owner, this)
+    this.#rounds.next(last)
   }
 
   *#greet(): Generator<void> {

@@ -1,11 +1,11 @@
 /** The presence records of all nodes, by the name of their definition and by key. */
-import { Subject } from 'rxjs'
+import { Subject, from, mergeMap } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Emitter } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
-import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
+import type { DirectoryRecord, RecordIndex, RecordOwner } from '../directory/record.ts'
 import type { Pace } from '../pace.ts'
 import { Audience, type AudienceHost, type RecordChange, type Viewer } from './audience.ts'
 
@@ -55,10 +55,11 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
     }
   }
 
-  hasEntry(name: string, key: string, pid: Pid): boolean {
+  /** Returns the refs of one node's entries for a key. */
+  refsOf(name: string, key: string, pid: Pid): number[] {
     this.#index(name)
     const records = this.#rooms.get(idOf(name, key))?.records ?? []
-    return [...records].some(({ owner }) => owner.pid === pid)
+    return [...records].filter(({ owner }) => owner.pid === pid).map(({ ref }) => ref)
   }
 
   added(record: DirectoryRecord, former?: DirectoryRecord): void {
@@ -68,6 +69,12 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
   removed(record: DirectoryRecord, isWithdrawn = false): void {
     if (isWithdrawn) this.withdrawn.next(record)
     this.#applyAll(record, { before: record, after: undefined })
+  }
+
+  whenShown({ pid }: RecordOwner, onShown: () => void): void {
+    from(this.#behind.get(pid)?.all ?? [])
+      .pipe(mergeMap((audience) => audience.caughtUp()))
+      .subscribe({ complete: onShown })
   }
 
   catchUp({ pid }: Association, type: unknown): number {

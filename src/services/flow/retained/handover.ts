@@ -187,7 +187,7 @@ export class Handover {
   }
 
   #isKeeper({ pid }: Association, topic: string): boolean {
-    return this.#flow.presences.hasEntry(KEEPERS.name, topic, pid)
+    return this.#flow.presences.refsOf(KEEPERS.name, topic, pid).length > 0
   }
 
   #poll(holds: () => boolean, work: () => void): void {
