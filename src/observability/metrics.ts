@@ -185,6 +185,13 @@ export const FLOW_METRICS: readonly Metric[] = [
     'Messages that this node missed because their publishers dropped them',
     'missed',
   ),
+  {
+    name: 'rx_cluster.topic_backlog.age',
+    type: 'gauge',
+    unit: 's',
+    help: 'How long the oldest topic message has been waiting for the listeners of this node',
+    read: ({ stats: { flow } }) => (flow ? [{ value: (flow.backlogAgeMs ?? 0) / 1_000 }] : []),
+  },
   ofFlow('gauge', 'presence.entries', 'Presence entries of all nodes', 'presences'),
 ]
 

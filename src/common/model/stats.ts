@@ -161,6 +161,11 @@ export interface FlowStats {
   readonly heard: number
   /** Topic messages that were meant for this node but were dropped by their publishers. */
   readonly missed: number
+  /**
+   * How long the oldest topic message has been waiting on this node for its listeners, in
+   * milliseconds; 0 if none waits. A wait at another node, or in an operator, does not count.
+   */
+  readonly backlogAgeMs?: number | undefined
   /** The presence entries that this node currently holds, from all nodes. */
   readonly presences: number
 }

@@ -122,7 +122,11 @@ export class Flow {
   /** Returns undefined until something has used the network. */
   stats(): FlowStats | undefined {
     if (!this.mesh.isConnected) return undefined
-    return { ...this.#counters, providersEjected: this.calls.router.ejected }
+    return {
+      ...this.#counters,
+      providersEjected: this.calls.router.ejected,
+      backlogAgeMs: this.mesh.backlogs.ageMs,
+    }
   }
 
   /** Returns an Observable that completes when the node closes, at the latest. */

@@ -53,6 +53,11 @@ export class Pace {
     return this.#environment.monotonicMs()
   }
 
+  /** Whether any work waits for a later turn. */
+  get hasJobs(): boolean {
+    return this.#jobs.length > 0
+  }
+
   /** Returns whether new work may start now. If not, `defer` it. */
   begin(): boolean {
     if (this.isOver || (this.#jobs.length > 0 && !this.#isInJob)) return false

@@ -59,6 +59,7 @@ export class BusTopics implements TopicCarrier {
     this.#counters = counters
     this.#backlog = new Backlog(mesh.pace)
     this.#notices = new Backlog(mesh.pace)
+    mesh.backlogs.sources.push(() => [this.#backlog])
   }
 
   announce(): () => void {
@@ -71,6 +72,7 @@ export class BusTopics implements TopicCarrier {
     const { maxBytes } = this.#bus
     const msg = { topic, subject, value }
     this.#counters.published++
+    this.#mesh.backlogs.publishing()
     const fields = [incarnation, subject, value, headers]
     if (this.#listened.has(topic)) fields.push(++this.#ownNumber)
     const cell = codec.tryEncode(fields, limits)

@@ -46,6 +46,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.node = node
     this.flow = flow
     this.backlog = new Backlog(flow.mesh.pace)
+    flow.mesh.backlogs.sources.push(() => [this.backlog])
     this.unreached =
       servicesOf(node)?.instance?.unreached ?? new BehaviorSubject<readonly string[]>([])
     const failures: unknown[] = []

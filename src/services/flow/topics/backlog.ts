@@ -1,4 +1,5 @@
 /** The messages of topics that have arrived, and wait for the time of their listeners. */
+import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Bytes, copyOf } from '../association/cells.ts'
 import { type Pace, PacedQueue, type PacedWork, eachInTurn } from '../pace.ts'
 
@@ -15,6 +16,8 @@ export class Backlog {
   readonly #pace: Pace
   #sinceMs = 0
   readonly #queue: PacedQueue
+  /** When each waiting batch of messages has arrived. */
+  readonly #arrivalsMs = new RingQueue<number>()
 
   constructor(pace: Pace) {
     this.#pace = pace
@@ -30,6 +33,11 @@ export class Backlog {
     return this.isEmpty ? Infinity : this.#sinceMs
   }
 
+  /** When its oldest message has arrived; Infinity if none waits. */
+  get oldestMs(): number {
+    return this.#arrivalsMs.at(0) ?? Infinity
+  }
+
   /** @param deliver gives a message to one listener, or returns the work of giving it to several */
   add(cells: readonly Bytes[], deliver: (cell: Bytes) => PacedWork | void): void {
     const [first, last] = [cells[0], cells.at(-1)]
@@ -38,6 +46,7 @@ export class Backlog {
     let at = 0
     let rest: PacedWork | void
     this.bytes += bytes
+    this.#arrivalsMs.push(this.#pace.nowMs)
     this.#push(() => {
       do {
         rest ??= deliver(cells[at++] as Bytes)
@@ -46,6 +55,7 @@ export class Backlog {
       } while (this.#pace.spend() && at < cells.length)
       if (at < cells.length) return false
       this.bytes -= bytes
+      this.#arrivalsMs.shift()
       this.onShrunk?.()
       return true
     })

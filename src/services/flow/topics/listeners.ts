@@ -77,12 +77,15 @@ export class Listeners implements Feature, Emitter {
     this.#debts = debts
     this.#notices = new Backlog(mesh.pace)
     this.#counters = counters
+    mesh.backlogs.sources.push(() => this.#backlogs.values())
+    mesh.backlogs.ownPositions = () => [publishers.ownPosition, this.#ownPosition]
     directory.indexes.publisher = {
       added: ({ owner, name }) => void this.#published.get(owner)?.add(name),
       removed: ({ owner, name }) => void this.#published.get(owner)?.delete(name),
       loaded: (owner, absence) => {
         this.#onBack(owner)
         debts?.replays.arrived(owner)
+        if (absence !== undefined) mesh.backlogs.excuse()
         if (absence === undefined) this.#onMet(owner)
         else if (absence.wokenMs !== undefined && owner.resumedRef === undefined)
           this.#onNotResumed(owner)
@@ -149,6 +152,7 @@ export class Listeners implements Feature, Emitter {
       association.heard += values.length
       backlog.add(values, (cell) => this.#deliver(association, cell))
     }
+    if (association.carrier.wasSilent) this.#mesh.backlogs.excuse(0)
     const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
     if (!canHold || backlog.bytes <= HOLD_BYTES) return true
     association.send([MESSAGE.hold, true])

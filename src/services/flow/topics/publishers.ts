@@ -90,6 +90,7 @@ export class Publishers implements Feature, TopicSender {
     const { codec, limits } = this.#mesh
     const isFinding = this.rendezvous.isFinding(topic)
     this.#counters.published++
+    this.#mesh.backlogs.publishing()
     const nodes = this.listenersOf(topic, subject)
     if (!isFinding && nodes.length === 0) {
       this.#counters.unheard++
@@ -106,6 +107,7 @@ export class Publishers implements Feature, TopicSender {
   /** Sends a message that is encoded already. */
   publishCell(message: Published, value: unknown): void {
     this.#counters.published++
+    this.#mesh.backlogs.publishing()
     if (this.rendezvous.isFinding(message.topic)) this.#keep(message, value)
     else this.send(message)
   }
