@@ -1,5 +1,5 @@
 /** The creation functions `whenShared` and `whenTracked`. */
-import { type Observable, defaultIfEmpty, map, take, takeUntil } from 'rxjs'
+import { type Observable, defaultIfEmpty, defer, first, map, repeat, take, takeUntil } from 'rxjs'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
 import {
   checkArgument,
@@ -11,10 +11,12 @@ import { delayOf } from '../../common/ports/long-timer.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { awaitable } from '../../common/runtime/awaitable.ts'
 import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
+import type { FlowPeer } from './association/flow-peer.ts'
 import { type PresenceDefinition, type TopicDefinition, checkDefinition } from './definitions.ts'
 import { flowOf } from './flow.ts'
 import { retainedTopicOf } from './retained/retained-topics.ts'
 import { A_SUBJECT } from './topics/subjects.ts'
+import { RESET_MS } from './tuning.ts'
 
 /** As for a request, since the caller is usually about to answer one. */
 const TIMEOUT_MS = 5_000
@@ -87,13 +89,21 @@ export function whenTracked(
   const { mesh, directory, presences } = flow
   const timeout = delayOf(options.timeoutMs ?? TIMEOUT_MS, mesh.environment.scheduler)
   const ownRefs = (): number[] => presences.refsOf(definition.name, key, mesh.pid)
+  const isReconnecting = ({ association, awaySinceMs }: FlowPeer): boolean =>
+    association !== undefined &&
+    awaySinceMs !== undefined &&
+    (mesh.pace.nowMs - awaySinceMs < RESET_MS || directory.mayBeLost(association))
+  const shown = defer(() => directory.shown()).pipe(
+    repeat({ delay: () => delayOf(RESET_MS, mesh.environment.scheduler) }),
+    first(() => ![...mesh.peers.values()].some(isReconnecting)),
+  )
   const outcome = flow.whileOpen<boolean>((subscriber) => {
     const refs = new Set(ownRefs())
     if (refs.size === 0) return subscriber.next(false)
     // A bus does not tell who follows. Its entries and the question share a connection, and so an order.
     if (mesh.isOnDemand) for (const pid of mesh.connect().pids()) mesh.reach(pid)
     const hasLasted = (): boolean => ownRefs().some((ref) => refs.has(ref))
-    return directory.shown().pipe(map(hasLasted), takeUntil(timeout)).subscribe(subscriber)
+    return shown.pipe(map(hasLasted), takeUntil(timeout)).subscribe(subscriber)
   })
   return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
 }

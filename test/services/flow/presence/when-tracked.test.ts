@@ -77,6 +77,20 @@ it.each<[string, (on: On) => unknown]>([
   }),
 )
 
+it.each([0, 15_000])('waits for a connection that is reset, after a stall of %i ms', (ms) =>
+  cluster((on, world) => {
+    follow(on, 1)
+    const view = follow(on, 2)
+    world.pause(1)
+    world.run(ms)
+    world.inject('reset 1-2')
+    world.resume(1)
+    enter(on)
+    const { values } = on(1, (node) => wait(node).pipe(map((is) => [is, viewOf(view)])), 2_000)
+    expect(values).toEqual([[true, ['ann=7']]])
+  }),
+)
+
 it('emits false if another entry has replaced the awaited one', () =>
   cluster((on, world) => {
     follow(on, 2)
