@@ -11,6 +11,7 @@ const { exports } = JSON.parse(read('package.json')) as { exports: Record<string
 const ENTRY_POINTS = Object.keys(exports)
   .filter((path) => !path.endsWith('.json'))
   .map((path) => `rx-cluster${path.slice(1)}`)
+const WRONG_RESULT = "updateOnce(store, { ...call, schema: Order }, () => ({ status: 'paid' }))"
 
 /** Returns a project with a copy of the package, so that its errors have a path of their own. */
 function project() {
@@ -34,18 +35,22 @@ async function errorsOf(tsc: string) {
   writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['main.mts'] }))
   // The mistake shows that types were checked: a compiler stops early after a syntax error.
   const lines = ENTRY_POINTS.map((name, at) => `export * as entry${at} from '${name}'`)
-  writeFileSync(join(cwd, 'main.mts'), ["export const wrong: number = ''", ...lines].join('\n'))
+  const callbacks = [read('test/types/literals.ts'), WRONG_RESULT]
+  writeFileSync(join(cwd, 'main.mts'), ["export const wrong: number = ''", ...lines, ...callbacks].join('\n'))
   const output = await new Promise<string>((resolve) => {
     const options = { cwd, maxBuffer: 2 ** 26 }
     execFile(process.execPath, [tsc, '--noEmit'], options, (_, out, err) => resolve(out + err))
   })
-  return output.split('\n').filter((line) => /^(error|main\.mts|node_modules\/rx-cluster\/)/.test(line))
+  return output.split(/\n(?! )/).filter((line) => /^(error|main\.mts|node_modules\/rx-cluster\/)/.test(line))
 }
 
 it.for([
   ['TypeScript 5.2', OLDEST],
   ["this project's TypeScript", join(ROOT, 'node_modules/typescript/bin/tsc')],
-] as const)('%s compiles every entry point', { timeout: 300_000 }, async ([, tsc], { skip }) => {
+] as const)('%s compiles every entry point, and callbacks with literals', { timeout: 300_000 }, async ([, tsc], { skip }) => {
   if (!existsSync(tsc) && !process.env['CI']) skip('run npm ci --prefix checks/oldest-typescript')
-  expect(await errorsOf(tsc)).toEqual([expect.stringMatching(/^main\.mts\(1,.*TS2322/)])
+  expect(await errorsOf(tsc)).toEqual([
+    expect.stringMatching(/^main\.mts\(1,.*TS2322/),
+    expect.stringContaining("Property 'total' is missing"),
+  ])
 })

@@ -1,6 +1,6 @@
 /** Uses of the types that compile with an earlier release, and the remedies of the upgrade guide. */
 import { type AnySchema, type ClusterNode, type Envelope, type HandlerResult, type Mailbox, type RequestDefinition, type StreamDefinition, type TopicMessage, decodeMessage, handle, replyWith, serve } from 'rx-cluster'
-import type { Store } from 'rx-cluster/raft'
+import { type Store, updateOnce } from 'rx-cluster/raft'
 import type { createAdapter } from 'rx-cluster/socket.io'
 import { type AsyncProtocol, type Scenario, type SimulatedLocal, simulate } from 'rx-cluster/testing'
 import { NEVER, concatMap, from, of, take } from 'rxjs'
@@ -69,3 +69,13 @@ orders.inbox.pipe(replyWith(orders, save))
 orders.inbox.pipe(replyWith(node, save)).subscribe(({ msg }) => msg.id)
 export const serveFirst: typeof serve = (mailbox, definition, handler, options) =>
   serve(mailbox, definition, (...args) => from(handler(...args)).pipe(take(1)), options)
+
+// 0.12.0
+type Handler<Request extends AnySchema, Value extends AnySchema> = Parameters<typeof serve<Request, Value>>[2]
+export const serveRebuilt = <Request extends AnySchema, Value extends AnySchema>(
+  definition: StreamDefinition<Request, Value>,
+  handler: (...args: Parameters<Handler<Request, Value>>) => ReturnType<Handler<Request, Value>>,
+) => serve(node, definition, handler)
+export const updateFor = (...args: Parameters<typeof updateOnce>) => updateOnce(...args)
+logged(updateOnce)(store, { key: 'k', requestId: 'a' }, () => 1)
+updateOnce(store, { key: 'k', requestId: 'a' }, logged((value) => Number(value))).subscribe(({ value }) => value?.toFixed())
