@@ -48,7 +48,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'raft/replication': { rank: 9, packages: ['rxjs', 'node:util'] },
   'node/recording': { rank: 7, packages: ['rxjs', 'io-ts', 'fp-ts'] },
   'raft/storage': { rank: 7, packages: ['rxjs', 'node:*'] },
-  'raft/store': { rank: 10, packages: ['rxjs', 'node:util'] },
+  'raft/store': { rank: 10, packages: ['rxjs', 'node:crypto', 'node:util'] },
   node: { rank: 10, packages: ['rxjs'] },
   'raft/backup': { rank: 11, packages: ['rxjs', 'node:*'] },
   status: { rank: 11, packages: ['node:util'] },

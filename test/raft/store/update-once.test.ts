@@ -89,6 +89,58 @@ describe.each([
       expect([outcomes(racing).toSorted(), stored()]).toEqual([[3, 'repeat'], 3])
     }))
 
+  const paying = (id: string, fingerprint?: string): [string, Change, object] => [
+    id,
+    addOne,
+    { fingerprint },
+  ]
+  const reused = expect.stringContaining('requestId: "a" was used with another fingerprint')
+
+  it('fails only the call that reuses an id, in the same transaction and in a later one', () =>
+    withShop(({ together, outcomes, stored }) => {
+      const calls = [paying('a', '5'), paying('a', ''), paying('a', '5'), paying('a')]
+      expect(outcomes(together([...calls, paying('b', '6')]))).toEqual([
+        1,
+        reused,
+        'repeat',
+        'repeat',
+        2,
+      ])
+      const later = together([...calls, paying('c', '6')])
+      expect(outcomes(later)).toEqual(['repeat', reused, 'repeat', 'repeat', 3])
+      expect([later[1]?.error, stored()]).toMatchObject([{ code: 'INVALID_ARGUMENT' }, 3])
+    }))
+
+  it('takes a marker without a fingerprint for a repeat', () =>
+    withShop(({ group, together, outcomes }) => {
+      group.call(6, (store) => store.put('done/["k","b"]', 'by hand'))
+      const calls = [paying('a'), paying('a', '5'), paying('b', '5')]
+      expect(outcomes(together(calls))).toEqual([1, 'repeat', 'repeat'])
+      expect(outcomes(together(calls))).toEqual(['repeat', 'repeat', 'repeat'])
+    }))
+
+  it('stores a fingerprint in the form that other releases compare', () =>
+    withShop(({ group, store, together, outcomes }) => {
+      outcomes(together([paying('a', '5')]))
+      expect(group.call(6, (other) => other.get('done/["k","a"]'))?.value).toBe(
+        'fp1:Fm-CngFvIxWoCZ46',
+      )
+      expect(() => once(store, 'b', addOne, { fingerprint: 5 })).toThrow(
+        'fingerprint: expected a string',
+      )
+    }))
+
+  it('never runs the function of a reused id under retry', () =>
+    withShop(({ group, store, order, outcomes }) => {
+      outcomes([order(...paying('a', '5'))])
+      const change = vi.fn(addOne)
+      const retried = group.record(pid, () =>
+        once(store, 'a', change, { fingerprint: '6' }).pipe(retry(3)),
+      )
+      expect(outcomes([retried, order('b')])).toEqual([reused, 2])
+      expect(change).not.toHaveBeenCalled()
+    }))
+
   it('shares its markers with applications that write their own', () =>
     withShop(({ group, order, outcomes }) => {
       group.call(6, (store) => store.put('done/["k","a"]', true, { ttlMs: 600_000 }))

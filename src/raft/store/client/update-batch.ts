@@ -6,6 +6,7 @@ import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { StoreRecord } from '../state/store-record.ts'
 import { decodeValue } from '../state/stored-value.ts'
 import { type KeySetup, decodedEntry, watchSchema } from './key-steps.ts'
+import { haveOtherFingerprints } from './marker-value.ts'
 import type { Transaction, TransactionWrite } from './store.ts'
 import { WRITES_MAX, encodeWritten } from './write-command.ts'
 
@@ -24,11 +25,24 @@ export type UpdateOutcome = UpdateOnceResult | { readonly error: unknown }
 export interface UpdateCall {
   /** The store handle's setup, with the decoder of this call's schema. */
   readonly setup: KeySetup
+  readonly requestId: string
   /** The key that exists once the request has been applied. */
   readonly marker: string
+  readonly markerValue: string | true
   readonly markerTtlMs: number
   readonly change: (value: unknown) => unknown
   readonly settle: (outcome: UpdateOutcome) => void
+}
+
+/** Returns how a call ends whose marker exists already, with the value `found`. */
+export function repeatOutcome(
+  { requestId, markerValue }: UpdateCall,
+  found: unknown,
+): UpdateOutcome {
+  if (!haveOtherFingerprints(markerValue, found)) return { isRepeat: true }
+  const problem = `requestId: ${JSON.stringify(requestId)} was used with another fingerprint`
+  const advice = 'so this call was not applied: give each request its own id'
+  return { error: invalidArgument('updateOnce', [`${problem}, ${advice}`]) }
 }
 
 /** The calls of one transaction. */
@@ -36,7 +50,7 @@ export class UpdateBatch {
   /** They hold only if the transaction succeeds: even a refusal may rest on an unstored value. */
   readonly outcomes = new Map<UpdateCall, UpdateOutcome>()
   readonly #stored: StoreRecord
-  readonly #markers = new Map<string, TransactionWrite>()
+  readonly #markers = new Map<string, TransactionWrite & { readonly value: unknown }>()
   /** Has the latest result, encoded, so that no two calls share an object. */
   #latest: StoreRecord
 
@@ -48,8 +62,9 @@ export class UpdateBatch {
   /** Runs the function of a call whose marker is not in the store. */
   add(call: UpdateCall): void {
     try {
-      const isRepeat = this.#markers.has(call.marker)
-      this.outcomes.set(call, isRepeat ? { isRepeat } : { isRepeat, value: this.#apply(call) })
+      const earlier = this.#markers.get(call.marker)
+      if (earlier !== undefined) this.outcomes.set(call, repeatOutcome(call, earlier.value))
+      else this.outcomes.set(call, { isRepeat: false, value: this.#apply(call) })
     } catch (error) {
       this.outcomes.set(call, { error })
     }
@@ -71,7 +86,7 @@ export class UpdateBatch {
   }
 
   /** Checks the known limits here, because a refused transaction delays all other calls. */
-  #apply({ setup, marker, markerTtlMs, change }: UpdateCall): unknown {
+  #apply({ setup, marker, markerValue, markerTtlMs, change }: UpdateCall): unknown {
     setup.expiring.checkTtl('updateOnce', markerTtlMs)
     const present = decodedEntry(setup, this.#latest, undefined)?.value
     const checkLoss = watchSchema(setup, 'updateOnce', this.#latest, present)
@@ -84,7 +99,7 @@ export class UpdateBatch {
     }
     checkLoss(value)
     this.#latest = new StoreRecord(this.#stored.key, 0, 0, data)
-    this.#markers.set(marker, { put: marker, value: true, ttlMs: markerTtlMs })
+    this.#markers.set(marker, { put: marker, value: markerValue, ttlMs: markerTtlMs })
     return value
   }
 }

@@ -22,6 +22,7 @@ import {
 } from 'rxjs'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import { type Context, currentContext } from '../../../common/runtime/subscriber-context.ts'
+import { decodeValue } from '../state/stored-value.ts'
 import { type KeySetup, writeStep } from './key-steps.ts'
 import { KEY_UPDATE_MS_MAX } from './key-turns.ts'
 import type { Page } from './store-access.ts'
@@ -30,6 +31,7 @@ import {
   UpdateBatch,
   type UpdateCall,
   type UpdateOutcome,
+  repeatOutcome,
 } from './update-batch.ts'
 
 /** A wait of this length marks a backlog. It leaves most of the usual timeout of 5 s. */
@@ -133,9 +135,14 @@ export class UpdateQueue {
         // With a marker that is older than the value, a request could be refused by its own result.
         if (markers.some(({ revision }) => revision < page.revision)) return of(false)
         this.#isWriting = true
-        const repeats = calls.filter((_, at) => markers[at]?.records.length === 1)
-        for (const call of repeats) this.#settle(call, { isRepeat: true })
-        return this.#write(this.#batchOf(calls, page))
+        // Under `retry`, a refused call waits again at once. Its marker would fail the whole batch.
+        const unmarked: UpdateCall[] = []
+        for (const [at, call] of calls.entries()) {
+          const marker = markers[at]?.records[0]
+          if (marker === undefined) unmarked.push(call)
+          else this.#settle(call, repeatOutcome(call, marker.value && decodeValue(marker.value)))
+        }
+        return this.#write(this.#batchOf(unmarked, page))
       }),
       catchError((error: unknown) => this.#fail(calls, error)),
     )
