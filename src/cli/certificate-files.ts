@@ -70,7 +70,9 @@ export async function signerOf({ certFile, keyFile }: Issuer): Promise<X509Certi
   }
   const key = await readFile(keyFile)
     .then(createPrivateKey)
-    .catch((cause: unknown) => {
+    .catch((cause: NodeJS.ErrnoException) => {
+      if (cause.syscall !== undefined)
+        throw new CommandError(`cannot read ${keyFile}: ${cause.message}`, { cause })
       throw new CommandError(`${keyFile} does not contain a readable, unencrypted private key`, {
         cause,
       })

@@ -150,7 +150,8 @@ async function up(
 
 /** Fails at the start, because a recording that cannot be written at the end is lost. */
 async function requireDirectory(directory: string): Promise<void> {
-  await access(directory).catch(() => {
+  await access(directory).catch(({ code, message }: NodeJS.ErrnoException) => {
+    if (code !== 'ENOENT') throw new CommandError(`cannot record: ${message}`)
     const advice = `create it first (${mkdirCommand(directory)})`
     throw new CommandError(`cannot record: there is no directory ${directory}; ${advice}`)
   })

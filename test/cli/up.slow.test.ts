@@ -258,6 +258,11 @@ describe('a node that cannot start', () => {
     expect(err).toContain('there is no directory /nowhere; create it first (mkdir -p /nowhere)')
   })
 
+  it("names any other problem of the recording's directory", async () => {
+    const { code, err } = await command('up', config, '1', '--record', `${config}/a/x.jsonl`)
+    expect([code, err]).toEqual([1, expect.stringContaining('cannot record: ENOTDIR')])
+  })
+
   it('exits with 4 for an address that is taken', async () => {
     const one = up('1')
     await one.line(containing('node 1 is listening'))

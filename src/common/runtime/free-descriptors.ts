@@ -12,7 +12,11 @@ export function requireDescriptors(count: number): void {
   try {
     while (held.length < count) held.push(openSync(devNull, 'r'))
   } catch (cause) {
-    const message = `fewer than ${count} file descriptors are left: raise the limit (ulimit -n)`
+    const { code } = cause as NodeJS.ErrnoException
+    // A sandbox may deny or lack this file, which says nothing about descriptors.
+    if (code !== 'EMFILE' && code !== 'ENFILE') return
+    const limit = code === 'EMFILE' ? 'the limit (ulimit -n)' : "the system's limit of open files"
+    const message = `fewer than ${count} file descriptors are left: raise ${limit}`
     throw Object.assign(new Error(message, { cause }), { code: 'EMFILE' })
   } finally {
     for (const descriptor of held) closeSync(descriptor)

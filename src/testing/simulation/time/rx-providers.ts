@@ -1,5 +1,6 @@
 /** Loads RxJS's internal time providers, the same ones that its TestScheduler replaces. */
 import { asyncScheduler } from 'rxjs'
+import { messageOf } from '../../../common/base/thrown-text.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { MODULE_URL, requireFrom } from '../../library-folder.ts'
 
@@ -32,7 +33,7 @@ function loadRx(path: string): unknown {
  * Loads the providers.
  *
  * @param load loads a module of RxJS, and throws if it does not exist
- * @throws ClusterError `RXJS_UNSUPPORTED` if this version of RxJS lacks a provider, or if the
+ * @throws ClusterError `RXJS_UNSUPPORTED` if a provider is missing or fails to load, or if the
  *   modules `rxjs` and `rxjs/internal` are different copies
  */
 export function rxProviders(load: (path: string) => unknown = loadRx): Providers {
@@ -56,8 +57,12 @@ function find(load: (path: string) => unknown, name: string): Provider | undefin
     const provider = module[name]
     const isProvider = typeof provider === 'object' && provider !== null && 'delegate' in provider
     return isProvider ? (provider as Provider) : undefined
-  } catch {
-    return undefined
+  } catch (cause) {
+    const [reason = ''] = messageOf(cause).split('\n')
+    // Node.js names the file if it has found RxJS, and repeats the request if it has not.
+    if (/^Cannot find module '(?!rxjs\/)/.test(reason)) return undefined
+    const help = 'check that rxjs is installed and readable, and keep it out of bundles'
+    throw unsupported(`${name} cannot be loaded (${reason})`, help, { cause })
   }
 }
 
@@ -72,7 +77,7 @@ function isFollowedByRxjs(dates: Provider): boolean {
   }
 }
 
-function unsupported(what: string, help: string): ClusterError {
+function unsupported(what: string, help: string, details: ErrorOptions = {}): ClusterError {
   const message = `cannot simulate time in RxJS: ${what}; ${help}`
-  return new ClusterError('RXJS_UNSUPPORTED', message)
+  return new ClusterError('RXJS_UNSUPPORTED', message, details)
 }

@@ -43,6 +43,13 @@ describe('a version of RxJS', () => {
     ])
   })
 
+  it.each(['access denied', "Cannot find module 'rxjs/internal'"])('is not blamed for: %s', (reason) => {
+    const thrown = thrownBy(() => {
+      throw new Error(reason)
+    })
+    expect(thrown).toEqual(['RXJS_UNSUPPORTED', expect.stringContaining(`loaded (${reason})`)])
+  })
+
   it('is rejected if it is loaded twice', () => {
     const copy = { dateTimestampProvider: { delegate: undefined } }
     const [code, message] = thrownBy((path) => (path.includes('dateTime') ? copy : load(path)))
