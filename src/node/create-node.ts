@@ -12,6 +12,7 @@ import { decodeConfig } from './config/decode-config.ts'
 import { nodeConfig } from './config/node-config.ts'
 import type { NodeOptions } from './node-options.ts'
 import { openConfigured } from './open-configured.ts'
+import { messageOf } from '../common/base/thrown-text.ts'
 import { requireDescriptors } from '../common/runtime/free-descriptors.ts'
 import { standInFor } from '../common/ports/stand-ins.ts'
 import { systemEnvironment } from '../common/runtime/system.ts'
@@ -185,16 +186,17 @@ async function importZeromq(): Promise<Transport> {
   }
   requireDescriptorsToLoad()
   try {
-    const { zmqTransport } = await loadZmqTransport()
-    return zmqTransport()
+    return await loadZmqTransport()
   } catch (cause) {
     const { platform, arch } = process
     const bundled =
       'if this program is bundled, mark zeromq as external, and ship its folder zeromq/build'
+    const permitted = 'permission' in process ? 'under --permission, pass --allow-addons; ' : ''
     const advice =
-      `${bundled}; with pnpm, add zeromq as a direct dependency; ` +
+      `${permitted}${bundled}; with pnpm, add zeromq as a direct dependency; ` +
       `otherwise install zeromq again on this platform`
-    const message = `ZeroMQ cannot be loaded on ${platform} ${arch}: ${advice}`
+    const [reason] = messageOf(cause).split('\n')
+    const message = `ZeroMQ cannot be loaded on ${platform} ${arch} (${reason}): ${advice}`
     throw new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })
   }
 }

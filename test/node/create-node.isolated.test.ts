@@ -106,12 +106,12 @@ describe('an address that cannot be bound', () => {
 
 it('advises what to do where ZeroMQ cannot be loaded: a bundle, or another platform', async () => {
   vi.resetModules()
-  vi.doMock('../../src/node/transports/zmq/zmq-transport.ts', () => {
+  vi.doMock('zeromq', () => {
     throw new Error('no addon')
   })
   const fresh = await import('../../src/node/create-node.ts')
   const failed = await fresh.createNode(configWith(`ipc://${directory}/1`), 1).catch(String)
-  vi.doUnmock('../../src/node/transports/zmq/zmq-transport.ts')
+  vi.doUnmock('zeromq')
   vi.resetModules()
   expect(failed).toMatch(/\[TRANSPORT_UNAVAILABLE\].*is bundled, mark zeromq as external/)
   expect(failed).toMatch(/install zeromq again on this platform/)

@@ -3,7 +3,8 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { AllowList, keyPairOf } from '../keyed-transport.ts'
 import { type Claims, ZmtpClient, curveMechanism } from '../../../faults/zmtp-client.ts'
 import { LIMITS, type TestBinding, bindTo, dialTo, sendHello } from '../recorded-ends.ts'
-import { type ZmqTransportOptions, zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'
+import type { ZmqTransportOptions } from '../../../../src/node/transports/zmq/addon-transport.ts'
+import { zmqTransport } from '../../../../src/node/transports/zmq/zmq-transport.ts'
 
 const MEMBER = keyPairOf('member')
 const security = new AllowList('one', [MEMBER])

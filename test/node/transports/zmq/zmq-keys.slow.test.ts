@@ -1,6 +1,6 @@
 /** Keys over ZeroMQ: foreign mechanisms, and a ZAP handler that fails. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { Dealer, type Router } from 'zeromq'
+import { Context, Dealer, Router } from 'zeromq'
 import type { Transport } from '../../../../src/common/ports/transport.ts'
 import type { ConnectionSecurity } from '../../../../src/common/ports/connection-security.ts'
 import { DEFAULT_TUNING, Sockets } from '../../../../src/node/transports/zmq/sockets.ts'
@@ -26,7 +26,7 @@ describe('keys over ZeroMQ', () => {
   const released: (() => unknown)[] = []
 
   beforeEach(() => {
-    sockets = new Sockets({ ...DEFAULT_TUNING, handshakeMs: 300 })
+    sockets = new Sockets({ Context, Dealer, Router }, { ...DEFAULT_TUNING, handshakeMs: 300 })
     const createZapRouter = sockets.createZapRouter.bind(sockets)
     vi.spyOn(sockets, 'createZapRouter').mockImplementation(() => (zapRouter = createZapRouter()))
     transport = {
