@@ -60,6 +60,12 @@ export function hostOfServer(server: string): string | undefined {
   return Number(port) >= 1 && Number(port) <= PORT_MAX ? host : undefined
 }
 
+/** Returns what to do about the address of a WebSocket, and undefined for any other value. */
+export function webSocketAdvice(server: unknown): string | undefined {
+  if (typeof server !== 'string' || !/^wss?:\/\//i.test(server)) return undefined
+  return 'for ws:// or wss://, pass the option transport: natsTransport(await wsconnect(…))'
+}
+
 /** Returns whether a server is on loopback. */
 export function isLocalServer(server: string): boolean {
   return isLoopback(`tcp://${hostOfServer(server) ?? ''}:1`)

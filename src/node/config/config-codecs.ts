@@ -6,7 +6,7 @@ import { isRecord, strictObject } from './strict-object.ts'
 import type { OnRestart, Overflow } from '../../common/model/limits.ts'
 import { publicKeyProblems } from '../../common/keys/peer-keys.ts'
 import { PID_MAX, type Pid, isPid } from '../../common/model/pid.ts'
-import { hostOfServer } from '../../common/model/nats.ts'
+import { hostOfServer, webSocketAdvice } from '../../common/model/nats.ts'
 import type { TlsConfig } from '../../common/model/tls.ts'
 import { isIdentityPattern } from '../../common/keys/certificate-names.ts'
 
@@ -138,10 +138,16 @@ export const TLS_FIELDS = {
 }
 
 /** As `refinement`, but does not repeat a wrong value, which may hold a password. */
-function discreet<A>(name: string, is: (value: unknown) => boolean): t.Type<A, unknown> {
+function discreet<A>(
+  name: string,
+  is: (value: unknown) => boolean,
+  explain?: (value: unknown) => string | undefined,
+): t.Type<A, unknown> {
   const { is: guard } = refinement<A>(name, is)
   const validate: t.Validate<unknown, A> = (input, context) =>
-    guard(input) ? t.success(input) : t.failure(undefined, context, `expected ${name}`)
+    guard(input)
+      ? t.success(input)
+      : t.failure(undefined, context, explain?.(input) ?? `expected ${name}`)
   return new t.Type<A, unknown>(name, guard, validate, t.identity)
 }
 
@@ -154,6 +160,7 @@ const NATS_SERVERS = discreet<readonly string[]>(
     [...(value as unknown[])].every(
       (one) => typeof one === 'string' && hostOfServer(one) !== undefined,
     ),
+  (value) => [value].flat().map(webSocketAdvice).find(Boolean),
 )
 
 const NATS_PATH = discreet<string>('the path of a file', PEM_PATH.is)

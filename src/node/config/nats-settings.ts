@@ -5,6 +5,7 @@ import {
   NATS_FILES,
   type NatsAccess,
   hostOfServer,
+  webSocketAdvice,
   isLocalServer,
   plainServerError,
   usesTls,
@@ -62,9 +63,10 @@ function parseServers(text: string): readonly string[] {
   const servers = entries.map((entry) => entry.replace(/\/$/, ''))
   const wrong = servers.findIndex((server) => hostOfServer(server) === undefined)
   if (wrong === -1) return servers
-  const advice = text.includes('@')
+  const spelling = text.includes('@')
     ? 'put credentials in RX_CLUSTER_NATS_USER and RX_CLUSTER_NATS_PASSWORD, or RX_CLUSTER_NATS_TOKEN'
     : 'write a list such as tls://nats-1:4222,tls://nats-2:4222, without quotes'
+  const advice = webSocketAdvice(servers[wrong]) ?? spelling
   const problem = `RX_CLUSTER_NATS_SERVERS: entry ${wrong + 1} is not the address of a server`
   throw new ClusterError('INVALID_ARGUMENT', `${problem}: ${advice}`)
 }

@@ -12,6 +12,8 @@ export interface Protocol {
   readonly transport?: {
     readonly socket?: Partial<Socket>
     readonly version?: string
+    /** What has arrived and is not parsed yet. */
+    readonly yields?: readonly Uint8Array[]
     isEncrypted?(): boolean
     closed?(): Promise<Error | undefined>
   }
@@ -22,6 +24,9 @@ export interface Protocol {
   }
   /** Fails the present attempt; undefined once that has succeeded. */
   readonly connectError?: (error: Error) => void
+  /** The latest error that a server has sent. */
+  readonly lastError?: Error
+  dialLoop?(): Promise<void>
   dial?(server: unknown): Promise<void>
 }
 

@@ -10,8 +10,10 @@ import { type NatsAccess, hostOfServer, usesTls } from '../../../common/model/na
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { withoutBrackets } from '../net/address.ts'
 import { toSystemError } from '../../../common/base/system-error.ts'
-import { destroySocket } from './client-socket.ts'
+import { messageOf } from '../../../common/base/thrown-text.ts'
+import { type Protocol, destroySocket } from './client-socket.ts'
 import { isOldPackage, withoutLeakedSockets } from './old-client.ts'
+import { revealingProtocol, serverReason } from './server-reason.ts'
 
 const FILE_BYTES_MAX = 2 ** 20
 const CLOSE_MS = 500
@@ -45,14 +47,17 @@ export async function openConnection(
     authenticator: (nonce) => authenticate(nonce),
     ...(usesTls(access) ? { tls: await tlsOptionsOf(access, isOld) } : {}),
   }
-  const connect = (): Promise<Nats.NatsConnection> => client.connect(options)
+  let protocol: Protocol = {}
+  const keep = (created: Protocol): void => void (protocol = created)
+  const connect = (): Promise<Nats.NatsConnection> =>
+    revealingProtocol(client, () => client.connect(options), keep)
   let hasHungUp = false
   const onFailed = (sockets: readonly Socket[]): void => {
     hasHungUp = sockets.at(-1)?.destroyed === true && options.tls !== undefined
   }
   const connection = await (isOld ? withoutLeakedSockets(connect, onFailed) : connect()).catch(
     async (error: unknown) => {
-      throw await explain(toSystemError(error), access, hasHungUp)
+      throw await explain(toSystemError(error), access, protocol, hasHungUp)
     },
   )
   void (async () => {
@@ -81,12 +86,12 @@ async function loadClient(): Promise<typeof Nats> {
     // Bundlers must not require the package of programs that do not use NATS.
     return await import(/* webpackIgnore: true */ '@nats-io/transport-node')
   } catch (cause) {
-    const advice = 'run npm install @nats-io/transport-node (on Node.js 20, install version 3.3)'
-    throw new ClusterError(
-      'TRANSPORT_UNAVAILABLE',
-      `nats:// endpoints need the NATS client: ${advice}`,
-      { cause },
-    )
+    const [reason = ''] = messageOf(cause).split('\n')
+    const advice = reason.startsWith('Dynamic require')
+      ? 'mark @nats-io/transport-node as external, or define require in the ESM bundle'
+      : 'if it is missing, run npm install @nats-io/transport-node (on Node.js 20, version 3.3)'
+    const message = `the NATS client cannot be loaded (${reason}): ${advice}`
+    throw new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })
   }
 }
 
@@ -151,6 +156,7 @@ function readFile(path: string, isPublic = false): Promise<string> {
 async function explain(
   cause: Error,
   access: NatsAccess,
+  protocol: Protocol,
   hasHungUp: boolean,
 ): Promise<ClusterError> {
   const at = `NATS at ${access.servers.join(', ')}`
@@ -159,18 +165,24 @@ async function explain(
     const message = `${at} refused ${who} (${cause.message}): ${[advice, ...likelyMistakes(access)].join('. ')}`
     return new ClusterError('NOT_ADMITTED', message, { cause })
   }
+  const reason = serverReason(protocol, cause)
+  if (reason !== undefined) {
+    const message = `cannot connect to ${at}: a server closed the connection (${reason}): check its limits and its log`
+    return new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })
+  }
   const isUnreported = hasHungUp && /timeout/i.test(cause.message)
   const found = isUnreported ? 'the server ended the TLS handshake' : cause.message.trim()
   let advice = 'check nats.servers, and that a server is running'
   // The server's reset can overtake its alert.
   const isCut = usesTls(access) && /EPIPE|ECONNRESET|connection closed/.test(found)
   if (isUnreported || isCut || /alert.*(certificate|unknown ca)/i.test(found)) {
-    advice = await describeClientCertificate(access)
+    advice = `${await describeClientCertificate(access)}. A full server can hang up too: see its log`
   } else if (/tls|ssl|cert/i.test(found)) {
     advice = "check the server's TLS settings, and nats.caFile, certFile and keyFile"
   } else if (/timeout/i.test(found)) {
-    // Client 3.3 reports a full account as a timeout.
-    advice += ', and that the account is below its connection limit'
+    advice +=
+      ' and below its connection limit. If it expects TLS first, set its handshake_first to "auto", ' +
+      'or use natsTransport with the client option tls: { handshakeFirst: true }'
   }
   const message = `cannot connect to ${at} (${found}): ${advice}`
   return new ClusterError('TRANSPORT_UNAVAILABLE', message, { cause })

@@ -23,6 +23,7 @@ it.each([
   [{ nats: 'nats://me:hunter2@a' }, 'nats: expected an object'],
   [{ nats: { servers: ['nats://me:hunter2@a'] } }, 'without a user or password'],
   [{ nats: { servers: ['a:99999'] } }, 'nats.servers: expected a list'],
+  [{ nats: { servers: ['a', 'wss://me:hunter2@b'] } }, 'natsTransport(await wsconnect'],
   [{ nats: { password: 'hunter2' } }, 'nats.password'],
   [{ nats: { servers: 'localhost:4222' } }, 'such as ["tls://nats-1:4222"]'],
   [{ nats: { pass: 'hunter2' } }, 'nats.passwordFile or RX_CLUSTER_NATS_PASSWORD'],
@@ -68,4 +69,8 @@ it.each([
   const read = () => access({}, { RX_CLUSTER_NATS_SERVERS: text })
   expect(read).toThrow(message)
   expect(read).not.toThrow('hunter2')
+})
+
+it('says how to use a WebSocket that the environment names', () => {
+  expect(() => access({}, { RX_CLUSTER_NATS_SERVERS: 'ws://a:8080' })).toThrow('wsconnect')
 })
