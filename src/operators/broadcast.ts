@@ -2,6 +2,7 @@
 import { type OperatorFunction, map } from 'rxjs'
 import type { OutgoingEnvelope } from '../common/model/envelope.ts'
 import { BROADCAST } from '../common/model/pid.ts'
+import { warnOnce } from './internal/warn-once.ts'
 
 /**
  * Wraps each value in an envelope addressed to all peers.
@@ -31,5 +32,9 @@ import { BROADCAST } from '../common/model/pid.ts'
  * @see {@link toPeer} sends to one peer.
  */
 export function broadcast<T>(): OperatorFunction<T, OutgoingEnvelope<T>> {
+  if (arguments[0] !== undefined)
+    warnOnce(
+      'broadcast ignores its argument, and sends to all peers: to choose one, use toPeer(pid)',
+    )
   return map((msg) => ({ pid: BROADCAST, msg }))
 }

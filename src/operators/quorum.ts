@@ -18,9 +18,13 @@ import { type Peers, regularPids } from '../common/model/peer.ts'
 import { type Pid, textPidAdvice } from '../common/model/pid.ts'
 import { markedOperator } from '../common/runtime/awaited-calls.ts'
 import { afterStreamCompletion } from '../common/runtime/stream-completion.ts'
+import { warnOnce } from './internal/warn-once.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
 const ADVICE = ': pass pids as numbers, with Number(pid)'
+const NO_PID =
+  'majority or quorum got a value without a numeric pid, and may wait forever: ' +
+  'pass it whole envelopes, and take their msg afterwards'
 const OPTIONS = {
   optional: {
     peers: anyOf(AN_OBSERVABLE, {
@@ -137,6 +141,7 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
       const answerEvents = source.pipe(
         map((answer) => {
           const { pid } = answer
+          if (typeof pid !== 'number') warnOnce(NO_PID)
           const counts = !answers.has(pid) && isVoter(pid, voters ?? 'anyone')
           if (counts && !isError(answer)) answers.set(pid, answer)
           return evaluate()

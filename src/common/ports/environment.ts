@@ -35,6 +35,8 @@ export interface Environment {
    * Warns about a mistake that can no longer be reported through a stream. Default: does nothing.
    */
   warn?(message: string): void
+  /** @internal A further sentence for the warning about an envelope that a closed node was given. */
+  readonly lateSendAdvice?: string | undefined
   /** @internal Returns whether a test means to cause a dead letter, which then needs no warning. */
   expectsDeadLetter?(reason: DeadReason): boolean
 }

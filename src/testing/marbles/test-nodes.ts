@@ -87,6 +87,9 @@ export function testNodes<Count extends number>(
     monotonicMs: () => time.nowMs,
     microtask: (work) => time.microtask(work),
     warn: (message) => systemEnvironment.warn?.(message),
+    lateSendAdvice:
+      '. On testNodes, a promise or an async function can also cause this, because it goes on only ' +
+      'after the test has ended: use an Observable, or simulateAsync',
   }
   const transport = memoryTransport({ microtask: (work) => void time.at(time.nowMs, work) })
   const pids = Array.from({ length: count }, (_, index) => index + 1)

@@ -1,0 +1,10 @@
+/** The warnings of operators, which know no node. */
+import { ErrorReports } from '../../common/ports/error-reports.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
+
+const reports = new ErrorReports(systemEnvironment)
+
+/** Warns once per process, because a protocol creates its operators anew in every round. */
+export function warnOnce(message: string): void {
+  reports.warnOnceInProcess(message, message)
+}
