@@ -73,9 +73,10 @@ async function install({ execute, directory }, wine) {
   // Many folders of users have a space in their path.
   const place = join(directory, 'my projects')
   const [clone, trial, cache] = [join(place, 'clone'), join(directory, 'trial'), join(directory, 'npm-cache')]
-  for (const folder of [clone, trial]) mkdirSync(folder, { recursive: true })
-  const packed = await execute('npm', ['pack', '--silent', '--pack-destination', place], { cwd: ROOT })
-  const tarball = join(place, `${packed.trim().split('\n').at(-1)}`)
+  const project = join(place, 'hello')
+  for (const folder of [clone, trial, project]) mkdirSync(folder, { recursive: true })
+  const packed = await execute('npm', ['pack', '--silent', '--pack-destination', project], { cwd: ROOT })
+  const tarball = join(project, `${packed.trim().split('\n').at(-1)}`)
 
   // Wine has no network, so an installation on Linux fills the cache first.
   await execute('npm', ['install', '--prefix', trial, '--cache', cache, '--ignore-scripts', '--silent', '--no-audit', tarball, 'rxjs'])
@@ -86,7 +87,7 @@ async function install({ execute, directory }, wine) {
   // Unlike a prompt, a batch file does not return from npm.cmd without `call`.
   writeFileSync(join(clone, 'install.cmd'), lines.replaceAll('npm ', 'call npm ').replaceAll('\n', '\r\n'))
   await wine.run(['cmd', '/c', 'install.cmd'], { cwd: clone, env })
-  return join(place, 'hello')
+  return project
 }
 
 /**

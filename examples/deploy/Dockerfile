@@ -5,7 +5,8 @@
 FROM node:22-slim
 ENV NODE_ENV=production
 WORKDIR /app
-COPY package.json package-lock.json ./
+# rx-cluster is installed from its tarball, which must be in the project's folder.
+COPY package.json package-lock.json rx-cluster-*.tgz ./
 RUN npm ci --omit=dev
 COPY *.js ./
 # A number, so that Kubernetes can verify runAsNonRoot.
