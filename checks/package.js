@@ -27,6 +27,8 @@ Packs the package and checks the tarball: publint, the types of the ESM profile,
 documents, known vulnerabilities, and that two fresh clones give the same bytes. Installs it into
 empty projects and runs a node in each. The project "git" installs the latest commit instead; it
 and "tarball" also run a store in four processes, "tarball" on the oldest supported RxJS.
+"yarn" runs the README's files and a store under Yarn 4, "dockerfile" follows that file without
+Docker, and "without-zeromq" runs bundles on TLS and NATS.
 The "nest" projects run the NestJS guide, its
 Jest set-up and test/nestjs on Nest 10, 11 and 12. Needs the package registry.
 
@@ -54,6 +56,7 @@ await runCheck('check:package', { keep, json }, async (check) => {
     if (only !== undefined && name !== only) continue
     await step(name, async () => {
       const cwd = join(directory, name)
+      if (project.installAndRun) return project.installAndRun(check, cwd, tarball)
       const source = project.fromGit ? await gitSource(execute) : tarball
       await runProject(project, { execute, source, cwd })
       if (project.hasStore) await runStoreProject(check, cwd)

@@ -1,6 +1,9 @@
 /** The empty projects that the tarball is installed into: their files, packages and commands. */
+import { bundleProject } from './bundle-project/run.js'
+import { runImageProject } from './image-project/run.js'
 import { jestProject } from './jest-project/run.js'
 import { nestProject } from './nest-project/run.js'
+import { runYarnProject } from './yarn-project/run.js'
 
 /** Two nodes over TCP; the part that every project runs. */
 const TWO_NODES = `
@@ -140,6 +143,9 @@ const WITH_STORE = {
 export const PROJECTS = {
   tarball: { ...WITH_STORE, pinsOldest: true },
   git: { ...WITH_STORE, fromGit: true },
+  // These two install the package in their own way.
+  yarn: { installAndRun: runYarnProject },
+  dockerfile: { installAndRun: runImageProject },
   'typescript-node16': {
     type: 'module',
     packages: ['typescript@^5.9', NODE_TYPES],
@@ -230,6 +236,7 @@ export const PROJECTS = {
     files: { 'main.js': JAVASCRIPT + REFUSED + CLOSED, 'webpack.config.cjs': WEBPACK_CONFIG },
     commands: [['webpack'], ['node', 'bundle.cjs']],
   },
+  'without-zeromq': bundleProject,
   jest: jestProject,
   // Without --external the addon is missing: the error says what to do.
   'esbuild-bundled': {
