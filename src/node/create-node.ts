@@ -191,7 +191,8 @@ async function importZeromq(): Promise<Transport> {
     const { platform, arch } = process
     const bundled =
       'if this program is bundled, mark zeromq as external, and ship its folder zeromq/build'
-    const permitted = 'permission' in process ? 'under --permission, pass --allow-addons; ' : ''
+    const flags = '--allow-addons and --allow-fs-read=/etc/alpine-release'
+    const permitted = 'permission' in process ? `under --permission, pass ${flags}; ` : ''
     const advice =
       `${permitted}${bundled}; with pnpm, add zeromq as a direct dependency; ` +
       `otherwise install zeromq again on this platform`
