@@ -9,7 +9,8 @@ export async function loadAddon(): Promise<Addon> {
     const isMissing = (error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND'
     if (!isMissing || !process.env['NODE_PATH']) throw error
     // A CommonJS bundle may have its packages in `NODE_PATH`, where only `require` looks.
-    const { createRequire } = process.getBuiltinModule('node:module')
-    return createRequire(process.execPath)('zeromq') as Addon
+    // webpack would replace a call of `createRequire` by its name.
+    const requireFrom = Reflect.get(process.getBuiltinModule('node:module'), 'createRequire')
+    return requireFrom(process.execPath)('zeromq') as Addon
   }
 }
