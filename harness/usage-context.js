@@ -4,7 +4,7 @@
 const IMPORTS = {
   'node:events': 'once',
   rxjs: 'EMPTY concatMap defer firstValueFrom from lastValueFrom merge repeat retry tap',
-  'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne reply retainedMap subjectToken',
+  'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne reply retainedMap subjectToken whenTracked',
   'rx-cluster/otel': 'instrument',
   'rx-cluster/raft': 'whileLeader',
   'rx-cluster/testing': 'explore linearizable registerModel renderHistory',

@@ -65,18 +65,21 @@ it.each([100, 1_500])(
     }),
 )
 
-it('a topic takes up to 32 MiB, and the warning names it and its limit', { tags: 'slow' }, () =>
-  run(({ world, hear, send, paused, warnings }) => {
-    const heard = hear(2)
-    paused([2], () => {
-      world.run(15_000)
-      send(40, 0)
-    })
-    expect(heard).toEqual({ numbers: upTo(32), missed: 8 })
-    expect(warnings).toEqual([
-      expect.stringContaining('topic "hooks", and topicBufBytes is 8388608'),
-    ])
-  }),
+it(
+  'a topic takes up to 32 MiB, and the warning names it and its limit',
+  { tags: ['slow', 'simulation'] },
+  () =>
+    run(({ world, hear, send, paused, warnings }) => {
+      const heard = hear(2)
+      paused([2], () => {
+        world.run(15_000)
+        send(40, 0)
+      })
+      expect(heard).toEqual({ numbers: upTo(32), missed: 8 })
+      expect(warnings).toEqual([
+        expect.stringContaining('topic "hooks", and topicBufBytes is 8388608'),
+      ])
+    }),
 )
 
 it('a backlog may outgrow its limit after the pause that has begun it', () =>
@@ -111,18 +114,21 @@ it.each([{ maxStallMs: 0 }, { topicBufBytes: 2 ** 23 }, { bufBytes: 2 ** 27 }])(
     }, limits),
 )
 
-it('other topics get the borrowed room back when they need it', { tags: 'slow' }, () =>
-  run(({ world, hear, send, paused }) => {
-    const borrower = hear(2)
-    const others = [...'abcde'].map((name) => hear(2, name))
-    paused([2], () => {
-      world.run(15_000)
-      send(32, 0)
-      for (const name of 'abcde') send(8, 0, name)
-    })
-    expect(borrower).toEqual({ numbers: upTo(8), missed: 24 })
-    for (const heard of others) expect(heard).toEqual({ numbers: upTo(8), missed: 0 })
-  }),
+it(
+  'other topics get the borrowed room back when they need it',
+  { tags: ['slow', 'simulation'] },
+  () =>
+    run(({ world, hear, send, paused }) => {
+      const borrower = hear(2)
+      const others = [...'abcde'].map((name) => hear(2, name))
+      paused([2], () => {
+        world.run(15_000)
+        send(32, 0)
+        for (const name of 'abcde') send(8, 0, name)
+      })
+      expect(borrower).toEqual({ numbers: upTo(8), missed: 24 })
+      for (const heard of others) expect(heard).toEqual({ numbers: upTo(8), missed: 0 })
+    }),
 )
 
 it(
