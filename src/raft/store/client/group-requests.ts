@@ -235,7 +235,7 @@ export class GroupRequests {
     const isOlder = this.#older.has(pid)
     const { waitMs, end } = this.#patience.begin(value, timeouts)
     const lateMs = waitMs + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
-    const timeoutMs = Math.min(SLOW_ANSWER_MS, LATE_FACTOR * lateMs)
+    const timeoutMs = Math.min(SLOW_ANSWER_MS, LATE_FACTOR * Math.max(ANSWER_MS, lateMs))
     const { maxMessageBytes } = this.limits
     const client = [maxMessageBytes, this.#founding, this.#pageBytes, Math.ceil(timeoutMs)] as const
     // `last` makes an older member answer at once, until it is known to need a longer timeout.

@@ -6,8 +6,10 @@ const LARGE_BYTES = 16 * 1024
 /** Until a large write has been answered: two hops at 50 kB/s. */
 const FIRST_MS_PER_BYTE = 1 / 25
 const MARGIN = 1.5
+/** Two of five members may fall silent together, and a renewal has only 2.8 s for both. */
+const SECOND_ANSWER_MS = ANSWER_MS / 4
 
-/** Learns from the writes of one client. Where they are fast, every wait is `ANSWER_MS`. */
+/** Learns from the writes of one client. Where they are fast, the first wait is `ANSWER_MS`. */
 export class Patience {
   /** The last two small writes: one alone may have waited for an election. */
   #recentMs: readonly [number, number] = [0, 0]
@@ -29,7 +31,8 @@ export class Patience {
     const loadBytes = bytes === 0 ? 0 : (this.#unansweredBytes += bytes)
     const expectedMs = Math.min(...this.#recentMs) + loadBytes * this.#msPerByte
     const backOff = 2 ** Math.min(2, Math.max(0, timeouts - 2))
-    const waitMs = Math.min(SLOW_ANSWER_MS / 2, backOff * Math.max(ANSWER_MS, MARGIN * expectedMs))
+    const leastMs = isWrite && timeouts === 1 ? SECOND_ANSWER_MS : ANSWER_MS
+    const waitMs = Math.min(SLOW_ANSWER_MS / 2, backOff * Math.max(leastMs, MARGIN * expectedMs))
     const end = (tookMs?: number): void => {
       this.#unansweredBytes -= bytes
       if (tookMs === undefined || !isWrite) return

@@ -50,3 +50,11 @@ it('it backs off once three members were late, and always leaves time to ask ano
   expect(waits).toEqual([1, 1, 1, 2, 4, 4])
   expect(new Patience().begin(write(1_000_000), 9).waitMs).toBe(SLOW_ANSWER_MS / 2)
 })
+
+it('a write waits only briefly for its second member, unless the group is known to be slow', () => {
+  const patience = new Patience()
+  const waits = () => [0, 1, 2].map((timeouts) => patience.begin(SMALL, timeouts).waitMs)
+  expect(waits()).toEqual([2_000, 500, 2_000])
+  for (const tookMs of [2_000, 2_000]) patience.begin(SMALL, 0).end(tookMs)
+  expect(waits()).toEqual([3_000, 3_000, 3_000])
+})
