@@ -7,7 +7,7 @@ import { becomeFollower, enterTerm, patienceMs, postponeElection, setLeader } fr
 import { isAsNew } from './raft-log.ts'
 import { isVoter, replicasOf } from './membership.ts'
 import { lead } from './leadership.ts'
-import { slackMs, turnMs } from './pace.ts'
+import { electionSlackMs, turnMs } from './pace.ts'
 import { promise, saveTerm, stallsAtMs } from './writes.ts'
 import { voteResult } from './quorum.ts'
 
@@ -48,9 +48,17 @@ export function hindranceOf(raft: Raft, nowMs: number): PeerPace['hindrance'] {
 
 /** Gives an election that is under way the time that its disks and links need. */
 export function extendElection(raft: Raft, nowMs: number): void {
-  const neededMs = slackMs(raft, nowMs)
+  const neededMs = electionSlackMs(raft, nowMs)
   if (neededMs === 0) return
   raft.electionAtMs = Math.max(raft.electionAtMs, nowMs + neededMs + turnMs(raft, nowMs))
+}
+
+/** Ends the wait for disks that have recovered, or that the quorum no longer needs. */
+export function shortenElection(raft: Raft, { nowMs, random }: StepContext): void {
+  const { electionTimeoutMs } = raft.tuning
+  const fromMs = nowMs + electionSlackMs(raft, nowMs) + turnMs(raft, nowMs)
+  if (raft.electionAtMs <= fromMs + 2 * electionTimeoutMs) return
+  raft.electionAtMs = fromMs + (electionTimeoutMs / 2) * (1 + random())
 }
 
 /**
@@ -60,6 +68,7 @@ export function extendElection(raft: Raft, nowMs: number): void {
 function askForVotes(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   const { pid, term, log } = raft
   raft.role = 'pre-candidate'
+  raft.pace.askedMs = context.nowMs
   setLeader(raft, undefined)
   raft.votes.clear()
   // A voter that has not yet noticed the loss of the leader ignores the request.
@@ -163,10 +172,10 @@ function countVote(raft: Raft, from: Pid, granted: boolean, context: StepContext
     if (raft.role === 'candidate' && isSplit(raft)) retrySoon(raft, context)
   } else if (result === 'lost') becomeFollower(raft, raft.term, undefined, context)
   else if (raft.role === 'pre-candidate') {
+    standForElection(raft, false)
     // A real vote waits for disks, and gets its whole time.
     if (raft.lostLeader !== undefined) postponeElection(raft, context)
     extendElection(raft, context.nowMs)
-    standForElection(raft, false)
   } else lead(raft, context)
 }
 
@@ -180,7 +189,8 @@ function isSplit({ log, votes, lostLeader }: Raft): boolean {
 /** All followers miss a dead leader at once, so their attempts often collide. */
 function retrySoon(raft: Raft, { nowMs, random }: StepContext): void {
   const { electionTimeoutMs } = raft.tuning
-  const untilMs = (raft.lostLeader?.atMs ?? -Infinity) + electionTimeoutMs + slackMs(raft, nowMs)
+  const untilMs =
+    (raft.lostLeader?.atMs ?? -Infinity) + electionTimeoutMs + electionSlackMs(raft, nowMs)
   if (nowMs >= untilMs) return
   const delayMs = (electionTimeoutMs / 10) * (0.5 + 2 * random())
   raft.electionAtMs = nowMs + delayMs + turnMs(raft, nowMs)

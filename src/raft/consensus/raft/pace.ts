@@ -1,10 +1,11 @@
 /**
  * How slow the links and disks of a group are, and how much longer its replicas therefore wait.
  *
- * Nothing here shortens a wait, and lease reads use only the configured timeout. So a wrong
+ * These times only add to the configured timeout, and lease reads use none of them. So a wrong
  * measurement can delay an election, but cannot break safety. On a fast network all terms are 0.
  */
 import type { Pid } from '../../../common/model/pid.ts'
+import { quorumValue } from './quorum.ts'
 import type { PeerPace, Raft } from './raft-state.ts'
 
 /** Times below this share of the election timeout count as 0. */
@@ -27,6 +28,7 @@ const STALL_FACTOR = 8
 export function noteSync(raft: Raft, tookMs: number, nowMs: number, blockedMs = 0): boolean {
   const { pace, tuning } = raft
   const isKnown = tookMs <= Math.max(tuning.diskStallMs, STALL_FACTOR * pace.latestMs)
+  const wasAwaited = isOwnDiskAwaited(raft, nowMs)
   pace.latestMs = tookMs
   pace.syncMs = Math.max(isKnown ? tookMs : 0, ownSyncMs(raft, nowMs) / 2)
   pace.syncedMs = nowMs
@@ -34,6 +36,11 @@ export function noteSync(raft: Raft, tookMs: number, nowMs: number, blockedMs = 
   pace.slowSyncs = tookMs - blockedMs > SLOW_SYNC_MS ? pace.slowSyncs + 1 : 0
   pace.blockedSyncs = blockedMs > SLOW_SYNC_MS ? pace.blockedSyncs + 1 : 0
   if (pace.blockedSyncs >= SLOW_SYNCS) pace.lastBlocked = { ms: blockedMs, atMs: nowMs }
+  if (wasAwaited && isKnown && !isOwnDiskAwaited(raft, nowMs)) {
+    // Disks often recover together. Those that are still slow say so in the next pre-vote.
+
+    for (const [pid, peer] of pace.peers) pace.peers.set(pid, { ...peer, syncMs: 0 })
+  }
   return isKnown
 }
 
@@ -42,6 +49,7 @@ export function notePeer(raft: Raft, pid: Pid, said: PeerPace | undefined, nowMs
   const roundTripMs = counted(raft, said?.roundTripMs ?? 0, NEGLIGIBLE.roundTrip)
   const syncMs = counted(raft, said?.syncMs ?? 0, NEGLIGIBLE.sync)
   const hindrance = said?.hindrance
+  raft.pace.heardMs.set(pid, nowMs)
   if (roundTripMs + syncMs === 0 && hindrance === undefined) raft.pace.peers.delete(pid)
   else raft.pace.peers.set(pid, { roundTripMs, syncMs, hindrance, atMs: nowMs })
 }
@@ -66,9 +74,57 @@ export function peersMs(raft: Raft, key: 'roundTripMs' | 'syncMs', nowMs: number
  * Returns how much longer an exchange takes that waits for two disks in a row, such as a vote. Each
  * write may have to wait for the sync before it.
  */
-export function slackMs(raft: Raft, nowMs: number): number {
-  const syncMs = Math.max(ownSyncMs(raft, nowMs), peersMs(raft, 'syncMs', nowMs))
+export function slackMs(
+  raft: Raft,
+  nowMs: number,
+  syncMs: number = Math.max(ownSyncMs(raft, nowMs), peersMs(raft, 'syncMs', nowMs)),
+): number {
   return 2 * peersMs(raft, 'roundTripMs', nowMs) + 4 * syncMs
+}
+
+/** As `slackMs`, but without the disks that an election does not need. A pre-vote needs no other. */
+export function electionSlackMs(raft: Raft, nowMs: number): number {
+  const slowestMs = raft.role === 'pre-candidate' ? 0 : peersMs(raft, 'syncMs', nowMs)
+  const neededMs = slowestMs === 0 ? 0 : Math.min(slowestMs, quorumSyncMs(raft, 0, nowMs))
+  return slackMs(raft, nowMs, Math.max(ownSyncMs(raft, nowMs), neededMs))
+}
+
+/**
+ * Returns the slowest sync in the quickest quorum of the replicas that are present and unhindered;
+ * Infinity if they make none. Followers hear each other only in an election.
+ *
+ * @param ownMs what the own disk counts as
+ */
+export function quorumSyncMs(raft: Raft, ownMs: number, nowMs: number): number {
+  const { role, pace, tuning, leaderSeenMs } = raft
+  const sinceMs =
+    role === 'leader' ? nowMs - tuning.electionTimeoutMs : Math.max(leaderSeenMs, pace.askedMs)
+  const syncMsOf = (pid: Pid): number => {
+    if (pid === raft.pid) return ownMs
+    return (pace.heardMs.get(pid) ?? -Infinity) > sinceMs ? peerSyncMs(raft, pid) : Infinity
+  }
+  return -quorumValue(raft.log.membership, (pid) => -syncMsOf(pid))
+}
+
+/** Returns how long a sync of another replica takes; Infinity if that replica is hindered. */
+export function peerSyncMs({ pace }: Raft, pid: Pid): number {
+  const { syncMs = 0, hindrance } = pace.peers.get(pid) ?? {}
+  return hindrance === undefined ? syncMs : Infinity
+}
+
+/**
+ * Returns when an empty write is to measure a slow disk again: without a leader, nothing else would.
+ * The pause leaves the disk free for the next write of an election.
+ */
+export function probesAtMs(raft: Raft, nowMs: number): number {
+  const { pace, tuning, disk, writesInFlight } = raft
+  if (!isOwnDiskAwaited(raft, nowMs) || disk !== 'ready' || writesInFlight.length > 0)
+    return Infinity
+  return pace.syncedMs + Math.min(2 * pace.latestMs, tuning.diskStallMs)
+}
+
+function isOwnDiskAwaited(raft: Raft, nowMs: number): boolean {
+  return raft.leader === undefined && ownSyncMs(raft, nowMs) > SLOW_SYNC_MS
 }
 
 /**

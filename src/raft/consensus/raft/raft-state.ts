@@ -146,6 +146,10 @@ export interface Pace {
   blockedSyncs: number
   /** The latest sync that has ended a series of such waits. */
   lastBlocked: { readonly ms: number; readonly atMs: number } | undefined
+  /** When each connected replica was last heard. */
+  readonly heardMs: Map<Pid, number>
+  /** When this replica has last asked for votes, or stopped leading. */
+  askedMs: number
   /** Only the replicas that are slow or hindered. */
   readonly peers: Map<Pid, PeerPace & { readonly atMs: number }>
 }
@@ -424,6 +428,8 @@ export function createRaft(
       slowSyncs: 0,
       blockedSyncs: 0,
       lastBlocked: undefined,
+      heardMs: new Map(),
+      askedMs: -Infinity,
       peers: new Map(),
     },
     leaderSeenMs: -Infinity,

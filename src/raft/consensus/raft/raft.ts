@@ -31,9 +31,15 @@ import {
 } from './leadership.ts'
 import { answerLeader, checkRecovery, onAppendRequest } from './following.ts'
 import { awaitedBy, checkBootstrap, introduce, onIntroduction } from './bootstrap.ts'
-import { notePeer, noteSync, turnMs } from './pace.ts'
+import { notePeer, noteSync, probesAtMs, turnMs } from './pace.ts'
 import { becomeFollower, postponeElection } from './roles.ts'
-import { campaign, extendElection, onVoteAnswer, onVoteRequest } from './election.ts'
+import {
+  campaign,
+  extendElection,
+  onVoteAnswer,
+  onVoteRequest,
+  shortenElection,
+} from './election.ts'
 import { advanceChange, onChangeRequest } from './reconfiguration.ts'
 import {
   advanceTransfer,
@@ -86,6 +92,7 @@ export function stepRaft(
     advanceTransfer(raft, context, effects)
   } else {
     answerLeader(raft, effects)
+    if (raft.leader === undefined) shortenElection(raft, context)
   }
   serveReads(raft, context.nowMs, effects)
   emitWrite(raft, context.nowMs, effects)
@@ -223,6 +230,7 @@ function onTimer(raft: Raft, context: StepContext, effects: RaftEffect[]): void 
   const { nowMs } = context
   introduce(raft, context, effects)
   if (raft.role !== 'leader') {
+    if (nowMs >= probesAtMs(raft, nowMs)) unsavedOf(raft)
     if (nowMs >= raft.electionAtMs) campaign(raft, context, effects)
     return
   }
@@ -274,6 +282,7 @@ function onHeard(raft: Raft, pid: Pid, context: StepContext): void {
  */
 function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
   raft.foreigners.delete(pid)
+  raft.pace.heardMs.delete(pid)
   const progress = raft.followers.get(pid)
   if (progress !== undefined) probeAt(progress, progress.match + 1)
   if (raft.leader !== pid || pid === raft.pid || raft.tuning.leaseClockDrift !== undefined) return
@@ -288,7 +297,11 @@ function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
 export function nextTimerMs(raft: Raft, nowMs: number): number {
   if (raft.disk === 'failed') return Infinity
   if (raft.role !== 'leader') {
-    return Math.min(raft.electionAtMs, raft.bootstrap?.introduceAtMs ?? Infinity)
+    return Math.min(
+      raft.electionAtMs,
+      probesAtMs(raft, nowMs),
+      raft.bootstrap?.introduceAtMs ?? Infinity,
+    )
   }
   let dueMs = Math.min(raft.heartbeatAtMs, stepsDownAtMs(raft, nowMs))
   for (const { commitDueMs } of raft.followers.values()) dueMs = Math.min(dueMs, commitDueMs)

@@ -5,7 +5,7 @@ import type { Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import type { Index, Term } from './raft-log.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
-import { slackMs, turnMs } from './pace.ts'
+import { electionSlackMs, turnMs } from './pace.ts'
 import { saveTerm } from './writes.ts'
 
 /**
@@ -23,8 +23,10 @@ export function becomeFollower(
   if (term > raft.term) enterTerm(raft, term, undefined)
   // Only a leader or a granted vote postpones the election of a follower (thesis, section 3.4).
   // Otherwise a candidate that cannot win could keep the one that can from standing.
-  if (raft.role !== 'follower' || leader !== undefined) postponeElection(raft, context)
+  const { role } = raft
   raft.role = 'follower'
+  if (role === 'leader') raft.pace.askedMs = context.nowMs
+  if (role !== 'follower' || leader !== undefined) postponeElection(raft, context)
   raft.votes.clear()
   raft.change = undefined
   raft.transfer = undefined
@@ -61,7 +63,7 @@ export function setLeader(raft: Raft, leader: Pid | undefined): void {
 export function postponeElection(raft: Raft, { nowMs, random }: StepContext): void {
   // Heartbeats wait for no disk and no answer, but an election does.
   const isElecting = raft.leader === undefined
-  const extraMs = turnMs(raft, nowMs) + (isElecting ? slackMs(raft, nowMs) : 0)
+  const extraMs = turnMs(raft, nowMs) + (isElecting ? electionSlackMs(raft, nowMs) : 0)
   raft.electionAtMs = nowMs + patienceMs(raft) * (1 + random()) + extraMs
 }
 

@@ -10,7 +10,7 @@ import type { Membership } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Promised, Raft, RaftEffect, Unsaved } from './raft-state.ts'
 import type { RaftMessage } from './raft-message.ts'
-import { peersMs } from './pace.ts'
+import { peersMs, quorumSyncMs } from './pace.ts'
 
 /** A write that begins a new file takes up to this many syncs. */
 const SYNCS_PER_WRITE = 5
@@ -114,9 +114,14 @@ export function syncBeganMs({ writesInFlight, pace }: Raft): number {
 
 /**
  * Returns when the oldest write counts as stalled; Infinity where none is in flight. Where the other
- * disks are as slow, another leader would be no better.
+ * disks are as slow, or make no quorum without this steadily slow one, another leader would be
+ * no better.
  */
 export function stallsAtMs(raft: Raft, nowMs: number): number {
-  const usualMs = SYNCS_PER_WRITE * peersMs(raft, 'syncMs', nowMs)
-  return syncBeganMs(raft) + Math.max(raft.tuning.diskStallMs, usualMs)
+  const { leader, pid, pace, tuning } = raft
+  const ownMs = (leader ?? pid) === pid ? pace.syncMs : 0
+  const slowestMs = Math.max(ownMs, peersMs(raft, 'syncMs', nowMs))
+  const isQuick = SYNCS_PER_WRITE * slowestMs <= tuning.diskStallMs
+  const syncMs = isQuick ? 0 : Math.min(slowestMs, quorumSyncMs(raft, Infinity, nowMs))
+  return syncBeganMs(raft) + Math.max(tuning.diskStallMs, SYNCS_PER_WRITE * syncMs)
 }
