@@ -86,12 +86,12 @@ export function appendMembership(raft: Raft, membership: Membership, nowMs: numb
   appendOwn(raft, membershipBlock(term, log.last.index + 1, membership))
 }
 
-/** Appends proposals or forwards them; refuses them without a leader, or where it is overloaded. */
+/** Appends, holds or forwards proposals; refuses them without a leader, or where it is overloaded. */
 export function propose(raft: Raft, proposals: readonly Proposal[], effects: RaftEffect[]): void {
   const refuse = (reason: ProposalRefusal): void => {
     effects.push({ type: 'refused', proposals, reason })
   }
-  if (raft.leader === undefined || raft.transfer !== undefined) return refuse('no-leader')
+  if (raft.leader === undefined) return refuse('no-leader')
   if (raft.role !== 'leader') {
     for (const { count, bytes } of proposals) {
       effects.push({ type: 'send', to: raft.leader, message: { type: 'proposal', count, bytes } })
@@ -99,12 +99,18 @@ export function propose(raft: Raft, proposals: readonly Proposal[], effects: Raf
     return
   }
   const { uncommittedBytesMax, upkeepBytesMax } = raft.tuning
-  const excess = raft.uncommittedBytes - uncommittedBytesMax
+  const { transfer } = raft
+  const excess = raft.uncommittedBytes + (transfer?.heldBytes ?? 0) - uncommittedBytesMax
   const isTaken = ({ bytes }: Proposal): boolean =>
     excess <= 0 || (bytes.length <= UPKEEP_BLOCK_BYTES && excess <= upkeepBytesMax)
   for (const proposal of proposals) {
-    if (isTaken(proposal)) appendProposal(raft, proposal)
-    else effects.push({ type: 'refused', proposals: [proposal], reason: 'overloaded' })
+    if (!isTaken(proposal))
+      effects.push({ type: 'refused', proposals: [proposal], reason: 'overloaded' })
+    else if (transfer === undefined) appendProposal(raft, proposal)
+    else {
+      transfer.held.push(proposal)
+      transfer.heldBytes += proposal.bytes.length
+    }
   }
 }
 

@@ -181,9 +181,13 @@ export interface RequestedChange {
 /** A leadership that is being handed over. */
 export interface Transfer {
   readonly to: Pid
+  readonly sinceMs: number
   readonly untilMs: number
   /** Whether the replica was asked to stand for election. */
   isSent: boolean
+  /** What was proposed meanwhile. If the handover fails, no new leader prompts its senders. */
+  readonly held: Proposal[]
+  heldBytes: number
 }
 
 /** A snapshot of which some bytes have arrived. */

@@ -1,7 +1,7 @@
 /**
  * Hands the leadership over (thesis, section 3.10).
  *
- *     leader    takes no proposals, until the target has every entry ─► timeout-now
+ *     leader    holds proposals, until the target has every entry ─► timeout-now
  *     target    stands for election at once, and the others vote although they have a leader
  *
  * The old leader answers no read by its lease from then on, because the new one may be there before
@@ -14,7 +14,8 @@ import type { Term } from './raft-log.ts'
 import { becomeFollower } from './roles.ts'
 import { campaignAtOnce } from './election.ts'
 import { type ReplicaIdentity, withIncarnation } from './identity.ts'
-import { slackMs } from './pace.ts'
+import { propose, sendEntries } from './leadership.ts'
+import { peerSyncMs, slackMs } from './pace.ts'
 
 /** Begins to hand over: to `to`, or to the voter with the most entries. */
 export function startTransfer(
@@ -40,22 +41,26 @@ export function startTransfer(
   const target = to ?? bestFollower(raft, nowMs)
   if (target === undefined || raft.transfer !== undefined) return
   if (target === pid || !raft.log.membership.voters.includes(target)) return
-  const untilMs = nowMs + tuning.electionTimeoutMs + slackMs(raft, nowMs)
-  raft.transfer = { to: target, untilMs, isSent: false }
+  const syncMs = raft.pace.peers.get(target)?.syncMs ?? 0
+  const untilMs = nowMs + tuning.electionTimeoutMs + slackMs(raft, nowMs, syncMs)
+  raft.transfer = { to: target, sinceMs: nowMs, untilMs, isSent: false, held: [], heldBytes: 0 }
 }
 
 /** Returns the voter that can lead soonest, apart from the `excluded` ones. */
 export function bestFollower(
-  { log, followers, tuning }: Raft,
+  raft: Raft,
   nowMs: number,
   excluded?: ReadonlySet<Pid>,
 ): Pid | undefined {
+  const { log, followers, tuning } = raft
   const able = log.membership.voters.flatMap((pid) => {
     const progress = excluded?.has(pid) === true ? undefined : followers.get(pid)
     const isPresent = nowMs < (progress?.answeredMs ?? -Infinity) + tuning.electionTimeoutMs
     return progress === undefined || !isPresent ? [] : [{ pid, match: progress.match }]
   })
-  return able.sort((a, b) => b.match - a.match)[0]?.pid
+  return able.sort(
+    (a, b) => b.match - a.match || peerSyncMs(raft, a.pid) - peerSyncMs(raft, b.pid),
+  )[0]?.pid
 }
 
 /** Lets the target stand for election once it has every entry; gives up after a timeout. */
@@ -68,12 +73,19 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
     if (mustLeave) leave(raft, context, effects)
     return
   }
-  if (context.nowMs >= transfer.untilMs) {
+  const { match = 0, answeredMs = 0 } = followers.get(transfer.to) ?? {}
+  // A slow disk explains no silence.
+  const silentAtMs =
+    Math.max(answeredMs, transfer.sinceMs) +
+    raft.tuning.electionTimeoutMs +
+    slackMs(raft, context.nowMs, 0)
+  if (context.nowMs >= Math.min(transfer.untilMs, silentAtMs)) {
     raft.transfer = undefined
-    if (mustLeave) becomeFollower(raft, term, undefined, context)
-    return
+    if (mustLeave) return becomeFollower(raft, term, undefined, context)
+    propose(raft, transfer.held, effects)
+    return sendEntries(raft, context.nowMs, effects)
   }
-  const match = followers.get(transfer.to)?.match ?? 0
+
   if (transfer.isSent || match < log.last.index) return
   transfer.isSent = true
   raft.hasHandedOver = true

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { RaftLog } from '../../../../src/raft/consensus/raft/raft-log.ts'
 import { createRaft } from '../../../../src/raft/consensus/raft/raft-state.ts'
 import { nextTimerMs, stepRaft } from '../../../../src/raft/consensus/raft/raft.ts'
+import { ScriptGroup } from './script-group.ts'
 import { TestGroup } from './test-group.ts'
 
 const CORE = { stepRaft, nextTimerMs, createRaft, RaftLog }
@@ -49,4 +50,20 @@ describe.each([
       expect(group.membership, `after ${delayMs} ms`).toMatchObject(changed)
     }
   })
+})
+
+it('a handover that fails appends what was proposed meanwhile, in order and up to the limit', () => {
+  const tuning = { uncommittedBytesMax: 5_000 }
+  const script = new ScriptGroup({ voters: [1, 2, 3], learners: [], index: 0, tuning })
+  script.step(1, { type: 'campaign' })
+  script.stabilize()
+  const raft = script.raft(1)
+  const { index } = raft.log.last
+  script.step(1, { type: 'transfer', to: 2 })
+  for (const letter of 'abcde') script.propose(1, letter.repeat(2_000))
+  script.propose(1, 'r')
+  expect(raft.log.last.index).toBe(index)
+  stepRaft(raft, { type: 'heard', pid: 3 }, { nowMs: 1_000, random: () => 0 })
+  const blocks = raft.log.blocksFrom(index + 1, Infinity)!
+  expect(blocks.map(({ bytes }) => String.fromCharCode(bytes.at(-1)!)).join('')).toBe('abcr')
 })
