@@ -34,11 +34,13 @@ function boundMs(majoritySyncMs: number): number {
   return ELECTIONS * ELECTION_MS + DISK_STALL_MS + PATIENCE_MS + SYNCS * majoritySyncMs
 }
 
+type AnyStore = Store & Partial<Pick<ReturnType<typeof openStore>, 'replica'>>
+
 class Run {
   readonly members: number[]
 
   readonly story: string[] = []
-  readonly stores = new Map<number, Store>()
+  readonly stores = new Map<number, AnyStore>()
   /** By member that has had a fault, the time of its syncs; Infinity while it cannot work. */
   readonly syncsMs = new Map<number, number>()
   readonly writes: { pid: number; startMs: number; endMs: number }[] = []
@@ -145,7 +147,7 @@ export function lastingFaults(seed: number) {
       strict: false,
       protocol(node, local) {
         const options = { group: 'g', members }
-        const store = members.includes(node.pid)
+        const store: AnyStore = members.includes(node.pid)
           ? openStore(node, { ...options, storage: simStorage(local) })
           : connectStore(node, options)
         run.stores.set(node.pid, store)

@@ -123,5 +123,6 @@ export function stallsAtMs(raft: Raft, nowMs: number): number {
   const slowestMs = Math.max(ownMs, peersMs(raft, 'syncMs', nowMs))
   const isQuick = SYNCS_PER_WRITE * slowestMs <= tuning.diskStallMs
   const syncMs = isQuick ? 0 : Math.min(slowestMs, quorumSyncMs(raft, Infinity, nowMs))
-  return syncBeganMs(raft) + Math.max(tuning.diskStallMs, SYNCS_PER_WRITE * syncMs)
+  const usualMs = SYNCS_PER_WRITE * syncMs
+  return syncBeganMs(raft) + Math.max(raft.tuning.diskStallMs, usualMs)
 }
