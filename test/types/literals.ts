@@ -1,8 +1,9 @@
 /** A callback whose result matches its schema compiles without `as const`. */
 import * as t from 'io-ts'
 import { type ClusterNode, defineRequest, defineStream, handle, serve } from 'rx-cluster'
+import type { AnySchema, HandlerResult, InputOf } from 'rx-cluster'
 import { type Store, type UpdateOnceOptions, updateOnce } from 'rx-cluster/raft'
-import { map, of, timer } from 'rxjs'
+import { map, of, reduce, scan, timer } from 'rxjs'
 
 declare const node: ClusterNode
 declare const store: Store
@@ -60,3 +61,27 @@ serve(node, defineStream({ ...named, value: Pair }), async function* () {
   yield ['ann', 5]
 })
 serve(node, defineStream({ ...named, value: Status }), () => ['open', 'paid'])
+
+// A seed must still widen.
+const Count = defineRequest({ ...named, reply: t.number })
+const Counts = defineStream({ ...named, value: t.number })
+handle(node, Count, () => of('a').pipe(reduce((sum, { length }) => sum + length, 0)))
+serve(node, Counts, () => of('a').pipe(scan((sum, { length }) => sum + length, 0)))
+
+// A wrapper must still see a plain function.
+type Work = (...args: never[]) => unknown
+declare function timed<F extends Work>(work: F): (...args: Parameters<F>) => ReturnType<F>
+declare function traced<F extends Work>(work: F): F
+export const handleTimed: typeof handle = (mailbox, definition, project, options) =>
+  handle(mailbox, definition, timed(project), options)
+export const serveTimed: typeof serve = (mailbox, definition, handler, options) =>
+  serve(mailbox, definition, timed(handler), options)
+export const passOn = (...args: Parameters<typeof handle>) => handle(...args)
+export const resultOf = <Reply extends AnySchema>(
+  result: ReturnType<Parameters<typeof handle<AnySchema, Reply>>[2]>,
+): HandlerResult<InputOf<Reply>> => result
+serve(
+  node,
+  Counts,
+  traced(({ msg }) => of(msg + 1)),
+)
