@@ -21,14 +21,15 @@ const NOTHING = { messages: 0, bytes: 0, cpuMs: 0 }
  * The cost of an event is that of its window, less an idle window of the cluster that it leaves behind.
  * Pings count only as idling: they drift against the heartbeats by more than a close costs.
  *
- * @param {{ size: number, subjects: number, services?: number, bus?: boolean }} settings
+ * @param {{ size: number, subjects: number, services?: number, bus?: boolean, keepsMessages?: boolean }} settings
+ *   `keepsMessages` sets `maxStallMs`
  * @returns {Promise<Record<'idle' | 'publish' | 'join' | 'close' | 'crash', Cost> & { restart?: Cost }>} `restart` is that of the bus's server
  */
-export async function costsOf({ size, subjects, services = 1, bus = false }) {
+export async function costsOf({ size, subjects, services = 1, bus = false, keepsMessages = !bus }) {
   const world = new VirtualWorld(bus)
   const instances = []
   let started = 0
-  const start = async () => instances.push(await startInstance(world.spawn(), started++, services))
+  const start = async () => instances.push(await startInstance(world.spawn(), started++, { services, keepsMessages }))
 
   /** @type {(event?: () => unknown, times?: number) => Promise<Cost>} */
   async function windowOf(event = () => undefined, times = 1) {

@@ -6,8 +6,16 @@ const COSTS = new URL('costs.js', import.meta.url)
 /** A hundred instances keep about 3 GB, and a crash needs more for a moment. */
 const HEAP_MB = 8_192
 const SIZES = [10, 30, 100]
-const TRANSPORTS = ['mesh', 'nats']
-const COLUMN_WIDTH = 15
+/** The settings of `costsOf`, by the name of their columns. */
+const SETUPS = {
+  mesh: { bus: false, keepsMessages: true },
+  nats: { bus: true, keepsMessages: false },
+  'nats-stall': { bus: true, keepsMessages: true },
+}
+const TRANSPORTS = Object.keys(SETUPS)
+/** The choices of `--transport` that stand for several. */
+const GROUPS = { all: TRANSPORTS, both: ['mesh', 'nats'] }
+const COLUMN_WIDTH_MIN = 10
 
 export const about = 'an idle second, a publish, a join, a close, a crash and a restart of NATS among many instances'
 
@@ -18,16 +26,20 @@ export const options = {
   size: { default: 0, min: 0, about: `the number of instances, from 3; 0 for ${SIZES.join(', ')}` },
   subjects: { default: 5_000, about: 'subjects of the retained map' },
   services: { default: 1, about: 'services that each instance offers' },
-  transport: { default: 'both', choices: ['both', ...TRANSPORTS], about: 'how the instances join' },
+  transport: {
+    default: 'all',
+    choices: [...Object.keys(GROUPS), ...TRANSPORTS],
+    about: 'how the instances join; mesh and nats-stall have maxStallMs, and both means mesh and nats',
+  },
 }
 
 /** @type {(settings: { size: number, subjects: number, services: number, transport: string }, log: (line: string) => void) => Promise<object>} */
 export async function run({ size: only, subjects, services, transport: chosen }, log) {
   const rows = []
   for (const size of only === 0 ? SIZES : [Math.max(3, only)]) {
-    for (const transport of chosen === 'both' ? TRANSPORTS : [chosen]) {
+    for (const transport of GROUPS[chosen] ?? [chosen]) {
       log(`measuring ${size} instances (${transport})`)
-      const costs = await costsInOwnProcess({ size, subjects, services, bus: transport === 'nats' })
+      const costs = await costsInOwnProcess({ size, subjects, services, ...SETUPS[transport] })
       for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, transport, ...cost })
     }
   }
@@ -57,5 +69,6 @@ export function lines({ rows }) {
     const cells = figures.get(key) ?? [`${size}`, event, ...blanks]
     figures.set(key, [...cells, messages.toFixed(0), (bytes / 1_000).toFixed(1), cpuMs.toFixed(1)])
   }
-  return [head, ...figures.values()].map((row) => row.map((text) => text.padStart(COLUMN_WIDTH)).join(''))
+  const widths = head.map((text) => Math.max(COLUMN_WIDTH_MIN, text.length + 2))
+  return [head, ...figures.values()].map((row) => row.map((text, column) => text.padStart(widths[column])).join(''))
 }

@@ -10,11 +10,12 @@ const PROGRAM = `
   for (const size of [4, 7]) costs.push(await costsOf({ size, subjects: 20 }))
   costs.push(await costsOf({ size: 7, subjects: 20, bus: true }))
   for (const services of [1, 10]) costs.push(await costsOf({ size: 3, subjects: 20, services, bus: true }))
+  costs.push(await costsOf({ size: 3, subjects: 20, bus: true, keepsMessages: true }))
   process.stdout.write(JSON.stringify(costs), () => process.exit())`
 
 /** By event, and then by what is counted. */
 type Costs = Record<string, Record<string, number>>
-let costs: [small: Costs, large: Costs, largeOnBus: Costs, oneService: Costs, tenServices: Costs]
+let costs: [small: Costs, large: Costs, largeOnBus: Costs, oneService: Costs, tenServices: Costs, keeping: Costs]
 
 beforeAll(async () => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', PROGRAM])
@@ -38,6 +39,11 @@ it('a restart of the server takes no more messages with more services', () => {
   // Each of the three greets all, and is welcomed by the others.
   expect(one).toBeGreaterThan(3 * 3 + 3 * 2)
   expect(ten).toBeLessThan(1.2 * one!)
+})
+
+it('a restart of the server takes more messages with maxStallMs', () => {
+  const { 3: plain, 5: keeping } = costs
+  expect(keeping['restart']!['messages']!).toBeGreaterThan(plain['restart']!['messages']!)
 })
 
 it('a publish, a join and a close grow with the peers, and idling and a crash with the pairs', () => {
