@@ -27,6 +27,7 @@ const NAMES = [
   'streams/streams',
   'streams/nestjs',
   'streams/socket-io',
+  'relay/relay',
   'overload/overload',
   'overload/shedding',
   'busy/busy',

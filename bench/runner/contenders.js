@@ -21,6 +21,7 @@ const NEEDS = {
   'nest nats': { packages: ['@nestjs/microservices', '@nats-io/transport-node'], programs: ['nats-server'] },
   'redis adapter': { packages: ['@socket.io/redis-adapter', 'ioredis'], programs: ['redis-server'] },
   redis: { packages: ['ioredis'], programs: ['redis-server'] },
+  'redis tls': { packages: ['ioredis'], programs: ['redis-server'] },
   etcd: { packages: [], programs: ['etcd'] },
   moleculer: { packages: ['moleculer'], programs: [] },
   'node net': { packages: ['msgpackr'], programs: [] },

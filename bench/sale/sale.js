@@ -29,7 +29,7 @@ const SUBJECTS = {
   update: SERVERS['rx-cluster'],
   etcd: SERVERS.etcd,
   redis: async (folder) => {
-    const { port, close } = await startRedis(folder)
+    const { port, close } = await startRedis({ folder })
     return { urls: [`redis://127.0.0.1:${port}`], stop: close }
   },
 }

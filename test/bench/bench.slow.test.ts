@@ -64,6 +64,23 @@ describe('npm run bench', () => {
     expect(cases).toMatchObject({ broadcasts: measured, fetchSockets: measured, '4 servers, 200/s': measured })
   }, 180_000)
 
+  it.for(['objects', 'text'])('relay: every present contender delivers all webhooks as %s', { timeout: 180_000 }, async (kind) => {
+    const few = ['--runs', '1', '--ms', '100', '--pending', '3', '--warm-up-calls', '10']
+    const result = await bench('relay', ...few, ...(kind === 'text' ? ['--text'] : []))
+    const { contenders, absent } = result as Record<string, object>
+    expect(Object.keys({ ...contenders, ...absent })).toEqual(['tls', 'hardened', 'redis tls', 'redis'])
+    for (const contender of Object.values(contenders!)) {
+      expect(contender).toMatchObject({ lost: 0, peakP99Ms: aNumber, pacedP99Ms: aNumber })
+      expect(contender.peakPerSecond).toBeGreaterThan(0)
+    }
+  })
+
+  it('relay: compares the chosen figure with another build', async () => {
+    const few = ['--warm-up-calls', '10', '--alternations', '1', '--slices', '1']
+    const { figures } = await bench('relay', ...few, '--figure', 'tls: peakPerSecond', '--against', ROOT)
+    expect(figures).toMatchObject([{ figure: 'tls: peakPerSecond', ratio: aNumber }])
+  }, 180_000)
+
   it('store: measures one writer both cold and warm', async () => {
     const few = ['--runs', '1', '--seconds', '1', '--kills', '0', '--warm-up-calls', '100']
     const result = await bench('store', '--tls', '--only', 'rx-cluster', ...few)
