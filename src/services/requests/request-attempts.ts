@@ -172,8 +172,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
     if (this.#state === 'lost' && !this.#deliverAgain()) return
     this.#state = 'sent'
     this.#sentByCurrent = true
-    this.#isAfterStall =
-      servicesOf(this.#mailbox)?.confirmLink(this.#mailbox.links, this.#outgoing.pid) === true
+    const { links } = this.#mailbox
+    this.#isAfterStall = servicesOf(links)?.confirmLink(links, this.#outgoing.pid) === true
     this.#delivery = unmarked(this.#receipts).subscribe({
       next: ({ msgId }) => {
         this.#state = 'delivered'

@@ -11,6 +11,8 @@ type Call = (node: rx.ClusterNode, value: number) => Observable<unknown>
 const CALLS: Record<string, Call> = {
   'a request by pid': (node, value) => rx.request(node, 2, Work, value),
   'a request on a channel': (node, value) => rx.request(node.channel('bulk'), 2, Work, value),
+  'a request through a spread node': (node, value) =>
+    rx.request({ ...node, deliver: node.deliver.bind(node) }, 2, Work, value),
   'a request to oneOf': (node, value) => rx.request(node, rx.oneOf(), Work, value),
   'a request by key': (node, value) => rx.request(node, rx.oneOf({ key: 'a' }), Work, value),
   'a stream by pid': (node, value) => rx.observe(node, 2, Numbers, value),
@@ -84,6 +86,36 @@ describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
       world.resume(1)
       world.run(3_000)
       expect(after.values.toSorted()).toEqual(before.values.toSorted())
+    }, 3))
+
+  it('a burst spreads over the providers', () =>
+    run((on, world) => {
+      const handled = [provide(on, 2), provide(on, 3)]
+      const burst = (node: rx.ClusterNode) =>
+        merge(...upTo(10).map((at) => rx.request(node, rx.oneOf(), Work, at)))
+      on(1, burst, 1_000)
+      onWaking(on, world, burst)
+      world.run(15_000)
+      world.inject('delay 20ms 1>3')
+      world.resume(1)
+      world.run(3_000)
+      expect(handled.map(({ length }) => length)).toEqual([10, 10])
+    }, 3))
+
+  it('no key waits for a provider that is lost, and then removed', () =>
+    run((on, world) => {
+      for (const pid of [2, 3]) provide(on, pid)
+      const burst = (node: rx.ClusterNode) =>
+        merge(...upTo(10).map((key) => rx.request(node, rx.oneOf({ key: `${key}` }), Work, 0)))
+      on(1, burst, 1_000)
+      const calls = onWaking(on, world, burst)
+      world.run(15_000)
+      world.crash(3)
+      world.resume(1)
+      world.run(100)
+      world.as(1, ({ peers }) => peers.next(new Map([...peers.value].filter(([pid]) => pid !== 3))))
+      world.run(1_000)
+      expect(calls.end).toBe('complete')
     }, 3))
 
   it('a close ends a call that waits', () =>
