@@ -42,6 +42,7 @@ function isDown(links: Links, pid: Pid): boolean {
   return links.get(pid)?.state === 'down'
 }
 
-function hasLeft(links: Links, pid: Pid): boolean {
+/** Returns whether a peer has said goodbye, or was removed. */
+export function hasLeft(links: Links, pid: Pid): boolean {
   return !links.has(pid) || links.get(pid)?.goodbye === true
 }

@@ -19,7 +19,7 @@ import { listen, publish, publishOne } from '../services/flow/publish.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
 import { CATCH_UP_MS } from '../services/flow/tuning.ts'
 import type { KnownServers } from './known-servers.ts'
-import { followBreaks } from './link-breaks.ts'
+import { followBreaks, hasLeft } from './link-breaks.ts'
 import { type Packed, isPacked } from './packing.ts'
 
 /** The subject of the messages for all nodes. A message for one node has its pid as the subject. */
@@ -140,6 +140,7 @@ export class Wire {
       tap(([before, links]) => {
         for (const pid of links.keys())
           if (isUp(links, pid) && !isUp(before, pid)) this.#ungreeted.add(pid)
+        for (const pid of this.#unconfirmed) if (hasLeft(links, pid)) this.#stopAwaiting(pid)
       }),
     )
     const chances = merge(returns, gaps, this.flow.directory.answers).pipe(
@@ -189,6 +190,10 @@ export class Wire {
     }
   }
 
+  #stopAwaiting(pid: Pid): void {
+    if (this.#unconfirmed.delete(pid)) this.#host.onFound()
+  }
+
   #greetReturned(): void {
     const { mesh, directory } = this.flow
     for (const pid of this.#ungreeted) {
@@ -230,7 +235,7 @@ export class Wire {
 
   #onRoster(pid: Pid, { names = [], isLast = false }: Roster): void {
     for (const [nsp, uid] of names) this.#host.servers.heard(nsp, uid, pid, true)
-    if (isLast && !this.#ungreeted.has(pid) && this.#unconfirmed.delete(pid)) this.#host.onFound()
+    if (isLast && !this.#ungreeted.has(pid)) this.#stopAwaiting(pid)
     const search = this.#search
     if (isLast) search?.answered.add(pid)
     if (search === undefined || search.isDue) return

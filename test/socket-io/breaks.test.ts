@@ -84,6 +84,16 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
     }),
   )
 
+  it('after a long stall, does not wait for a server that has closed', () =>
+    run(async ({ world, ask }) => {
+      world.pause(1)
+      world.as(2, (node) => void node.close())
+      await world.sleep(15_000)
+      world.resume(1)
+      await world.sleep(500)
+      expect(await ask()).toEqual([[1, 3], about(0)])
+    }))
+
   it('does not hold up a close', () =>
     run(async ({ world, ask, breakLink }) => {
       await breakLink(2, 'crash 2')
