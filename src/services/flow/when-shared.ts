@@ -1,5 +1,15 @@
 /** The creation functions `whenShared` and `whenTracked`. */
-import { type Observable, defaultIfEmpty, defer, first, map, repeat, take, takeUntil } from 'rxjs'
+import {
+  Observable,
+  concatMap,
+  defaultIfEmpty,
+  defer,
+  first,
+  map,
+  repeat,
+  take,
+  takeUntil,
+} from 'rxjs'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
 import {
   checkArgument,
@@ -71,7 +81,8 @@ export function whenShared(
  *
  * It emits false at the timeout, if the node closes, or if those entries have ended meanwhile. It
  * emits false at once if this node has no entry for the key, so the source of `track` must have
- * emitted. A node that is cut off from all others gets true.
+ * emitted. A peer that has been silent for some seconds no longer counts, so a node that is cut
+ * off from all others gets true.
  *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  */
@@ -96,6 +107,9 @@ export function whenTracked(
   const shown = defer(() => directory.shown()).pipe(
     repeat({ delay: () => delayOf(RESET_MS, mesh.environment.scheduler) }),
     first(() => ![...mesh.peers.values()].some(isReconnecting)),
+    concatMap(
+      () => new Observable<void>((own) => presences.whenShown(mesh.self, () => own.next())),
+    ),
   )
   const outcome = flow.whileOpen<boolean>((subscriber) => {
     const refs = new Set(ownRefs())

@@ -39,10 +39,10 @@ describe.each([
       }
     }))
 
-  it('waits until a busy follower has had time for its subscribers', () =>
+  it.each([1, 2])('waits until the busy node %i has had time for its subscribers', (pid) =>
     run((on, world) => {
-      const view = follow(on, 2)
-      const { pace } = flowOf('test', world.node(2)).mesh
+      const view = follow(on, pid)
+      const { pace } = flowOf('test', world.node(pid)).mesh
       const jobs: (() => void)[] = []
       const { begin } = pace
       Object.assign(pace, { begin: () => false, defer: (job: () => void) => jobs.push(job) })
@@ -50,10 +50,11 @@ describe.each([
       const { values } = on(1, wait, 500)
       expect([values, viewOf(view)]).toEqual([[], []])
       pace.begin = begin
-      world.as(2, () => jobs.forEach((job) => job()))
+      world.as(pid, () => jobs.forEach((job) => job()))
       world.run(100)
       expect([values, viewOf(view)]).toEqual([[true], ['ann=7']])
-    }))
+    }),
+  )
 
   it('does not wait for a follower that has crashed', () =>
     run((on, world) => {
