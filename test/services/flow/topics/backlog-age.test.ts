@@ -94,6 +94,15 @@ it.each([
   }),
 )
 
+it('the whole of a large burst counts from its publication', () =>
+  run(({ world, listen, ageMs }) => {
+    listen(AnyNews)
+    for (let count = 0; count < 70; count++)
+      world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', new Uint8Array(100_000)))
+    world.run(13_000)
+    expect(ageMs()).toBeCloseTo(13_000, -3)
+  }))
+
 it('the history of a retained topic gives no warning', () =>
   run(({ world, listen, publish, ageMs, warnings }) => {
     publish(2, Kept, 100)
