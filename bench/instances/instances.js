@@ -16,6 +16,8 @@ const TRANSPORTS = Object.keys(SETUPS)
 /** The choices of `--transport` that stand for several. */
 const GROUPS = { all: TRANSPORTS, both: ['mesh', 'nats'] }
 const COLUMN_WIDTH_MIN = 10
+/** A restart on `nats-stall` grows with the cube of the size, so larger ones need `--size`. */
+const STALL_SIZE_MAX = 30
 
 export const about = 'an idle second, a publish, a join, a close, a crash and a restart of NATS among many instances'
 
@@ -38,6 +40,7 @@ export async function run({ size: only, subjects, services, transport: chosen },
   const rows = []
   for (const size of only === 0 ? SIZES : [Math.max(3, only)]) {
     for (const transport of GROUPS[chosen] ?? [chosen]) {
+      if (only === 0 && transport === 'nats-stall' && size > STALL_SIZE_MAX) continue
       log(`measuring ${size} instances (${transport})`)
       const costs = await costsInOwnProcess({ size, subjects, services, ...SETUPS[transport] })
       for (const [event, cost] of Object.entries(costs)) rows.push({ size, event, transport, ...cost })
