@@ -116,7 +116,18 @@ class Run {
     )
   }
 
-  /** Waits not at all, into an election, or until the group has settled and knows its slow disks. */
+  /** Cuts a leader whose disk stalls from one follower, if the others are a quick majority. */
+cutStalledLeader(world: World): void {
+const isStalled = (this.syncsMs.get(this.leader) ?? 0) > DISK_STALL_MS
+const follower = this.members.findLast((pid) => !this.syncsMs.has(pid))
+if (!isStalled || follower === undefined || this.majoritySyncMs > 0) return
+this.story.push(`the leader is cut from ${follower}`)
+world.inject(`cut ${this.leader}-${follower}`)
+// Until it resigns, the leader has no quick majority.
+this.wasQuick = false
+}
+
+/** Waits not at all, into an election, or until the group has settled and knows its slow disks. */
   pause(world: World): void {
     const syncMs = Math.max(1_000, ...[...this.syncsMs.values()].filter(Number.isFinite))
     const settledMs = (2 + 3 * this.random()) * syncMs
@@ -180,7 +191,8 @@ export function lastingFaults(seed: number) {
         run.recover(world)
       }
 
-      const lastFaultMs = world.nowMs
+      if (seed % 3 === 0) run.cutStalledLeader(world)
+const lastFaultMs = world.nowMs
       result.syncMs = run.majoritySyncMs
       const limitMs = boundMs(result.syncMs)
       const isHealthy = (pid: number) => !run.syncsMs.has(pid)

@@ -14,7 +14,8 @@ import { voteResult } from './quorum.ts'
 /** Stands for election, unless the replica must not lead. */
 export function campaign(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   postponeElection(raft, context)
-  if (!mayLead(raft, context.nowMs)) return
+  // A further term would only queue behind the one that the disk is still writing.
+  if (!mayLead(raft, context.nowMs) || raft.termWrite > raft.durableWrite) return
   if (raft.tuning.preVote) askForVotes(raft, context, effects)
   else standForElection(raft, false)
 }

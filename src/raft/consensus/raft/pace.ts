@@ -38,7 +38,6 @@ export function noteSync(raft: Raft, tookMs: number, nowMs: number, blockedMs = 
   if (pace.blockedSyncs >= SLOW_SYNCS) pace.lastBlocked = { ms: blockedMs, atMs: nowMs }
   if (wasAwaited && isKnown && !isOwnDiskAwaited(raft, nowMs)) {
     // Disks often recover together. Those that are still slow say so in the next pre-vote.
-
     for (const [pid, peer] of pace.peers) pace.peers.set(pid, { ...peer, syncMs: 0 })
   }
   return isKnown
@@ -96,20 +95,21 @@ export function electionSlackMs(raft: Raft, nowMs: number): number {
  * @param ownMs what the own disk counts as
  */
 export function quorumSyncMs(raft: Raft, ownMs: number, nowMs: number): number {
-  const { role, pace, tuning, leaderSeenMs } = raft
-  const sinceMs =
-    role === 'leader' ? nowMs - tuning.electionTimeoutMs : Math.max(leaderSeenMs, pace.askedMs)
-  const syncMsOf = (pid: Pid): number => {
-    if (pid === raft.pid) return ownMs
-    return (pace.heardMs.get(pid) ?? -Infinity) > sinceMs ? peerSyncMs(raft, pid) : Infinity
-  }
+  const syncMsOf = (pid: Pid): number => (pid === raft.pid ? ownMs : peerSyncMs(raft, pid, nowMs))
   return -quorumValue(raft.log.membership, (pid) => -syncMsOf(pid))
 }
 
-/** Returns how long a sync of another replica takes; Infinity if that replica is hindered. */
-export function peerSyncMs({ pace }: Raft, pid: Pid): number {
+/** Returns how long a sync of another replica takes; Infinity if that is absent or hindered. */
+export function peerSyncMs(
+  { role, pace, tuning, leaderSeenMs }: Raft,
+  pid: Pid,
+  nowMs: number,
+): number {
+  const sinceMs =
+    role === 'leader' ? nowMs - tuning.electionTimeoutMs : Math.max(leaderSeenMs, pace.askedMs)
+  const isPresent = (pace.heardMs.get(pid) ?? -Infinity) > sinceMs
   const { syncMs = 0, hindrance } = pace.peers.get(pid) ?? {}
-  return hindrance === undefined ? syncMs : Infinity
+  return isPresent && hindrance === undefined ? syncMs : Infinity
 }
 
 /**

@@ -25,7 +25,11 @@ export function becomeFollower(
   // Otherwise a candidate that cannot win could keep the one that can from standing.
   const { role } = raft
   raft.role = 'follower'
-  if (role === 'leader') raft.pace.askedMs = context.nowMs
+  if (role === 'leader') {
+    raft.pace.askedMs = context.nowMs
+    // First, so that the election of its successor gets its whole time.
+    setLeader(raft, leader)
+  }
   if (role !== 'follower' || leader !== undefined) postponeElection(raft, context)
   raft.votes.clear()
   raft.change = undefined

@@ -59,7 +59,7 @@ export function bestFollower(
     return progress === undefined || !isPresent ? [] : [{ pid, match: progress.match }]
   })
   return able.sort(
-    (a, b) => b.match - a.match || peerSyncMs(raft, a.pid) - peerSyncMs(raft, b.pid),
+    (a, b) => b.match - a.match || peerSyncMs(raft, a.pid, nowMs) - peerSyncMs(raft, b.pid, nowMs),
   )[0]?.pid
 }
 
@@ -74,12 +74,12 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
     return
   }
   const { match = 0, answeredMs = 0 } = followers.get(transfer.to) ?? {}
-  // A slow disk explains no silence.
+  // A follower answers heartbeats however slow its disk is, once it has written the term.
   const silentAtMs =
     Math.max(answeredMs, transfer.sinceMs) +
     raft.tuning.electionTimeoutMs +
     slackMs(raft, context.nowMs, 0)
-  if (context.nowMs >= Math.min(transfer.untilMs, silentAtMs)) {
+  if (context.nowMs >= transfer.untilMs || (match > 0 && context.nowMs >= silentAtMs)) {
     raft.transfer = undefined
     if (mustLeave) return becomeFollower(raft, term, undefined, context)
     propose(raft, transfer.held, effects)

@@ -10,7 +10,7 @@ import type { Membership } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Promised, Raft, RaftEffect, Unsaved } from './raft-state.ts'
 import type { RaftMessage } from './raft-message.ts'
-import { peersMs, quorumSyncMs } from './pace.ts'
+import { peerSyncMs, peersMs, quorumSyncMs } from './pace.ts'
 
 /** A write that begins a new file takes up to this many syncs. */
 const SYNCS_PER_WRITE = 5
@@ -114,15 +114,22 @@ export function syncBeganMs({ writesInFlight, pace }: Raft): number {
 
 /**
  * Returns when the oldest write counts as stalled; Infinity where none is in flight. Where the other
- * disks are as slow, or make no quorum without this steadily slow one, another leader would be
- * no better.
+ * disks are as slow, another leader would be no better.
  */
 export function stallsAtMs(raft: Raft, nowMs: number): number {
-  const { leader, pid, pace, tuning } = raft
-  const ownMs = (leader ?? pid) === pid ? pace.syncMs : 0
+  const isSlow = (syncMs: number): boolean => SYNCS_PER_WRITE * syncMs > raft.tuning.diskStallMs
+  const ownMs = isSlow(raft.pace.syncMs) && mayBeNeeded(raft, nowMs) ? raft.pace.syncMs : 0
   const slowestMs = Math.max(ownMs, peersMs(raft, 'syncMs', nowMs))
-  const isQuick = SYNCS_PER_WRITE * slowestMs <= tuning.diskStallMs
-  const syncMs = isQuick ? 0 : Math.min(slowestMs, quorumSyncMs(raft, Infinity, nowMs))
+  const syncMs = isSlow(slowestMs) ? Math.min(slowestMs, quorumSyncMs(raft, Infinity, nowMs)) : 0
   const usualMs = SYNCS_PER_WRITE * syncMs
   return syncBeganMs(raft) + Math.max(raft.tuning.diskStallMs, usualMs)
+}
+
+/**
+ * Returns whether a slow disk may keep its own pace: to vote, or to lead where no other voter could.
+ * Any other leader hands over, because its successor may reach replicas that it does not.
+ */
+function mayBeNeeded(raft: Raft, nowMs: number): boolean {
+  if (raft.role !== 'leader') return raft.leader === undefined
+  return raft.log.membership.voters.every((pid) => peerSyncMs(raft, pid, nowMs) === Infinity)
 }

@@ -24,10 +24,10 @@ function ledByOne(voters: number[]) {
 describe('a leader', () => {
   it.each([
     ['is slow and alone', 1_500, [], 7_500],
-    ['is slow and needed', 1_500, [0, 'lost'], 7_500],
+    ['is slow, beside a follower that may reach more replicas', 1_500, [0, 'lost'], 2_000],
     ['is slow beside a quick quorum', 1_500, [0, 0], 2_000],
     ['is slow beside a quick quorum and a slow follower', 1_500, [0, 0, 0, 8_000], 2_000],
-    ['is needed, but was quick', 1, [0, 'lost'], 2_000],
+    ['is alone, but was quick', 1, [], 2_000],
   ] as const)('whose disk %s', (_, ownMs, others, stallsMs) => {
     const script = ledByOne([1, ...others.map((_, at) => at + 2)])
     const raft = script.raft(1)
@@ -40,7 +40,16 @@ describe('a leader', () => {
     expect(stallsAtMs(raft, 0)).toBe(stallsMs)
   })
 
-  it('hands over to the quicker of two equal followers', () => {
+  it('that has resigned still votes, and gives that election its time', () => {
+const script = ledByOne([1, 2, 3])
+const raft = script.raft(1)
+noteSync(raft, 1_500, 0)
+script.propose(1, 'a')
+step(raft, { type: 'timer' }, 2_000)
+expect([raft.role, stallsAtMs(raft, 2_000), raft.electionAtMs]).toEqual(['follower', 7_500, 9_000])
+})
+
+it('hands over to the quicker of two equal followers', () => {
     const raft = ledByOne([1, 2, 3]).raft(1)
     notePeer(raft, 2, disk(3_000), 0)
     expect(bestFollower(raft, 0)).toBe(3)
@@ -80,7 +89,14 @@ describe('a candidate that waits for a voter with syncs of 3 s', () => {
     expect(raft.electionAtMs).toBe(6_500)
   })
 
-  it('measures its own slow disk again, and asks anew once that has recovered', () => {
+  it('does not ask again while its own vote is being written', () => {
+const raft = stand()
+answer(raft, 3, 0, 6_000)
+step(raft, { type: 'timer' }, 6_500)
+expect(raft.role).toBe('candidate')
+})
+
+it('measures its own slow disk again, and asks anew once that has recovered', () => {
     const raft = stand()
     let nowMs = 6_800
     step(raft, { type: 'written', number: raft.lastWrite }, nowMs)
