@@ -56,7 +56,9 @@ async function run({ execute, start }, cwd) {
   const [code, signal] = await exited
   if (signal !== 'SIGTERM') throw new StepFailure(`the service ended with ${signal ?? code}`)
   await execute('node_modules/.bin/jest', ['-i', '--testTimeout=60000'], { cwd })
-  const vitest = ['run', 'esm', '--maxWorkers=1', '--no-isolate', '--strictTags=false', '--testTimeout=60000']
+  // As in the project's own config, for which these tests are written.
+  const timeouts = ['--testTimeout=60000', '--hookTimeout=60000']
+  const vitest = ['run', 'esm', '--maxWorkers=1', '--no-isolate', '--strictTags=false', ...timeouts]
   await execute('node_modules/.bin/vitest', vitest, { cwd })
 }
 
