@@ -32,9 +32,10 @@ it('closes the servers, the application, the store and the node, in this order',
     }),
   })
   const useValue = { onModuleDestroy: step('destroy'), onApplicationShutdown: step('shutdown') }
-  const providers = [{ provide: 'database', useValue }]
-  const nested = moduleOf({ imports: [moduleOf({ imports: [moduleOf({ providers })] })] })
-  const app = await create({ imports: [cluster, nested], providers })
+  // Nest 12.8 calls the hooks of an object once, even if two modules provide it.
+  const database = () => ({ provide: 'database', useValue: { ...useValue } })
+  const nested = moduleOf({ imports: [moduleOf({ imports: [moduleOf({ providers: [database()] })] })] })
+  const app = await create({ imports: [cluster, nested], providers: [database()] })
   const node = app.get<ClusterNode>(CLUSTER_NODE)
   node.closing.subscribe(() => order.push('node'))
   const server = new ClusterServer({ node, service: 'a' })
