@@ -14,8 +14,8 @@ import { voteResult } from './quorum.ts'
 /** Stands for election, unless the replica must not lead. */
 export function campaign(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   postponeElection(raft, context)
-  // A further term would only queue behind the one that the disk is still writing.
-  if (!mayLead(raft, context.nowMs) || raft.termWrite > raft.durableWrite) return
+  // A further term would only queue behind the vote that the disk is still writing.
+  if (!mayLead(raft, context.nowMs) || raft.promises.length > 0) return
   if (raft.tuning.preVote) askForVotes(raft, context, effects)
   else standForElection(raft, false)
 }
