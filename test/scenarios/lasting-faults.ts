@@ -116,11 +116,11 @@ class Run {
     )
   }
 
-  /** Cuts a leader whose disk stalls from one follower, if the others are a quick majority. */
+  /** Cuts a leader whose disk stalls from one follower, if no other member has had a fault. */
 cutStalledLeader(world: World): void {
 const isStalled = (this.syncsMs.get(this.leader) ?? 0) > DISK_STALL_MS
 const follower = this.members.findLast((pid) => !this.syncsMs.has(pid))
-if (!isStalled || follower === undefined || this.majoritySyncMs > 0) return
+if (!isStalled || follower === undefined || this.syncsMs.size > 1) return
 this.story.push(`the leader is cut from ${follower}`)
 world.inject(`cut ${this.leader}-${follower}`)
 // Until it resigns, the leader has no quick majority.
