@@ -106,8 +106,9 @@ export class RaftInvariants {
       this.#lost.set(pid, before)
       return
     }
-    // The disk had finished a snapshot, and the process has ended before it knew.
-    if (snapshotIndex > before.snapshotIndex) {
+    // The disk had finished a snapshot, and the process has ended before it knew, or before its
+    // log had replaced the uncommitted entries that the snapshot contradicts.
+    if (snapshotIndex > before.snapshotIndex || log.last.index === snapshotIndex) {
       const known = before.terms[snapshotIndex]
       if (known !== undefined && known !== this.committed[snapshotIndex]) before.terms = []
       this.#addSnapshot(before, snapshotIndex)

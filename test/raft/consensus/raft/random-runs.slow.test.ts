@@ -15,4 +15,8 @@ describe('a group of replicas', () => {
     for (let seed = 1; seed <= SEEDS; seed++) committed += randomRun(CORE, seed).committed
     expect(committed / SEEDS).toBeGreaterThan(50)
   })
+
+  it('may restart from a snapshot that is ahead of its log, and contradicts that', () => {
+    expect(randomRun(CORE, 1_713).committed).toBeGreaterThan(0)
+  })
 })
