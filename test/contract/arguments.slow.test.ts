@@ -7,6 +7,7 @@ import * as testing from '../../src/testing.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import { collect } from '../node/collect.ts'
 import { World, endpointOf } from '../node/world.ts'
+import { allowWarnings } from '../warnings.ts'
 
 type Loose = (...args: readonly unknown[]) => unknown
 
@@ -42,7 +43,8 @@ async function otherError(call: () => unknown): Promise<unknown> {
 }
 
 describe('any value as any argument: nothing but a ClusterError comes of', () => {
-  it.each(FUNCTIONS)('%s', async (_name, call) => {
+  it.each(FUNCTIONS)('%s', async (name, call) => {
+    if (name === 'broadcast') allowWarnings(/broadcast ignores its argument/)
     const firsts = [...VALUES, node]
     const lists = [[], ...firsts.flatMap((a) => [[a], ...VALUES.map((b) => [a, b])])]
     const thirds = VALUES.flatMap((b) => VALUES.map((c) => [node, b, c]))
