@@ -33,7 +33,7 @@ const RESET_EVERY_MS = 4_000
 /** @type {Record<string, Event>} */
 const EVENTS = {
   deploy: { cause: deploy },
-  kill: { cause: kill, kills: true },
+  kill: { cause: (site, victim) => kill(site, victim), kills: true },
   vanish: { cause: vanish, kills: true },
   resets: { cause: resets, needsWholeAnswers: true },
   'stall-30': { cause: (_, victim, period) => stall(victim, period, 30_000) },
