@@ -42,7 +42,6 @@ function isDown(links: Links, pid: Pid): boolean {
   return links.get(pid)?.state === 'down'
 }
 
-/** Returns whether a peer has said goodbye, or was removed. */
-export function hasLeft(links: Links, pid: Pid): boolean {
+function hasLeft(links: Links, pid: Pid): boolean {
   return !links.has(pid) || links.get(pid)?.goodbye === true
 }

@@ -6,7 +6,7 @@
  * everything, so it also knows at once which other servers have a new adapter's namespace.
  */
 import { NEVER, Subject, type Subscription, auditTime, filter, interval } from 'rxjs'
-import { merge, noop, pairwise, switchMap, tap } from 'rxjs'
+import { merge, noop, pairwise, tap } from 'rxjs'
 import * as base from 'socket.io-adapter'
 import { messageOf } from '../common/base/thrown-text.ts'
 import type { Link } from '../common/model/peer.ts'
@@ -17,9 +17,8 @@ import type { TopicDefinition } from '../services/flow/definitions.ts'
 import { type Flow, flowOf } from '../services/flow/flow.ts'
 import { listen, publish, publishOne } from '../services/flow/publish.ts'
 import type { Missed } from '../services/flow/topics/topic-carrier.ts'
-import { CATCH_UP_MS } from '../services/flow/tuning.ts'
 import type { KnownServers } from './known-servers.ts'
-import { followBreaks, hasLeft } from './link-breaks.ts'
+import { followBreaks } from './link-breaks.ts'
 import { type Packed, isPacked } from './packing.ts'
 
 /** The subject of the messages for all nodes. A message for one node has its pid as the subject. */
@@ -140,7 +139,6 @@ export class Wire {
       tap(([before, links]) => {
         for (const pid of links.keys())
           if (isUp(links, pid) && !isUp(before, pid)) this.#ungreeted.add(pid)
-        for (const pid of this.#unconfirmed) if (hasLeft(links, pid)) this.#stopAwaiting(pid)
       }),
     )
     const chances = merge(returns, gaps, this.flow.directory.answers).pipe(
@@ -149,11 +147,9 @@ export class Wire {
       auditTime(0, this.flow.mesh.environment.scheduler),
     )
     const beats = interval(HEARTBEAT_MS, this.flow.mesh.environment.scheduler)
-    const catchUps = this.flow.mesh.longStalls.pipe(
-      tap(() => this.#onWoken()),
-      switchMap(() => this.flow.mesh.clock.after(CATCH_UP_MS)),
-    )
-    life.add(catchUps.subscribe(() => this.endSearch()))
+    const { expected } = this.flow.mesh
+    life.add(expected.woken.subscribe(() => this.#onWoken()))
+    life.add(expected.ended.subscribe((pid) => this.#stopAwaiting(pid)))
     life.add(followBreaks(node, servers, this.flow.mesh.environment.scheduler).subscribe())
     life.add(chances.subscribe(() => this.#greetReturned()))
     life.add(beats.subscribe((index) => this.#beat(index)))
@@ -180,11 +176,9 @@ export class Wire {
   }
 
   #onWoken(): void {
-    for (const { pid, carrier, isEnded } of this.flow.publishers.listenersOf(
-      this.#topic.name,
-      ALL,
-    )) {
-      if (pid === this.node.pid || isEnded || carrier.isAway) continue
+    const { mesh, publishers } = this.flow
+    for (const { pid, carrier, isEnded } of publishers.listenersOf(this.#topic.name, ALL)) {
+      if (!mesh.expected.has(pid) || isEnded || carrier.isAway) continue
       this.#unconfirmed.add(pid)
       this.#ungreeted.add(pid)
     }

@@ -1,0 +1,45 @@
+/** Which peers a node waits for when it wakes from a long stall. */
+import { Subject, type Unsubscribable } from 'rxjs'
+import type { Pid } from '../../../common/model/pid.ts'
+import { CATCH_UP_MS } from '../tuning.ts'
+import type { StallClock } from './stall-clock.ts'
+
+/** A peer is expected back for `CATCH_UP_MS`, unless it closes or is removed. */
+export class ExpectedPeers {
+  /** Emits when the process wakes, before it notices any loss. */
+  readonly woken = new Subject<void>()
+  /** Emits each peer that is expected no longer. */
+  readonly ended = new Subject<Pid>()
+  readonly #clock: StallClock
+  readonly #pids = new Set<Pid>()
+  #timer: Unsubscribable | undefined
+
+  constructor(clock: StallClock) {
+    this.#clock = clock
+  }
+
+  get isEmpty(): boolean {
+    return this.#pids.size === 0
+  }
+
+  has(pid: Pid): boolean {
+    return this.#pids.has(pid)
+  }
+
+  begin(pids: Iterable<Pid>): void {
+    for (const pid of pids) this.#pids.add(pid)
+    this.#timer?.unsubscribe()
+    this.#timer = this.#clock.after(CATCH_UP_MS).subscribe(() => {
+      for (const pid of [...this.#pids]) this.end(pid)
+    })
+    this.woken.next()
+  }
+
+  end(pid: Pid): void {
+    if (this.#pids.delete(pid)) this.ended.next(pid)
+  }
+
+  close(): void {
+    this.#timer?.unsubscribe()
+  }
+}
