@@ -15,6 +15,7 @@ import { PeerLossMonitor, type PeerWatcher } from './peer-loss.ts'
 import { PendingRequests, type RequestHandle, type Requester } from './pending-requests.ts'
 import { remoteError } from '../flow/streams/handler-error.ts'
 import { serviceId } from '../flow/streams/service-id.ts'
+import { RETURN_MS } from '../flow/tuning.ts'
 import type { Deadlines } from '../../common/runtime/deadlines.ts'
 import { unmarked } from '../../common/runtime/awaited-calls.ts'
 
@@ -140,9 +141,20 @@ export class RequestAttempts implements Requester, PeerWatcher {
     if (this.#current !== attempt) return
     this.#monitor = PeerLossMonitor.of(this.#mailbox)
     this.#monitor.add(this.#outgoing.pid, this)
-    this.#timeout = this.#deadlines.after(scheduler, timeoutMs, () =>
-      this.#fail(this.#timeoutError(timeoutMs)),
-    )
+    this.#timeout =
+      this.#isAfterStall && timeoutMs === Infinity
+        ? this.#deadlines.after(scheduler, RETURN_MS, () => this.#endDoubt())
+        : this.#deadlines.after(scheduler, timeoutMs, () =>
+            this.#fail(this.#timeoutError(timeoutMs)),
+          )
+  }
+
+  /** A request without a timeout must not wait for a dead peer, so a loss counts again. */
+  #endDoubt(): void {
+    this.#isAfterStall = false
+    const state = this.#mailbox.links.value.get(this.#outgoing.pid)?.state
+    if (this.#loss !== undefined && state !== 'up' && state !== 'unresponsive')
+      this.onPeerLost(this.#loss, false)
   }
 
   #onErrorReply(pid: Pid, cause: ReplyError): void {

@@ -6,17 +6,23 @@ import type { World } from '../../../src/testing.ts'
 import { Numbers, type On, Work, cluster, upTo } from './cluster.ts'
 import { withBus } from './simulated-bus.ts'
 
-type Call = (node: rx.ClusterNode, value: number) => Observable<unknown>
+const ENDLESS = { timeoutMs: Infinity }
+
+type Call = (node: rx.ClusterNode, value: number, options?: typeof ENDLESS) => Observable<unknown>
 
 const CALLS: Record<string, Call> = {
-  'a request by pid': (node, value) => rx.request(node, 2, Work, value),
-  'a request on a channel': (node, value) => rx.request(node.channel('bulk'), 2, Work, value),
-  'a request through a spread node': (node, value) =>
-    rx.request({ ...node, deliver: node.deliver.bind(node) }, 2, Work, value),
-  'a request to oneOf': (node, value) => rx.request(node, rx.oneOf(), Work, value),
-  'a request by key': (node, value) => rx.request(node, rx.oneOf({ key: 'a' }), Work, value),
-  'a stream by pid': (node, value) => rx.observe(node, 2, Numbers, value),
-  'a stream of oneOf': (node, value) => rx.observe(node, rx.oneOf(), Numbers, value),
+  'a request by pid': (node, value, options) => rx.request(node, 2, Work, value, options),
+  'a request on a channel': (node, value, options) =>
+    rx.request(node.channel('bulk'), 2, Work, value, options),
+  'a request through a spread node': (node, value, options) =>
+    rx.request({ ...node, deliver: node.deliver.bind(node) }, 2, Work, value, options),
+  'a request to oneOf': (node, value, options) =>
+    rx.request(node, rx.oneOf(), Work, value, options),
+  'a request by key': (node, value, options) =>
+    rx.request(node, rx.oneOf({ key: 'a' }), Work, value, options),
+  'a stream by pid': (node, value, options) => rx.observe(node, 2, Numbers, value, options),
+  'a stream of oneOf': (node, value, options) =>
+    rx.observe(node, rx.oneOf(), Numbers, value, options),
 }
 
 /** @returns the values that the handlers of this node get */
@@ -69,6 +75,19 @@ describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
         world.run(5_010)
         expect(calls.end).toMatch(/PEER_DOWN|NOT_SERVED/)
       }))
+
+    it.each(['crash 2', 'cut 1-2'])('fails without a timeout too, after %s', (fault) =>
+      run((on, world) => {
+        provide(on, 2)
+        on(1, (node) => call(node, -1), 1_000)
+        const calls = onWaking(on, world, (node) => call(node, 0, ENDLESS))
+        world.run(15_000)
+        world.inject(fault)
+        world.resume(1)
+        world.run(15_000)
+        expect(calls.end).toBe('PEER_DOWN')
+      }),
+    )
   })
 
   it('the provider that returns first does not get the keys of the others', () =>
@@ -115,6 +134,38 @@ describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
       world.run(100)
       world.as(1, ({ peers }) => peers.next(new Map([...peers.value].filter(([pid]) => pid !== 3))))
       world.run(1_000)
+      expect(calls.end).toBe('complete')
+    }, 3))
+
+  it.each([2, rx.oneOf()])('calls to %j without a timeout wait for a slow provider', (target) =>
+    run((on, world) => {
+      // A call to oneOf waits for a slot, whereas one by pid would be refused.
+      const options = { offer: true, concurrency: target === 2 ? 2 : 1 }
+      on(2, (node) => rx.handle(node, Work, ({ msg }) => timer(Number(msg)), options), 1_000)
+      on(1, (node) => rx.request(node, target, Work, 0), 1_000)
+      const calls = onWaking(on, world, (node) =>
+        merge(...upTo(2).map(() => rx.request(node, target, Work, 20_000, ENDLESS))),
+      )
+      world.run(15_000)
+      world.inject('reset 1-2')
+      world.resume(1)
+      world.run(45_000)
+      expect(calls.end).toBe('complete')
+    }),
+  )
+
+  it('an idempotent call without a timeout waits for the next provider', () =>
+    run((on, world) => {
+      provide(on, 2)
+      const call = (node: rx.ClusterNode) =>
+        rx.request(node, rx.oneOf(), Work, 0, { ...ENDLESS, idempotent: true })
+      on(1, call, 1_000)
+      const calls = onWaking(on, world, call)
+      world.run(15_000)
+      world.crash(2)
+      world.resume(1)
+      world.run(20_000)
+      provide(on, 3)
       expect(calls.end).toBe('complete')
     }, 3))
 
