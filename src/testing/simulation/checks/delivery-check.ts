@@ -12,12 +12,45 @@ interface Anomalies {
   readonly overtaken: Map<MsgId, number>
   /** Dead letters with the outcome `unknown`: each may still be delivered, once. */
   readonly inDoubt: Set<MsgId>
+  /**
+   * Replies that overtook envelopes which still wait, with their receivers. If the session ends, they
+   * share the fate of those: a dead letter, or a delivery to the next incarnation.
+   */
+  readonly early: Map<MsgId, Incarnation>
 }
 
 /** With `resend`: everything sent, since each incarnation of the receiver may get it again. */
 interface History {
   readonly sent: MsgId[]
-  readonly cursors: Map<Incarnation, number>
+  readonly cursors: Map<Incarnation, Cursor>
+}
+
+/** What one incarnation has received of a history, as indexes. */
+interface Cursor {
+  /** Follows the last envelope that is no reply. */
+  next: number
+  /** Follows the furthest envelope. */
+  end: number
+  readonly replies: Set<number>
+}
+
+/** Returns whether a history allows a delivery, and notes it. */
+function advance(
+  { sent, cursors }: History,
+  msgId: MsgId,
+  receiver: Incarnation,
+  isReply: boolean,
+): boolean {
+  const cursor = cursors.get(receiver) ?? { next: 0, end: 0, replies: new Set() }
+  cursors.set(receiver, cursor)
+  let index = isReply ? sent.indexOf(msgId, cursor.end) : -1
+  if (index < 0) index = sent.indexOf(msgId, cursor.next)
+  while (cursor.replies.has(index)) index = sent.indexOf(msgId, index + 1)
+  if (index < 0) return false
+  cursor.end = Math.max(cursor.end, index + 1)
+  if (isReply) cursor.replies.add(index)
+  else cursor.next = index + 1
+  return true
 }
 
 /** The envelopes that one incarnation sent to one pid, until they are accounted for. */
@@ -45,19 +78,19 @@ class Pair {
   }
 
   /** Returns what is wrong with the delivery, if anything. */
-  delivered(msgId: MsgId, receiver: Incarnation): string | undefined {
-    const wasPending = this.#removePending(msgId)
-    const history = this.#history
-    if (history === undefined) {
-      if (wasPending) return undefined
-      return this.#anomalies?.overtaken.has(msgId) === true
-        ? 'was delivered out of order'
-        : 'was delivered although it was not awaiting delivery'
+  delivered(msgId: MsgId, receiver: Incarnation, isReply: boolean): string | undefined {
+    const wasDue = (isReply && this.#takeEarly(msgId, receiver)) || this.#removePending(msgId)
+    const early = this.#anomalies?.early
+    if (early !== undefined && this.#unaccounted === 0)
+      for (const [reply, takenBy] of early) if (takenBy === receiver) early.delete(reply)
+    if (this.#history !== undefined) {
+      const isAllowed = advance(this.#history, msgId, receiver, isReply)
+      return isAllowed ? undefined : 'was delivered twice, or out of order'
     }
-    const next = history.sent.indexOf(msgId, history.cursors.get(receiver) ?? 0)
-    if (next < 0) return 'was delivered twice, or out of order'
-    history.cursors.set(receiver, next + 1)
-    return undefined
+    if (wasDue) return undefined
+    return this.#anomalies?.overtaken.has(msgId) === true
+      ? 'was delivered out of order'
+      : 'was delivered although it was not awaiting delivery'
   }
 
   deadLettered(msgId: MsgId, outcome: Outcome): string | undefined {
@@ -75,13 +108,28 @@ class Pair {
       return undefined
     }
     // An outcome `unknown` allows an earlier delivery; `not-delivered` does not.
-    return outcome === 'unknown'
+    return outcome === 'unknown' || this.#anomalies?.early.delete(msgId) === true
       ? undefined
       : 'was delivered, but also reported as a dead letter with the outcome "not-delivered"'
   }
 
   #createAnomalies(): Anomalies {
-    return (this.#anomalies ??= { overtaken: new Map(), inDoubt: new Set() })
+    return (this.#anomalies ??= { overtaken: new Map(), inDoubt: new Set(), early: new Map() })
+  }
+
+  /** Takes a reply that overtakes, or that did so at another incarnation. @returns whether it is one */
+  #takeEarly(msgId: MsgId, receiver: Incarnation): boolean {
+    const pending = this.#pending
+    while (this.#first < pending.length && pending[this.#first] === undefined) this.#first++
+    const index = pending.indexOf(msgId, this.#first)
+    if (index === this.#first) return false
+    const { early } = this.#createAnomalies()
+    if (index >= 0) {
+      pending[index] = undefined
+      this.#unaccounted--
+    } else if ((early.get(msgId) ?? receiver) === receiver) return false
+    early.set(msgId, receiver)
+    return true
   }
 
   #removePending(msgId: MsgId): boolean {
@@ -151,8 +199,9 @@ export class DeliveryCheck {
     to: number,
     msgId: MsgId,
     receiver: Incarnation,
+    isReply: boolean = false,
   ): string | undefined {
-    return this.#pair(from, to).delivered(msgId, receiver)
+    return this.#pair(from, to).delivered(msgId, receiver, isReply)
   }
 
   deadLettered(from: Incarnation, to: number, msgId: MsgId, outcome: Outcome): string | undefined {

@@ -82,10 +82,11 @@ export class SimProbe implements Probe {
 
   received(envelope: Envelope, _bytes: unknown, channel?: string): void {
     const { pid: from, incarnation, msgId } = envelope
+    const isReply = envelope.re !== undefined
     const pid = this.#pid
     this.#sink.envelopes.isSettled = true
     this.#reportAnomaly(
-      this.#deliveryCheck.on(channel).delivered(incarnation, pid, msgId, this.incarnation),
+      this.#deliveryCheck.on(channel).delivered(incarnation, pid, msgId, this.incarnation, isReply),
       msgId,
       from,
       pid,
