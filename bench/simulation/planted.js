@@ -55,7 +55,7 @@ const SCENARIOS = [
 export async function run({ seeds, runs, searches, only }, log) {
   compile()
   const bugs = []
-  const groups = [bugsOfProtocols, bugsOfProcesses, bugsOfExamples, bugsOfServices, bugsOfLibrary, bugsOfLogs]
+  const groups = [bugsOfProtocols, bugsOfProcesses, bugsOfPapers, bugsOfExamples, bugsOfServices, bugsOfLibrary, bugsOfLogs]
   const all = (await Promise.all(groups.map((group) => group()))).flat()
   for (const { protocol, bug, find } of all) {
     if (!`${protocol}: ${bug}`.includes(only)) continue
@@ -138,6 +138,17 @@ async function bugsOfProcesses() {
     protocol: 'processes',
     bug,
     find: (...budget) => findByMedian(testing, wrong, correct, ...budget),
+  }))
+}
+
+/** Protocols as they were published, whose errors were found later. */
+async function bugsOfPapers() {
+  const testing = await import(compiled('src/testing.ts'))
+  const { PUBLISHED_ERRORS } = await import(compiled('test/scenarios/published/published.ts'))
+  return Object.entries(PUBLISHED_ERRORS).map(([bug, scenarioOf]) => ({
+    protocol: 'published',
+    bug,
+    find: (...budget) => findByMedian(testing, scenarioOf('published'), scenarioOf('corrected'), ...budget),
   }))
 }
 
