@@ -41,15 +41,19 @@ describe('a leader', () => {
   })
 
   it('that has resigned still votes, and gives that election its time', () => {
-const script = ledByOne([1, 2, 3])
-const raft = script.raft(1)
-noteSync(raft, 1_500, 0)
-script.propose(1, 'a')
-step(raft, { type: 'timer' }, 2_000)
-expect([raft.role, stallsAtMs(raft, 2_000), raft.electionAtMs]).toEqual(['follower', 7_500, 9_000])
-})
+    const script = ledByOne([1, 2, 3])
+    const raft = script.raft(1)
+    noteSync(raft, 1_500, 0)
+    script.propose(1, 'a')
+    step(raft, { type: 'timer' }, 2_000)
+    expect([raft.role, stallsAtMs(raft, 2_000), raft.electionAtMs]).toEqual([
+      'follower',
+      7_500,
+      9_000,
+    ])
+  })
 
-it('hands over to the quicker of two equal followers', () => {
+  it('hands over to the quicker of two equal followers', () => {
     const raft = ledByOne([1, 2, 3]).raft(1)
     notePeer(raft, 2, disk(3_000), 0)
     expect(bestFollower(raft, 0)).toBe(3)
@@ -62,6 +66,20 @@ it('hands over to the quicker of two equal followers', () => {
     step(raft, { type: 'heard', pid: 3 }, 1_000)
     expect([raft.role, raft.transfer]).toEqual(['leader', undefined])
   })
+})
+
+it('a replica asks for votes while it writes a term in which it has not voted', () => {
+  const raft = groupOf([1, 2, 3]).raft(1)
+  const message = {
+    type: 'vote-answer',
+    preVote: true,
+    election: 1,
+    term: 4,
+    granted: false,
+  } as const
+  step(raft, { type: 'message', from: 2, identity: ANY_DISK, message }, 5_000)
+  step(raft, { type: 'timer' }, 5_001)
+  expect([raft.term, raft.durableWrite, raft.role]).toEqual([4, 0, 'pre-candidate'])
 })
 
 describe('a candidate that waits for a voter with syncs of 3 s', () => {
@@ -90,13 +108,13 @@ describe('a candidate that waits for a voter with syncs of 3 s', () => {
   })
 
   it('does not ask again while its own vote is being written', () => {
-const raft = stand()
-answer(raft, 3, 0, 6_000)
-step(raft, { type: 'timer' }, 6_500)
-expect(raft.role).toBe('candidate')
-})
+    const raft = stand()
+    answer(raft, 3, 0, 6_000)
+    step(raft, { type: 'timer' }, 6_500)
+    expect(raft.role).toBe('candidate')
+  })
 
-it('measures its own slow disk again, and asks anew once that has recovered', () => {
+  it('measures its own slow disk again, and asks anew once that has recovered', () => {
     const raft = stand()
     let nowMs = 6_800
     step(raft, { type: 'written', number: raft.lastWrite }, nowMs)
