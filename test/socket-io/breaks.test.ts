@@ -73,6 +73,7 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
 
   it.each([
     ['delay 50ms', [1, 2, 3], 1_000],
+    ['delay 200ms', [1, 2, 3], 3_000],
     ['crash 2', [1, 3], 2_510],
   ])('just after a long stall and "%s", has the answers of %j', (fault, pids, withinMs) =>
     run(async ({ world, ask }) => {

@@ -169,6 +169,57 @@ describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
       expect(calls.end).toBe('complete')
     }, 3))
 
+  it.each([
+    ['a short call does not wait', {}, 500],
+    ['a key does not wait for ever', { key: 'a' }, 30_000],
+  ])('%s for a provider that has died', (_, choice, timeoutMs) =>
+    run((on, world) => {
+      for (const pid of [2, 3]) provide(on, pid)
+      const call = (node: rx.ClusterNode) =>
+        rx
+          .request(node, rx.oneOf(choice), Work, 0, { timeoutMs })
+          .pipe(map(({ msg }) => Number(msg)))
+      const [first] = on(1, call, 1_000).values
+      const calls = onWaking(on, world, call)
+      world.run(15_000)
+      world.crash(first!)
+      world.resume(1)
+      world.run(timeoutMs)
+      expect(calls.end).toBe('complete')
+    }, 3),
+  )
+
+  it('a stream without a timeout waits for its peer throughout its graceMs', () =>
+    run((on, world) => {
+      provide(on, 2)
+      const call = (node: rx.ClusterNode) =>
+        rx.observe(node, 2, Numbers, 0, { ...ENDLESS, graceMs: 30_000 })
+      on(1, call, 1_000)
+      const calls = onWaking(on, world, call)
+      world.run(15_000)
+      world.inject('cut 1-2')
+      world.resume(1)
+      world.run(15_000)
+      world.inject('heal')
+      world.run(14_000)
+      expect(calls.end).toBe('complete')
+    }))
+
+  it('a request by pid reaches a peer that has restarted meanwhile', () =>
+    run((on, world) => {
+      provide(on, 2)
+      on(1, (node) => rx.request(node, 2, Work, -1), 1_000)
+      const call = onWaking(on, world, (node) => rx.request(node, 2, Work, 0))
+      world.run(15_000)
+      world.crash(2)
+      world.restart(2)
+      world.run(100)
+      const handled = provide(on, 2)
+      world.resume(1)
+      world.run(3_000)
+      expect([call.end, handled]).toEqual(['complete', [0]])
+    }))
+
   it('a close ends a call that waits', () =>
     run((on, world) => {
       const handled = provide(on, 2)

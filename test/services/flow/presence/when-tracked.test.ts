@@ -92,6 +92,28 @@ it.each([0, 15_000])('waits for a connection that is reset, after a stall of %i 
   }),
 )
 
+it('waits only briefly for a connected follower that crashes', () =>
+  cluster((on, world) => {
+    follow(on, 1)
+    follow(on, 2)
+    world.crash(2)
+    enter(on)
+    expect(on(1, wait, 1_000).values).toEqual([true])
+  }))
+
+it('after a long stall, waits for a follower that is slow to reconnect', () =>
+  cluster((on, world) => {
+    follow(on, 1)
+    const view = follow(on, 2)
+    world.pause(1)
+    world.run(15_000)
+    world.inject('reset 1-2; delay 100ms')
+    world.resume(1)
+    enter(on)
+    const { values } = on(1, (node) => wait(node).pipe(map((is) => [is, viewOf(view)])), 2_000)
+    expect(values).toEqual([[true, ['ann=7']]])
+  }))
+
 it('emits false if another entry has replaced the awaited one', () =>
   cluster((on, world) => {
     follow(on, 2)

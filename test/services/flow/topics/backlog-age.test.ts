@@ -103,6 +103,18 @@ it('the whole of a large burst counts from its publication', () =>
     expect(ageMs()).toBeCloseTo(13_000, -3)
   }))
 
+it("a node that publishes rarely is not blamed for a peer's backlog", () =>
+  run(({ world, listen, publish, ageMs, warnings }) => {
+    listen(AnyNews)
+    publish(2, AnyNews, 140)
+    for (let count = 0; count < 6; count++) {
+      publish(1, Other, 1)
+      world.run(3_000)
+    }
+    expect(ageMs()).toBeGreaterThan(8_000)
+    expect(warnings).toEqual([])
+  }))
+
 it('the history of a retained topic gives no warning', () =>
   run(({ world, listen, publish, ageMs, warnings }) => {
     publish(2, Kept, 100)
