@@ -48,11 +48,6 @@ export class BacklogWatch {
     this.#excusedUntilMs = Math.max(this.#excusedUntilMs, this.#pace.nowMs + forMs)
   }
 
-  /** Notes that the own messages begin to wait in their queue. A burst may be there already. */
-  holdingOwn({ oldestMs: atMs }: Backlog): void {
-    if (this.#samples.length === 0) this.#samples.push({ position: 0, atMs })
-  }
-
   /** Called before this node queues a message. */
   publishing(): void {
     if (!this.#pace.hasJobs && this.#samples.length === 0) return

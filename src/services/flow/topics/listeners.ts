@@ -155,7 +155,6 @@ export class Listeners implements Feature, Emitter {
     if (association.carrier.wasSilent) this.#mesh.backlogs.excuse(0)
     const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
     if (!canHold || backlog.bytes <= HOLD_BYTES) return true
-    if (association.pid === this.#mesh.pid) this.#mesh.backlogs.holdingOwn(backlog)
     association.send([MESSAGE.hold, true])
     backlog.onShrunk = () => {
       if (backlog.bytes > HOLD_BYTES / 2) return
