@@ -1,5 +1,5 @@
 /** Calls that begin just after their process has woken from a stall. */
-import { type Observable, map, merge, of, switchMap, timer } from 'rxjs'
+import { type Observable, map, merge, of, switchMap, takeUntil, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
 import type { World } from '../../../src/testing.ts'
@@ -218,6 +218,23 @@ describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
       world.resume(1)
       world.run(3_000)
       expect([call.end, handled]).toEqual(['complete', [0]])
+    }))
+
+  it('a call without a timeout waits for a provider that has only withdrawn its offer', () =>
+    run((on, world) => {
+      on(
+        2,
+        (node) => rx.handle(node, Work, () => 2, { offer: true }).pipe(takeUntil(timer(9_000))),
+        1_000,
+      )
+      const call = (node: rx.ClusterNode) => rx.request(node, rx.oneOf(), Work, 0, ENDLESS)
+      on(1, call, 1_000)
+      const calls = onWaking(on, world, call)
+      world.run(8_200)
+      world.resume(1)
+      world.run(20_000)
+      provide(on, 2)
+      expect(calls.end).toBe('complete')
     }))
 
   it('a close ends a call that waits', () =>
