@@ -15,7 +15,8 @@ import { type EntryBlock, type LogPosition, type Term, isAsNew, lastIndexOf } fr
  * @returns whether it leads
  */
 export function acceptLeader(raft: Raft, from: Pid, term: Term, context: StepContext): boolean {
-  if (term < raft.term) return false
+  // After a crash, the snapshot can be of a later term than the one that the disk has saved.
+  if (term < Math.max(raft.term, raft.log.last.term)) return false
   invariant(term > raft.term || (raft.leader ?? from) === from, 'a term must have only one leader')
   if (term > raft.term || raft.role !== 'follower') becomeFollower(raft, term, from, context)
   setLeader(raft, from)
