@@ -10,10 +10,12 @@ describe.each([false, true])('the check of delivery (resend: %s)', (isResent) =>
   /** Each letter is an envelope, and a capital is a reply. @returns those that the check refuses */
   function refused(sent: string, delivered: string, dead = '') {
     const check = new DeliveryCheck(isResent)
-    for (const id of sent) check.sent(SENDER, 2, id)
+    for (const id of sent) check.sent(SENDER, 2, id.charCodeAt(0))
     return [
-      ...[...delivered].filter((id) => check.delivered(SENDER, 2, id, RECEIVER, id < 'a')),
-      ...[...dead].filter((id) => check.deadLettered(SENDER, 2, id, 'not-delivered')),
+      ...[...delivered].filter((id) =>
+        check.delivered(SENDER, 2, id.charCodeAt(0), RECEIVER, id < 'a'),
+      ),
+      ...[...dead].filter((id) => check.deadLettered(SENDER, 2, id.charCodeAt(0), 'not-delivered')),
     ].join('')
   }
 
@@ -29,6 +31,18 @@ describe.each([false, true])('the check of delivery (resend: %s)', (isResent) =>
     ['does not let a reply in order die', 'Ra', 'R', 'Ra', 'R'],
   ])('%s', (_, sent, delivered, dead, expected) => {
     expect(refused(sent, delivered, dead)).toBe(expected)
+  })
+
+  it('lets the next incarnation get an early reply again, with what it overtook', () => {
+    const check = new DeliveryCheck(isResent)
+    const next = 'next' as rx.Incarnation
+    for (const id of [1, 2]) check.sent(SENDER, 2, id)
+    check.delivered(SENDER, 2, 2, RECEIVER, true)
+    expect([1, 2, 2].map((id) => check.delivered(SENDER, 2, id, next, id === 2))).toEqual([
+      undefined,
+      undefined,
+      expect.stringContaining('was delivered'),
+    ])
   })
 })
 
