@@ -18,7 +18,7 @@ const MOMENTS_MAX = 200
 /** This many moments after a fault or a command are drawn with it. */
 const EFFECT_MOMENTS = 3
 const COLUMNS = 100
-/** Letters for when the plain letters and digits are used up. After these, a new legend begins. */
+/** Letters for when the plain letters and digits are used up. Numbers follow these. */
 const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇÈÉÊËÑÒÓÔÖÙÚÛÜ'
 
 /**

@@ -24,7 +24,10 @@ export interface TimelineLayout {
   readonly fromMs: number
   /** The maximum width; a longer timeline continues in a further segment. Default: unlimited. */
   readonly columns?: number
-  /** Whether a further segment keeps the letters while they last, and lists only its new ones. */
+  /**
+   * Whether a further segment keeps the letters, and lists only its new ones. When the letters are used
+   * up, numbers such as `[105]` follow.
+   */
   readonly keepsLetters?: boolean
   /** Characters to use as letters when the usual ones are taken. */
   readonly moreLetters?: string
@@ -88,11 +91,26 @@ class TimelineSegment {
   cell(marks: readonly TimelineMark[]): string {
     const signs = marks.map(({ meaning, sign }) => sign ?? this.#letter(meaning)).join('')
     if (signs === '') return '-'
-    return signs.length === 1 ? signs : `(${signs})`
+    return marks.length === 1 ? signs : `(${signs})`
+  }
+
+  /** Returns the width of one millisecond, if each new label is `labelWidth` wide. */
+  widthOf(marks: readonly TimelineMark[], labelWidth: number): number {
+    const widths = [...this.lines.keys()].map((lane) => {
+      const labels = marks
+        .filter((mark) => mark.lane === lane)
+        .map(({ meaning, sign }) => sign ?? this.#letters.get(meaning) ?? ' '.repeat(labelWidth))
+      return labels.join('').length + (labels.length > 1 ? BRACKETS_WIDTH : 0)
+    })
+    return Math.max(1, ...widths)
+  }
+
+  labelAt(index: number): string {
+    return this.#alphabet[index] ?? `[${index + 1}]`
   }
 
   #letter(meaning: string): string {
-    const letter = this.#letters.get(meaning) ?? (this.#alphabet[this.#letters.size] as string)
+    const letter = this.#letters.get(meaning) ?? this.labelAt(this.#letters.size)
     this.#letters.set(meaning, letter)
     return letter
   }
@@ -109,28 +127,29 @@ export function renderTimeline(
   marks: readonly TimelineMark[],
   layout: TimelineLayout,
 ): readonly string[] {
-  const { lanes, fromMs, columns = Infinity } = layout
+  const { lanes, fromMs, columns = Infinity, keepsLetters = false } = layout
   const nameWidth = Math.max(...lanes.map(({ length }) => length)) + 1
   let nextMs = Math.floor(fromMs)
   let segment = new TimelineSegment(layout, nextMs)
   const segments = [segment]
-  const marksMax = Math.max(1, Math.min(LETTERS.length, columns - nameWidth - BRACKETS_WIDTH))
+  const meanings = new Set(marks.flatMap(({ meaning, sign }) => (sign ? [] : meaning)))
+  const labelWidth = keepsLetters ? segment.labelAt(Math.max(0, meanings.size - 1)).length : 1
+  const labelsMax = Math.floor((columns - nameWidth - BRACKETS_WIDTH) / labelWidth)
+  const marksMax = Math.max(1, Math.min(LETTERS.length, labelsMax))
   for (const [atMs, moment] of groupByMillisecond(marks)) {
     // A millisecond with too many marks for one segment continues in the next one.
     for (let offset = 0; offset < moment.length; offset += marksMax) {
       const part = moment.slice(offset, offset + marksMax)
       const idleText = renderIdle(atMs - nextMs)
       const columnsLeft = columns - nameWidth - segment.width - idleText.length
-      if (
-        offset > 0 ||
-        (segment.width > 0 &&
-          (columnsLeft < momentWidth(part, lanes) || !segment.hasLettersFor(part)))
-      ) {
-        const keeps = layout.keepsLetters === true && segment.hasLettersFor(part)
+      const fits =
+        segment.widthOf(part, labelWidth) <= columnsLeft &&
+        (keepsLetters || segment.hasLettersFor(part))
+      if (offset > 0 || (segment.width > 0 && !fits)) {
         segment = new TimelineSegment(
           layout,
           offset > 0 ? atMs : nextMs,
-          keeps ? segment : undefined,
+          keepsLetters ? segment : undefined,
         )
         segments.push(segment)
       }
@@ -145,12 +164,6 @@ export function renderTimeline(
     ...[...lines].map(([lane, line]) => `${lane.padEnd(nameWidth)}${line}`.trimEnd()),
     ...legend,
   ])
-}
-
-function momentWidth(marks: readonly TimelineMark[], lanes: readonly string[]): number {
-  const counts = lanes.map((lane) => marks.filter((mark) => mark.lane === lane).length)
-  const longest = Math.max(...counts)
-  return longest > 1 ? longest + BRACKETS_WIDTH : 1
 }
 
 function groupByMillisecond(
