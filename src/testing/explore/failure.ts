@@ -124,6 +124,7 @@ export function* failureAt(
         ]
       : []),
     escapeText(summary),
+    ...(shrunk.spentBudget === undefined ? [] : [budgetAdvice(shrunk.spentBudget)]),
     '',
     marbles,
     '',
@@ -143,6 +144,10 @@ export function* failureAt(
     toString: () => text,
     toHtml: yield* pageOf(scenario, shrunk, summary),
   }
+}
+
+function budgetAdvice(budget: string): string {
+  return `Shrinking has used up shrink: { ${budget} }. Raise it, or save failure.toHtml() and step through it in a browser.`
 }
 
 /** Runs a failure once more to see the states of its nodes, which would slow a search down. */

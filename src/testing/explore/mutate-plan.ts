@@ -12,7 +12,7 @@ import type { Plan } from './plan.ts'
 /** With another seed, the same failure may happen a little later. */
 const TIME_FACTOR = 1.25
 /** Short seeds keep the replay line readable. */
-const SEED_MAX = 10_000
+export const SEED_MAX = 10_000
 
 /**
  * Returns a plan that differs in one change: an event is moved or removed, or a node is removed.

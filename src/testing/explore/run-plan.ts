@@ -73,6 +73,8 @@ export interface PlanRunOptions {
    * The plan of the result includes them, and gives the same run without this option.
    */
   readonly aims?: TimedFault[]
+  /** Called before the run, to add faults and commands while it goes on. */
+  readonly steer?: (world: SimWorld, send: (command: PlanCommand) => void) => void
   readonly coverage?: RunCoverage
   readonly states?: NodeStates
   /** Names of outputs that are hidden from the checks; see `outputName`. */
@@ -123,6 +125,9 @@ export function* planRun(
   /** @returns the result of `checks` */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world, plan)
+    options.steer?.(world, (command) => {
+      for (const copy of copyCommands([command])) commandBus.send(world, copy)
+    })
     const stuck = log && new StuckRun(world, aimedPlan, log)
     world.onEvent = () => stuck?.step()
     world.wholeTrace.subscribe((event) => {

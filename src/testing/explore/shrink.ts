@@ -29,12 +29,18 @@ import {
 import { isFair, withoutLateCommands } from './fair-plans.ts'
 import { type Plan, renderPlan } from './plan.ts'
 import { mutatePlan } from './mutate-plan.ts'
+import { scheduleOf } from './schedule/schedule.ts'
+import { allowsSchedules, shrinkSchedule } from './schedule/shrink-schedule.ts'
+import { defined } from '../../common/base/defined.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import { describeThrown } from '../simulation/time/call-site.ts'
 
 /** How much work to spend on shrinking. More runs take longer, but produce a smaller failure. */
 export interface ShrinkOptions {
-  /** Maximum number of runs. Default: 2,000. */
+  /**
+   * Maximum number of runs of the search for a smaller plan. The final stages add as many again, but
+   * at most 500, and twice that for a long failure with `timingFaults`. Default: 2,000.
+   */
   readonly runs?: number | undefined
   /** How many other seeds to try with a reduced plan. Default: 40. */
   readonly seeds?: number | undefined
@@ -64,6 +70,8 @@ export interface ShrinkResult {
   readonly runs: number
   /** Whether `seconds` has cut a stage short. */
   readonly isOutOfTime: boolean
+  /** The option that has cut a stage short and left the failure long, such as `runs: 2000`. */
+  readonly spentBudget?: string | undefined
   /** The error that has ended shrinking early. */
   readonly error?: string
 }
@@ -90,6 +98,10 @@ const POLISH_RUNS_MAX = 500
 const FEW_FAULTS = 8
 /** The part of `seconds` by which each stage ends. */
 const STAGE_ENDS = { patterns: 0.1, starts: 0.25, search: 0.8, polish: 0.92, outputs: 1 }
+/** A diagram of more events than this is long: it no longer fits on a screen. */
+const READABLE_EVENTS = 60
+/** The part of `seconds` after which a failure of over twice that size is shrunk as a schedule. */
+const SCHEDULE_START = 0.35
 
 /** A run that violates the check, and its causal history. */
 interface FailingRun {
@@ -111,9 +123,13 @@ class Shrinker {
   #runs = 0
   readonly #progress: ShrinkProgress
   readonly #startMs: number
-  readonly #budgetMs: number
-  #deadlineMs = Infinity
+  readonly #seconds: number
+  /** The part of `seconds` by which this stage ends. */
+  #endPart = Infinity
   #isOutOfTime = false
+  #isOutOfRuns = false
+  /** Whether a long failure is yet to be shrunk as a schedule. */
+  #awaitsSchedule = false
   #fewestEvents = Infinity
   /** The cheapest failure so far, which is the result if shrinking throws. */
   #cheapest: FailingRun | undefined
@@ -134,7 +150,7 @@ class Shrinker {
     const { runs = 2_000, seeds = 40, small = 200, seconds = Infinity } = options
     this.#progress = progress
     this.#startMs = progress.nowMs()
-    this.#budgetMs = seconds * 1_000
+    this.#seconds = seconds
     this.#scenario = scenario
     this.#identity = identityOf(violation)
     this.#smallPlans = small
@@ -170,6 +186,8 @@ class Shrinker {
       this.#cache.clear()
       this.#cheapest = original
     }
+    // New faults could make a correct program miss a deadline, or its final state.
+    this.#awaitsSchedule = this.#original === undefined && allowsSchedules(this.#scenario)
     this.#endBy(STAGE_ENDS.patterns)
     this.#patterns = yield* this.#neededPatterns(original)
     this.#endBy(STAGE_ENDS.starts)
@@ -190,9 +208,51 @@ class Shrinker {
     }
     this.#endBy(STAGE_ENDS.polish)
     const polished = yield* this.#polish(best as FailingRun)
-    // The history of the outputs that the check needs, and of no others.
+    const result = yield* this.#finish(polished)
+    if (!this.#awaitsSchedule || eventsOf(result) <= READABLE_EVENTS) return result
+    const smaller = yield* this.#finish(yield* this.#smallerSchedule(polished, foundPlan))
+    return eventsOf(smaller) < eventsOf(result) ? smaller : { ...result, runs: this.#runs }
+  }
+
+  /** Returns a failure with the history of the outputs that the check needs, and of no others. */
+  *#finish(best: FailingRun): Runs<ShrinkResult> {
     this.#endBy(STAGE_ENDS.outputs)
-    return this.#resultOf(polished, yield* this.#neededOutputs(polished))
+    return this.#resultOf(best, yield* this.#neededOutputs(best))
+  }
+
+  /** Shrinks the schedule of a failure, within the period of faults of the plan that was found. */
+  *#smallerSchedule(long: FailingRun, { healedMs, untilMs }: Plan): Runs<FailingRun> {
+    const { seed, peers, delay, commands } = long.run.plan
+    const frame = {
+      seed,
+      peers,
+      ...defined({ delay, healedMs }),
+      untilMs,
+      faults: [],
+      commands: [],
+    }
+    this.#awaitsSchedule = false
+    this.#cheapest = long
+    this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
+    // The last quarter of the runs, like the last part of the time, is for the resulting plan.
+    const reserve = this.#runsLeft >> 2
+    this.#runsLeft -= reserve
+    this.#endBy(STAGE_ENDS.search)
+    yield* shrinkSchedule(this.#scenario, frame, scheduleOf(commands, long.annotatedEvents), {
+      isSpent: () => this.#isSpent,
+      attempt: (plan, options) => this.#attempt(plan, options),
+      offer: (plan) => this.#run(plan),
+    })
+    this.#runsLeft += reserve
+    this.#endBy(STAGE_ENDS.polish)
+    yield* this.#minimize(this.#cheapest)
+    return this.#cheapest
+  }
+
+  *#attempt(plan: Plan, options: PlanRunOptions): Runs<PlanRun | undefined> {
+    yield* this.#countRun()
+    const run = yield* this.#tryRun(plan, options)
+    return run !== undefined && this.#isSameFailure(run) ? run : undefined
   }
 
   /**
@@ -220,24 +280,32 @@ class Shrinker {
   ): ShrinkResult {
     const isRoot = ({ outputName }: AnnotatedEvent): boolean =>
       outputName !== undefined && roots.has(outputName)
+    const history = causalHistoryOf(annotatedEvents, isRoot, violation.atMs)
+    const isCutShort =
+      (this.#isOutOfTime || this.#isOutOfRuns) && eventsOf({ run, history }) > READABLE_EVENTS
+    const budget = this.#isOutOfTime ? `seconds: ${this.#seconds}` : `runs: ${this.#budget}`
     return {
       plan: run.plan,
       violation,
       run,
-      history: causalHistoryOf(annotatedEvents, isRoot, violation.atMs),
+      history,
       runs: this.#runs,
       isOutOfTime: this.#isOutOfTime,
+      spentBudget: isCutShort ? budget : undefined,
     }
   }
 
   #endBy(part: number): void {
-    this.#deadlineMs = this.#startMs + part * this.#budgetMs
+    this.#endPart = part
   }
 
   /** Whether the runs or the time of this stage are used up. */
   get #isSpent(): boolean {
+    this.#isOutOfRuns ||= this.#runsLeft <= 0
     if (this.#runsLeft <= 0) return true
-    const isLate = this.#progress.nowMs() >= this.#deadlineMs
+    const isLong = this.#awaitsSchedule && this.#fewestEvents > 2 * READABLE_EVENTS
+    const part = Math.min(this.#endPart, isLong ? SCHEDULE_START : Infinity)
+    const isLate = this.#progress.nowMs() >= this.#startMs + part * (this.#seconds * 1_000)
     this.#isOutOfTime ||= isLate
     return isLate
   }
@@ -315,9 +383,7 @@ class Shrinker {
         history,
         fullHistory,
       }
-      const { faults, sends, timers, calls } = history
-      const events = failing.run.plan.commands.length + faults + sends + timers + calls
-      if (hidden === undefined) this.#fewestEvents = Math.min(this.#fewestEvents, events)
+      if (hidden === undefined) this.#fewestEvents = Math.min(this.#fewestEvents, eventsOf(failing))
       if (hidden === undefined && cost(failing) <= cost(this.#cheapest ?? failing))
         this.#cheapest = failing
     }
@@ -478,6 +544,11 @@ function identityOf({ check, detail }: Violation): string {
   const isOfError =
     /^(assertion|no (errors|unhandled rejections|uncaught exceptions)|\w+Error in .*)$/.test(check)
   return isOfError ? `${check} ${/\([^()]+:\d+\)$/.exec(detail)?.[0] ?? ''}` : check
+}
+
+function eventsOf({ run, history }: Pick<ShrinkResult, 'run' | 'history'>): number {
+  const { faults, sends, timers, calls } = history
+  return run.plan.commands.length + faults + sends + timers + calls
 }
 
 /** How much a reader has to read. Faults and commands weigh more than their consequences. */

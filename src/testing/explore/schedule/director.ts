@@ -1,0 +1,170 @@
+/** Makes a run follow a schedule, and writes down the faults and commands that repeat that run. */
+import type { Pid } from '../../../common/model/pid.ts'
+import type { SentEvent } from '../../../node/recording/trace-event.ts'
+import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
+import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import type { Timer } from '../../simulation/time/virtual-clock.ts'
+import { AimedFaults, type Hit } from '../aim/aimed-faults.ts'
+import type { PlanCommand } from '../plan.ts'
+import { type Step, fingerprintOf, isCause } from './schedule.ts'
+
+/** The resolution of virtual time. */
+const TICK_MS = 0.001
+
+/** What a director is to do, and what it may do. */
+export interface Direction {
+  readonly steps: readonly Step[]
+  /** A step that has not come within this time does not come by itself. */
+  readonly quietMs: number
+  /** How often a step is waited for. Only a node's next timer can fire early, and it may have several. */
+  readonly tries: number
+  /** Arrivals that were closer than this may change places, which saves faults. */
+  readonly looseMs: number
+  /** Whether to drop the envelopes that the schedule does not have. */
+  readonly dropsOthers: boolean
+  readonly mayDelay: boolean
+  readonly spared: readonly Pid[]
+  /** When the period of faults ends. */
+  readonly endMs: number
+}
+
+/** Fires timers until a send comes, holds envelopes until their turn, and skips what cannot happen. */
+export class Director {
+  readonly faults: TimedFault[] = []
+  readonly commands: PlanCommand[] = []
+  readonly done = new Set<Step>()
+  readonly #world: SimWorld
+  readonly #send: (command: PlanCommand) => void
+  readonly #direction: Direction
+  readonly #aimed: AimedFaults
+  #open: readonly Step[]
+  /** The sends that have happened, by their path and `msgId`. */
+  readonly #sends = new Map<string, Step>()
+  readonly #held = new Map<Step, Hit>()
+  #quiet: Timer | undefined
+  #isActing = false
+  #tries = 0
+  /** The time, in the schedule, of the last step that has happened. */
+  #lastMs = 0
+
+  constructor(world: SimWorld, send: (command: PlanCommand) => void, direction: Direction) {
+    this.#world = world
+    this.#send = send
+    this.#direction = direction
+    this.#open = direction.steps
+    this.#aimed = new AimedFaults(world, this.faults, direction.endMs)
+    world.envelopes.aim = (route) => this.#onArrival(route)
+    world.wholeTrace.subscribe((event) => event.type === 'sent' && this.#onSent(event))
+    world.clock.at(direction.endMs, () => this.#end())
+    this.#advanceSoon()
+  }
+
+  #onSent(sent: SentEvent): void {
+    const { route, words } = fingerprintOf(sent)
+    const dueMs = (this.#open[0]?.atMs ?? 0) + this.#direction.quietMs
+    const own = this.#open.filter(({ pid }) => pid === sent.pid)
+    // What follows a later cause cannot be this send.
+    const end = own.findIndex((one) => isCause(one) && (one.type !== 'send' || one.atMs >= dueMs))
+    const like = own
+      .slice(0, end < 0 ? undefined : end)
+      .filter((one) => one.type === 'send')
+      .filter((one) => one.route === route)
+    const step = like.find((one) => one.words === words) ?? like.find((one) => !one.isByTimer)
+    if (step === undefined) return
+    this.#sends.set(`${sent.pid} ${sent.to} ${sent.msgId}`, step)
+    this.#finish(step)
+  }
+
+  #onArrival(route: Route): readonly EnvelopeFault[] {
+    const { dropsOthers, mayDelay, endMs } = this.#direction
+    const hit = this.#aimed.arrived(route)
+    const send = this.#sends.get(`${route.from} ${route.to} ${route.msgId}`)
+    if (route.from === route.to || (send === undefined && !dropsOthers)) return []
+    const arrivals = this.#open.filter((step) => step.type === 'arrival' && step.send === send)
+    const isCut = this.#world.envelopes.separates(route)
+    if (arrivals.length === 0) return isCut ? [] : [hit('drop').fault]
+    for (const [copy, step] of arrivals.entries()) {
+      if (copy > 0) this.#held.set(step, hit('duplicate', endMs))
+      else if (mayDelay && (isCut || this.#isEarly(step))) this.#held.set(step, hit('delay', endMs))
+      else this.#finish(step)
+    }
+    this.#advanceSoon()
+    return arrivals.flatMap((step) => this.#held.get(step)?.fault ?? [])
+  }
+
+  /** Returns whether something else must happen to the receiver first. */
+  #isEarly(arrival: Step): boolean {
+    const looseFromMs = arrival.atMs - this.#direction.looseMs
+    return this.#open
+      .slice(0, this.#open.indexOf(arrival))
+      .filter(({ pid }) => pid === arrival.pid)
+      .some((one) => (one.type === 'arrival' ? one.atMs <= looseFromMs : isCause(one)))
+  }
+
+  #finish(step: Step): void {
+    this.done.add(step)
+    this.#open = this.#open.filter((one) => one !== step)
+    this.#lastMs = step.atMs
+    this.#tries = 0
+    this.#advanceSoon()
+  }
+
+  #advanceSoon(): void {
+    this.#world.clock.at(this.#world.nowMs, () => this.#advance(false))
+  }
+
+  #advance(isQuiet: boolean): void {
+    if (this.#isActing) return
+    const { clock, nowMs } = this.#world
+    const { quietMs, spared } = this.#direction
+    this.#quiet?.cancel()
+    if (isQuiet) this.#skipMissing()
+    const [step] = this.#open
+    if (step && (step.type === 'fault' || step.type === 'command' || this.#held.has(step)))
+      return this.#act(step, isQuiet ? 0 : Math.min(quietMs, step.atMs - this.#lastMs))
+    const pid = step?.type === 'send' ? step.pid : undefined
+    // The timer of a spared node has to come by itself.
+    if (isQuiet && (pid === undefined || !spared.includes(pid))) {
+      if (step === undefined) return this.#end()
+      this.#tries++
+      if (pid !== undefined) this.#aimed.injectAt([{ type: 'timeout', pid }], nowMs + TICK_MS)
+    }
+    this.#quiet = clock.at(Math.ceil(nowMs + quietMs) - TICK_MS, () => this.#advance(true))
+  }
+
+  #skipMissing(): void {
+    const [first] = this.#open
+    if (first !== undefined && this.#tries >= this.#direction.tries) {
+      // The other copies of a broadcast will not come either.
+      this.#open = this.#open.filter(({ pid, atMs }) => pid !== first.pid || atMs !== first.atMs)
+      this.#tries = 0
+    }
+    const next = this.#open.findIndex((step) =>
+      step.type === 'arrival' ? this.done.has(step.send) : isCause(step),
+    )
+    this.#open = next < 0 ? [] : this.#open.slice(next)
+  }
+
+  #act(step: Step, gapMs: number): void {
+    const { clock, nowMs } = this.#world
+    const inMs = Math.max(TICK_MS, gapMs)
+    const held = this.#held.get(step)
+    const faults = step.type === 'fault' ? [step.fault] : []
+    const atMs = held ? this.#aimed.release(held, inMs) : this.#aimed.injectAt(faults, nowMs + inMs)
+    this.#isActing = true
+    clock.at(atMs, () => {
+      this.#isActing = false
+      this.#finish(step)
+      if (step.type !== 'command') return
+      const command = { ...step.command, atMs }
+      this.commands.push(command)
+      this.#send(command)
+    })
+  }
+
+  /** Only a violation ends a run early. It is of no check, so the shrinker discards the run. */
+  #end(): void {
+    this.#world.violate('the end of a schedule', 'no check has failed')
+  }
+}

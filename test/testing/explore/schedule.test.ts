@@ -1,0 +1,148 @@
+/** Failures that stay long as plans, and are shrunk as schedules. */
+import { defer, filter, map, merge, repeat, skip, timer } from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import { broadcast, sendTo } from '../../../src/index.ts'
+import { type Scenario, explore, parsePlan, renderPlan } from '../../../src/testing.ts'
+import { annotate } from '../../../src/testing/explore/causal-history.ts'
+import type { PlanRun } from '../../../src/testing/explore/run-plan.ts'
+import { finishNow } from '../../../src/testing/explore/runs.ts'
+import { type Direction, Director } from '../../../src/testing/explore/schedule/director.ts'
+import { scheduleOf } from '../../../src/testing/explore/schedule/schedule.ts'
+import { shrink } from '../../../src/testing/explore/shrink.ts'
+import { runPlan } from './run-plan.ts'
+
+/** All nodes beat at random times. It fails once node 2 has heard so many beats of node 1. */
+function beats(limit: number, options: Partial<Scenario> = {}): Scenario {
+  return {
+    peers: 4,
+    minPeers: 4,
+    untilMs: 30_000,
+    recoveryMs: 1_000,
+    envelopeFaults: true,
+    timingFaults: true,
+    protocol: (node, { random }) =>
+      merge(
+        defer(() => timer(500 * (1 + random()))).pipe(
+          repeat(),
+          map(() => `beat${node.pid}`),
+          broadcast(),
+          sendTo(node.outbox),
+        ),
+        node.inbox.pipe(
+          filter(({ pid }) => pid === 1 && node.pid === 2),
+          skip(limit - 1),
+          map(() => 'enough'),
+        ),
+      ),
+    checks: (world) =>
+      world.check('few beats', (trace) =>
+        trace.pipe(
+          filter(({ type }) => type === 'output'),
+          map(() => 'too many'),
+        ),
+      ),
+    ...options,
+  }
+}
+
+const CALM = 'seed 1; peers 4; until 10000; healed 9000'
+
+function shrunk(scenario: Scenario, runs = 12) {
+  const plan = parsePlan(CALM)
+  const { violation } = runPlan(scenario, plan)
+  const result = finishNow(shrink(scenario, plan, violation!, { runs, small: 0, seeds: 0 }))
+  expect(result.error).toBeUndefined()
+  return { ...result, line: renderPlan(result.plan) }
+}
+
+describe('a long failure', () => {
+  it('keeps only the timers that it needs, and replays', { tags: 'slow' }, () => {
+    const { line } = shrunk(beats(8), 40)
+    expect(new Set(line.match(/timeout \d/g))).toEqual(new Set(['timeout 1']))
+    expect(runPlan(beats(8), parsePlan(line)).violation?.check).toBe('few beats')
+  })
+
+  it.each<Partial<Scenario>>([
+    { timingFaults: false },
+    { timingFaults: ['disk-stall'] },
+    { envelopeFaults: ['delay'] },
+    { spared: [1] },
+  ])('gets no early timer with %j', (options) => {
+    expect(shrunk(beats(8, options)).line).not.toContain('timeout 1')
+  })
+
+  it('is not tried with new faults if it is about progress', () => {
+    const checks: Scenario['checks'] = (world) => world.eventually('done', 9_500, () => false)
+    const [timed, untimed] = [true, false].map(
+      (timingFaults) => shrunk(beats(8, { checks, timingFaults }), 4).runs,
+    )
+    expect(timed).toBe(untimed)
+  })
+
+  it.each([
+    [{ runs: 2 }, 'runs: 2'],
+    [{ seconds: 0 }, 'seconds: 0'],
+  ])('names its budget of %j, and the page', async (shrink, budget) => {
+    const reportOf = async (limit: number) => {
+      const scenario = beats(limit, { faults: false, envelopeFaults: false, timingFaults: false })
+      return `${(await explore({ scenario, shrink, progress: false })).failure}`
+    }
+    expect(await reportOf(8)).toContain(`shrink: { ${budget} }. Raise it, or save failure.toHtml()`)
+    expect(await reportOf(1)).not.toContain('toHtml')
+  })
+})
+
+it('a short failure keeps its line', () => {
+  const { line, runs } = shrunk(beats(4, { timingFaults: false }))
+  expect(shrunk(beats(4))).toMatchObject({ line, runs })
+})
+
+describe('a director', () => {
+  const scenario = beats(99)
+  const faults =
+    '0 drop next beat1 1>2; 0 delay next beat3 3>2 900ms; 0 duplicate next beat4 4>1 700ms; 1200 isolate 3'
+  const frame = parsePlan('seed 2; peers 4; until 400')
+  const arrivalsIn = ({ trace }: PlanRun) =>
+    trace
+      .flatMap((event) => (event.type === 'received' ? `${event.pid} ${event.msg}` : []))
+      .toSorted((a, b) => parseInt(a) - parseInt(b))
+
+  function direct(options: Partial<Direction> = {}) {
+    const original = runPlan(scenario, parsePlan(`seed 1; peers 4; until 2500; ${faults}`), {
+      keepTrace: true,
+    })
+    const steps = scheduleOf([], annotate(original.trace))
+    const direction = {
+      steps,
+      quietMs: 6,
+      tries: 5,
+      looseMs: 0,
+      dropsOthers: true,
+      mayDelay: true,
+      spared: [],
+      endMs: 400,
+      ...options,
+    }
+    let director!: Director
+    runPlan(scenario, frame, {
+      steer: (world, send) => (director = new Director(world, send, direction)),
+    })
+    return { original, plan: { ...frame, faults: director.faults } }
+  }
+
+  it('writes a plan that gives each node the same envelopes in the same order, with another seed', () => {
+    const { original, plan } = direct()
+    expect(arrivalsIn(original).length).toBeGreaterThan(20)
+    expect(arrivalsIn(runPlan(scenario, plan, { keepTrace: true }))).toEqual(arrivalsIn(original))
+  })
+
+  it('delays nothing unless it may', () => {
+    expect(renderPlan(direct().plan)).toContain('delay next')
+    expect(renderPlan(direct({ mayDelay: false }).plan)).not.toContain('delay next')
+  })
+
+  it('adds no fault after the period of faults', () => {
+    const times = direct({ endMs: 30 }).plan.faults.map(({ atMs }) => atMs)
+    expect(Math.ceil(Math.max(...times) / 30)).toBe(1)
+  })
+})
