@@ -10,6 +10,7 @@ import {
   invalidArgument,
   numberFrom,
 } from '../../common/model/check-arguments.ts'
+import { recoveryStylesOf } from './aim/recovery-style.ts'
 import { ENVELOPE_KINDS, TIMING_KINDS } from './aim/tactics.ts'
 import { checkFaultOptions } from './chaos-options.ts'
 import type { Plan } from './plan.ts'
@@ -85,6 +86,7 @@ export function checkScenario(call: string, scenario: Scenario): void {
       envelopeFaults: allOrSomeOf(ENVELOPE_KINDS),
       fakeFaults: allOrSomeOf(CALL_ACTIONS),
       timingFaults: allOrSomeOf(TIMING_KINDS),
+      recoveryFaults: A_BOOLEAN,
       staysDown: integerFrom({ min: 0 }),
       maxDown: integerFrom({ min: 0 }),
       isRecovered: A_FUNCTION,
@@ -97,10 +99,16 @@ export function checkScenario(call: string, scenario: Scenario): void {
   checkLimitsAndConditions(name, scenario)
   if (scenario.fakeFaults && scenario.async !== true)
     throw invalidArgument(name, ['fakeFaults: fakes need async: true'])
-  if (scenario.isRecovered !== undefined && scenario.maxDown === undefined)
-    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown'])
+  if (
+    scenario.isRecovered !== undefined &&
+    scenario.maxDown === undefined &&
+    !scenario.recoveryFaults
+  )
+    throw invalidArgument(name, ['isRecovered: it has no effect without maxDown or recoveryFaults'])
   if (scenario.timingFaults && !scenario.envelopeFaults)
     throw invalidArgument(name, ['timingFaults: it has no effect without envelopeFaults'])
+  if (scenario.recoveryFaults && !scenario.envelopeFaults)
+    throw invalidArgument(name, ['recoveryFaults: it has no effect without envelopeFaults'])
   const { faults, peers, spared = [], staysDown = 0, maxDown = Infinity } = scenario
   if (staysDown >= Math.min(...[peers].flat()) || staysDown > maxDown)
     throw invalidArgument(name, [
@@ -110,8 +118,11 @@ export function checkScenario(call: string, scenario: Scenario): void {
   const unknown = spared.find((pid) => pid > lastPid)
   if (unknown !== undefined)
     throw invalidArgument(name, [`spared: there is no node ${unknown}, the last is ${lastPid}`])
-  if (faults === undefined || faults === false) return
-  checkFaultOptions(`${name}.faults`, faults)
+  if (faults) checkFaultOptions(`${name}.faults`, faults)
+  if (scenario.recoveryFaults && recoveryStylesOf(scenario).length === 0)
+    throw invalidArgument(name, [
+      "recoveryFaults: it has no effect unless the scenario allows crashes and 'delay', or 'timeout' and 'drop'",
+    ])
 }
 
 /**

@@ -13,11 +13,11 @@ const SUPERVISOR_MS = 100
 
 /** Skips faults that make no sense in the current state: any subset of a plan must run. */
 export class FaultInjector implements Search {
+  readonly outages: Outages
   readonly #world: SimWorld
   readonly #commandBus: CommandBus
   readonly #skewed = new Set<Pid>()
   readonly #damagedDisks: DamagedDisks
-  readonly #outages: Outages
   /** Processes that may have given up, because a sync has failed. */
   readonly #failedDisks = new Set<Pid>()
   /** Processes that were restarted after their exit. */
@@ -28,7 +28,7 @@ export class FaultInjector implements Search {
   #isHealed = false
 
   constructor(world: SimWorld, commandBus: CommandBus, scenario: Scenario) {
-    this.#outages = new Outages(world, scenario)
+    this.outages = new Outages(world, scenario)
     this.#world = world
     this.#commandBus = commandBus
     this.#damagedDisks = new DamagedDisks(world.pids.length)
@@ -37,7 +37,7 @@ export class FaultInjector implements Search {
   inject(fault: Fault): void {
     const world = this.#world
     const commandBus = this.#commandBus
-    if (!this.#outages.allows(fault)) return
+    if (!this.outages.allows(fault)) return
     switch (fault.type) {
       case 'timeout':
         if (world.alive(fault.pid)) world.inject(fault)
@@ -111,7 +111,7 @@ export class FaultInjector implements Search {
     if (
       isCutOff &&
       down.length > 0 &&
-      down.every((pid) => this.#outages.allows({ type: 'crash', pid }))
+      down.every((pid) => this.outages.allows({ type: 'crash', pid }))
     )
       this.#world.partition(
         down,

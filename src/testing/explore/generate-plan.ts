@@ -3,6 +3,7 @@ import type { Plan } from './plan.ts'
 import type { Scenario } from './scenario.ts'
 import { arrangeAsyncPlan } from './aim/arrange-async-plan.ts'
 import { arrangePlan } from './aim/arrange-plan.ts'
+import { recoveryStyleOf } from './aim/recovery-style.ts'
 import { SKEW, chaos } from './chaos.ts'
 import type { Delay } from '../simulation/faults/fault.ts'
 import { type Random, seededRandom } from '../../common/base/seeded-random.ts'
@@ -62,7 +63,9 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
   // Faults on envelopes bring their own delays, and are aimed best on a steady network.
   const hasRounds = isInRounds(scenario, seed)
-  const isSteady = hasRounds || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
+  const hasStragglers = recoveryStyleOf(scenario, seed) === 'stragglers'
+  const isSteady =
+    hasRounds || hasStragglers || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
   const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
   const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
   const generated =
@@ -82,6 +85,7 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     commands: [],
   })
   const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
+  if (hasStragglers) return { ...commanded, faults: [] }
   if (hasRounds) return withProcessFaults(scenario, arrangeRounds(scenario, commanded))
   let arranged: Plan = commanded
   if (scenario.envelopeFaults)

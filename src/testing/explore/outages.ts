@@ -12,10 +12,11 @@ export class Outages {
   readonly #spared: readonly Pid[]
   readonly #down = new Set<Pid>()
 
-  constructor(world: SimWorld, { maxDown = Infinity, isRecovered, spared = [] }: Scenario) {
+  constructor(world: SimWorld, scenario: Scenario) {
+    const { maxDown = Infinity, isRecovered, spared = [], recoveryFaults } = scenario
     this.#max = maxDown
     this.#spared = spared
-    if (maxDown === Infinity) return
+    if (maxDown === Infinity && !recoveryFaults) return
     const restarted = new Set<Pid>()
     world.trace.subscribe((event) => {
       if (!('pid' in event)) return
@@ -28,6 +29,11 @@ export class Outages {
       restarted.delete(pid)
       this.#down.delete(pid)
     })
+  }
+
+  /** Returns whether a node has crashed, and has yet to recover. */
+  isDown(pid: Pid): boolean {
+    return this.#down.has(pid)
   }
 
   /** Returns whether a fault may happen now. */

@@ -146,7 +146,8 @@ export function* planRun(
       if (rate !== 1)
         world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
-    if (aims !== undefined && scenario.envelopeFaults) aimAt(world, scenario, plan, aims)
+    if (aims !== undefined && scenario.envelopeFaults)
+      aimAt(world, scenario, plan, aims, injector.outages)
     if (aims !== undefined && scenario.processFaults) aimAtProcesses(world, scenario, plan, aims)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // Envelopes that a protocol sends to itself at its start are already under way.

@@ -99,6 +99,7 @@ function client(node: Mailbox, calls: rx.Observable<Call>, edition: Edition) {
 /** Six writes and six reads, by two clients that never crash. */
 export const disklessRegister = (edition: Edition): Scenario<Call, RegisterOutput> => ({
   ...ADVISED,
+  recoveryFaults: true,
   peers: 5,
   minPeers: 5,
   untilMs: 4_000,

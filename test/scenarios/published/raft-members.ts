@@ -159,6 +159,7 @@ function server(node: Mailbox, local: Local, wishes: rx.Observable<Wish>, editio
 /** Four first members among five nodes, with 4 writes and 16 changes. */
 export const raftMembers = (edition: Edition): Scenario<Wish, Applied> => ({
   ...ADVISED,
+  recoveryFaults: true,
   peers: 5,
   minPeers: 5,
   untilMs: 4_000,

@@ -140,6 +140,7 @@ function replica(node: Mailbox, local: Local, requests: rx.Observable<Request>, 
 /** Twelve operations, while at most one replica is down or recovering. */
 export const viewstamped = (edition: Edition): Scenario<Request, Output> => ({
   ...ADVISED,
+  recoveryFaults: true,
   peers: 3,
   minPeers: 3,
   untilMs: 4_000,

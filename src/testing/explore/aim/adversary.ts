@@ -5,15 +5,18 @@ import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import { shuffled } from '../chaos.ts'
+import type { Outages } from '../outages.ts'
 import type { Plan } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'
 import { AimedFaults, type Hit } from './aimed-faults.ts'
 import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
 import { Turnover } from './turnover.ts'
 import { turnoverOf } from './turnover-tactics.ts'
+import { recoveryStyleOf } from './recovery-style.ts'
 import { isInRounds } from './rounds.ts'
 import { aimAtSaves } from './saves.ts'
 import { type Send, Sends } from './sends.ts'
+import { aimStragglers } from './stragglers.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
 /** A longer plan takes too long to shrink. */
@@ -58,8 +61,16 @@ interface Turn {
 }
 
 /** Aims faults at the saves and envelopes of a world. @param faults receives them, as a plan would have them */
-export function aimAt(world: SimWorld, scenario: Scenario, plan: Plan, faults: TimedFault[]): void {
+export function aimAt(
+  world: SimWorld,
+  scenario: Scenario,
+  plan: Plan,
+  faults: TimedFault[],
+  outages: Outages,
+): void {
   const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
+  if (recoveryStyleOf(scenario, plan.seed) === 'stragglers')
+    return aimStragglers(world, scenario, plan, aimed, outages)
   aimAtSaves(world, scenario, aimed)
   // Rounds have their own faults on envelopes.
   if (isInRounds(scenario, plan.seed)) return

@@ -10,6 +10,7 @@ import { targetsOf } from '../lasting-faults.ts'
 import type { Plan, PlanCommand } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'
 import { stepMsOf } from './arrange-plan.ts'
+import { recoveryStyleOf } from './recovery-style.ts'
 import { allowedKinds, crashKindOf, oneOfFrom } from './tactics.ts'
 
 const SHARE_SEED_OFFSET = 23 * 2 ** 40
@@ -18,7 +19,7 @@ const STALL_SEED_OFFSET = 31 * 2 ** 40
 /** The share of seeds in rounds. It leaves the other styles more than half of their seeds. */
 const SHARE = 0.35
 /** Connecting, or two round trips with their saves, take at most this many network delays. */
-const ROUND_STEPS = 20
+export const ROUND_STEPS = 20
 /** The rounds of a protocol without commands, such as an election. */
 const EMPTY_ROUNDS = 8
 
@@ -26,8 +27,10 @@ const EMPTY_ROUNDS = 8
 export const POSSIBLE_PIDS = new WeakMap<PlanCommand, readonly Pid[]>()
 
 /** Returns whether a seed runs in rounds, and so has no other faults but crashes after saves. */
-export function isInRounds({ timingFaults }: Scenario, seed: number): boolean {
-  return Boolean(timingFaults) && seededRandom(seed + SHARE_SEED_OFFSET)() < SHARE
+export function isInRounds(scenario: Scenario, seed: number): boolean {
+  const style = recoveryStyleOf(scenario, seed)
+  if (style !== undefined) return style === 'comeback'
+  return Boolean(scenario.timingFaults) && seededRandom(seed + SHARE_SEED_OFFSET)() < SHARE
 }
 
 /** Gives each command before the healing a round, in their order. */
@@ -85,7 +88,7 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     }
   }
   /** @returns when the command of the round is due */
-  const round = (pid: Pid): number => {
+  const randomRound = (pid: Pid): number => {
     if (targets.includes(pid) && pid !== leader && (leader === undefined || random() < odds.timer))
       elect(pid)
     if (random() < odds.split) isolate(sideOf(targets, targets.length >> 1))
@@ -107,6 +110,43 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
       nowMs += Math.ceil(healedMs / 4)
     return atMs
   }
+  const promote = (pid: Pid, attempts: number): void => {
+    former = leader
+    leader = pid
+    for (let left = attempts; left > 0; left--) {
+      add({ type: 'timeout', pid })
+      wait(ROUND_STEPS)
+    }
+  }
+  /**
+   * A comeback takes three rounds. A leader works in a minority. Its successor works in about half
+   * of the cluster. The former leader then returns in the other half, which has missed that work.
+   */
+  const comebackRound = (pid: Pid): number => {
+    const hasReturned = former !== undefined
+    const isHeard = !isolated.includes(pid)
+    if (!hasReturned && isHeard) {
+      const candidates = targets.filter((other) => !isolated.includes(other))
+      const heir = candidates.includes(pid) ? pid : oneOf(...candidates)
+      if (heir === undefined) return ++nowMs
+      const half = (targets.length + oneOf(0, 0, 1)) >> 1
+      const size = leader === undefined ? oneOf(1, (targets.length - 1) >> 1) : half
+      promote(heir, oneOf(1, 1, 2))
+      const others = shuffled(random, targets).filter((other) => other !== heir && other !== former)
+      isolate([heir, ...others].slice(0, Math.max(1, size)))
+    }
+    const atMs = ++nowMs
+    wait(ROUND_STEPS)
+    // Its first timer may be a heartbeat, and its first campaign may be for a term that is taken.
+    if (!hasReturned && former !== undefined) promote(former, oneOf(2, 3))
+    if (hasReturned && isHeard) {
+      leader = former = undefined
+      isolate([])
+      wait(ROUND_STEPS * oneOf(1, 5))
+    }
+    return atMs
+  }
+  const round = recoveryStyleOf(scenario, plan.seed) === 'comeback' ? comebackRound : randomRound
   wait(ROUND_STEPS)
   const sorted = plan.commands.toSorted((a, b) => a.atMs - b.atMs)
   const commands = sorted.map((command) => {

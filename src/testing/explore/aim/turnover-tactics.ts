@@ -2,6 +2,7 @@
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
 import { type OneOf, allowedKinds, oneOfFrom } from './tactics.ts'
+import { recoveryStyleOf } from './recovery-style.ts'
 import { isInRounds } from './rounds.ts'
 
 const SEED_OFFSET = 13 * 2 ** 40
@@ -67,7 +68,8 @@ function styleAt(choice: number): (typeof STYLES)[number][1] | undefined {
 /** Yields the seeds from 1 on that have the same style as this one. */
 export function* seedsLike(scenario: Scenario, seed: number): Generator<number, never> {
   const styleOf = (one: number): unknown =>
-    isInRounds(scenario, one) || styleAt(seededRandom(one + SEED_OFFSET)())
+    recoveryStyleOf(scenario, one) ??
+    (isInRounds(scenario, one) || styleAt(seededRandom(one + SEED_OFFSET)()))
   for (let other = 1; ; other++) if (styleOf(other) === styleOf(seed)) yield other
 }
 

@@ -57,6 +57,9 @@ const HOW_TO_LOSE_A_PEER = [
 const HOW_TO_TRY_MORE =
   '  not tried crashes in mid-send, messages before overdue timers, late links: set processFaults: true'
 
+const HOW_TO_TRY_RECOVERIES =
+  '  not tried messages that outlast a recovery: set recoveryFaults: true, with envelopeFaults'
+
 /** Creates the report of a search. @param hint one that no single run has given */
 export function reportOf(
   scenario: Scenario,
@@ -128,6 +131,9 @@ export function reportOf(
       ? HOW_TO_LOSE_A_PEER
       : []),
     ...(scenario.processFaults || scenario.envelopeFaults ? [] : [HOW_TO_TRY_MORE]),
+    ...(failedSeed === undefined && scenario.isRecovered && !scenario.recoveryFaults
+      ? [HOW_TO_TRY_RECOVERIES]
+      : []),
     ...warningLines(report.warnings, scenario),
     ...hintLines(report.hints),
   ]

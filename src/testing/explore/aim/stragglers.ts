@@ -1,0 +1,180 @@
+/**
+ * Holds messages while a node crashes and recovers. A node that recovers from its peers learns only
+ * what has reached them, so it may contradict what is still on its way (Michael et al., 2017).
+ *
+ * A run is a series of episodes. Each holds the copies of a message and crashes a victim: the sender,
+ * or a receiver that has answered. Once the victim has recovered, some receivers get their copies.
+ * These witnesses then know what the victim has forgotten. The other copies wait until all faults end.
+ */
+import { seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
+import type { EnvelopeFault } from '../../simulation/faults/fault.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import { shuffled } from '../chaos.ts'
+import { targetsOf } from '../lasting-faults.ts'
+import type { Outages } from '../outages.ts'
+import type { Plan } from '../plan.ts'
+import type { Scenario } from '../scenario.ts'
+import type { AimedFaults, Hit } from './aimed-faults.ts'
+import { stepMsOf } from './arrange-plan.ts'
+import { Said } from './news.ts'
+import { ROUND_STEPS } from './rounds.ts'
+import { type Send, Sends } from './sends.ts'
+import { allowedKinds, crashKindOf, oneOfFrom } from './tactics.ts'
+
+const SEED_OFFSET = 71 * 2 ** 40
+/** A longer plan takes too long to shrink. */
+const FAULTS_MAX = 200
+/** An early timer leaves time for two quick recoveries before the next command. */
+const LEAD_ROUNDS = 2
+/** The chance that a message begins an episode although it only repeats, as a heartbeat does. */
+const RARE = 0.02
+
+interface Episode {
+  readonly sender: Pid
+  readonly victim: Pid
+  readonly send: Send | undefined
+  readonly held: { readonly to: Pid; readonly hit: Hit }[]
+  /** The episode ends at this time unless its victim is down: not every message gets an answer. */
+  readonly deadlineMs: number
+  /** The victim awaits the message, crashes as its own next message arrives, and starts again. */
+  phase: 'awaiting' | 'speaking' | 'crashed' | 'restarted'
+}
+
+/** When the next episode may begin. */
+interface Cue {
+  readonly atMs: number
+  /** The next victim, if it sends within a round: it has had an early timer, or is a witness. */
+  readonly actor?: Pid | undefined
+  /** The victim whose witness the actor is. */
+  readonly former?: Pid
+}
+
+/** Aims the faults of a seed with the style `stragglers`. */
+export function aimStragglers(
+  world: SimWorld,
+  scenario: Scenario,
+  plan: Plan,
+  faults: AimedFaults,
+  outages: Outages,
+): void {
+  const random = seededRandom(plan.seed + SEED_OFFSET)
+  const oneOf = oneOfFrom(random)
+  const allowed = allowedKinds(scenario)
+  const type = crashKindOf(allowed) ?? 'crash'
+  const stepMs = stepMsOf(scenario, plan)
+  const roundMs = ROUND_STEPS * stepMs
+  const odds = {
+    hold: oneOf(0.2, 0.5, 1),
+    sender: oneOf(0, 0.5, 1),
+    timer: allowed.has('timeout') ? oneOf(0, 0.7, 1) : 0,
+    chain: oneOf(0, 0.7, 1),
+  }
+  const commandTimes = plan.commands.map(({ atMs }) => atMs).sort((a, b) => a - b)
+  const sends = new Sends()
+  const said = new Said()
+  /** When each node last sent something that it had not sent before. */
+  const newsMs = new Map<Pid, number>()
+  let episode: Episode | undefined
+  let cue = cueAfter(oneOf(0, roundMs, (random() * faults.endMs) / 2))
+  world.trace.subscribe(note)
+  world.envelopes.aim = faultsFor
+
+  /** Returns the time until the first command after `minMs` from now, or else `minMs`. */
+  function untilCommandMs(minMs: number): number {
+    return commandTimes.map((atMs) => atMs - world.nowMs).find((ms) => ms >= minMs) ?? minMs
+  }
+
+  function cueAfter(restMs: number): Cue {
+    const actor = oneOf(...targetsOf(scenario, plan))
+    if (actor === undefined || random() >= odds.timer) return { atMs: world.nowMs + restMs }
+    const leadMs = LEAD_ROUNDS * roundMs
+    const inMs = untilCommandMs(restMs + leadMs) - leadMs
+    const timeout = { type: 'timeout', pid: actor } as const
+    // The first timer may only set another one, as that of `debounceTime` does.
+    faults.inject([timeout], inMs + 2 * stepMs)
+    return { actor, atMs: faults.inject([timeout], inMs) }
+  }
+
+  function note(event: TraceEvent): void {
+    sends.note(event)
+    if (event.type === 'sent' && said.note(event.pid, event.msg)) newsMs.set(event.pid, event.atMs)
+    if (event.type === 'started') said.forget(event.pid)
+    if (episode === undefined || event.atMs >= faults.endMs) return
+    if (event.type === 'started' && event.pid === episode.victim) episode.phase = 'restarted'
+    if (outages.isDown(episode.victim)) return
+    if (episode.phase === 'restarted' || event.atMs > episode.deadlineMs) end(episode)
+  }
+
+  function faultsFor(route: Route): readonly EnvelopeFault[] {
+    const add = faults.arrived(route)
+    const { from, to } = route
+    if (from === to && !allowed.has('self')) return []
+    episode ??= begin(route)
+    if (episode === undefined) return []
+    const { sender, victim, send, held, phase } = episode
+    if (phase === 'speaking' && from === victim && to !== victim) crash(episode)
+    const isCopy =
+      victim === sender ? from === sender && phase !== 'restarted' : sends.of(route) === send
+    if (isCopy && to === victim && phase === 'awaiting') episode.phase = 'speaking'
+    if (!isCopy || to === victim) return []
+    const hit = add('delay', Math.ceil(faults.endMs - world.nowMs))
+    held.push({ to, hit })
+    return [hit.fault]
+  }
+
+  function begin(route: Route): Episode | undefined {
+    const { nowMs } = world
+    const sender = route.from
+    if (nowMs < cue.atMs || faults.count >= FAULTS_MAX) return undefined
+    if (cue.actor !== undefined && nowMs > cue.atMs + roundMs) cue = cueAfter(0)
+    if (nowMs < cue.atMs) return undefined
+    const isNews = nowMs - (newsMs.get(sender) ?? -Infinity) < roundMs / 2
+    const chance = cue.actor === undefined ? odds.hold : Number(sender === cue.actor)
+    if (random() >= chance * (isNews ? 1 : RARE)) return undefined
+    const send = sends.of(route)
+    const receivers = send?.receivers.filter((pid) => pid !== sender) ?? []
+    const victims = sender === cue.actor || random() < odds.sender ? [sender] : receivers
+    const victim = oneOf(...victims.filter((pid) => outages.allows({ type, pid })))
+    if (victim === undefined) return undefined
+    const phase = victim === sender ? 'speaking' : 'awaiting'
+    return { sender, victim, send, held: [], deadlineMs: nowMs + roundMs, phase }
+  }
+
+  function crash(current: Episode): void {
+    const { sender, victim } = current
+    current.phase = 'crashed'
+    faults.inject([{ type, pid: victim }], 0)
+    // By then, the rest of what it has sent is held too.
+    faults.inject([{ type: 'restart', pid: victim }], 2 * stepMs)
+    // The sender would remind the victim of what it has answered.
+    if (victim !== sender && oneOf(true, false)) isolate([sender], 0, roundMs)
+  }
+
+  function end({ victim, held }: Episode): void {
+    episode = undefined
+    const receivers = shuffled(random, [...new Set(held.map(({ to }) => to))])
+    const count = oneOf(1, 1, Math.ceil(random() * receivers.length))
+    // A former victim gets the answers to what it no longer knows that it has said.
+    const former = receivers.find((pid) => pid === cue.former)
+    const witnesses = former === undefined ? receivers.slice(0, count) : [former]
+    const isChained = former === undefined && random() < odds.chain
+    // The others serve a command without the witnesses, before or after these get their copies.
+    const workMs = untilCommandMs(stepMs) + roundMs
+    const isLate = !isChained && oneOf(true, false)
+    for (const [index, { to, hit }] of held.entries())
+      if (witnesses.includes(to)) faults.release(hit, (isLate ? workMs : stepMs) + index / 10)
+    if (!isChained) isolate(witnesses, isLate ? 0 : roundMs / 2, workMs)
+    cue = isChained
+      ? { atMs: world.nowMs + stepMs, actor: witnesses[0], former: victim }
+      : cueAfter(workMs + roundMs)
+  }
+
+  function isolate(pids: readonly Pid[], fromInMs: number, untilInMs: number): void {
+    if (!allowed.has('drop') || pids.length === 0) return
+    faults.inject([{ type: 'isolate', pids: pids.toSorted((a, b) => a - b) }], fromInMs)
+    faults.inject([{ type: 'isolate', pids: [] }], untilInMs)
+  }
+}

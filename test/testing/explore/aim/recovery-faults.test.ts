@@ -1,0 +1,153 @@
+/** What `recoveryFaults` does to a run, and which limits of a scenario it keeps. */
+import * as rx from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import { BROADCAST } from '../../../../src/index.ts'
+import {
+  type Scenario,
+  type TraceEvent,
+  explore,
+  parsePlan,
+  renderPlan,
+} from '../../../../src/testing.ts'
+import { recoveryStyleOf } from '../../../../src/testing/explore/aim/recovery-style.ts'
+import { seedsLike } from '../../../../src/testing/explore/aim/turnover-tactics.ts'
+import { checkScenario } from '../../../../src/testing/explore/check-scenario.ts'
+import { generatePlan } from '../../../../src/testing/explore/generate-plan.ts'
+import { aimed, seeds } from '../aimed-runs.ts'
+import { runPlan } from '../run-plan.ts'
+
+const RECOVERY_MS = 150
+
+// Node 1 asks once, and the others answer.
+const scenario: Scenario = {
+  peers: 3,
+  untilMs: 1_100,
+  recoveryMs: 100,
+  envelopeFaults: true,
+  recoveryFaults: true,
+  isRecovered: ({ type }) => type === 'output',
+  commands: () => [{ atMs: 500, pid: 1, name: 'ask' }],
+  protocol({ inbox, outbox }, _local, commands) {
+    commands.subscribe(() => outbox.next({ pid: BROADCAST, msg: 'ask' }))
+    inbox.subscribe(({ pid, msg }) => msg === 'ask' && outbox.next({ pid, msg: 'answer' }))
+    return rx.timer(RECOVERY_MS)
+  },
+}
+
+function seedsOf(style: string | undefined, of: Scenario): number[] {
+  return seeds(80).filter((seed) => recoveryStyleOf(of, seed) === style)
+}
+
+function runsWith(options: Partial<Scenario>) {
+  const changed = { ...scenario, ...options }
+  return seedsOf('stragglers', changed).map((seed) => aimed(changed, seed))
+}
+
+/** Lists the arrivals, crashes and recoveries between the question and the healing. */
+function storyOf({ trace }: { trace: readonly TraceEvent[] }): string {
+  const steps = trace.flatMap((event) => {
+    if (event.atMs < 500 || event.atMs >= 1_000) return []
+    if (event.type === 'received') return `${event.pid} gets ${event.msg}`
+    if (event.type === 'crashed') return `${event.pid} crashes`
+    return event.type === 'output' ? `${event.pid} recovers` : []
+  })
+  return steps.join(', ')
+}
+
+describe('a held message', () => {
+  it.each([
+    ['its sender', /^1 crashes, 1 recovers, . gets ask/],
+    [
+      'a node that has answered another copy',
+      /^(.) gets ask, 1 gets answer, \1 crashes, \1 recovers, . gets ask/,
+    ],
+    [
+      'a witness, and reaches the first victim',
+      /^1 crashes, 1 recovers, (.) gets ask, \1 crashes, \1 recovers, 1 gets answer/,
+    ],
+  ])('outlasts the recovery of %s', (_, story) => {
+    expect(runsWith({}).map(storyOf)).toContainEqual(expect.stringMatching(story))
+  })
+
+  it('waits only for the restart without isRecovered', () => {
+    const stories = runsWith({ isRecovered: undefined }).map(storyOf)
+    expect(stories).toContainEqual(expect.stringMatching(/^1 crashes, . gets ask/))
+  })
+
+  it('is not held for a node that is spared', () => {
+    expect(runsWith({ spared: [1, 2, 3] }).flatMap(({ plan }) => plan.faults)).toEqual([])
+  })
+
+  it('comes with no early timer or isolation unless the scenario allows them', () => {
+    const runs = runsWith({ envelopeFaults: ['delay'], timingFaults: ['disk-stall'] })
+    const types = runs.flatMap(({ plan }) => plan.faults.map(({ fault }) => fault.type))
+    expect(new Set(types)).toEqual(new Set(['envelope', 'power-off', 'restart']))
+  })
+
+  it('arrives at the same moment in a replay', () => {
+    // The search traces a delay before it knows its length.
+    const isEffect = ({ type }: TraceEvent) => type !== 'fault'
+    for (const { plan, trace } of runsWith({ timingFaults: true })) {
+      const replayed = runPlan(scenario, parsePlan(renderPlan(plan)), { keepTrace: true })
+      expect(replayed.trace.filter(isEffect)).toEqual(trace.filter(isEffect))
+    }
+  })
+})
+
+describe('a former leader', () => {
+  const timed = {
+    ...scenario,
+    peers: 4,
+    timingFaults: true,
+    commands: () => [1, 2].map((pid) => ({ atMs: pid, pid, name: 'ask' })),
+  }
+
+  it('returns while its successor stays cut off with those that it has reached', () => {
+    const lines = seedsOf('comeback', timed).map((seed) => renderPlan(generatePlan(timed, seed)))
+    expect(lines.length).toBeGreaterThan(10)
+    for (const line of lines)
+      expect(line).toMatch(
+        /timeout 1; \d+ isolate 1; .*timeout 2; \d+ isolate 2,[34]; \d+ timeout 1/,
+      )
+  })
+
+  it('does not return without early timers', () => {
+    expect(seedsOf('comeback', { ...timed, timingFaults: ['disk-stall'] })).toEqual([])
+  })
+
+  it('returns in each seed from which shrinking starts anew', () => {
+    const comebacks = seedsOf('comeback', timed)
+    const like = seedsLike(timed, comebacks[0] as number)
+    expect(comebacks.map(() => like.next().value)).toEqual(comebacks)
+  })
+})
+
+describe('a scenario', () => {
+  it.each([
+    [{ recoveryFaults: ['delay'] }, /recoveryFaults.*expected/],
+    [{ envelopeFaults: false }, 'no effect without envelopeFaults'],
+    [{ envelopeFaults: ['drop'] }, 'no effect unless'],
+    [{ faults: false }, 'no effect unless'],
+    [{ maxDown: 0 }, 'no effect unless'],
+  ])('is refused with %j', (options, message) => {
+    expect(() => checkScenario('explore', { ...scenario, ...options } as Scenario)).toThrow(message)
+  })
+
+  it.each([
+    [{ recoveryFaults: undefined, maxDown: 1 }, true],
+    [{ recoveryFaults: undefined, isRecovered: undefined }, false],
+    [{}, false],
+  ])(
+    'passes a strict search, which names recoveries only if it left them out (%#)',
+    async (options, isNamed) => {
+      const strict = { allow: ['no checks'] }
+      const { report } = await explore({
+        scenario: { ...scenario, ...options, strict },
+        seeds: 2,
+        progress: false,
+        throwOnFailure: true,
+      })
+      expect(report?.text.includes('set recoveryFaults: true')).toBe(isNamed)
+    },
+  )
+})
