@@ -125,9 +125,7 @@ export function* planRun(
   /** @returns the result of `checks` */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world, plan)
-    options.steer?.(world, (command) => {
-      for (const copy of copyCommands([command])) commandBus.send(world, copy)
-    })
+
     const stuck = log && new StuckRun(world, aimedPlan, log)
     world.onEvent = () => stuck?.step()
     world.wholeTrace.subscribe((event) => {
@@ -139,7 +137,12 @@ export function* planRun(
     options.states?.observe(world, () => events)
     const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
     // The protocol may change its commands, and a check may compare them by identity.
-    const own = { ...plan, commands: copyCommands(plan.commands) }
+    const own = { ...plan, commands: [...copyCommands(plan.commands)] }
+    options.steer?.(world, (command) => {
+      const [copy = command] = copyCommands([command])
+      own.commands.push(copy)
+      commandBus.send(world, copy)
+    })
     const checked = scenario.checks?.(worldForChecks(world, extendTo), own)
     for (const [index, rate] of drift.entries()) {
       const fault = renderFault({ type: 'skew', pid: index + 1, rate, offsetMs: 0 })

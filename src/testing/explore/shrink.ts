@@ -30,7 +30,7 @@ import { isFair, withoutLateCommands } from './fair-plans.ts'
 import { type Plan, renderPlan } from './plan.ts'
 import { mutatePlan } from './mutate-plan.ts'
 import { scheduleOf } from './schedule/schedule.ts'
-import { allowsSchedules, shrinkSchedule } from './schedule/shrink-schedule.ts'
+import { allowsSchedules, isReaction, shrinkSchedule } from './schedule/shrink-schedule.ts'
 import { defined } from '../../common/base/defined.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import { describeThrown } from '../simulation/time/call-site.ts'
@@ -169,6 +169,7 @@ class Shrinker {
     } catch (error) {
       return {
         ...this.#resultOf(this.#cheapest ?? original, new Set()),
+        spentBudget: undefined,
         error: describeThrown(error),
       }
     }
@@ -187,7 +188,10 @@ class Shrinker {
       this.#cheapest = original
     }
     // New faults could make a correct program miss a deadline, or its final state.
-    this.#awaitsSchedule = this.#original === undefined && allowsSchedules(this.#scenario)
+    this.#awaitsSchedule =
+      this.#original === undefined &&
+      allowsSchedules(this.#scenario) &&
+      isReaction(found.run.plan, found.annotatedEvents)
     this.#endBy(STAGE_ENDS.patterns)
     this.#patterns = yield* this.#neededPatterns(original)
     this.#endBy(STAGE_ENDS.starts)
@@ -222,11 +226,11 @@ class Shrinker {
 
   /** Shrinks the schedule of a failure, within the period of faults of the plan that was found. */
   *#smallerSchedule(long: FailingRun, { healedMs, untilMs }: Plan): Runs<FailingRun> {
-    const { seed, peers, delay, commands } = long.run.plan
+    const { seed, peers, delay, drift } = long.run.plan
     const frame = {
       seed,
       peers,
-      ...defined({ delay, healedMs }),
+      ...defined({ delay, drift, healedMs }),
       untilMs,
       faults: [],
       commands: [],
@@ -238,7 +242,7 @@ class Shrinker {
     const reserve = this.#runsLeft >> 2
     this.#runsLeft -= reserve
     this.#endBy(STAGE_ENDS.search)
-    yield* shrinkSchedule(this.#scenario, frame, scheduleOf(commands, long.annotatedEvents), {
+    yield* shrinkSchedule(this.#scenario, frame, scheduleOf(long.run.plan, long.annotatedEvents), {
       isSpent: () => this.#isSpent,
       attempt: (plan, options) => this.#attempt(plan, options),
       offer: (plan) => this.#run(plan),

@@ -2,7 +2,7 @@
 import { defer, filter, map, merge, repeat, skip, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { broadcast, sendTo } from '../../../src/index.ts'
-import { type Scenario, explore, parsePlan, renderPlan } from '../../../src/testing.ts'
+import { type Plan, type Scenario, explore, parsePlan, renderPlan } from '../../../src/testing.ts'
 import { annotate } from '../../../src/testing/explore/causal-history.ts'
 import type { PlanRun } from '../../../src/testing/explore/run-plan.ts'
 import { finishNow } from '../../../src/testing/explore/runs.ts'
@@ -71,6 +71,18 @@ describe('a long failure', () => {
     expect(shrunk(beats(8, options)).line).not.toContain('timeout 1')
   })
 
+  it('gets no early timer if it is about a limit of rounds', () => {
+    const checks: Scenario['checks'] = (world) =>
+      world.check('few rounds', (trace) =>
+        trace.pipe(
+          filter((event) => event.type === 'timer' && event.pid === 1),
+          skip(7),
+          map(() => 'gives up'),
+        ),
+      )
+    expect(shrunk(beats(99, { checks })).line).not.toContain('timeout')
+  })
+
   it('is not tried with new faults if it is about progress', () => {
     const checks: Scenario['checks'] = (world) => world.eventually('done', 9_500, () => false)
     const [timed, untimed] = [true, false].map(
@@ -97,6 +109,24 @@ it('a short failure keeps its line', () => {
   expect(shrunk(beats(4))).toMatchObject({ line, runs })
 })
 
+it('a schedule has the faults of the plan, and not those that the checks inject', () => {
+  const scenario = beats(99, { checks: (world) => world.inject('crash 4') })
+  const plan = parsePlan('seed 1; peers 4; until 50; healed 40; 20 isolate 3')
+  const steps = scheduleOf(plan, annotate(runPlan(scenario, plan, { keepTrace: true }).trace))
+  expect(steps).toMatchObject(['isolate', 'heal', 'restart'].map((type) => ({ fault: { type } })))
+})
+
+it('the checks of a directed run find its commands in their plan', () => {
+  const plans: Plan[] = []
+  const command = { atMs: 5, pid: 1, name: 'go' }
+  runPlan(
+    beats(99, { checks: (_, plan) => void plans.push(plan) }),
+    parsePlan('seed 1; peers 4; until 9'),
+    { steer: (world, send) => world.schedule(5, () => send(command)) },
+  )
+  expect(plans).toMatchObject([{ commands: [command] }])
+})
+
 describe('a director', () => {
   const scenario = beats(99)
   const faults =
@@ -111,7 +141,7 @@ describe('a director', () => {
     const original = runPlan(scenario, parsePlan(`seed 1; peers 4; until 2500; ${faults}`), {
       keepTrace: true,
     })
-    const steps = scheduleOf([], annotate(original.trace))
+    const steps = scheduleOf(original.plan, annotate(original.trace))
     const direction = {
       steps,
       quietMs: 6,

@@ -8,9 +8,10 @@ import { isRecord } from '../../../node/config/strict-object.ts'
 import type { SentEvent } from '../../../node/recording/trace-event.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { parseFault } from '../../simulation/faults/fault-syntax.ts'
-import type { Fault } from '../../simulation/faults/fault.ts'
+import type { Fault, TimedFault } from '../../simulation/faults/fault.ts'
+import { toMicros } from '../../simulation/time/micros.ts'
 import type { AnnotatedEvent } from '../causal-history.ts'
-import type { PlanCommand } from '../plan.ts'
+import type { Plan, PlanCommand } from '../plan.ts'
 
 /** Identifies a send in another run, in which the numbers and lists of its message may differ. */
 interface Fingerprint {
@@ -28,11 +29,8 @@ type Action =
 export type Step = Action & { readonly atMs: number; readonly pid: Pid | undefined }
 
 /** Reads the schedule of a run. Its sends and arrivals imply the faults on timers and envelopes. */
-export function scheduleOf(
-  commands: readonly PlanCommand[],
-  events: readonly AnnotatedEvent[],
-): readonly Step[] {
-  const steps = commands.map((command): Step => {
+export function scheduleOf(plan: Plan, events: readonly AnnotatedEvent[]): readonly Step[] {
+  const steps = plan.commands.map((command): Step => {
     const { atMs, pid } = command
     return { type: 'command', command, atMs, pid }
   })
@@ -44,6 +42,7 @@ export function scheduleOf(
     if (event.type === 'fault' && event.envelope === undefined) {
       for (const fault of parseFault(event.fault)) {
         if (fault.type === 'timeout' || fault.type === 'envelope') continue
+        if (!isOfPlan(plan, { atMs, fault })) continue
         steps.push({ type: 'fault', fault, atMs, pid: 'pid' in fault ? fault.pid : undefined })
       }
     } else if (event.type === 'timer') timed.add(event.pid)
@@ -59,6 +58,12 @@ export function scheduleOf(
     }
   }
   return steps.toSorted((a, b) => a.atMs - b.atMs)
+}
+
+/** The checks may inject faults too. Those must keep their time, and may be of a forbidden kind. */
+function isOfPlan({ faults, healedMs }: Plan, { atMs, fault }: TimedFault): boolean {
+  const isAt = (ms: number = NaN): boolean => toMicros(ms) === toMicros(atMs)
+  return isAt(healedMs) || faults.some((one) => one.fault.type === fault.type && isAt(one.atMs))
 }
 
 /** Returns the name and the path of an envelope, and the strings among its fields. */

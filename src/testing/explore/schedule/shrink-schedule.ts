@@ -2,7 +2,7 @@
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import { stepMsOf } from '../aim/arrange-plan.ts'
 import { type OneOf, allowedKinds, oneOfFrom } from '../aim/tactics.ts'
-import { annotate } from '../causal-history.ts'
+import { type AnnotatedEvent, annotate } from '../causal-history.ts'
 import { SEED_MAX } from '../mutate-plan.ts'
 import type { Plan } from '../plan.ts'
 import type { PlanRun, PlanRunOptions } from '../run-plan.ts'
@@ -31,6 +31,17 @@ export interface ScheduleJudge {
 export function allowsSchedules(scenario: Scenario): boolean {
   const allowed = allowedKinds(scenario)
   return allowed.has('timeout') && allowed.has('drop')
+}
+
+/**
+ * Returns whether a failure follows from an envelope or a command. One that follows from a timer may be
+ * about a limit of rounds or retries, which early timers make a correct program exceed too.
+ */
+export function isReaction({ commands }: Plan, annotated: readonly AnnotatedEvent[]): boolean {
+  const events = annotated.map(({ event }) => event).filter((event) => 'pid' in event)
+  const pid = events.at(-1)?.pid
+  const last = events.findLast((one) => one.pid === pid && ['timer', 'received'].includes(one.type))
+  return last?.type !== 'timer' || commands.some((one) => one.pid === pid && one.atMs > last.atMs)
 }
 
 /** Gives the judge the plans of ever smaller schedules. @param frame a plan without events */
@@ -95,7 +106,7 @@ export function* shrinkSchedule(
     if (!isGain) continue
     sinceGain = 0
     best = { steps: rest, manner, cost }
-    actual = scheduleOf(commands, annotate(run.trace))
+    actual = scheduleOf({ ...plan, faults, commands }, annotate(run.trace))
   }
 }
 
