@@ -87,16 +87,16 @@ function member(node: Mailbox, local: Local, joins: rx.Observable<unknown>, foun
     if (msg.type === 'query')
       send(from, { type: 'pointers', id: msg.id, successors: successors.value, predecessor })
   })
-  if (local.restarts > 0) return answering
+  if (local.restarts > 0) return rx.merge(answering, joins.pipe(rx.ignoreElements()))
   if (founders.includes(node.pid)) {
     successors.next([1, 2].map((steps) => neighbourOf(founders, node.pid, steps)))
     predecessor = neighbourOf(founders, node.pid, -1)
   }
-  const joining = joins.pipe(
-    rx.switchMap(() => rx.timer(0, PERIOD_MS)),
+  const attempts = rx.timer(0, PERIOD_MS).pipe(
     rx.switchMap(() => rx.merge(...[...node.peers.value.keys()].map(joinBehind))),
     rx.takeUntil(successors.pipe(rx.filter(({ length }) => length > 0))),
   )
+  const joining = joins.pipe(rx.switchMap(() => attempts))
   const stabilizing = rx.interval(PERIOD_MS).pipe(
     rx.mergeMap(() => successors.value.slice(0, 1)),
     rx.exhaustMap(stabilize),

@@ -14,7 +14,7 @@ import {
   type Scenario,
   oneEntryPerIndex,
 } from '../../../src/testing.ts'
-import { ADVISED, type Edition, draw, on, stable, timeouts, wire } from './parts.ts'
+import { ADVISED, type Edition, draw, on, stable, timeouts, upTo, wire } from './parts.ts'
 
 const RECOVERY_MS = 100
 
@@ -191,3 +191,22 @@ export const epaxos = (edition: Edition): Scenario<PlanCommand, Committed> => ({
       oneEntryPerIndex((committed) => committed),
     ),
 })
+
+/** The error needs several unfinished recoveries. So this has more commands, and loses most last steps. */
+export function lossyEpaxos(edition: Edition): Scenario<PlanCommand, Committed> {
+  const scenario = epaxos(edition)
+  return {
+    ...scenario,
+    commands: (random) =>
+      upTo(12).map((count) => ({
+        atMs: draw(random, 1_500),
+        pid: draw(random, 3),
+        name: `c${count}`,
+      })),
+    checks(world, plan) {
+      world.inject('drop 70% of accept')
+      world.inject('drop 70% of commit')
+      scenario.checks?.(world, plan)
+    },
+  }
+}

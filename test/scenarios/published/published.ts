@@ -2,14 +2,14 @@
 import { chord } from './chord.ts'
 import { craq } from './craq.ts'
 import { disklessRegister } from './diskless-register.ts'
-import { epaxos } from './epaxos.ts'
+import { lossyEpaxos } from './epaxos.ts'
 import { raftMembers } from './raft-members.ts'
 import { viewstamped } from './viewstamped.ts'
 
 export const PUBLISHED_ERRORS = {
   'CRAQ deletes a version too early': craq,
   'Chord loses its ring': chord,
-  'EPaxos keeps one ballot': epaxos,
+  'EPaxos keeps one ballot': lossyEpaxos,
   'Raft allows rival changes of members': raftMembers,
   'VR forgets a view change': viewstamped,
   'a diskless register forgets a write': disklessRegister,

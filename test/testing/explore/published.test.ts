@@ -1,0 +1,24 @@
+/** One failing seed for each published error. `bench -- planted --only published` searches for them. */
+import { expect, it } from 'vitest'
+import type { Scenario } from '../../../src/testing.ts'
+import { PUBLISHED_ERRORS } from '../../scenarios/published/published.ts'
+import { aimed } from './aimed-runs.ts'
+import { runPlan } from './run-plan.ts'
+
+it.each([
+  ['CRAQ deletes a version too early', 193, 'fresh reads'],
+  ['Chord loses its ring', 10, 'one ring'],
+  ['EPaxos keeps one ballot', 115, 'one value per instance'],
+  ['Raft allows rival changes of members', 20, 'one entry per index'],
+  ['VR forgets a view change', 23, 'one order'],
+  ['a diskless register forgets a write', 111, 'fresh reads'],
+] as const)(
+  '%s in seed %i, whose plan passes once it is corrected',
+  { tags: 'slow' },
+  (error, seed, check) => {
+    const scenarioOf = PUBLISHED_ERRORS[error]
+    const { plan, violation } = aimed(scenarioOf('published') as Scenario, seed)
+    expect(violation?.check).toBe(check)
+    expect(runPlan(scenarioOf('corrected') as Scenario, plan).violation).toBeUndefined()
+  },
+)
