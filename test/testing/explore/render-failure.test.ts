@@ -77,7 +77,7 @@ describe('a drawing', () => {
     const lines = generated(events)
     expect(lines).toContain('… 2 moments from 0 to 1 ms are not drawn')
     expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(100)
-    expect(lines).toContainEqual(expect.stringMatching(/^. = 1 to 2: "x+…" \(500 characters\)$/))
+    expect(lines).toContainEqual(expect.stringMatching(/^\[199\] = 1 to 2: "x+…" \(500 characters\)$/))
     expect(lines.at(-1)).toBe('# = too loud')
   })
 
