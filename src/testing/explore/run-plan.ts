@@ -125,7 +125,6 @@ export function* planRun(
   /** @returns the result of `checks` */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world, plan)
-
     const stuck = log && new StuckRun(world, aimedPlan, log)
     world.onEvent = () => stuck?.step()
     world.wholeTrace.subscribe((event) => {

@@ -199,7 +199,7 @@ export class DeliveryCheck {
     to: number,
     msgId: MsgId,
     receiver: Incarnation,
-    isReply: boolean = false,
+    isReply: boolean,
   ): string | undefined {
     return this.#pair(from, to).delivered(msgId, receiver, isReply)
   }
