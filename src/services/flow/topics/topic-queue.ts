@@ -26,6 +26,12 @@ export function topicBufBytesOf({ topicBufBytes, bufBytes }: Mesh['limits']): nu
 
 type Problem = Pick<DeadLetter, 'reason' | 'detail'>
 
+/** The size of the queue, and its `position`, at one moment. */
+interface QueueMark {
+  readonly bytes: number
+  readonly position: number
+}
+
 /** The queued messages of one topic. */
 interface Share {
   readonly topic: string
@@ -66,9 +72,12 @@ export class TopicQueue implements OrderedWriter {
   readonly #topicBufBytes: number
   /**
    * Whether a topic may exceed `topicBufBytes`, by borrowing the free part of the queue. A loan is
-   * `open` from a pause of the peer, and `recalled` if its room is needed. It ends with the backlog.
+   * `open` from a pause of the peer, and `recalled` if its room is needed or the peer does not catch
+   * up. It ends with the backlog.
    */
   #loan: 'none' | 'open' | 'recalled' = 'none'
+  /** The backlog that the peer has to reduce, from its first acknowledgement during a loan. */
+  #arrears: QueueMark | undefined
   #isHeld = false
   /** By topic, the messages that were dropped behind the last queued one. */
   readonly #dropped = new Map<string, number>()
@@ -234,6 +243,7 @@ export class TopicQueue implements OrderedWriter {
       this.#queueDropped(topic)
     }
     this.#association = association
+    this.#arrears = undefined
     this.#notePause()
     this.#replayEnd = this.#queue.length > 0 ? Infinity : 0
     this.isQueued = false
@@ -265,7 +275,20 @@ export class TopicQueue implements OrderedWriter {
 
   readonly #onAcknowledged = (silentMs: number): void => {
     if (silentMs >= PAUSE_MS) this.#notePause()
+    if (this.#loan === 'open' && !this.#isHeld) this.#arrears ??= this.#backlog
     this.#trim()
+  }
+
+  get #backlog(): QueueMark {
+    return { bytes: this.#queue.bytes, position: this.position }
+  }
+
+  /** A peer that is too slow would keep its loan for ever, and so delay all of its topics. */
+  #reviewLoan(): void {
+    const arrears = this.#arrears
+    if (arrears === undefined || this.position - arrears.position < this.#topicBufBytes) return
+    this.#arrears = this.#backlog
+    if (this.#queue.bytes >= arrears.bytes) this.recallLoan()
   }
 
   /** Nothing is sent to a peer that is away or lost, so its window may show no silence. */
@@ -279,8 +302,9 @@ export class TopicQueue implements OrderedWriter {
   #notePause(): void {
     const { topicBufBytes, bufBytes } = this.#mesh.limits
     if (topicBufBytes !== undefined || bufBytes !== DEFAULT_LIMITS.bufBytes) return
-    if (this.#loan === 'none' && this.#association.canResume && this.#queue.length > 0)
-      this.#loan = 'open'
+    if (this.#loan !== 'none' || !this.#association.canResume || this.#queue.length === 0) return
+    this.#loan = 'open'
+    this.#arrears = undefined
   }
 
   #trim(): void {
@@ -338,6 +362,7 @@ export class TopicQueue implements OrderedWriter {
     const topicBufBytes = this.#topicBufBytes
     if (this.#queue.bytes < topicBufBytes) return undefined
     if (this.#silentMs >= PAUSE_MS) this.#notePause()
+    else this.#reviewLoan()
     const bytes = this.#shares.get(topic)?.bytes ?? 0
     const fits = (): boolean => bytes < TOPICS_SHARE * topicBufBytes - this.#queue.bytes
     if (bytes < topicBufBytes && !fits()) this.recallLoan()

@@ -104,6 +104,30 @@ it('a peer that is merely slow gets no loan', () =>
     expect(heard.missed).toBeGreaterThan(0)
   }))
 
+it('a peer that falls further behind after its pause loses the loan, so other topics stay timely', () =>
+  run(({ world, hear, send }) => {
+    const [, beats] = [hear(2), hear(2, 'beats')]
+    world.inject('bandwidth 5000000 1>2')
+    world.pause(2)
+    send(7, 100)
+    world.resume(2)
+    send(24, 100)
+    send(1, 2_500, 'beats')
+    expect(beats.numbers).toEqual([0])
+  }))
+
+it('a peer that catches up slowly keeps the loan', () =>
+  run(({ world, hear, send }) => {
+    const heard = hear(2)
+    world.inject('bandwidth 5000000 1>2')
+    world.pause(2)
+    send(16, 300)
+    world.resume(2)
+    send(12, 300)
+    world.run(5_000)
+    expect([heard.numbers.length, heard.missed]).toEqual([28, 0])
+  }))
+
 it.each([{ maxStallMs: 0 }, { topicBufBytes: 2 ** 23 }, { bufBytes: 2 ** 27 }])(
   'there is none with %j',
   (limits) =>
