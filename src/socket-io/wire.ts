@@ -74,6 +74,7 @@ export class Wire {
 
   /** Whether some of the other servers may have given this node up during its stall. */
   get isWaking(): boolean {
+    if (!this.flow.mesh.holdsCalls) return false
     this.flow.mesh.noticeStall()
     return this.#unconfirmed.size > 0
   }

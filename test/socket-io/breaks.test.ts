@@ -9,6 +9,7 @@ const REQUESTS = {
   fetchSockets: async (io: Server, ms: number) => (await io.timeout(ms).fetchSockets()).map(({ data }) => data),
   emitWithAck: (io: Server, ms: number): Promise<number[]> => io.timeout(ms).emitWithAck('who'),
 }
+const WAITING = { callsAfterStall: 'wait' }
 const about = (ms: number) => expect.closeTo(ms, -2)
 
 /** Starts a server with a socket that answers with the pid. */
@@ -36,8 +37,8 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
     }
     return { world, ask, breakLink }
   }
-  const run = (body: (tools: Awaited<ReturnType<typeof setUp>>) => Promise<void>) =>
-    simulateAsync({ peers: 3, connected: true }, async (world) => body(await setUp(world)))
+  const run = (body: (tools: Awaited<ReturnType<typeof setUp>>) => Promise<void>, limits = {}) =>
+    simulateAsync({ peers: 3, connected: true, limits }, async (world) => body(await setUp(world)))
 
   it('has all answers, whether it begins before or after a reset', () =>
     run(async ({ world, ask, breakLink }) => {
@@ -82,7 +83,7 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
       world.inject(fault)
       world.resume(1)
       expect(await ask()).toEqual([pids, expect.toSatisfy((ms: number) => ms <= withinMs)])
-    }),
+    }, WAITING),
   )
 
   it('after a long stall, does not wait for a server that has closed', () =>
@@ -93,6 +94,16 @@ describe.each(Object.entries(REQUESTS))('%s', (_, request) => {
       world.resume(1)
       await world.sleep(500)
       expect(await ask()).toEqual([[1, 3], about(0)])
+    }, WAITING))
+
+  it('just after a long stall, does not wait for the lost servers by default', () =>
+    run(async ({ world, ask }) => {
+      world.pause(1)
+      await world.sleep(15_000)
+      world.crash(2)
+      world.resume(1)
+      await world.sleep(500)
+      expect(await ask()).toEqual([[1, 3], about(500)])
     }))
 
   it('does not hold up a close', () =>

@@ -87,6 +87,14 @@ export interface Limits {
    */
   readonly maxStallMs?: number | undefined
   /**
+   * What happens to a call that begins just after this process has stalled for about 8 s or more.
+   * With `send`, it leaves at once, and may fail with `PEER_DOWN` because its peer has given this
+   * node up. With `wait`, it leaves once its peer has confirmed the connection, and later topic
+   * messages can pass it. If that peer has died, it fails only at its timeout, or after 10 s if it
+   * has none. Default: `send`.
+   */
+  readonly callsAfterStall?: 'send' | 'wait' | undefined
+  /**
    * The length to which backlogs may fill a turn of the event loop in a busy process, in
    * milliseconds. Set it if your own protocol depends on punctual timers. While the node is open,
    * it applies to all nodes of the thread. Hardened ZeroMQ halves it, because a round trip takes

@@ -42,8 +42,8 @@ export interface NodeServices {
   /** Times the next batch to each peer. Steady traffic has no PING, and its ACKs are delayed. */
   measureRoundTrips(): void
   /**
-   * After a long stall of this process, holds the envelopes of a mailbox until their peer has
-   * confirmed the connection, or accepted a new one. @returns whether it does
+   * With `callsAfterStall: 'wait'`, holds a mailbox's envelopes after a long stall until their peer
+   * has confirmed the connection, or accepted a new one. @returns whether it does
    */
   confirmLink(links: Mailbox['links'], pid: Pid): boolean
   /** Returns the tap points of the node and of the channels that are open now. */

@@ -76,6 +76,7 @@ export const LIMIT_FIELDS = {
   maxDirectoryEntries: integerCodec(1, COUNT_MAX),
   topicBufBytes: integerCodec(1, Number.MAX_SAFE_INTEGER),
   maxStallMs: integerCodec(0, TIMER_MS_MAX),
+  callsAfterStall: oneOf<'send' | 'wait'>('send', 'wait'),
   maxTurnMs: integerCodec(1, TIMER_MS_MAX),
 }
 

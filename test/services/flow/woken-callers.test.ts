@@ -2,6 +2,7 @@
 import { type Observable, map, merge, of, switchMap, takeUntil, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../src/index.ts'
+import { flowOf } from '../../../src/services/flow/flow.ts'
 import type { World } from '../../../src/testing.ts'
 import { Numbers, type On, Work, cluster, upTo } from './cluster.ts'
 import { withBus } from './simulated-bus.ts'
@@ -48,7 +49,7 @@ function onWaking<T>(on: On, world: World, calls: (node: rx.ClusterNode) => Obse
 describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
   function run(body: (on: On, world: World) => void, peers = 2) {
     if (kind === 'bus') withBus({ hasRoster: true })
-    cluster(body, { peers, limits: { maxStallMs: 60_000 } })
+    cluster(body, { peers, limits: { maxStallMs: 60_000, callsAfterStall: 'wait' } })
   }
 
   describe.each(Object.entries(CALLS))('%s', (_, call) => {
@@ -264,6 +265,35 @@ it.each(Object.entries(CALLS))('after a short stall, %s needs no answer to leave
       world.run(100)
       expect(handled).toEqual([-1, 0])
     },
-    { peers: 2 },
+    { peers: 2, limits: { callsAfterStall: 'wait' } },
   ),
 )
+
+describe.each(Object.entries(CALLS))('after a long stall, by default, %s', (_, call) => {
+  const options = { peers: 2, limits: { maxStallMs: 60_000 } }
+
+  it('needs no answer to leave', () =>
+    cluster((on, world) => {
+      const handled = provide(on, 2)
+      on(1, (node) => call(node, -1), 1_000)
+      world.inject('delay 500ms 2>1')
+      // A blocked thread keeps its connections, whereas a simulated pause would end them.
+      const { environment } = flowOf('test', world.node(1)).mesh
+      const monotonicMs = environment.monotonicMs.bind(environment)
+      environment.monotonicMs = () => monotonicMs() + 8_500
+      on(1, (node) => call(node, 0), 100)
+      expect(handled).toEqual([-1, 0])
+    }, options))
+
+  it('fails with PEER_DOWN long before its timeout if the peer has died', () =>
+    cluster((on, world) => {
+      provide(on, 2)
+      on(1, (node) => call(node, -1), 1_000)
+      const calls = onWaking(on, world, (node) => call(node, 0, { timeoutMs: 60_000 }))
+      world.run(15_000)
+      world.crash(2)
+      world.resume(1)
+      world.run(5_100)
+      expect(calls.end).toBe('PEER_DOWN')
+    }, options))
+})
