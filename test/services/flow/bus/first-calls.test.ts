@@ -48,7 +48,7 @@ it.each([true, false])(
         0,
       )
       const call = on(1, (node) => rx.request(node, rx.oneOf(), Work, 0, { timeoutMs: 150 }), 3_000)
-      expect([call.end, retried.end]).toEqual(['NOT_SERVED', 'complete'])
+      expect([call.end, retried.end]).toEqual(['OVERLOADED', 'complete'])
       expect(call.error?.message).toContain(
         'the first search for the providers of request "work" did not end',
       )
