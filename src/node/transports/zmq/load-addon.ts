@@ -4,13 +4,20 @@ import type { Addon } from './sockets.ts'
 /** A bundler would hoist a static import, so that programs on TLS or NATS needed the addon too. */
 export async function loadAddon(): Promise<Addon> {
   try {
-    return await import('zeromq')
+    const loaded: Addon & { readonly default?: Addon } = await import('zeromq')
+    // If esbuild gives the package a chunk of its own, that has only a default export.
+    return 'Context' in (loaded as object) ? loaded : (loaded.default ?? loaded)
   } catch (error) {
-    const isMissing = (error as NodeJS.ErrnoException).code === 'ERR_MODULE_NOT_FOUND'
-    if (!isMissing || !process.env['NODE_PATH']) throw error
-    // A CommonJS bundle may have its packages in `NODE_PATH`, where only `require` looks.
+    if (!needsRequire(error as NodeJS.ErrnoException)) throw error
     // webpack would replace a call of `createRequire` by its name.
     const requireFrom = Reflect.get(process.getBuiltinModule('node:module'), 'createRequire')
-    return requireFrom(process.execPath)('zeromq') as Addon
+    const bundle = typeof __filename === 'string' ? __filename : process.execPath
+    return requireFrom(bundle)('zeromq') as Addon
   }
+}
+
+/** A CommonJS bundle may have its packages in `NODE_PATH`, or run without `import`, as under Jest. */
+function needsRequire({ code }: NodeJS.ErrnoException): boolean {
+  if (code === 'ERR_MODULE_NOT_FOUND') return Boolean(process.env['NODE_PATH'])
+  return String(code).startsWith('ERR_VM_DYNAMIC_IMPORT_CALLBACK_MISSING')
 }
