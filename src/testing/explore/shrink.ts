@@ -39,7 +39,7 @@ import { describeThrown } from '../simulation/time/call-site.ts'
 export interface ShrinkOptions {
   /**
    * Maximum number of runs of the search for a smaller plan. The final stages add as many again, but
-   * at most 500, and twice that for a long failure with `timingFaults`. Default: 2,000.
+   * at most 500, and twice that with `schedule`. Default: 2,000.
    */
   readonly runs?: number | undefined
   /** How many other seeds to try with a reduced plan. Default: 40. */
@@ -51,6 +51,12 @@ export interface ShrinkOptions {
    * on the speed of the machine. Default: no limit.
    */
   readonly seconds?: number | undefined
+  /**
+   * Whether to shrink a failure of over 60 events further, by adding early timers and drops. It has
+   * no effect unless `timingFaults` and `envelopeFaults` allow those. If a check limits a rate or
+   * counts retries, the resulting plan can fail a correct program too. Default: false.
+   */
+  readonly schedule?: boolean | undefined
 }
 
 /** Watches shrinking in real time. */
@@ -119,6 +125,7 @@ class Shrinker {
   readonly #seeds: number
   readonly #smallPlans: number
   readonly #budget: number
+  readonly #wantsSchedule: boolean
   #runsLeft: number
   #runs = 0
   readonly #progress: ShrinkProgress
@@ -156,6 +163,7 @@ class Shrinker {
     this.#smallPlans = small
     this.#seeds = seeds
     this.#budget = runs
+    this.#wantsSchedule = options.schedule === true
     // The first run is needed whatever the budget.
     this.#runsLeft = Math.max(1, runs)
   }
@@ -189,6 +197,7 @@ class Shrinker {
     }
     // New faults could make a correct program miss a deadline, or its final state.
     this.#awaitsSchedule =
+      this.#wantsSchedule &&
       this.#original === undefined &&
       allowsSchedules(this.#scenario) &&
       isReaction(found.run.plan, found.annotatedEvents)

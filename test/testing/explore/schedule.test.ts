@@ -50,7 +50,9 @@ const CALM = 'seed 1; peers 4; until 10000; healed 9000'
 function shrunk(scenario: Scenario, runs = 12) {
   const plan = parsePlan(CALM)
   const { violation } = runPlan(scenario, plan)
-  const result = finishNow(shrink(scenario, plan, violation!, { runs, small: 0, seeds: 0 }))
+  const result = finishNow(
+    shrink(scenario, plan, violation!, { runs, small: 0, seeds: 0, schedule: true }),
+  )
   expect(result.error).toBeUndefined()
   return { ...result, line: renderPlan(result.plan) }
 }
@@ -60,6 +62,16 @@ describe('a long failure', () => {
     const { line } = shrunk(beats(8), 40)
     expect(new Set(line.match(/timeout \d/g))).toEqual(new Set(['timeout 1']))
     expect(runPlan(beats(8), parsePlan(line)).violation?.check).toBe('few beats')
+  })
+
+  it('is shrunk as a schedule only on request', async () => {
+    const scenario = beats(8, { faults: false, envelopeFaults: ['drop'] })
+    const runsWith = async (options: object) => {
+      const shrink = { runs: 4, small: 0, seeds: 0, ...options }
+      return (await explore({ scenario, shrink, progress: false })).failure?.runs
+    }
+    expect(await runsWith({})).toBeLessThanOrEqual(8)
+    expect(await runsWith({ schedule: true })).toBeGreaterThan(8)
   })
 
   it.each<Partial<Scenario>>([
