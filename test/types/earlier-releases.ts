@@ -79,3 +79,4 @@ export const serveRebuilt = <Request extends AnySchema, Value extends AnySchema>
 export const updateFor = (...args: Parameters<typeof updateOnce>) => updateOnce(...args)
 logged(updateOnce)(store, { key: 'k', requestId: 'a' }, () => 1)
 updateOnce(store, { key: 'k', requestId: 'a' }, logged((value) => Number(value))).subscribe(({ value }) => value?.toFixed())
+export const countOnce = (options: Parameters<typeof updateOnce>[1]) => updateOnce<number>(store, options, () => 1)
