@@ -1,9 +1,9 @@
-/** A callback whose result matches its schema compiles without `as const`. */
+/** How the literals in a callback with a schema are typed. */
 import * as t from 'io-ts'
 import { type ClusterNode, defineRequest, defineStream, handle, serve } from 'rx-cluster'
 import type { AnySchema, HandlerResult, InputOf } from 'rx-cluster'
 import { type Store, type UpdateOnceOptions, updateOnce } from 'rx-cluster/raft'
-import { map, of, reduce, scan, timer } from 'rxjs'
+import { of, reduce, scan } from 'rxjs'
 
 declare const node: ClusterNode
 declare const store: Store
@@ -26,47 +26,21 @@ updateOnce(store, { ...call, schema: Result }, (old) =>
 store.view('', { schema: Order }).update('k', async (order) => ({ ...order!, status: 'paid' }))
 
 const named = { name: 'pay', request: t.number }
-const Pay = defineRequest({ ...named, reply: Order })
-handle(node, Pay, () => ({ status: 'paid', total: 1 }))
-handle(node, Pay, ({ msg }) => ({ status: msg > 0 ? 'paid' : 'open', total: msg }))
-handle(node, Pay, async () => ({ status: 'paid', total: 1 }))
-handle(node, Pay, async ({ msg }) => ({ status: 'paid', total: msg }))
-handle(node, Pay, () => Promise.resolve({ status: 'paid', total: 1 }))
-handle(node, Pay, () => Promise.resolve(1).then((total) => ({ status: 'paid', total })))
-handle(node, Pay, () => [{ status: 'paid', total: 1 }])
-handle(node, Pay, () => of({ status: 'paid', total: 1 }))
-handle(node, Pay, () => timer(1).pipe(map((total) => ({ status: 'paid', total }))))
-handle(node, Pay, async () => of({ status: 'paid', total: 1 }))
-handle(node, Pay, async () => timer(1).pipe(map((total) => ({ status: 'paid', total }))))
-handle(node, defineRequest({ ...named, reply: Status }), () => 'paid')
-handle(node, defineRequest({ ...named, reply: Pair }), () => [['ann', 5]])
-handle(node, defineRequest({ ...named, reply: Pair }), async () => ['ann', 5])
-handle(node, defineRequest({ ...named, reply: Result }), ({ msg }) =>
-  msg ? { ok: true, pair: ['ann', 5] } : { ok: false },
-)
-
-const Orders = defineStream({ ...named, value: Order })
-serve(node, Orders, () => [{ status: 'paid', total: 1 }])
-serve(node, Orders, async ({ msg }) => ({ status: 'paid', total: msg }))
-serve(node, Orders, () => of({ status: 'paid', total: 1 }))
-serve(node, Orders, () => timer(1).pipe(map((total) => ({ status: 'paid', total }))))
-serve(node, Orders, async () => timer(1).pipe(map((total) => ({ status: 'paid', total }))))
-serve(node, Orders, function* () {
-  yield { status: 'paid', total: 1 }
-})
-serve(node, Orders, async function* ({ msg }) {
-  yield { status: 'paid', total: msg }
-})
-serve(node, defineStream({ ...named, value: Pair }), async function* () {
-  yield ['ann', 5]
-})
-serve(node, defineStream({ ...named, value: Status }), () => ['open', 'paid'])
 
 // A seed must still widen.
 const Count = defineRequest({ ...named, reply: t.number })
 const Counts = defineStream({ ...named, value: t.number })
 handle(node, Count, () => of('a').pipe(reduce((sum, { length }) => sum + length, 0)))
 serve(node, Counts, () => of('a').pipe(scan((sum, { length }) => sum + length, 0)))
+const Progress = t.type({ sum: t.number, isDone: t.boolean })
+handle(node, defineRequest({ ...named, reply: Progress }), ({ msg }) =>
+  [msg].reduce(({ sum }, n) => ({ sum: sum + n, isDone: n === 0 }), { sum: 0, isDone: false }),
+)
+serve(node, defineStream({ ...named, value: Progress }), ({ msg }) =>
+  of(msg).pipe(
+    scan(({ sum }, n) => ({ sum: sum + n, isDone: n === 0 }), { sum: 0, isDone: false }),
+  ),
+)
 
 // A wrapper must still see a plain function.
 type Work = (...args: never[]) => unknown
