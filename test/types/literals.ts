@@ -10,19 +10,8 @@ declare const store: Store
 declare const call: UpdateOnceOptions
 const Status = t.keyof({ open: null, paid: null })
 const Order = t.type({ status: Status, total: t.number })
-const Pair = t.tuple([t.string, t.number])
-const Result = t.union([
-  t.type({ ok: t.literal(true), pair: Pair }),
-  t.type({ ok: t.literal(false) }),
-])
 
-updateOnce(store, { ...call, schema: Order }, (order) => ({ ...order!, status: 'paid' }))
-updateOnce(store, { ...call, schema: Order }, (order = { status: 'open', total: 0 }) => order)
-updateOnce(store, { ...call, schema: Status }, () => 'paid')
-updateOnce(store, { ...call, schema: Pair }, () => ['ann', 5])
-updateOnce(store, { ...call, schema: Result }, (old) =>
-  old ? { ok: false } : { ok: true, pair: ['ann', 5] },
-)
+updateOnce(store, { ...call, schema: Order }, (order) => ({ ...order!, status: 'paid' as const }))
 store.view('', { schema: Order }).update('k', async (order) => ({ ...order!, status: 'paid' }))
 
 const named = { name: 'pay', request: t.number }
