@@ -99,19 +99,28 @@ export function propose(raft: Raft, proposals: readonly Proposal[], effects: Raf
     return
   }
   const { uncommittedBytesMax, upkeepBytesMax } = raft.tuning
-  const { transfer } = raft
-  const excess = raft.uncommittedBytes + (transfer?.heldBytes ?? 0) - uncommittedBytesMax
+  const isHolding = raft.transfer?.isSilent === false
+  if (!isHolding) appendHeld(raft)
+  const excess = raft.uncommittedBytes + (raft.held?.bytes ?? 0) - uncommittedBytesMax
   const isTaken = ({ bytes }: Proposal): boolean =>
     excess <= 0 || (bytes.length <= UPKEEP_BLOCK_BYTES && excess <= upkeepBytesMax)
   for (const proposal of proposals) {
     if (!isTaken(proposal))
       effects.push({ type: 'refused', proposals: [proposal], reason: 'overloaded' })
-    else if (transfer === undefined) appendProposal(raft, proposal)
+    else if (!isHolding) appendProposal(raft, proposal)
     else {
-      transfer.held.push(proposal)
-      transfer.heldBytes += proposal.bytes.length
+      raft.held ??= { proposals: [], bytes: 0, untilMs: -Infinity }
+      raft.held.proposals.push(proposal)
+      raft.held.bytes += proposal.bytes.length
     }
   }
+}
+
+/** Appends the proposals that a handover has held. */
+export function appendHeld(raft: Raft): void {
+  if (raft.held === undefined) return
+  for (const proposal of raft.held.proposals) appendProposal(raft, proposal)
+  raft.held = undefined
 }
 
 /** Steps down when no quorum answers, or when its own disk does not (thesis, section 6.2). */

@@ -105,6 +105,7 @@ export interface Raft {
   change: RequestedChange | undefined
   /** The handover of the leadership that is in progress. */
   transfer: Transfer | undefined
+  held: HeldProposals | undefined
   /** Whether the leader has asked a replica to campaign in this term, which ends its lease. */
   hasHandedOver: boolean
 
@@ -182,12 +183,19 @@ export interface RequestedChange {
 export interface Transfer {
   readonly to: Pid
   readonly sinceMs: number
-  readonly untilMs: number
+  untilMs: number
   /** Whether the replica was asked to stand for election. */
   isSent: boolean
-  /** What was proposed meanwhile. If the handover fails, no new leader prompts its senders. */
-  readonly held: Proposal[]
-  heldBytes: number
+  /** Whether the replica has not answered for so long that proposals pass. */
+  isSilent: boolean
+}
+
+/** What was proposed during a handover. If that fails, no new leader prompts the senders. */
+export interface HeldProposals {
+  readonly proposals: Proposal[]
+  bytes: number
+  /** Until then they outlast the handover, unless a further proposal comes. */
+  untilMs: number
 }
 
 /** A snapshot of which some bytes have arrived. */
@@ -462,6 +470,7 @@ export function createRaft(
     },
     change: undefined,
     transfer: undefined,
+    held: undefined,
     hasHandedOver: false,
     unsaved: undefined,
     lastWrite: 0,

@@ -34,6 +34,7 @@ export function becomeFollower(
   raft.votes.clear()
   raft.change = undefined
   raft.transfer = undefined
+  raft.held = undefined
   raft.followers.clear()
   raft.heartbeatAtMs = Infinity
   setLeader(raft, leader)

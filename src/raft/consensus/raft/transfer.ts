@@ -8,14 +8,20 @@
  * it learns of that.
  */
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Raft, RaftEffect } from './raft-state.ts'
+import type { Raft, RaftEffect, Transfer } from './raft-state.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import type { Term } from './raft-log.ts'
 import { becomeFollower } from './roles.ts'
 import { campaignAtOnce } from './election.ts'
 import { type ReplicaIdentity, withIncarnation } from './identity.ts'
-import { propose, sendEntries } from './leadership.ts'
+import { appendHeld, sendEntries } from './leadership.ts'
 import { peerSyncMs, slackMs } from './pace.ts'
+
+/**
+ * In election timeouts: how long a target that was asked to stand may be late. Any new entry would
+ * cost it the election, but the renewal of a default lock can wait only 2.8 s.
+ */
+const LATE_TIMEOUTS = 2
 
 /** Begins to hand over: to `to`, or to the voter with the most entries. */
 export function startTransfer(
@@ -41,9 +47,9 @@ export function startTransfer(
   const target = to ?? bestFollower(raft, nowMs)
   if (target === undefined || raft.transfer !== undefined) return
   if (target === pid || !raft.log.membership.voters.includes(target)) return
-  const syncMs = raft.pace.peers.get(target)?.syncMs ?? 0
-  const untilMs = nowMs + tuning.electionTimeoutMs + slackMs(raft, nowMs, syncMs)
-  raft.transfer = { to: target, sinceMs: nowMs, untilMs, isSent: false, held: [], heldBytes: 0 }
+  appendHeld(raft)
+  const untilMs = nowMs + tuning.electionTimeoutMs + slackMs(raft, nowMs)
+  raft.transfer = { to: target, sinceMs: nowMs, untilMs, isSent: false, isSilent: false }
 }
 
 /** Returns the voter that can lead soonest, apart from the `excluded` ones. */
@@ -71,26 +77,43 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
   const mustLeave = isRemoved && membershipIndex <= raft.commitIndex
   if (transfer === undefined) {
     if (mustLeave) leave(raft, context, effects)
+    else releaseHeld(raft, context.nowMs, effects)
     return
   }
-  const { match = 0, answeredMs = 0 } = followers.get(transfer.to) ?? {}
-  // A follower answers heartbeats however slow its disk is, once it has written the term.
-  const silentAtMs =
-    Math.max(answeredMs, transfer.sinceMs) +
-    raft.tuning.electionTimeoutMs +
-    slackMs(raft, context.nowMs, 0)
-  if (context.nowMs >= transfer.untilMs || (match > 0 && context.nowMs >= silentAtMs)) {
+  if (context.nowMs >= transfer.untilMs) {
     raft.transfer = undefined
     if (mustLeave) return becomeFollower(raft, term, undefined, context)
-    propose(raft, transfer.held, effects)
-    return sendEntries(raft, context.nowMs, effects)
+    if (transfer.isSent && raft.held !== undefined)
+      raft.held.untilMs = transfer.sinceMs + LATE_TIMEOUTS * raft.tuning.electionTimeoutMs
+    return releaseHeld(raft, context.nowMs, effects)
   }
-
+  noteSilence(raft, transfer, context.nowMs)
+  if (transfer.isSilent) return releaseHeld(raft, context.nowMs, effects)
+  const match = followers.get(transfer.to)?.match ?? 0
   if (transfer.isSent || match < log.last.index) return
   transfer.isSent = true
   raft.hasHandedOver = true
   effects.push({ type: 'send', to: transfer.to, message: { type: 'timeout-now', term } })
   if (mustLeave) becomeFollower(raft, term, undefined, context)
+}
+
+/** A follower answers heartbeats however slow its disk is, once it has written the term. */
+function noteSilence(raft: Raft, transfer: Transfer, nowMs: number): void {
+  const { to, sinceMs, isSent, isSilent: wasSilent } = transfer
+  const { electionTimeoutMs } = raft.tuning
+  const { match = 0, answeredMs = 0 } = raft.followers.get(to) ?? {}
+  const waitMs = (isSent ? LATE_TIMEOUTS : 1) * electionTimeoutMs + slackMs(raft, nowMs, 0)
+  transfer.isSilent = match > 0 && nowMs >= Math.max(answeredMs, sinceMs) + waitMs
+  if (!wasSilent || transfer.isSilent || isSent) return
+  // The target must also write the proposals that have passed.
+  const untilMs = sinceMs + electionTimeoutMs + 2 * slackMs(raft, nowMs)
+  transfer.untilMs = Math.max(transfer.untilMs, untilMs)
+}
+
+function releaseHeld(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
+  if (raft.held === undefined || nowMs < raft.held.untilMs) return
+  appendHeld(raft)
+  sendEntries(raft, nowMs, effects)
 }
 
 /**

@@ -59,12 +59,17 @@ describe('a leader', () => {
     expect(bestFollower(raft, 0)).toBe(3)
   })
 
-  it.each([2, 3])('gives up a silent target after a timeout, although disk %i is slow', (slow) => {
-    const raft = ledByOne([1, 2, 3]).raft(1)
+  it.each([2, 3])('holds no writes for a silent target, although disk %i is slow', (slow) => {
+    const script = ledByOne([1, 2, 3])
+    const raft = script.raft(1)
     notePeer(raft, slow, disk(3_000), 0)
+    script.propose(1, 'a')
+    const { index } = raft.log.last
     step(raft, { type: 'transfer', to: 2 }, 0)
+    script.propose(1, 'b')
+    expect(raft.log.last.index).toBe(index)
     step(raft, { type: 'heard', pid: 3 }, 1_000)
-    expect([raft.role, raft.transfer]).toEqual(['leader', undefined])
+    expect([raft.role, raft.log.last.index]).toEqual(['leader', index + 1])
   })
 })
 

@@ -63,7 +63,7 @@ it('a handover that fails appends what was proposed meanwhile, in order and up t
   for (const letter of 'abcde') script.propose(1, letter.repeat(2_000))
   script.propose(1, 'r')
   expect(raft.log.last.index).toBe(index)
-  stepRaft(raft, { type: 'heard', pid: 3 }, { nowMs: 1_000, random: () => 0 })
+  stepRaft(raft, { type: 'heard', pid: 3 }, { nowMs: 2_000, random: () => 0 })
   const blocks = raft.log.blocksFrom(index + 1, Infinity)!
   expect(blocks.map(({ bytes }) => String.fromCharCode(bytes.at(-1)!)).join('')).toBe('abcr')
 })
