@@ -120,7 +120,9 @@ export function probesAtMs(raft: Raft, nowMs: number): number {
   const { pace, tuning, disk, writesInFlight } = raft
   if (!isOwnDiskAwaited(raft, nowMs) || disk !== 'ready' || writesInFlight.length > 0)
     return Infinity
-  return pace.syncedMs + Math.min(2 * pace.latestMs, tuning.diskStallMs)
+  // The first election begins within two timeouts, and its votes measure the disk.
+  const fromMs = Math.max(pace.syncedMs, raft.leaderSeenMs + 2 * tuning.electionTimeoutMs)
+  return fromMs + Math.min(2 * pace.latestMs, tuning.diskStallMs)
 }
 
 function isOwnDiskAwaited(raft: Raft, nowMs: number): boolean {

@@ -131,3 +131,12 @@ describe('a candidate that waits for a voter with syncs of 3 s', () => {
     expect(nowMs).toBeLessThan(10_500)
   })
 })
+
+it('a follower keeps its slow disk free for the first election', () => {
+  const raft = ledByOne([1, 2, 3]).raft(3)
+  noteSync(raft, 600, -5_000)
+  const { lastWrite } = raft
+  step(raft, { type: 'peer-lost', pid: 1 }, 0)
+  step(raft, { type: 'timer' }, 1)
+  expect(raft.lastWrite).toBe(lastWrite)
+})
