@@ -14,10 +14,21 @@ import { voteResult } from './quorum.ts'
 /** Stands for election, unless the replica must not lead. */
 export function campaign(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   postponeElection(raft, context)
-  // A further term would only queue behind the vote that the disk is still writing.
-  if (!mayLead(raft, context.nowMs) || raft.promises.length > 0) return
+  if (!mayLead(raft, context.nowMs) || awaitsOwnVote(raft)) return
   if (raft.tuning.preVote) askForVotes(raft, context, effects)
   else standForElection(raft, false)
+}
+
+/**
+ * A further term would only queue behind a vote that the disk is still writing. The target of a
+ * handover asks all the same if its disk was quick, because another replica would win meanwhile.
+ */
+function awaitsOwnVote({ promises, pace }: Raft): boolean {
+  for (let position = 0; position < promises.length; position++) {
+    const message = promises.at(position)?.message
+    if (message?.type === 'vote-request' && message.isTransfer) return pace.slowSyncs > 0
+  }
+  return promises.length > 0
 }
 
 /** Stands for election for a leader that hands over: no replica need miss that before. */

@@ -140,3 +140,16 @@ it('a follower keeps its slow disk free for the first election', () => {
   step(raft, { type: 'timer' }, 1)
   expect(raft.lastWrite).toBe(lastWrite)
 })
+
+it.each([
+  ['asks again if its disk was quick', 1, 'pre-candidate'],
+  ['waits if its disk is slow', 1_800, 'candidate'],
+])('the target of a handover, whose vote is being written, %s', (_, syncMs, role) => {
+  const raft = ledByOne([1, 2, 3]).raft(2)
+  noteSync(raft, syncMs, 0)
+  const message = { type: 'timeout-now', term: raft.term } as const
+  step(raft, { type: 'message', from: 1, identity: ANY_DISK, message }, 0)
+  expect(raft.role).toBe('candidate')
+  step(raft, { type: 'timer' }, 1_000)
+  expect(raft.role).toBe(role)
+})
