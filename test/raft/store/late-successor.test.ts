@@ -58,9 +58,12 @@ it.each([
   expect(handOver(options).leader).toBe(2)
 })
 
-it.each([{}, { slow: [2] }])('a write waits two timeouts for a silent target: %j', (options) => {
-  expect(handOver({ lateMs: 5_000, ...options }).writesMs[0]).toBeLessThan(2_200)
-})
+it.each([{}, { slow: [2] }])(
+  'a write waits under two timeouts for a silent target: %j',
+  (options) => {
+    expect(handOver({ lateMs: 5_000, ...options }).writesMs[0]).toBeLessThan(1_900)
+  },
+)
 
 it('a write after the handover waits for nothing, and takes the held ones along', () => {
   const { writesMs } = handOver({ lateMs: 5_000, writesAtMs: [50, 1_250] })

@@ -19,9 +19,9 @@ import { peerSyncMs, slackMs } from './pace.ts'
 
 /**
  * In election timeouts: how long a target that was asked to stand may be late. Any new entry would
- * cost it the election, but the renewal of a default lock can wait only 2.8 s.
+ * cost it the election, but after two timeouts the senders of held proposals repeat them.
  */
-const LATE_TIMEOUTS = 2
+const LATE_TIMEOUTS = 1.75
 
 /** Begins to hand over: to `to`, or to the voter with the most entries. */
 export function startTransfer(
