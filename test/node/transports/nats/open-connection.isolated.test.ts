@@ -40,3 +40,10 @@ it('names both ways to reach a server that waits for TLS', async () => {
     /\(timeout\).*handshake_first.*handshakeFirst/,
   )
 })
+
+it("leaves the client's classes as they were, because the application may share them", async () => {
+  const { prototype } = Reflect.get(await import('@nats-io/transport-node'), 'ProtocolHandler')
+  const { dialLoop } = prototype
+  await errorOf('tls', () => undefined)
+  expect(prototype.dialLoop).toBe(dialLoop)
+})

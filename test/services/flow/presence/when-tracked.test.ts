@@ -1,6 +1,6 @@
 /** `whenTracked`: when it emits true, the followers have the entry. */
 import { NEVER, map, of } from 'rxjs'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { World } from '../../../../src/testing.ts'
@@ -112,6 +112,25 @@ it('after a long stall, waits for a follower that is slow to reconnect', () =>
     enter(on)
     const { values } = on(1, (node) => wait(node).pipe(map((is) => [is, viewOf(view)])), 2_000)
     expect(values).toEqual([[true, ['ann=7']]])
+  }))
+
+it("a busy follower's late answer does not undo a newer confirmation", () =>
+  cluster((on, world) => {
+    follow(on, 2)
+    follow(on, 3)
+    const { pace } = flowOf('test', world.node(2)).mesh
+    const jobs: (() => void)[] = []
+    const { begin } = pace
+    Object.assign(pace, { begin: () => false, defer: (job: () => void) => jobs.push(job) })
+    enter(on)
+    expect(on(1, wait, 2_001).values).toEqual([false])
+    world.inject('delay 500ms 3>1')
+    const ready = vi.fn()
+    on(1, (node) => rx.listen(node, News, '>', { ready }), 100)
+    pace.begin = begin
+    world.as(2, () => jobs.forEach((job) => job()))
+    world.run(1_000)
+    expect(ready).toHaveBeenCalledOnce()
   }))
 
 it('emits false if another entry has replaced the awaited one', () =>

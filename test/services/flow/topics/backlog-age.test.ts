@@ -94,6 +94,22 @@ it.each([
   }),
 )
 
+it('a backlog that begins just after a lost peer has returned gives no warning', () =>
+  run(({ world, listen, publish, ageMs, warnings }) => {
+    listen(AnyNews)
+    publish(2, AnyNews, 1)
+    world.run(1_000)
+    world.inject('partition 1|2')
+    world.run(20_000)
+    world.inject('heal')
+    // By then the link has forgotten its silence, but a slow replay may still be under way.
+    world.run(13_000)
+    publish(2, AnyNews, 140)
+    publish(1, Other, 140)
+    world.run(14_000)
+    expect([ageMs(), warnings]).toEqual([expect.closeTo(7_000, -3), []])
+  }))
+
 it('the whole of a large burst counts from its publication', () =>
   run(({ world, listen, ageMs }) => {
     listen(AnyNews)

@@ -128,6 +128,34 @@ it('a peer that catches up slowly keeps the loan', () =>
     expect([heard.numbers.length, heard.missed]).toEqual([28, 0])
   }))
 
+it('a second loan is not judged by the backlog of the first', () =>
+  run(({ world, hear, send, paused }) => {
+    const heard = hear(2)
+    paused([2], () => send(4, 200))
+    world.inject('bandwidth 5000000 1>2')
+    world.pause(2)
+    send(16, 200)
+    world.resume(2)
+    send(4, 300)
+    world.run(5_000)
+    expect([heard.numbers.length, heard.missed]).toEqual([24, 0])
+  }))
+
+it('a retained topic borrows nothing, because it repairs its gaps itself', () =>
+  run(({ world }) => {
+    const Kept = rx.defineTopic({ name: 'kept', value: AnyNews.value, retain: 1 })
+    for (const pid of [1, 2]) world.as(pid, (node) => rx.listen(node, Kept).subscribe())
+    const reasons: string[] = []
+    world.node(1).deadLetters.subscribe(({ reason }) => reasons.push(reason))
+    world.run(2_000)
+    world.pause(2)
+    for (const _ of upTo(14)) {
+      world.as(1, (node) => rx.publishOne(node, Kept, 'a', BODY))
+      world.run(200)
+    }
+    expect(reasons).toEqual(upTo(5).map(() => 'queue-full'))
+  }))
+
 it.each([{ maxStallMs: 0 }, { topicBufBytes: 2 ** 23 }, { bufBytes: 2 ** 27 }])(
   'there is none with %j',
   (limits) =>
