@@ -99,7 +99,7 @@ export function propose(raft: Raft, proposals: readonly Proposal[], effects: Raf
     return
   }
   const { uncommittedBytesMax, upkeepBytesMax } = raft.tuning
-  const isHolding = raft.transfer?.isSilent === false
+  const isHolding = raft.transfer?.isOverdue === false
   if (!isHolding) appendHeld(raft)
   const excess = raft.uncommittedBytes + (raft.held?.bytes ?? 0) - uncommittedBytesMax
   const isTaken = ({ bytes }: Proposal): boolean =>

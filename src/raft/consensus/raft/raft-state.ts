@@ -182,12 +182,16 @@ export interface RequestedChange {
 /** A leadership that is being handed over. */
 export interface Transfer {
   readonly to: Pid
+  /** The last entry when the handover began. */
+  readonly index: Index
   readonly sinceMs: number
+  /** Its last answer before it was asked to stand. A later one shows that it does not stand. */
+  answeredMs: number
   untilMs: number
   /** Whether the replica was asked to stand for election. */
   isSent: boolean
-  /** Whether the replica has not answered for so long that proposals pass. */
-  isSilent: boolean
+  /** Whether the replica has not answered, or not caught up, for so long that proposals pass. */
+  isOverdue: boolean
 }
 
 /** What was proposed during a handover. If that fails, no new leader prompts the senders. */

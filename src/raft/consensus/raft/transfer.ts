@@ -49,7 +49,15 @@ export function startTransfer(
   if (target === pid || !raft.log.membership.voters.includes(target)) return
   appendHeld(raft)
   const untilMs = nowMs + tuning.electionTimeoutMs + slackMs(raft, nowMs)
-  raft.transfer = { to: target, sinceMs: nowMs, untilMs, isSent: false, isSilent: false }
+  raft.transfer = {
+    to: target,
+    index: raft.log.last.index,
+    sinceMs: nowMs,
+    answeredMs: nowMs,
+    untilMs,
+    isSent: false,
+    isOverdue: false,
+  }
 }
 
 /** Returns the voter that can lead soonest, apart from the `excluded` ones. */
@@ -87,8 +95,8 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
       raft.held.untilMs = transfer.sinceMs + LATE_TIMEOUTS * raft.tuning.electionTimeoutMs
     return releaseHeld(raft, context.nowMs, effects)
   }
-  noteSilence(raft, transfer, context.nowMs)
-  if (transfer.isSilent) return releaseHeld(raft, context.nowMs, effects)
+  noteDelay(raft, transfer, context.nowMs)
+  if (transfer.isOverdue) return releaseHeld(raft, context.nowMs, effects)
   const match = followers.get(transfer.to)?.match ?? 0
   if (transfer.isSent || match < log.last.index) return
   transfer.isSent = true
@@ -98,13 +106,16 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
 }
 
 /** A follower answers heartbeats however slow its disk is, once it has written the term. */
-function noteSilence(raft: Raft, transfer: Transfer, nowMs: number): void {
-  const { to, sinceMs, isSent, isSilent: wasSilent } = transfer
+function noteDelay(raft: Raft, transfer: Transfer, nowMs: number): void {
+  const { to, sinceMs, isSent, isOverdue: wasOverdue } = transfer
   const { electionTimeoutMs } = raft.tuning
   const { match = 0, answeredMs = 0 } = raft.followers.get(to) ?? {}
   const waitMs = (isSent ? LATE_TIMEOUTS : 1) * electionTimeoutMs + slackMs(raft, nowMs, 0)
-  transfer.isSilent = match > 0 && nowMs >= Math.max(answeredMs, sinceMs) + waitMs
-  if (!wasSilent || transfer.isSilent || isSent) return
+  if (!isSent) transfer.answeredMs = Math.max(answeredMs, sinceMs)
+  const writeMs = electionTimeoutMs + slackMs(raft, nowMs, raft.pace.peers.get(to)?.syncMs ?? 0)
+  const isStuck = match < transfer.index && nowMs >= sinceMs + writeMs
+  transfer.isOverdue = isStuck || (match > 0 && nowMs >= transfer.answeredMs + waitMs)
+  if (!wasOverdue || transfer.isOverdue || isSent) return
   // The target must also write the proposals that have passed.
   const untilMs = sinceMs + electionTimeoutMs + 2 * slackMs(raft, nowMs)
   transfer.untilMs = Math.max(transfer.untilMs, untilMs)

@@ -153,3 +153,19 @@ it.each([
   step(raft, { type: 'timer' }, 1_000)
   expect(raft.role).toBe(role)
 })
+
+it.each([
+  ['does not catch up', true, 1_000],
+  ['does not stand', false, 1_750],
+])('a third, slow disk holds no writes for a target that answers but %s', (_, isBehind, nowMs) => {
+  const script = ledByOne([1, 2, 3])
+  const raft = script.raft(1)
+  notePeer(raft, 3, disk(3_000), 0)
+  if (isBehind) script.propose(1, 'a')
+  const { index } = raft.log.last
+  step(raft, { type: 'transfer', to: 2 }, 0)
+  script.propose(1, 'b')
+  expect(raft.log.last.index).toBe(index)
+  step(raft, { type: 'heard', pid: 2 }, nowMs)
+  expect(raft.log.last.index).toBe(index + 1)
+})
