@@ -115,7 +115,20 @@ it('beside a healthy instance, an event in flight fails', () =>
     expect(ends.failed).toBeGreaterThan(0)
   }))
 
-it('a sender that wakes gives its new events to the instance that is still there', () =>
+it('a sender that wakes fails the events for an instance that has left meanwhile', () =>
+  run(async ({ world, ends, serve, emit }) => {
+    const [, healthy] = [await serve(2), await serve(3)]
+    await emit(2)
+    world.pause(1)
+    await world.sleep(15_000)
+    world.inject('crash 2; resume 1')
+    await emit(20, 0)
+    await world.sleep(20_000)
+    expect(ends).toEqual({ complete: healthy.length + 1, failed: 21 - healthy.length })
+    expect(ends.failed).toBeGreaterThan(0)
+  }))
+
+it('with callsAfterStall, a sender that wakes gives its new events to the instance that is still there', () =>
   run(async ({ world, ends, serve, emit }) => {
     const [, healthy] = [await serve(2), await serve(3)]
     await emit(2)
@@ -125,7 +138,7 @@ it('a sender that wakes gives its new events to the instance that is still there
     await emit(20, 0)
     await world.sleep(20_000)
     expect([healthy.length, ends]).toEqual([21, { complete: 22, failed: 0 }])
-  }))
+  }, { callsAfterStall: 'wait' }))
 
 it('a sender that wakes fails its earlier events for an instance that has left meanwhile', () =>
   run(async ({ world, ends, serve, emit }) => {
