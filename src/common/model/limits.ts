@@ -76,8 +76,7 @@ export interface Limits {
   readonly maxDirectoryEntries?: number | undefined
   /**
    * How many bytes of one topic may be queued for one node. Default: 8 MiB, or `bufBytes` if that
-   * is less. If it is unset and `bufBytes` has its default, `maxStallMs` lets a topic take up to 32 MiB
-   * for a node that pauses.
+   * is less.
    */
   readonly topicBufBytes?: number | undefined
   /**

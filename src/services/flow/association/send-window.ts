@@ -50,7 +50,6 @@ export class SendWindow {
   /** The shortest delay ever seen. Unlike the round trip, it does not rise with long turns. */
   #leastMs = Infinity
   #peerDelay = { ms: 0, untilMs: 0 }
-  #acknowledgedMs = -Infinity
 
   constructor(environment: Pick<Environment, 'monotonicMs'>, turns?: Pick<TurnClock, 'delayMs'>) {
     this.#turns = turns
@@ -60,13 +59,6 @@ export class SendWindow {
   /** The round trip of the link without load; 0 until it is measured. */
   get roundTripMs(): number {
     return this.#roundTripMs === Infinity ? 0 : this.#roundTripMs
-  }
-
-  /** For how long packets have been in flight without any acknowledgement. */
-  get silentMs(): number {
-    const first = this.#inFlight.at(0)
-    if (first === undefined) return 0
-    return this.#environment.monotonicMs() - Math.max(first.sentMs, this.#acknowledgedMs)
   }
 
   /** Whether the link could carry more bytes in a packet that leaves anyway. */
@@ -117,7 +109,6 @@ export class SendWindow {
       this.#envelopes -= first.envelopes
       this.#bytes -= first.bytes
       this.acknowledged++
-      this.#acknowledgedMs = nowMs
       this.#adapt(first, nowMs - first.sentMs, turnsMs)
     }
   }

@@ -254,21 +254,14 @@ export class Debts implements Feature {
     else if (keptMs === TICK_MS) this.#limitMemory()
   }
 
-  /** A sole debt is limited by its queue. */
-  get #isOverLimit(): boolean {
-    let bytes = 0
-    for (const { queue } of this.#all.values()) bytes += queue.keptBytes
-    return this.#all.size > 1 && bytes > DEBTS_SHARE * topicBufBytesOf(this.#mesh.limits)
-  }
-
-  /** Borrowed bytes go first. The peer that has been silent for longest is the least likely to return. */
+  /** The peer that has been silent for longest is the least likely to return. */
   #limitMemory(): void {
-    for (const { queue } of this.#all.values()) {
-      if (!this.#isOverLimit) return
-      queue.recallLoan()
-    }
+    let excess = -DEBTS_SHARE * topicBufBytesOf(this.#mesh.limits)
+    for (const { queue } of this.#all.values()) excess += queue.keptBytes
     for (const [pid, { state, queue }] of this.#all) {
-      if (state !== 'kept' || queue.keptBytes === 0 || !this.#isOverLimit) continue
+      if (excess <= 0 || this.#all.size === 1) return
+      if (state !== 'kept' || queue.keptBytes === 0) continue
+      excess -= queue.keptBytes
       this.#end(pid, `all silent peers together may take only ${DEBTS_SHARE} times topicBufBytes`)
     }
   }

@@ -2,7 +2,6 @@
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { DeadLetter } from '../../../common/model/dead-letter.ts'
-import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
 import type { EncodedMessage } from '../../../common/ports/codec.ts'
 import type { Association, Loss, OrderedWriter } from '../association/association.ts'
 import { type Bytes, CellQueue, type Room, copyOf, excessOf } from '../association/cells.ts'
@@ -16,20 +15,10 @@ const TOPIC_BYTES_MAX = 8 * 2 ** 20
 export const TOPICS_SHARE = 8
 /** The memory of a `Run`, which exceeds that of a small message. */
 const RUN_BYTES = 48
-/** A peer that acknowledges nothing for this long has paused. A busy one takes a few turns of 100 ms. */
-const PAUSE_MS = 500
 
 /** Returns the node's `topicBufBytes`, or its default. */
 export function topicBufBytesOf({ topicBufBytes, bufBytes }: Mesh['limits']): number {
   return topicBufBytes ?? Math.min(TOPIC_BYTES_MAX, bufBytes)
-}
-
-type Problem = Pick<DeadLetter, 'reason' | 'detail'>
-
-/** The size of the queue, and its `position`, at one moment. */
-interface QueueMark {
-  readonly bytes: number
-  readonly position: number
 }
 
 /** The queued messages of one topic. */
@@ -70,14 +59,6 @@ export class TopicQueue implements OrderedWriter {
   readonly #shares = new Map<string, Share>()
   readonly #runs = new RingQueue<Run>()
   readonly #topicBufBytes: number
-  /**
-   * Whether a topic may exceed `topicBufBytes`, by borrowing the free part of the queue. A loan is
-   * `open` from a pause of the peer, and `recalled` if its room is needed or the peer does not catch
-   * up. It ends with the backlog.
-   */
-  #loan: 'none' | 'open' | 'recalled' = 'none'
-  /** The backlog that the peer has to reduce, from its first acknowledgement during a loan. */
-  #arrears: QueueMark | undefined
   #isHeld = false
   /** By topic, the messages that were dropped behind the last queued one. */
   readonly #dropped = new Map<string, number>()
@@ -87,7 +68,7 @@ export class TopicQueue implements OrderedWriter {
     this.#mesh = mesh
     this.#retained = retained
     this.#topicBufBytes = topicBufBytesOf(mesh.limits)
-    association.onAcknowledged = this.#onAcknowledged
+    association.onAcknowledged = () => this.#trim()
   }
 
   get keptBytes(): number {
@@ -122,7 +103,9 @@ export class TopicQueue implements OrderedWriter {
     if (association.isEnded && this.#retained.has(topic)) return true
     const problem = this.#shortageOf(topic) ?? excessOf(cell, association.carrier.limits)
     if (problem !== undefined) {
-      this.#refuse(topic, cell, problem)
+      this.drop(topic, 1)
+      this.#mesh.losses.warnIfRefused(topic, problem)
+      this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
       return problem.reason !== 'queue-full'
     }
     if (this.#passesReplay(topic)) {
@@ -141,23 +124,6 @@ export class TopicQueue implements OrderedWriter {
     countIn(this.#dropped, topic, count)
     this.#hasGap = true
     this.written()
-  }
-
-  /** Drops what the topics have borrowed, which is their newest messages. */
-  recallLoan(): void {
-    const isOver = (share?: Share): boolean => (share?.bytes ?? 0) >= this.#topicBufBytes
-    if (this.#loan !== 'open' || ![...this.#shares.values()].some(isOver)) return
-    this.#loan = 'recalled'
-    const borrowed: [topic: string, cell: Bytes][] = []
-    for (const [topic, cell] of [...this.#drainQueue()]) {
-      const isBorrowed = isOver(this.#shares.get(topic)) && !this.#retained.has(topic)
-      // A cell of two fields is the count of a gap.
-      if (isBorrowed && (this.#mesh.codec.decode(cell) as unknown[]).length > 2)
-        borrowed.push([topic, cell])
-      else this.#enqueue(topic, cell)
-    }
-    // Last, because a subscriber of dead letters may publish.
-    for (const [topic, cell] of borrowed) this.#refuse(topic, cell, this.#fullness(topic))
   }
 
   /** Stops sending while the peer's listeners are behind, or goes on. */
@@ -243,11 +209,9 @@ export class TopicQueue implements OrderedWriter {
       this.#queueDropped(topic)
     }
     this.#association = association
-    this.#arrears = undefined
-    this.#notePause()
     this.#replayEnd = this.#queue.length > 0 ? Infinity : 0
     this.isQueued = false
-    association.onAcknowledged = this.#onAcknowledged
+    association.onAcknowledged = () => this.#trim()
     this.hold(false)
     this.#onReplayed = onReplayed
     if (this.#replayEnd === 0) this.#endReplay()
@@ -273,40 +237,6 @@ export class TopicQueue implements OrderedWriter {
     this.#onReplayed = undefined
   }
 
-  readonly #onAcknowledged = (silentMs: number): void => {
-    if (silentMs >= PAUSE_MS) this.#notePause()
-    if (this.#loan === 'open' && !this.#isHeld) this.#arrears ??= this.#backlog
-    this.#trim()
-  }
-
-  get #backlog(): QueueMark {
-    return { bytes: this.#queue.bytes, position: this.position }
-  }
-
-  /** A peer that is too slow would keep its loan for ever, and so delay all of its topics. */
-  #reviewLoan(): void {
-    const arrears = this.#arrears
-    if (arrears === undefined || this.position - arrears.position < this.#topicBufBytes) return
-    this.#arrears = this.#backlog
-    if (this.#queue.bytes >= arrears.bytes) this.recallLoan()
-  }
-
-  /** Nothing is sent to a peer that is away or lost, so its window may show no silence. */
-  get #silentMs(): number {
-    const { pid, isEnded, window } = this.#association
-    const awaySinceMs = isEnded ? -Infinity : this.#mesh.peers.get(pid)?.awaySinceMs
-    return Math.max(window.silentMs, this.#mesh.pace.nowMs - (awaySinceMs ?? Infinity))
-  }
-
-  /** Limits that the user has set are kept exactly. */
-  #notePause(): void {
-    const { topicBufBytes, bufBytes } = this.#mesh.limits
-    if (topicBufBytes !== undefined || bufBytes !== DEFAULT_LIMITS.bufBytes) return
-    if (this.#loan !== 'none' || !this.#association.canResume || this.#queue.length === 0) return
-    this.#loan = 'open'
-    this.#arrears = undefined
-  }
-
   #trim(): void {
     this.#hasGap &&= this.#onReplayed !== undefined || this.#queue.length + this.#dropped.size > 0
     this.sent.trim(this.#association.window.acknowledged, this.#association.canResume)
@@ -325,10 +255,6 @@ export class TopicQueue implements OrderedWriter {
       const cell = this.#repeats.shift()
       yield [this.#topicOf(cell), cell]
     }
-    yield* this.#drainQueue()
-  }
-
-  *#drainQueue(): Iterable<readonly [topic: string, cell: Bytes]> {
     while (this.#queue.length > 0)
       yield [(this.#runs.at(0) as Run).share.topic, this.#dequeue({ count: 1, bytes: 0 })]
   }
@@ -351,37 +277,20 @@ export class TopicQueue implements OrderedWriter {
     } while (this.#bytesUpTo(position) > 0 && !packet.isFull)
     this.sent.add(this.#association.window.sent, copyOf(packet.values), packet.count - before)
     if (!this.#association.canResume) return
-    if (this.#queue.length === 0) this.#loan = 'none'
     const isReplayed = this.#replayEnd === Infinity && this.#queue.length === 0
     if (isReplayed) this.#replayEnd = this.sent.count
     if (this.sent.needsReceipt() || isReplayed) packet.message([MESSAGE.receipt])
   }
 
   /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
-  #shortageOf(topic: string): Problem | undefined {
+  #shortageOf(topic: string): Pick<DeadLetter, 'reason' | 'detail'> | undefined {
     const topicBufBytes = this.#topicBufBytes
     if (this.#queue.bytes < topicBufBytes) return undefined
-    if (this.#silentMs >= PAUSE_MS) this.#notePause()
-    else this.#reviewLoan()
     const bytes = this.#shares.get(topic)?.bytes ?? 0
-    const fits = (): boolean => bytes < TOPICS_SHARE * topicBufBytes - this.#queue.bytes
-    if (bytes < topicBufBytes && !fits()) this.recallLoan()
-    const mayBorrow = this.#loan === 'open' && !this.#retained.has(topic)
-    return fits() && (bytes < topicBufBytes || mayBorrow) ? undefined : this.#fullness(topic)
-  }
-
-  #fullness(topic: string): Problem {
-    const queued = `${this.#shares.get(topic)?.bytes ?? 0} bytes are already queued for topic "${topic}"`
-    return {
-      reason: 'queue-full',
-      detail: `${queued}, and topicBufBytes is ${this.#topicBufBytes}`,
-    }
-  }
-
-  #refuse(topic: string, cell: Bytes, problem: Problem): void {
-    this.drop(topic, 1)
-    this.#mesh.losses.warnIfRefused(topic, problem)
-    this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
+    const freeBytes = TOPICS_SHARE * topicBufBytes - this.#queue.bytes
+    if (bytes < Math.min(topicBufBytes, freeBytes)) return undefined
+    const detail = `${bytes} bytes are already queued for topic "${topic}", and topicBufBytes is ${topicBufBytes}`
+    return { reason: 'queue-full', detail }
   }
 
   #enqueue(topic: string, cell: Bytes): void {
