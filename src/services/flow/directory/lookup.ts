@@ -22,8 +22,6 @@ export interface Lookup {
    * @param ofPeers emits once every reachable peer has sent what its association carries
    */
   synced(only: Definition | undefined, ofPeers: Observable<void>): Observable<void>
-  /** Returns whether a roster names the owners of a followed definition, and their records are in. */
-  haveOwnersAnswered?(definition: Definition): boolean
   /** Drops the records of a former peer. */
   forget(pid: Pid): void
   close(): void

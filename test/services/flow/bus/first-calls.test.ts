@@ -1,5 +1,5 @@
 /** How long the first calls of a service wait for its providers on a bus. */
-import { map, merge } from 'rxjs'
+import { first, map, merge } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { World } from '../../../../src/testing.ts'
@@ -16,9 +16,10 @@ function run(hasRoster: boolean, body: (on: On, world: World) => void) {
   })
 }
 
-it('a first burst leaves once the slowest known provider has answered, and spreads', () =>
+it('after providers has emitted, a first burst leaves at once, and spreads', () =>
   run(true, (on, world) => {
     world.inject('delay 15ms 3>1')
+    on(1, (node) => rx.providers(node, Work).pipe(first()), 500)
     const call = (node: rx.ClusterNode) =>
       rx.request(node, rx.oneOf(), Work, 0).pipe(map(({ msg }) => msg))
     const { values } = on(1, (node) => merge(...upTo(6).map(() => call(node))), 180)
@@ -26,6 +27,7 @@ it('a first burst leaves once the slowest known provider has answered, and sprea
   }))
 
 it.each([
+  ['without a key', true, {}],
   ['by key', true, { key: 'a' }],
   ['without a roster', false, {}],
 ])('a first call %s waits for unknown providers too', (_, hasRoster, choice) =>
@@ -54,3 +56,14 @@ it.each([true, false])(
       )
     }),
 )
+
+it('a first call does not pass an earlier one with a key', () => {
+  withBus({ hasRoster: true })
+  cluster((on) => {
+    const handled: number[] = []
+    on(2, (node) => rx.handle(node, Work, ({ msg }) => handled.push(msg), { offer: true }), 1_000)
+    on(1, (node) => rx.request(node, rx.oneOf({ key: 'a' }), Work, 1), 0)
+    on(1, (node) => rx.request(node, rx.oneOf(), Work, 2), 1_000)
+    expect(handled).toEqual([1, 2])
+  })
+})
