@@ -27,7 +27,7 @@ import type { NodeInstance } from '../cluster/sim-cluster.ts'
 import { callerOf } from '../disk/folder-stand-ins.ts'
 import type { SimWorld } from '../sim-world.ts'
 
-const LIMITS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
+const LIMITS = [...Object.keys(DEFAULT_LIMITS), 'callsAfterStall'] as readonly (keyof Limits)[]
 
 /** The options that describe a real network, real time or real files. */
 const REFUSED = [
@@ -133,7 +133,7 @@ function withSettings(simulated: Config, own: Config | undefined): Config {
     return [pid, isOccasional ? { ...member, occasional: true } : member] as const
   })
   const limits = Object.fromEntries(LIMITS.map((key) => [key, own[key]]))
-  return { ...simulated, ...limits, members: new Map(members) }
+  return { ...simulated, ...defined(limits), members: new Map(members) }
 }
 
 function isSame(wanted: NodeConfig, present: NodeConfig): boolean {
