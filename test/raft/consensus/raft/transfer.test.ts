@@ -67,3 +67,17 @@ it('a handover that fails appends what was proposed meanwhile, in order and up t
   const blocks = raft.log.blocksFrom(index + 1, Infinity)!
   expect(blocks.map(({ bytes }) => String.fromCharCode(bytes.at(-1)!)).join('')).toBe('abcr')
 })
+
+it('what a successful handover has held is not appended in a later term of the former leader', () => {
+  const script = new ScriptGroup({ voters: [1, 2, 3], learners: [], index: 0, tuning: {} })
+  script.step(1, { type: 'campaign' })
+  script.stabilize()
+  script.step(1, { type: 'transfer', to: 2 })
+  script.propose(1, 'a')
+  script.stabilize()
+  const raft = script.raft(1)
+  const { index } = raft.log.last
+  script.step(2, { type: 'transfer', to: 1 })
+  script.stabilize()
+  expect([raft.role, raft.log.last.index]).toEqual(['leader', index + 1])
+})
