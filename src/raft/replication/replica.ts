@@ -214,7 +214,8 @@ export interface Replica<State, Command, Result> extends AsyncDisposable {
   /**
    * Transfers leadership on each subscription, to the given voter or else to the voter with the
    * most entries. Emits the new leader's pid, and completes. Commands wait during the transfer. If
-   * it errors with `TRANSFER_FAILED`, the old leader carries on.
+   * it errors with `TRANSFER_FAILED`, the old leader carries on, unless a late target causes an
+   * election.
    *
    * A change of members pauses meanwhile, and continues whatever the outcome.
    */

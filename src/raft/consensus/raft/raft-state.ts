@@ -185,7 +185,7 @@ export interface Transfer {
   /** The last entry when the handover began. */
   readonly index: Index
   readonly sinceMs: number
-  /** Its last answer before it was asked to stand. A later one shows that it does not stand. */
+  /** The target's last answer before it was asked to stand. Later answers extend no wait. */
   answeredMs: number
   untilMs: number
   /** Whether the replica was asked to stand for election. */

@@ -105,7 +105,10 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
   if (mustLeave) becomeFollower(raft, term, undefined, context)
 }
 
-/** A follower answers heartbeats however slow its disk is, once it has written the term. */
+/**
+ * Decides whether the target is overdue. Its silence gets no time for disks, because a follower
+ * answers heartbeats however slow its disk is, once it has written the term.
+ */
 function noteDelay(raft: Raft, transfer: Transfer, nowMs: number): void {
   const { to, sinceMs, isSent, isOverdue: wasOverdue } = transfer
   const { electionTimeoutMs } = raft.tuning

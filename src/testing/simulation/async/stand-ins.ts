@@ -27,6 +27,7 @@ import type { NodeInstance } from '../cluster/sim-cluster.ts'
 import { callerOf } from '../disk/folder-stand-ins.ts'
 import type { SimWorld } from '../sim-world.ts'
 
+/** The settings taken from an application's config. Further ones would change existing runs. */
 const LIMITS = [...Object.keys(DEFAULT_LIMITS), 'callsAfterStall'] as readonly (keyof Limits)[]
 
 /** The options that describe a real network, real time or real files. */
