@@ -253,6 +253,29 @@ describe.each(['mesh', 'bus'])('after a long stall on a %s', (kind) => {
     }))
 })
 
+it('a call that waits for a provider until a second stall blames no other provider', () => {
+  withBus({ hasRoster: true })
+  cluster(
+    (on, world) => {
+      for (const pid of [2, 3]) provide(on, pid)
+      const call = (node: rx.ClusterNode) => rx.request(node, rx.oneOf(), Work, 0)
+      on(1, (node) => merge(call(node), call(node)), 1_000)
+      const waiting = onWaking(on, world, call)
+      world.run(15_000)
+      world.inject('cut 1-3')
+      world.resume(1)
+      world.run(500)
+      world.pause(1)
+      world.run(8_500)
+      world.resume(1)
+      world.run(6_000)
+      expect(waiting.end).toBe('OVERLOADED')
+      expect(waiting.error?.message).toContain('after a stall of this process')
+    },
+    { peers: 3, limits: { maxStallMs: 60_000, callsAfterStall: 'wait' } },
+  )
+})
+
 it.each(Object.entries(CALLS))('after a short stall, %s needs no answer to leave', (_, call) =>
   cluster(
     (on, world) => {
