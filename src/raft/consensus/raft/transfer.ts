@@ -106,8 +106,8 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
 }
 
 /**
- * Decides whether the target is overdue. Its silence gets no time for disks, because a follower
- * answers heartbeats however slow its disk is, once it has written the term.
+ * Decides whether the target is overdue. A slow disk does not excuse its silence, because a follower
+ * that has written the term answers heartbeats without waiting for its disk.
  */
 function noteDelay(raft: Raft, transfer: Transfer, nowMs: number): void {
   const { to, sinceMs, isSent, isOverdue: wasOverdue } = transfer
