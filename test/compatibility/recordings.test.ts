@@ -1,5 +1,6 @@
 /** Recordings of earlier releases parse and replay. */
 import { readFileSync } from 'node:fs'
+import { gunzipSync } from 'node:zlib'
 import { merge, of } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { RELEASES, releasesSince } from '../../checks/upgrade/releases.js'
@@ -15,6 +16,7 @@ import {
 import * as library from '../../src/index.ts'
 import { replayRecording } from '../../src/testing.ts'
 import { VALUES, fixture } from './fixtures.ts'
+import { burstOf } from './fixtures/bursts.js'
 import { ABSENCES, priceServerOf } from './fixtures/returns.js'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
@@ -28,7 +30,7 @@ describe.each(RELEASES)('a recording of %s', (release) => {
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },
       { type: 'sent', to: 2, msgId: 1000, msg: VALUES },
-      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8', '39af106a'].includes(release) ? links.toReversed() : links),
+      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8', '39af106a', 'db842b13'].includes(release) ? links.toReversed() : links),
       { type: 'received', from: 2, re: 1000, msg: 'thanks' },
       { type: 'sent', to: 3, msgId: 1001, msg: 'never sent' },
       { type: 'dead', to: 3, msgId: 1001, reason: 'cancelled', outcome: 'not-delivered' },
@@ -99,4 +101,9 @@ describe.each(releasesSince('ac3601b0'))('a server of %s with a retained map', (
     const changed = priceServerOf(library, ({ msg }) => of(msg < 5 ? msg : 0))
     expect(replayRecording(recording, changed).sends.added).not.toEqual([])
   })
+})
+
+it.each(releasesSince('db842b13'))('replays a fetch that overtook a burst in %s', (release) => {
+  const text = gunzipSync(readFileSync(fixture(`${release}/burst-recording.jsonl.gz`))).toString()
+  expect(replayRecording(parseRecording(text), burstOf(library)).same).toBe(true)
 })

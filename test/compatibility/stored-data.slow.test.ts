@@ -10,7 +10,7 @@ import { type ClusterNode, createNode } from '../../src/index.ts'
 import { fileStorage, openReplica, openStore, restoreReplica, updateOnce } from '../../src/raft.ts'
 import { command, directory } from '../cli/command.ts'
 import { VALUES, fixture } from './fixtures.ts'
-import { REQUEST_IDS, addOne } from './fixtures/orders.js'
+import { FINGERPRINTS, REQUEST_IDS, addOne } from './fixtures/orders.js'
 
 const entriesOf = (part: string, from: number) =>
   Object.entries({ ...VALUES, leased: part }).map(([name, value], index) => ({
@@ -107,6 +107,8 @@ it.each([
   ['crashed', '39af106a'],
   ['closed', '01228765'],
   ['crashed', '01228765'],
+  ['closed', 'db842b13'],
+  ['crashed', 'db842b13'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -132,6 +134,24 @@ describe.each(releasesSince('01228765'))('the markers of updateOnce of %s', (rel
       const order = (requestId: string) => updateOnce(store, { key, requestId }, addOne)
       for (const id of REQUEST_IDS) expect(await order(id)).toEqual({ isRepeat: true })
       expect(await order('short')).toEqual({ isRepeat: false, value: 6 })
+    }
+  })
+})
+
+describe.each(releasesSince('db842b13'))('the fingerprints of updateOnce of %s', (release) => {
+  it.each(['closed', 'crashed'])('tell a repeat from a reused id in a %s folder', async (name) => {
+    const { open, path } = await unpack(release)
+    execFileSync('tar', ['-xzf', fixture(`${release}/fingerprints.tar.gz`), '-C', path])
+    const [node, options] = await open('store', 1, [1])
+    const store = openStore(node, { ...options, storage: fileStorage(join(path, name)) })
+    for (const key of ['snapshot', 'tail']) {
+      for (const [requestId, written] of Object.entries(FINGERPRINTS)) {
+        const order = (fingerprint?: string) =>
+          first(updateOnce(store, { key, requestId, fingerprint }, addOne))
+        expect(await order(written)).toEqual({ isRepeat: true })
+        expect(await order()).toEqual({ isRepeat: true })
+        await expect(order('\ud801')).rejects.toThrow('another fingerprint')
+      }
     }
   })
 })
@@ -166,6 +186,7 @@ it.each([
   ['171f40e8', 2],
   ['39af106a', 2],
   ['01228765', 2],
+  ['db842b13', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

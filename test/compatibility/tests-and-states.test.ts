@@ -39,6 +39,7 @@ describe.each([
   ['171f40e8', marbleCommandsOf(library, testing)],
   ['39af106a', marbleCommandsOf(library, testing)],
   ['01228765', marbleCommandsOf(library, testing)],
+  ['db842b13', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
