@@ -1,4 +1,5 @@
 /** Compares the history of an application with what every program may rely on. */
+import { CALM_JUDGES } from './calm-judges.js'
 import { judgeCounts } from './outages.js'
 import { SENDS, WRITES } from './plan.js'
 import { judgeFeeds } from './stalls.js'
@@ -29,6 +30,9 @@ export const CHECKS = {
   reunion: 'an outage in which only one side writes undoes no confirmed update',
   stall: 'with maxStallMs, topic messages, broadcasts and events arrive once and in order',
   durable: 'a restart finds every change that was confirmed, or made before close()',
+  'all-arrive': 'without a fault, a ready listener gets each message once, in order and live',
+  'one-order': "without a fault, a publisher's topics share one order",
+  explained: 'without a fault, each missed, dead letter and failed call has a cause in the run',
   simulator: 'no rejection is unhandled, and the delivery guarantees hold',
 }
 
@@ -310,5 +314,5 @@ export function judge(history, plan) {
     judgeCounts,
     judgeFeeds,
   ]
-  return judges.flatMap((one) => [...one(history, plan)])
+  return (plan.nodes ? CALM_JUDGES : judges).flatMap((one) => [...one(history, plan)])
 }

@@ -6,14 +6,21 @@ export const WRITES = ['put', 'delete', 'update']
 export const SENDS = ['request', 'observe', 'deliver', 'publish']
 /** Between real processes, traffic resumed up to about 3 s after a partition had ended. */
 const LATE_MS_MAX = 3_000
+/** By this time, the first two servers of a calm plan have joined and listen. */
+const CALM_START_MS = 5_000
 
-export function drawPlan(seed) {
+function drawsOf(seed) {
   const random = seededRandom(seed)
   const between = (least, most) => least + Math.floor(random() * (most - least + 1))
   const pick = (...choices) => choices[between(0, choices.length - 1)]
   const maybe = (value, chance = 0.4) => (random() < chance ? value : undefined)
   const some = (least, most, draw) =>
     Array.from({ length: between(least, most) }, (_, index) => draw(index))
+  return { random, between, pick, maybe, some }
+}
+
+export function drawPlan(seed) {
+  const { random, between, pick, maybe, some } = drawsOf(seed)
 
   // Each seed leaves out about half of the calls, so that the others meet more often.
   const kinds = [...SENDS, ...WRITES, 'request', 'put', 'get', 'withLock', 'lease', 'save'].filter(
@@ -133,9 +140,61 @@ export function withProcessFaults(plan) {
   }
 }
 
+/**
+ * Draws a plan without a fault. Two servers run throughout, while scripts and further servers come and go.
+ * The network is the `mesh`, or a bus with the `members` of `joinCluster` or the `lazy` nodes of `createNode`.
+ */
+export function drawCalmPlan(seed) {
+  const { between, pick, maybe, some } = drawsOf(seed + 2 ** 41)
+  const topics = ['created', pick('lines', 'latest'), pick('deleted', 'deleted', 'lines', 'latest')]
+  const published = [...topics, ...['broadcast'].filter((kind) => maybe(kind))]
+  const others = ['event', 'deliver', 'request', 'observe', 'put', 'track'].filter((kind) =>
+    maybe(kind, 0.3),
+  )
+  // A message has about 1 kB, so 150 exceed the first send window. All of a node's fit `topicBufBytes`.
+  function drawBurst(index) {
+    if (others.length > 0 && maybe(true, 0.3))
+      return { kinds: [pick(...others)], count: pick(1, 150) }
+    const kinds = some(1, 2, () => pick(...published))
+    return { kinds, count: pick(2, 6, 400, index === 0 ? 4_000 : 800) / kinds.length }
+  }
+  function drawStep(index, isServer) {
+    if (!isServer) return { afterMs: pick(0, 0, 0, 1, 300), ...drawBurst(index) }
+    const listener = maybe({ kind: pick(...topics), pattern: pick('*.*', '>') }, 0.3)
+    return {
+      afterMs: pick(0, between(1, 100), between(1, 2_000)),
+      ...(listener ?? drawBurst(index)),
+    }
+  }
+  function drawNode(index) {
+    const isFounder = index < 2
+    const isServer = isFounder || maybe(true)
+    const steps = some(isFounder ? 0 : 1, 3, (at) => drawStep(at, isServer))
+    if (isFounder && steps.length > 0) steps[0].afterMs += CALM_START_MS
+    return {
+      pid: index + 1,
+      startMs: isFounder ? 1 + 100 * index : CALM_START_MS + between(0, pick(20, 300, 3_000)),
+      isServer,
+      isLeaving: isFounder ? undefined : !isServer || maybe(true, 0.6),
+      workMs: isServer && index > 0 ? maybe(pick(0.25, 1, 4)) : undefined,
+      steps,
+    }
+  }
+  const nodes = some(3, 5, drawNode)
+  return {
+    seed,
+    network: pick('mesh', 'mesh', 'members', 'members', 'lazy'),
+    delayMs: pick(1, 5, 20),
+    hasMaxStall: maybe(true),
+    kinds: [...new Set([...published, ...others])],
+    nodes,
+    slowLinks: maybe([`${between(3, nodes.length)}>2`]) ?? [],
+  }
+}
+
 /** Yields each copy of a value that lacks one item of an array, or one optional field. */
 export function* smallerThan(value) {
-  const OPTIONAL = /^(is|has)[A-Z]|^(cancelMs|retry|ttlMs|waitMs|concurrency|delayMs)$/
+  const OPTIONAL = /^(is|has)[A-Z]|^(cancelMs|retry|ttlMs|waitMs|concurrency|delayMs|workMs)$/
   if (typeof value !== 'object') return
   const isList = Array.isArray(value)
   for (const [key, part] of Object.entries(value).filter(([, part]) => part !== undefined)) {

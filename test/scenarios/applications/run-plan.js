@@ -1,6 +1,8 @@
 /** Simulates the plan of an application, shrinks it, and describes its history. */
 import { simulateAsync } from 'rx-cluster/testing'
+import { Subscription } from 'rxjs'
 import { startProcess } from './application.js'
+import { calmOptions, operateCalmly, startCalmProcess } from './calm-operate.js'
 import { judge, nameOf } from './judges.js'
 import { operate } from './operate.js'
 import { smallerThan } from './plan.js'
@@ -9,21 +11,25 @@ import { STALL_LIMITS } from './stalls.js'
 /** Simulates a plan. Returns its history, and the time at which each symptom was first seen. */
 export async function runPlan(plan, plant) {
   const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [], counts: [] }
-  const protocol = (node) => startProcess(plan, history, node, plant)
+  const [start, run] = plan.nodes ? [startCalmProcess, operateCalmly] : [startProcess, operate]
+  const protocol = (node) => start(plan, history, node, plant)
   const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs ?? 1 } }
   const limits = plan.stalls ? STALL_LIMITS : {}
+  const life = new Subscription()
+  const options = plan.nodes ? await calmOptions(plan, life) : { peers: 3, limits }
   let found
   try {
-    await simulateAsync({ seed: plan.seed, peers: 3, protocol, conditions, limits }, (world) => {
+    await simulateAsync({ seed: plan.seed, protocol, conditions, ...options }, (world) => {
       history.world = world
       // A hint does not say when a node has warned.
       world.census.hint = (_, text) => history.warnings.push({ text, atMs: world.nowMs })
-      return operate(plan, history)
+      return run(plan, history)
     })
     found = judge(history, plan)
   } catch (error) {
     found = [['simulator', error.message.replace(/\d+/g, 'N').slice(0, 150), history.world?.nowMs]]
   }
+  life.unsubscribe()
   const symptoms = found.toReversed().map(([check, text, atMs]) => [`${check}: ${text}`, atMs])
   return { history, symptoms: new Map(symptoms) }
 }
@@ -39,8 +45,12 @@ export async function shrink(plan, text) {
   return plan
 }
 
-export function printHistory({ calls, scopes, processes, troubles, warnings }) {
+export function printHistory({ calls, scopes, processes, troubles, warnings, listeners = [] }) {
   const lines = [
+    ...listeners.map(({ self, kind, startMs, readyMs, heard, gaps }) => [
+      { self, startMs, endMs: readyMs },
+      `LISTEN to ${kind}: heard ${heard.length}, missed ${JSON.stringify(gaps)}`,
+    ]),
     ...calls.map((call) => [
       call,
       `#${call.id} ${nameOf(call.step)} in ${call.scope.kind}: ${call.message ?? 'ok'}`,

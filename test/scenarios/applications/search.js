@@ -1,19 +1,22 @@
 /** `npm run applications`: searches random applications for a broken promise. */
 import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { createViteServer } from 'vitest/node'
 import { readOptions } from '../../../harness/options.js'
 import { CHECKS } from './judges.js'
-import { drawPlan, withProcessFaults } from './plan.js'
-import { printHistory, runPlan, shrink } from './run-plan.js'
+import { drawCalmPlan, drawPlan, withProcessFaults } from './plan.js'
+import * as built from './run-plan.js'
 
-/** About 200 seeds: short enough for the check of each release. */
+/** Short enough for the check of each release. */
 const MINUTES = 10
 
 const USAGE = `Usage: npm run -s applications -- [options]
 
 Each seed draws a small, correct application for three nodes with a store, and a few restarts,
 crashes, pauses, partitions, outages of several nodes and long stalls. Crashes may lose sends, pauses
-may end with the inbox, and links may come up late. The run is simulated, and its history is
-checked for this:
+may end with the inbox, and links may come up late. It also draws a calm run, in which servers and
+scripts join, send bursts and close without any fault, on the mesh or on a bus. Both are simulated,
+and their histories are checked for this:
 
 ${Object.entries(CHECKS)
   .map(([name, rule]) => `  ${name.padEnd(15)}${rule}`)
@@ -21,15 +24,48 @@ ${Object.entries(CHECKS)
 
 Lists each symptom once, with its first seeds. Exit code 1 if there is any.`
 
-const { from, seeds, minutes, ...asked } = readOptions(USAGE, {
+const { from, seeds, minutes, only, ...asked } = readOptions(USAGE, {
   from: { default: 1, about: 'the first seed' },
   seeds: { min: 1, about: 'stop after this many seeds' },
-  minutes: { fraction: true, min: 0, about: `stop after this time (default ${MINUTES}, or none with --seeds)` },
+  minutes: {
+    fraction: true,
+    min: 0,
+    about: `stop after this time (default ${MINUTES}, or none with --seeds)`,
+  },
+  only: {
+    choices: ['faults', 'calm'],
+    about: 'one kind of run; --show and --shrink default to faults',
+  },
   show: { value: 'seed or file', about: 'run one seed or saved plan, and print its history' },
   shrink: { value: 'text', about: 'print the smallest plan of the first seed with such a symptom' },
 }).values
 
-const planOf = (seed) => withProcessFaults(drawPlan(seed))
+const DRAWS = { faults: (seed) => withProcessFaults(drawPlan(seed)), calm: drawCalmPlan }
+const planOf = DRAWS[only ?? 'faults']
+let vite
+
+/** A simulated bus replaces parts that `dist` does not export, so it runs the source, as tests do. */
+async function runnerOf({ network = 'mesh' }) {
+  if (network === 'mesh') return built
+  const pathOf = (path) => fileURLToPath(new URL(path, import.meta.url))
+  vite ??= await createViteServer({
+    configFile: pathOf('../../../vitest.config.ts'),
+    server: { middlewareMode: true, ws: false, watch: null },
+    optimizeDeps: { noDiscovery: true },
+    logLevel: 'error',
+  })
+  return vite.ssrLoadModule(pathOf('run-plan.js'))
+}
+
+const runPlan = async (plan) => (await runnerOf(plan)).runPlan(plan)
+const shrink = async (plan, text) => (await runnerOf(plan)).shrink(plan, text)
+
+async function* symptomsOf(seed) {
+  for (const kind of only === undefined ? Object.keys(DRAWS) : [only]) {
+    const { symptoms } = await runPlan(DRAWS[kind](seed))
+    for (const symptom of symptoms.keys()) yield kind === 'calm' ? `calm, ${symptom}` : symptom
+  }
+}
 
 async function search() {
   const seedsOf = new Map()
@@ -37,7 +73,7 @@ async function search() {
   let count = 0
   for (; count < (seeds ?? Infinity) && process.uptime() < secondsMax; count++) {
     const seed = from + count
-    for (const symptom of (await runPlan(planOf(seed))).symptoms.keys()) {
+    for await (const symptom of symptomsOf(seed)) {
       if (!seedsOf.has(symptom)) console.error(`seed ${seed}: ${symptom}`)
       seedsOf.set(symptom, [...(seedsOf.get(symptom) ?? []), seed])
     }
@@ -51,11 +87,9 @@ async function search() {
 }
 
 async function show(given) {
-  const plan = /^\d+$/.test(given)
-    ? planOf(Number(given))
-    : JSON.parse(readFileSync(given, 'utf8'))
+  const plan = /^\d+$/.test(given) ? planOf(Number(given)) : JSON.parse(readFileSync(given, 'utf8'))
   const { history, symptoms } = await runPlan(plan)
-  printHistory(history)
+  built.printHistory(history)
   console.log(JSON.stringify(plan))
   for (const [symptom, atMs] of symptoms) console.log(`at ${Math.round(atMs)} ms, ${symptom}`)
   return symptoms.size
@@ -65,3 +99,4 @@ if (asked.shrink === undefined) {
   const symptoms = await (asked.show === undefined ? search() : show(asked.show))
   process.exitCode = symptoms === 0 ? 0 : 1
 } else console.log(JSON.stringify(await shrink(planOf(from), asked.shrink)))
+await vite?.close()

@@ -10,8 +10,8 @@ import { PIDS } from './plan.js'
 export const STALL_LIMITS = { maxStallMs: 600_000 }
 const Numbers = rx.defineTopic({ name: 'numbers', value: Array.isArray })
 
-/** Each kind begins to listen, and returns how to send and how to stop. */
-const KINDS = {
+/** Each kind listens if it gets `hear`, and returns how to send and how to stop. */
+export const KINDS = {
   topic(self, hear) {
     const listening = self.rx.listen(self.node, Numbers).subscribe(({ msg }) => hear(msg))
     return [
@@ -19,21 +19,21 @@ const KINDS = {
       () => listening.unsubscribe(),
     ]
   },
-  broadcast({ node }, hear) {
-    const { sockets } = new Server({ adapter: createAdapter(node, { missed() {} }) })
+  broadcast({ node }, hear = () => {}, missed = () => {}) {
+    const { sockets } = new Server({ adapter: createAdapter(node, { missed }) })
     const client = { writeToEngine: ([text]) => hear(JSON.parse(text.slice(1))[1]) }
     sockets.sockets.set('client', { id: 'client', client })
     sockets.adapter.addAll('client', new Set(['client']))
     return [(value) => sockets.emit('next', value), () => sockets.adapter.close()]
   },
   event({ node, pid }, hear) {
-    const server = new ClusterServer({ node, service: `service-${pid}` })
-    server.addHandler('next', async (value) => hear(value), true)
-    server.listen(() => {})
+    const server = hear && new ClusterServer({ node, service: `service-${pid}` })
+    server?.addHandler('next', async (value) => hear(value), true)
+    server?.listen(() => {})
     const client = new ClusterClient({ node })
     return [
       (value) => client.emit('next', value),
-      () => void client.close().then(() => server.close()),
+      () => client.close().then(() => server?.close()),
     ]
   },
 }

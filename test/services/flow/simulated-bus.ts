@@ -11,21 +11,21 @@ const MAX_BYTES = 16_384
 const ignore = () => undefined
 
 /** With `hasRoster`, the nodes follow each other by heartbeats, as those of `joinCluster({ nats })` do. */
-export function withBus({ hasRoster = false } = {}) {
+export function withBus({ hasRoster = false, onEnd = onTestFinished } = {}) {
   const server = {
     published: [] as string[],
     drops: (_subject: string) => false,
     subscriptions: new Map<number, Map<BusHandler, RegExp>>(),
   }
   const { of } = LinkPool
-  onTestFinished(() => void (LinkPool.of = of))
+  onEnd(() => void (LinkPool.of = of))
   let newest: Transport
   LinkPool.of = (transport) => {
     let bus: Bus | undefined
     newest = Object.assign(transport, { bus: ({ pid }: { pid: number }) => (bus ??= busOf(transport, pid)) })
     return of(newest)
   }
-  if (hasRoster) withRosters((node) => newest.bus!(node)!)
+  if (hasRoster) withRosters((node) => newest.bus!(node)!, onEnd)
 
   function busOf(transport: Transport, pid: number): Bus {
     const own = new Map<BusHandler, RegExp>()

@@ -7,12 +7,13 @@ import { joinSettings } from '../../../src/discovery/joining/join-options.ts'
 import type { ClusterNode } from '../../../src/index.ts'
 import { internalsOf } from '../../../src/node/node-internals.ts'
 import { SimCluster } from '../../../src/testing/simulation/cluster/sim-cluster.ts'
+import { SIM_PORT, simHost } from '../../../src/testing/simulation/cluster/sim-config.ts'
 
 /** @param busOf returns the bus of the node that has just been opened */
-export function withRosters(busOf: (node: ClusterNode) => Bus): void {
+export function withRosters(busOf: (node: ClusterNode) => Bus, onEnd = onTestFinished): void {
   const { graceMs } = joinSettings({ cluster: 'simulation', nats: {} })
   const { openNode } = SimCluster.prototype
-  onTestFinished(() => void (SimCluster.prototype.openNode = openNode))
+  onEnd(() => void (SimCluster.prototype.openNode = openNode))
   SimCluster.prototype.openNode = function (process, config, setup) {
     // The bus is filled in below, because it needs the node's transport, and the node needs the roster.
     const bus = {} as Bus
@@ -35,7 +36,7 @@ export function withRosters(busOf: (node: ClusterNode) => Bus): void {
     // The roster adds peers with nats:// endpoints, which the simulated network cannot reach.
     const { peers } = internalsOf(opened.node)
     const addPeer = peers.addPeer.bind(peers)
-    peers.addPeer = (peer) => addPeer({ ...peer, endpoint: config.members.get(peer.pid)!.endpoint })
+    peers.addPeer = (peer) => addPeer({ ...peer, endpoint: `tcp://${simHost(peer.pid)}:${SIM_PORT}` })
     busRoster.start(opened.node, graceMs)
     busRoster.reception.confirmed.subscribe(() => (busRoster.hasJoined = true))
     return opened

@@ -1,0 +1,105 @@
+/** Judges a run without a fault, in which every loss needs a cause. */
+import { TOPICS } from './calm-application.js'
+
+/** Far above the time that the bursts of a plan take to reach a listener that keeps up. */
+const DELIVERY_MS = 5_000
+
+/** Returns whether a peer had begun to close by this time. */
+function isClosing({ processes }, pid, atMs) {
+  return processes.some((self) => self.pid === pid && self.closingMs <= atMs)
+}
+
+/** A listener completes when its node closes, so it may lack the end of what was sent. */
+function* judgeListener({ self, kind, readyMs, heard }, from, { restMs }, plan) {
+  const own = heard.filter(({ pid }) => pid === from.pid)
+  const byNumber = new Map(own.map((one) => [one.number, one]))
+  const due = from.sent.filter((one) => one.kind === kind && one.atMs > readyMs)
+  const lost = due.find(({ number }) => !byNumber.has(number))
+  if (lost !== undefined) {
+    const isSlow = plan.nodes.some(({ pid, workMs }) => pid === self.pid && workMs)
+    const isCutOff = self.closingMs < Math.min(restMs, isSlow ? Infinity : lost.atMs + DELIVERY_MS)
+    if (own.some(({ number }) => number > lost.number)) yield 'a message is skipped'
+    else if (!isCutOff) yield 'the last messages are lost'
+  }
+  if (byNumber.size < own.length) yield 'a message is repeated'
+  if (own.some(({ number }, at) => number < own[at - 1]?.number)) yield 'messages are swapped'
+  if (due.some(({ number }) => byNumber.get(number)?.replayed)) yield 'a live message is replayed'
+}
+
+function* judgeListeners(history, plan) {
+  for (const listener of history.listeners) {
+    const { self, kind, readyMs, startMs } = listener
+    if (readyMs === undefined && self.closingMs >= history.restMs)
+      yield ['all-arrive', `${kind}: a listener is never ready`, startMs]
+    for (const from of history.processes)
+      for (const text of judgeListener(listener, from, history, plan))
+        yield ['all-arrive', `${kind}: ${text}`, startMs]
+  }
+}
+
+/** Returns the limit in "Order" of topics.md that lets a message pass an earlier one, if any does. */
+function limitOfOrder(earlier, later, { isOwn, network }) {
+  if (TOPICS[earlier].retain && !TOPICS[later].retain)
+    return 'plain messages can pass retained ones'
+  if (isOwn && TOPICS[later].retain) return "a node's own retained messages take no queue"
+  return network === 'lazy' ? 'with createNode on NATS, each topic finds its listeners' : undefined
+}
+
+function* judgeOrder({ processes, listeners }, { network }) {
+  for (const self of processes) {
+    const own = listeners.filter((one) => one.self === self && one.kind in TOPICS)
+    for (const from of processes) {
+      const isDue = ({ pid, number }, { readyMs }) =>
+        pid === from.pid && from.sent[number].atMs > readyMs
+      const heard = own.flatMap((listener) => listener.heard.filter((one) => isDue(one, listener)))
+      const latest = new Map()
+      for (const { number } of heard.toSorted((one, other) => one.place - other.place)) {
+        const { kind, atMs } = from.sent[number]
+        latest.set(kind, number)
+        for (const [other, passed] of latest) {
+          if (passed > number && !limitOfOrder(kind, other, { isOwn: self === from, network }))
+            yield ['one-order', `${other} passes ${kind}`, atMs]
+        }
+      }
+    }
+  }
+}
+
+/** Returns whether a warning only says that a slow listener or link of the plan takes its time. */
+function isTrueNotice(text, { nodes, slowLinks }) {
+  const isSlow = slowLinks.length > 0 || nodes.some(({ workMs }) => workMs)
+  return isSlow && /is closing, and will wait .* for peer \d/.test(text)
+}
+
+/** No event of a calm run explains a `missed`, or a failed call: node 1 serves them to the end. */
+function* judgeReports(history, plan) {
+  const { listeners, deadLetters, calls, warnings } = history
+  for (const { kind, gaps } of listeners)
+    for (const { reason, atMs } of gaps) yield ['explained', `missed of ${kind}: ${reason}`, atMs]
+  for (const { reason, to, atMs } of deadLetters)
+    if (!isClosing(history, to, atMs)) yield ['explained', `a dead letter: ${reason}`, atMs]
+  for (const { step, error, startMs, endMs } of calls.filter(({ error }) => error)) {
+    // An event goes to the service of every server.
+    const hasLeft = ({ pid, isServer }) => isServer && isClosing(history, pid, endMs)
+    if (step.kind !== 'event' || !plan.nodes.some(hasLeft))
+      yield ['explained', `${error} of ${step.kind}`, startMs]
+  }
+  for (const { text, atMs } of warnings.filter(({ text }) => !isTrueNotice(text, plan)))
+    yield ['no-warning', text.replace(/\d+/g, 'N').slice(0, 120), atMs]
+}
+
+function* judgeViews({ views, processes, restMs }) {
+  const sentOf = ({ sent }, kind) => sent.filter((one) => one.kind === kind)
+  const running = processes.filter(({ closingMs }) => closingMs >= restMs)
+  const tracked = running.flatMap((self) => sentOf(self, 'track'))
+  if (views.some(({ entries }) => entries && entries.length !== tracked.length))
+    yield ['all-arrive', 'a presence is wrong at rest', restMs]
+  const textOf = ({ maps }) => JSON.stringify(maps.map(([, values]) => [...values].toSorted()))
+  if (new Set(views.map(textOf)).size > 1) yield ['maps-agree', 'they differ at rest', restMs]
+  const values = new Map(views[0]?.maps).get('latest')
+  const writes = processes.flatMap((self) => sentOf(self, 'latest'))
+  for (const [subject, number] of new Map(writes.map((one) => [one.subject, one.number])))
+    if (values?.get(subject)?.[1] !== number) yield ['maps-agree', 'a last write is lost', restMs]
+}
+
+export const CALM_JUDGES = [judgeListeners, judgeOrder, judgeReports, judgeViews]

@@ -1,0 +1,99 @@
+/** The operator of a calm plan, who starts each process, causes no fault, and at last closes all. */
+import * as rx from 'rx-cluster'
+import { filter, firstValueFrom, timer } from 'rxjs'
+import { closeProcess, runProcess } from './calm-application.js'
+import { STALL_LIMITS } from './stalls.js'
+
+/** Above the longest pause between two attempts to fetch. */
+const REST_MS = 9_000
+const RUN_MS_MAX = 600_000
+
+/** Returns the options of the simulation, and gives it a bus until `life` ends. */
+export async function calmOptions({ network, nodes, hasMaxStall }, life) {
+  if (network !== 'mesh') {
+    const { withBus } = await import('../../services/flow/simulated-bus.ts')
+    withBus({ hasRoster: network === 'members', onEnd: (undo) => life.add(undo) })
+  }
+  return {
+    peers: nodes.map(({ pid }) => pid),
+    peersOf: network === 'lazy' ? undefined : () => [],
+    network: nodes.map(({ pid, startMs }) => ({
+      atMs: startMs,
+      fault: { type: 'restart', isLate: true, pid },
+    })),
+    limits: { ...(hasMaxStall && STALL_LIMITS), ...(network === 'lazy' && { connect: 'lazy' }) },
+  }
+}
+
+/**
+ * Returns a function that blocks a process for `workMs`, as a synchronous listener does: its clock
+ * moves on at once, and nothing else of it runs until the world has caught up.
+ */
+function workOf(world, pid, workMs) {
+  if (workMs === undefined) return () => {}
+  const { process } = world.cluster.instances.get(pid)
+  let untilMs = 0
+  Object.defineProperty(process, 'nowMs', { get: () => Math.max(untilMs, world.nowMs) })
+  for (const name of ['runTimer', 'receive']) {
+    const run = process[name].bind(process)
+    process[name] = (task) => {
+      if (world.nowMs < untilMs && !process.paused) {
+        process.pause()
+        world.clock.at(untilMs, () => process.resume(true))
+      }
+      run(task)
+    }
+  }
+  return () => void (untilMs = process.nowMs + workMs)
+}
+
+/** A simulated `joinCluster` has no bus, so a member waits here for the links that it would await. */
+async function join({ network }, { processes }, node) {
+  const pid = node.pid === 1 ? 1 : undefined
+  if (network === 'mesh') return rx.joinCluster({ cluster: 'calm', dns: 'calm.example', pid })
+  const isUp = (from, to) => from.links.value.get(to.pid)?.state === 'up'
+  const isMet = (other) => other.node.isClosing || (isUp(node, other) && isUp(other.node, node))
+  if (network === 'members')
+    await firstValueFrom(timer(20, 20).pipe(filter(() => processes.every(isMet))))
+  return node
+}
+
+export async function startCalmProcess(plan, history, given, plant) {
+  const { pid } = given
+  const role = plan.nodes.find((one) => one.pid === pid)
+  const self = {
+    pid,
+    history,
+    node: await join(plan, history, given),
+    rx: { ...rx },
+    work: workOf(history.world, pid, role.workMs),
+    sent: [],
+    outcomes: [],
+    heardCount: 0,
+    maps: {},
+    integrations: {},
+  }
+  history.processes.push(self)
+  plant?.(self)
+  await runProcess(self, role, plan.kinds)
+  self.isDone = true
+}
+
+export async function operateCalmly({ nodes, slowLinks }, history) {
+  const { world, processes } = history
+  Object.assign(history, { listeners: [], deadLetters: [] })
+  for (const link of slowLinks) world.inject(`bandwidth 2000000 ${link}`)
+  while (processes.filter(({ isDone }) => isDone).length < nodes.length) {
+    if (world.nowMs > RUN_MS_MAX) throw new Error('a process has not come to its end')
+    await world.sleep(500)
+  }
+  do await world.sleep(REST_MS)
+  while (history.heardMs > world.nowMs - REST_MS / 2)
+  history.restMs = world.nowMs
+  const running = processes.filter(({ node }) => !node.isClosing)
+  history.views = running.map(({ maps, entries }) => ({
+    entries,
+    maps: Object.entries(maps).map(([kind, map]) => [kind, new Map(map.values)]),
+  }))
+  await Promise.all(running.map((self) => world.as(self.pid, () => closeProcess(self))))
+}
