@@ -1,7 +1,8 @@
 /** With a bus, connects the publishers of a topic with its listeners, and with no other node. */
-import { Subscription, filter, switchMap, take, timer } from 'rxjs'
+import { Subscription, filter, switchMap, take, tap, timer } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
@@ -23,12 +24,14 @@ interface Search {
   readonly topic: string
   readonly life: Subscription
   /** Undefined once the listeners are connected. */
-  kept: { readonly message: Published; isHeard: boolean }[] | undefined
+  kept: { readonly message: Published; readonly order: number; isHeard: boolean }[] | undefined
   /** The number of messages for which there was no room. */
   dropped: number
   isWanted: boolean
-  /** Among members: how many of the kept messages each connected listener has got. */
-  readonly served: Map<Pid, number> | undefined
+  /** Whether the bus has named the listeners. */
+  isLoaded: boolean
+  /** How many kept messages were sent: among members to each listener, and otherwise to all. */
+  readonly served: Map<Pid | 'peers', number>
 }
 
 /** Keeps the first messages of each topic until its listeners are connected. */
@@ -107,10 +110,10 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
       if (search === undefined) return false
       this.#serve(search)
       search.dropped++
-      return search.served !== undefined && this.#sender.send(message)
+      return this.#isMember && this.#sender.send(message)
     }
     this.#keptBytes += sizeOf(message)
-    const entry = { message, isHeard: false }
+    const entry = { message, order: this.#counters.published, isHeard: false }
     search?.kept?.push(entry)
     // The own listeners are known, and one that subscribes later must not get it.
     entry.isHeard = this.#sender.send(message, this.#mesh.self)
@@ -125,65 +128,91 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
 
   close(): void {
     this.#onFound = undefined
-    for (const search of this.#searches.values()) {
-      search.isWanted = false
-      this.#release(search)
-    }
+    for (const search of this.#searches.values()) search.isWanted = false
+    this.#release([...this.#searches.values()])
+  }
+
+  get #isMember(): boolean {
+    return this.#mesh.busRoster !== undefined
   }
 
   #begin(name: string): Search {
-    const { busRoster, peers } = this.#mesh
-    // A member that has just answered is only busy, or its link is about to return.
-    const isExpected = (pid: Pid): boolean =>
-      busRoster !== undefined || peers.get(pid)?.isReachable === true
-    const isSettled = (pid: Pid): boolean =>
-      this.#connected.has(`${pid} ${name}`) || !isExpected(pid)
-    const pollsMax = busRoster === undefined ? POLLS_MAX : BUSY_MS / POLL_MS
+    const pollsMax = this.#isMember ? BUSY_MS / POLL_MS : POLLS_MAX
     const life = new Subscription(() => this.#searches.delete(name))
-    const served = busRoster && new Map<Pid, number>()
-    const search: Search = { topic: name, life, kept: [], dropped: 0, isWanted: true, served }
+    const start = { dropped: 0, isWanted: true, isLoaded: false }
+    const search: Search = { topic: name, life, kept: [], served: new Map(), ...start }
     this.#searches.set(name, search)
     life.add(this.#bus.follow('listener', name, this))
     const found = this.#bus.loaded({ kind: 'listener', name }).pipe(
+      tap(() => (search.isLoaded = true)),
       switchMap(() => timer(0, POLL_MS, this.#mesh.environment.scheduler)),
-      filter((polls) => polls >= pollsMax || this.#bus.ownersOf('listener', name).every(isSettled)),
+      filter((polls) => polls >= pollsMax || this.#isFound(search)),
       take(1),
     )
-    life.add(found.subscribe(() => this.#release(search)))
+    // Searches that end together keep the order of their messages.
+    const isDue = (one: Search): boolean => one === search || (!!one.kept && this.#isFound(one))
+    const release = (): void => this.#release([...this.#searches.values()].filter(isDue))
+    life.add(found.subscribe(() => search.kept && release()))
     return search
   }
 
+  #isFound({ topic, isLoaded }: Search): boolean {
+    // A member that has just answered is only busy, or its link is about to return.
+    const isExpected = (pid: Pid): boolean =>
+      this.#isMember || this.#mesh.peers.get(pid)?.isReachable === true
+    const isSettled = (pid: Pid): boolean =>
+      this.#connected.has(`${pid} ${topic}`) || !isExpected(pid)
+    return isLoaded && this.#bus.ownersOf('listener', topic).every(isSettled)
+  }
+
   /** Sends the connected listeners what they lack, because a silent member prolongs the search. */
-  #serve({ topic, kept, dropped, served }: Search): void {
-    if (served === undefined || kept === undefined) return
-    for (const association of this.#sender.receivers) {
-      const { pid } = association
-      if (pid === this.#mesh.pid || !this.#connected.has(`${pid} ${topic}`)) continue
-      const isNew = !served.has(pid)
-      if (isNew) served.set(pid, 0)
-      // The position is read each time, because a subscriber of dead letters may publish meanwhile.
-      for (let at = served.get(pid) ?? 0; at < kept.length; at = served.get(pid) ?? 0) {
-        served.set(pid, at + 1)
-        const entry = kept[at]
-        if (entry && this.#sender.send(entry.message, association)) entry.isHeard = true
-      }
-      if (isNew && dropped > 0) this.#sender.reportDropped(topic, dropped, association)
+  #serve(search: Search): void {
+    if (!this.#isMember || search.kept === undefined) return
+    for (const to of this.#sender.receivers) {
+      if (to.pid === this.#mesh.pid || !this.#connected.has(`${to.pid} ${search.topic}`)) continue
+      const isNew = ({ topic, kept, served }: Search): boolean =>
+        kept !== undefined && !served.has(to.pid) && this.#connected.has(`${to.pid} ${topic}`)
+      if (isNew(search)) this.#sendInOrder([...this.#searches.values()].filter(isNew), to)
+      else this.#send(search, to)
     }
   }
 
-  #release(search: Search): void {
-    this.#serve(search)
-    const isServed = search.served !== undefined
-    // A subscriber of dead letters may add to the list meanwhile, which keeps the order.
-    for (const { message, isHeard } of search.kept ?? []) {
-      this.#keptBytes -= sizeOf(message)
-      const isSent = !isServed && this.#sender.send(message, 'peers')
-      if (!isSent && !isHeard) this.#counters.unheard++
+  /** Sends the first messages of several topics in the order in which they were published. */
+  #sendInOrder(searches: readonly Search[], to: Association | 'peers'): void {
+    const only = to === 'peers' ? undefined : to
+    const steps = searches.flatMap((search) => {
+      search.served.set(only?.pid ?? 'peers', 0)
+      return (search.kept ?? []).map(({ order }, at) => ({ search, order, end: at + 1 }))
+    })
+    steps.sort((one, other) => one.order - other.order)
+    for (const { search, end } of steps) this.#send(search, to, end)
+    for (const { topic, dropped } of searches)
+      if (dropped > 0) this.#sender.reportDropped(topic, dropped, only)
+  }
+
+  #send({ kept = [], served }: Search, to: Association | 'peers', end = Infinity): void {
+    const key = to === 'peers' ? to : to.pid
+    // The position is read each time, because a subscriber of dead letters may publish meanwhile.
+    for (let at; (at = served.get(key) ?? 0) < Math.min(end, kept.length);) {
+      served.set(key, at + 1)
+      const entry = kept[at]
+      if (entry && this.#sender.send(entry.message, to)) entry.isHeard = true
     }
-    if (!isServed && search.dropped > 0) this.#sender.reportDropped(search.topic, search.dropped)
-    search.dropped = 0
-    search.kept = undefined
-    if (!search.isWanted) search.life.unsubscribe()
+  }
+
+  #release(searches: readonly Search[]): void {
+    if (!this.#isMember) this.#sendInOrder(searches, 'peers')
+    for (const search of searches) {
+      if (this.#isMember) this.#serve(search)
+      else this.#send(search, 'peers')
+      for (const { message, isHeard } of search.kept ?? []) {
+        this.#keptBytes -= sizeOf(message)
+        if (!isHeard) this.#counters.unheard++
+      }
+      search.dropped = 0
+      search.kept = undefined
+      if (!search.isWanted) search.life.unsubscribe()
+    }
     if (this.#onFound !== undefined) this.whenFound(this.#onFound)
   }
 }
