@@ -66,6 +66,10 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     this.#onLoop = onLoop
   }
 
+  get isReceived(): boolean {
+    return this.#parent?.all.observed || this.observed || CHANNELS.deadLetter.hasSubscribers
+  }
+
   /**
    * Counts a dead letter.
    *
@@ -78,8 +82,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     const counts = this.#counts[outcome]
     counts.set(reason, (counts.get(reason) ?? 0) + 1)
     // A protocol that expects losses ignores its dead letters, but no retry repairs a mistake.
-    const isReceived =
-      this.#parent?.all.observed === true || this.observed || CHANNELS.deadLetter.hasSubscribers
+    const { isReceived } = this
     const isNews = MISTAKEN_REASONS.has(reason) || !(isReceived || EXPECTED_REASONS.has(reason))
     if (isNews && !isKnown) this.#warn(fate, to)
     return isReceived

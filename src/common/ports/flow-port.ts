@@ -66,6 +66,8 @@ export interface FlowChannel {
     to?: Pid,
     isKept?: boolean,
   ): void
+  /** Returns whether the application receives dead letters. */
+  handlesDeadLetters(): boolean
   badMessage(pid: Pid, detail: string): void
 }
 

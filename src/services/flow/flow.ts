@@ -59,6 +59,7 @@ export class Flow {
   handover:
     | {
         readonly keepers: ReadonlySet<Pid>
+        isKeeper(pid: Pid, topic: string): boolean
         whenDone(onDone: () => void): void
         sayFarewell(leftMs: number, onDone: () => void): void
         end(): void
@@ -169,7 +170,7 @@ export class Flow {
    * is queued or owed, and says goodbye.
    */
   closeWith(work: RunningWork): void {
-    const { providers, mesh } = this
+    const { providers, publishers, mesh } = this
     const { environment } = mesh
     let deadlineMs = 0
     const drain = new Observable<never>((subscriber) => {
@@ -194,6 +195,11 @@ export class Flow {
           : flush()
       subscriber.add(() => {
         this.#rendezvous.close()
+        // The handover warns of what a keeper lacks.
+        const unsent = [...publishers.unsent()]
+        mesh.losses.warnOfUnsent(
+          unsent.filter(({ pid, topic }) => !this.handover?.isKeeper(pid, topic)),
+        )
         this.handover?.end()
         this.directory.close()
         mesh.close((association) => providers.lastOpened(association))
@@ -201,10 +207,16 @@ export class Flow {
         providers.complete()
       })
       this.#end()
+      publishers.sendRest()
       this.#rendezvous.whenFound(() => (this.handover ? this.handover.whenDone(finish) : finish()))
     })
     if (work.isReleasing) return leave.subscribe().unsubscribe()
-    work.add({ stage: 'releases', finish: leave })
+    // Only from the last stage on: a node that awaits anything at first keeps its outbox open.
+    const awaited = (): string[] =>
+      [...(this.#isEnded ? publishers.unsent() : [])].map(
+        ({ pid, topic }) => `peer ${pid} to take the messages of topic "${topic}"`,
+      )
+    work.add({ stage: 'releases', finish: leave, awaited })
     work.add({
       stage: 'handlers',
       finish: drain,

@@ -56,7 +56,7 @@ export const MESSAGE = {
   turn: 13,
   /** service, count: gives turns back */
   pass: 14,
-  /** whether to hold back `publish`, because the listeners are behind */
+  /** whether to hold back `publish`, because the listeners are behind; whether a closing node must, too */
   hold: 15,
   /** id, whether it is the last; some bytes of the cell of one value */
   part: 16,

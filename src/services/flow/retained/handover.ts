@@ -165,7 +165,7 @@ export class Handover {
     this.#reachable ??= [...associations].filter((one) => one.pid !== pid && !one.carrier.isAway)
     for (const to of this.#reachable) {
       const lacks = (topic: string): boolean =>
-        this.#isOwed(to, topic) || (this.#isQueued(to, topic) && this.#isKeeper(to, topic))
+        this.#isOwed(to, topic) || (this.#isQueued(to, topic) && this.isKeeper(to.pid, topic))
       this.#lacking.set(to, [...this.#topics.keys()].filter(lacks))
     }
     return this.#lacking
@@ -181,12 +181,12 @@ export class Handover {
 
   /** Yields the debts of the subjects that a peer still keeps. */
   *#owed(to: Association, topic: string): Generator<Debt> {
-    if (!this.#isKeeper(to, topic)) return
+    if (!this.isKeeper(to.pid, topic)) return
     for (const [subject, debt] of this.#debts.get(to)?.get(topic) ?? [])
       if (this.#flow.publishers.listenersOf(topic, subject).includes(to)) yield debt
   }
 
-  #isKeeper({ pid }: Association, topic: string): boolean {
+  isKeeper(pid: Pid, topic: string): boolean {
     return this.#flow.presences.refsOf(KEEPERS.name, topic, pid).length > 0
   }
 

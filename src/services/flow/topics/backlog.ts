@@ -4,9 +4,13 @@ import { type Bytes, copyOf } from '../association/cells.ts'
 import { type Pace, PacedQueue, type PacedWork, eachInTurn } from '../pace.ts'
 
 /** What a waiting message is counted as, beside its bytes. */
-const CELL_BYTES = 64
+export const CELL_BYTES = 64
 /** Beyond this, delivering blocks the event loop, which holds back any sender. */
 const BYTES_MAX = 32 * 2 ** 20
+/** What a closing publisher may send despite a hold. */
+export const LAST_BYTES = BYTES_MAX / 4
+/** A larger backlog may have no room for those bytes and a send window. */
+export const FULL_BYTES = BYTES_MAX / 2
 
 /** Delivers in order: at once while there is time, and otherwise in later turns. */
 export class Backlog {

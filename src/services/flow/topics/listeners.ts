@@ -11,7 +11,7 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { RecordOwner } from '../directory/record.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
-import { Backlog } from './backlog.ts'
+import { Backlog, FULL_BYTES } from './backlog.ts'
 import type { Debts } from './debts.ts'
 import { copierOf } from './message-copies.ts'
 import type { Publishers } from './publishers.ts'
@@ -155,7 +155,8 @@ export class Listeners implements Feature, Emitter {
     if (association.carrier.wasSilent) this.#mesh.backlogs.excuse(0)
     const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
     if (!canHold || backlog.bytes <= HOLD_BYTES) return true
-    association.send([MESSAGE.hold, true])
+    // Scripts that run one after another can have the same pid, and so fill one backlog.
+    association.send([MESSAGE.hold, true, backlog.bytes > FULL_BYTES])
     backlog.onShrunk = () => {
       if (backlog.bytes > HOLD_BYTES / 2) return
       backlog.onShrunk = undefined

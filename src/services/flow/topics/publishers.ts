@@ -11,6 +11,7 @@ import type { DirectoryRecord } from '../directory/record.ts'
 import type { Published, Rendezvous, TopicSender } from './rendezvous.ts'
 import { SubjectTrie } from './subjects.ts'
 import { reportUnsent } from './topic-carrier.ts'
+import type { Unsent } from './topic-losses.ts'
 import { TopicQueue } from './topic-queue.ts'
 
 /** Programs often publish one message per subscription, so a topic stays announced after its last. */
@@ -41,6 +42,7 @@ export class Publishers implements Feature, TopicSender {
   readonly #announced = new Map<string, Announced>()
   /** The announced topics without a publisher, the least recently used first. */
   readonly #idle = new Set<string>()
+  #isClosing = false
 
   constructor(
     mesh: Mesh,
@@ -145,6 +147,22 @@ export class Publishers implements Feature, TopicSender {
     for (const one of listeners) this.#count({ ...one, owner }, -1)
   }
 
+  /** See `TopicQueue.sendRest`. */
+  sendRest(): void {
+    this.#isClosing = true
+    for (const to of this.receivers) this.queueOf(to)?.sendRest()
+  }
+
+  /** Yields what is queued for each reachable peer that still listens. */
+  *unsent(): Iterable<Unsent> {
+    for (const [to, queue] of this.#queues) {
+      if (to.isEnded || to.carrier.isAway) continue
+      const topics = new Set(this.#directory.recordsOf(to, 'listener').map(({ name }) => name))
+      for (const [topic, count] of queue.counts)
+        if (topics.has(topic)) yield { pid: to.pid, topic, count }
+    }
+  }
+
   uses(pid: Pid): boolean {
     return this.rendezvous.uses(pid)
   }
@@ -155,11 +173,13 @@ export class Publishers implements Feature, TopicSender {
 
   opened(association: Association): void {
     this.#queues.set(association, new TopicQueue(association, this.#mesh, this.dropTaps))
+    if (this.#isClosing) this.sendRest()
   }
 
   received(association: Association, { fields }: Message): boolean {
-    const { 0: type, 1: field } = fields
-    if (type === MESSAGE.hold && typeof field === 'boolean') this.queueOf(association)?.hold(field)
+    const { 0: type, 1: field, 2: isFirm } = fields
+    if (type === MESSAGE.hold && typeof field === 'boolean')
+      this.queueOf(association)?.hold(field, isFirm === true)
     else if (type === MESSAGE.receipt && isCount(field)) this.queueOf(association)?.confirm(field)
     else return false
     return true

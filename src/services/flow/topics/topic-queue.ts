@@ -7,6 +7,7 @@ import type { Association, Loss, OrderedWriter } from '../association/associatio
 import { type Bytes, CellQueue, type Room, copyOf, excessOf } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
+import { CELL_BYTES, LAST_BYTES } from './backlog.ts'
 import { SentCells } from './sent-cells.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
@@ -60,6 +61,9 @@ export class TopicQueue implements OrderedWriter {
   readonly #runs = new RingQueue<Run>()
   readonly #topicBufBytes: number
   #isHeld = false
+  /** Whether the hold binds even a closing node. */
+  #isFirm = false
+  #isClosing = false
   /** By topic, the messages that were dropped behind the last queued one. */
   readonly #dropped = new Map<string, number>()
 
@@ -88,11 +92,17 @@ export class TopicQueue implements OrderedWriter {
     return this.#shares.has(topic)
   }
 
+  /** By topic, the number of queued cells. */
+  get counts(): ReadonlyMap<string, number> {
+    const counts = new Map<string, number>()
+    for (let at = 0, run; (run = this.#runs.at(at)); at++)
+      countIn(counts, run.share.topic, run.count)
+    return counts
+  }
+
   /** Counts a topic's cells that are queued or in flight. It decodes the latter, and so is slow. */
   unconfirmed(topic: string): number {
-    let count = 0
-    for (let at = 0, run; (run = this.#runs.at(at)); at++)
-      if (run.share.topic === topic) count += run.count
+    let count = this.counts.get(topic) ?? 0
     for (const cell of this.#inFlight()) if (this.#topicOf(cell) === topic) count++
     return count
   }
@@ -127,14 +137,22 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /** Stops sending while the peer's listeners are behind, or goes on. */
-  hold(isHeld: boolean): void {
-    this.#isHeld = isHeld
+  hold(isHeld: boolean, isFirm = false): void {
+    const restBytes = this.#queue.bytes + this.#queue.length * CELL_BYTES
+    this.#isHeld = isHeld && (isFirm || !this.#isClosing || restBytes > LAST_BYTES)
+    this.#isFirm = isFirm
     this.written()
+  }
+
+  /** A closing node cannot wait for slow listeners, so their backlog takes the last messages. */
+  sendRest(): void {
+    this.#isClosing = true
+    if (this.#isHeld) this.hold(true, this.#isFirm)
   }
 
   /** Waits for the peer's word. A replay of one packet delays nothing, and stays ahead of later calls. */
   holdReplay(): void {
-    if (this.keptBytes > PACKET_BYTES) this.hold(true)
+    if (this.keptBytes > PACKET_BYTES) this.hold(true, true)
   }
 
   write(packet: PacketWriter): void {
