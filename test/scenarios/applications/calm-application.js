@@ -38,7 +38,8 @@ function addListener(self, kind, readyMs) {
   function hear([pid, number], replayed) {
     listener.heard.push({ pid, number, replayed, place: self.heardCount++ })
     self.history.heardMs = world.nowMs
-    if (!(kind in CALLS) && kind !== 'event') self.work()
+    // Socket.IO serves its own clients within `emit`, where slow work would be a stall.
+    if (kind in TOPICS || (kind === 'broadcast' && pid !== self.pid)) self.work()
   }
   return {
     hear,
