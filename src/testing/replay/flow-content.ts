@@ -4,7 +4,13 @@
  */
 import { isBytes } from '../../common/base/built-ins.ts'
 import { CellCodec } from '../../services/flow/association/cells.ts'
-import { MESSAGE, type Message, readPacket } from '../../services/flow/association/packet.ts'
+import {
+  MESSAGE,
+  type Message,
+  readPacket,
+  tryDecode,
+} from '../../services/flow/association/packet.ts'
+import { FETCH } from '../../services/flow/retained/fetch.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
@@ -95,10 +101,11 @@ export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEven
 function itemsIn(events: readonly SentEvent[], recording: Recording): Item[] {
   const items: Item[] = []
   const packets = new PacketReader(recording)
+  const codec = new CellCodec(recording.limits)
   for (const event of events) {
     for (const message of packets.read(event)) {
       const lane = laneOf(message)
-      for (const key of keysOf(message)) items.push({ lane, key, event })
+      for (const key of keysOf(message, codec, recording)) items.push({ lane, key, event })
     }
   }
   return items.toSorted((a, b) => Number(a.lane > b.lane) - Number(a.lane < b.lane))
@@ -112,11 +119,19 @@ function laneOf({ fields }: Message): string {
 }
 
 /** A failure shows as a missing completion. Its code may only say that the node has closed. */
-function keysOf({ fields: [type, , , code], values }: Message): string[] {
+function keysOf(
+  { fields: [type, , , code], values }: Message,
+  codec: CellCodec,
+  { incarnation }: Recording,
+): string[] {
   if (type === MESSAGE.end) return code === undefined ? ['complete'] : []
-  return values.map(({ memory, start, end }) =>
-    Buffer.from(memory.subarray(start, end)).toString('base64'),
-  )
+  return values.map((cell, at) => {
+    const head = type === MESSAGE.values && at === 0 && tryDecode(codec, cell, false)
+    // The head of a fetch may end with what was still queued, which timing decides.
+    if (FETCH.value(head) && head[1] === incarnation && head[3] === undefined)
+      return `head ${head[2]} ${head[4] ?? 0} ${head[5]}`
+    return Buffer.from(cell.memory.subarray(cell.start, cell.end)).toString('base64')
+  })
 }
 
 function eventsOf(items: readonly Item[]): SentEvent[] {

@@ -192,6 +192,13 @@ export class CellQueue {
     return this.shiftRun(ONE_CELL)
   }
 
+  *cells(): Iterable<Bytes> {
+    for (let index = 0, chunk; (chunk = this.#chunks.at(index)); index++) {
+      const { memory, start, end } = chunk
+      for (let at = start; at < end;) yield { memory, start: at, end: (at = endOfCell(memory, at)) }
+    }
+  }
+
   clear(): void {
     this.#chunks.drain()
     this.length = 0

@@ -70,10 +70,11 @@ export const MESSAGE = {
   busy: 20,
 } as const
 
-/** The messages that a peer may send only after a `mark` has named them. */
-export const FEATURE = { hold: 1, part: 2, resume: 4, farewell: 8, busy: 16 } as const
+/** The messages and fields that a peer may send only after a `mark` has named them. */
+export const FEATURE = { hold: 1, part: 2, resume: 4, farewell: 8, busy: 16, queued: 32 } as const
 /** The features that every node of this release has. */
-export const FEATURES = FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy
+export const FEATURES =
+  FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy | FEATURE.queued
 
 /** A packet takes nothing more from this size on; its last value may be of any size. */
 export const PACKET_BYTES = 64 * 1024

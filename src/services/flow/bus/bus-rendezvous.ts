@@ -121,6 +121,11 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     return true
   }
 
+  keptFor(pid: Pid, topic: string): Published['cell'][] {
+    const search = this.#searches.get(topic)
+    return search?.kept?.slice(search.served.get(pid)).map(({ message }) => message.cell) ?? []
+  }
+
   whenFound(onFound: () => void): void {
     this.#onFound = this.#keptBytes > 0 ? onFound : undefined
     if (this.#keptBytes === 0) onFound()

@@ -13,6 +13,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { covers } from '../topics/subjects.ts'
 import type { Listener, Missed } from '../topics/topic-carrier.ts'
 import { Backfill } from './backfill.ts'
+import { EntriesAhead } from './entries-ahead.ts'
 import { type Entry, type Origin, sizeOf } from './entry.ts'
 import type { History, Retention } from './history.ts'
 import { Marks } from './marks.ts'
@@ -62,6 +63,9 @@ export class Feed {
   /** Only subjects of the history have marks, so `retainBytes` bounds them. */
   readonly #marks = new Marks()
   readonly #progress: Progress
+  readonly #ahead = new EntriesAhead()
+  /** Live entries up to this stamp were sent for an earlier feed of the node. */
+  readonly #openedAt: number
   readonly #listeners = new Set<Listener>()
   /** Undefined, or the same as `#listeners`. Queued emissions share it, so it never changes. */
   #listed: readonly Listener[] | undefined
@@ -75,7 +79,8 @@ export class Feed {
   /** The size of the held entries. Without the last of them, it is below `retainBytes`. */
   #heldBytes = 0
 
-  constructor(host: FeedHost, pattern: string, clock: number) {
+  constructor(host: FeedHost, pattern: string, clock: number, openedAt = 0) {
+    this.#openedAt = openedAt
     this.#host = host
     this.pattern = pattern
     this.#progress = new Progress(host.self, host.keepers, clock)
@@ -100,6 +105,10 @@ export class Feed {
     return entriesAmong(this.#held).filter(({ stamp }) => stamp > 0)
   }
 
+  get hasEntriesAhead(): boolean {
+    return this.#ahead.entries.size > 0
+  }
+
   /** Returns whether whatever it lacks of a keeper will come live. */
   hasAllOf(pid: Pid): boolean {
     return !this.#holds(pid) && !this.#awaits(pid) && !this.bypassed.has(pid)
@@ -114,19 +123,22 @@ export class Feed {
     const held = entriesAmong(wider.#held).filter(({ subject }) => covers(tokens, subject))
     this.#held = held
     this.#heldBytes = held.reduce((sum, entry) => sum + sizeOf(entry), 0)
+    for (const [entry, isSent] of wider.#ahead.entries)
+      if (covers(tokens, entry.subject)) this.#ahead.entries.set(entry, isSent)
     for (const pid of wider.#gaps) this.#gaps.add(pid)
     for (const pid of [...wider.wanted, ...(wider.#asking ?? []), ...wider.unanswered])
       this.wanted.add(pid)
   }
 
-  /** Replays what has passed to a listener, and then adds it. @param isActive false once it has left */
+  /** Replays what has passed or is ahead to a listener, and then adds it. @param isActive false once it has left */
   join(listener: Listener, isActive: () => boolean): void {
     if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive))
     if (!isActive()) return
     const [host, only] = [this.#host, [listener]]
     const replayed = new Marks()
+    const ahead = this.#ahead.marks
     for (const entry of host.entriesOf(this.pattern)) {
-      if (entry.stamp > this.#marks.of(entry)) continue
+      if (entry.stamp > Math.max(this.#marks.of(entry), ahead.of(entry))) continue
       const mark = replayed.of(entry)
       if (mark > 0 && entry.previous > mark) this.#report(only, { pid: entry.pid, reason: 'lost' })
       replayed.set(entry)
@@ -134,11 +146,14 @@ export class Feed {
     }
     if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
     // A listener may leave during its replay, as with `take(1)`.
-    if (isActive()) this.#listeners.add(listener)
+    if (!isActive()) return
+    this.#listeners.add(listener)
+    if (this.hasEntriesAhead) this.#ahead.skips.set(listener, ahead)
     this.#listed = undefined
   }
 
   leave(listener: Listener): void {
+    this.#ahead.skips.delete(listener)
     if (this.#listeners.delete(listener)) this.#listed = undefined
   }
 
@@ -177,6 +192,13 @@ export class Feed {
     this.#host.schedule(this)
   }
 
+  /** Asks again for the entries ahead that may never come live. */
+  checkAhead(): void {
+    this.#ahead.keepOnly((entry) => entry.stamp > this.#marks.of(entry))
+    for (const [{ pid }, isSent] of this.#ahead.entries)
+      if (!(isSent && this.#host.keepers.has(pid)) && !this.wanted.has(pid)) this.want(pid)
+  }
+
   forgetSubject(subject: string): void {
     this.#marks.forget(subject)
   }
@@ -198,9 +220,19 @@ export class Feed {
     const isFirst = !this.#isLoaded
     const { heldEntries } = this
     const held = this.#release()
-    this.#progress.advance(round, heldEntries)
-    const fetched = round.entries.filter((entry) => !this.#progress.comesLive(entry))
-    const hasNews = this.#passInOrder(round, new Backfill(fetched, heldEntries), held, isFirst)
+    const progress = this.#progress
+    const informed = new Set(progress.fetched.keys())
+    const limits = progress.limitsOf(round, heldEntries, this.#ahead.entries.keys())
+    const live = isFirst ? this.#skipBacklogs(heldEntries, limits) : heldEntries
+    const isAhead = ({ incarnation, stamp }: Entry): boolean =>
+      stamp > (limits.get(incarnation) ?? stamp)
+    progress.advance(round, heldEntries)
+    const fetched = round.entries.filter((entry) => !progress.comesLive(entry))
+    progress.limitTo(limits)
+    const due = fetched.filter((entry) => !isAhead(entry))
+    const hasPassed = this.#passInOrder(round, new Backfill(due, live), held, isFirst)
+    const hasNews = this.#keepAhead(fetched.filter(isAhead), informed) || hasPassed
+    this.#ahead.keepOnly((entry) => isAhead(entry) || progress.comesLive(entry))
     // Others can get the news of a first round from the same keepers, if those are still there.
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true
@@ -245,6 +277,44 @@ export class Feed {
     this.#gaps.clear()
     this.#heldBytes = 0
     return this.#held.splice(0)
+  }
+
+  /**
+   * Lifts the limits of a first round, so that its replay waits for no backlog. Only a publisher whose
+   * live entries have begun after the feed keeps its limit.
+   *
+   * @returns the held entries, without those that the replay supersedes
+   */
+  #skipBacklogs(held: readonly Entry[], limits: Map<Incarnation, number>): Entry[] {
+    const firsts = new Map(held.toReversed().map((entry) => [entry.incarnation, entry]))
+    const superseded = new Set<Incarnation>()
+    for (const incarnation of limits.keys()) {
+      const first = firsts.get(incarnation)
+      if (first === undefined || first.stamp <= this.#openedAt) limits.delete(incarnation)
+      // Clocks may differ, but no earlier feed has asked for a subject that the history lacks.
+      if (first && !limits.has(incarnation) && this.#host.history.has(first.subject))
+        superseded.add(incarnation)
+    }
+    return held.filter(({ incarnation }) => !superseded.has(incarnation))
+  }
+
+  /**
+   * Gives entries to the history, and so to maps, but not to the listeners.
+   *
+   * @param informed the publishers that have answered in an earlier round, and so knew the pattern
+   * @returns whether a subject has a new last entry
+   */
+  #keepAhead(entries: readonly Entry[], informed: ReadonlySet<Incarnation>): boolean {
+    const { history } = this.#host
+    let hasNews = false
+    for (const entry of entries) {
+      if (entry.stamp <= this.#marks.of(entry) || this.#ahead.entries.has(entry)) continue
+      const last = history.last(entry.subject)
+      history.add(entry)
+      hasNews ||= history.last(entry.subject) !== last
+      this.#ahead.entries.set(entry, informed.has(entry.incarnation))
+    }
+    return hasNews
   }
 
   /** @returns whether the round has brought an entry that had not passed before */
@@ -298,12 +368,18 @@ export class Feed {
     else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)
     const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
     if (isGap) this.#report(this.#all(), { pid, reason: 'lost' })
-    if (isCurrent && !entry.isClearing) host.emit(this.#all(), entry, isReplayed)
+    if (isCurrent && !entry.isClearing) host.emit(this.#listenersOf(entry), entry, isReplayed)
     return true
   }
 
   #report(listeners: readonly Listener[], gap: Missed): void {
     this.#host.tell(listeners, (one) => one.missed({ ...gap }))
+  }
+
+  #listenersOf(entry: Entry): readonly Listener[] {
+    if (this.#ahead.skips.size === 0) return this.#all()
+    const isOnlyLatest = this.#host.retention.count === 1
+    return this.#all().filter((one) => !this.#ahead.isStale(entry, one, isOnlyLatest))
   }
 
   #all(): readonly Listener[] {

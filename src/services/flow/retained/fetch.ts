@@ -40,7 +40,8 @@ export type Question = readonly [
 /**
  * The first value of an answer is its head, which has the provider's clock and no cell. A head with a
  * `version`, as in `KEEPERS`, tells that `more` was understood. `count` answers `isCounting` with
- * the number of entries that differ. The other values are entries.
+ * the number of entries that differ. `queuedSince` is the first stamp that the provider has yet to send
+ * live to the caller. The other values are entries.
  */
 export type Fetched = readonly [
   Pid,
@@ -48,7 +49,8 @@ export type Fetched = readonly [
   ageMsOrClock: number,
   cell?: Uint8Array | undefined,
   version?: number,
-  count?: number,
+  count?: number | undefined,
+  queuedSince?: number,
 ]
 
 /** The key is a topic. The value is a version, which grows when its node may have entries that others lack. */
@@ -79,7 +81,8 @@ export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = 
     isCount(value[2]) &&
     (value[3] === undefined || isBytes(value[3])) &&
     (value[4] === undefined || isCount(value[4])) &&
-    (value[5] === undefined || isCount(value[5])),
+    (value[5] === undefined || isCount(value[5])) &&
+    (value[6] === undefined || isCount(value[6])),
 }
 
 /** Encodes the fields of an entry, within limits that leave room to fetch it. */

@@ -67,11 +67,14 @@ export class Marks {
     return former === undefined && stamps.size > 1
   }
 
+  isLatest(entry: Entry): boolean {
+    return compareEntries(entry, this.#subjects.get(entry.subject)?.latest ?? entry) >= 0
+  }
+
   /** @returns false if a later entry of the subject has passed */
   setLatest(entry: Entry): boolean {
-    const marks = this.#open(entry.subject)
-    if (marks.latest !== undefined && compareEntries(entry, marks.latest) < 0) return false
-    marks.latest = entry
+    if (!this.isLatest(entry)) return false
+    this.#open(entry.subject).latest = entry
     return true
   }
 

@@ -12,6 +12,8 @@ export interface Round {
   /** The nodes that were asked, and those among them that have not answered. */
   readonly asked: ReadonlySet<Pid>
   readonly failed: ReadonlySet<Pid>
+  /** Returns the stamp from which a publisher's entries may still be on their way, or Infinity. */
+  liveFrom?(origin: Origin): number
 }
 
 /** Returns whether a round has found a publisher silent, or replaced by another process. */
@@ -45,6 +47,27 @@ export class Progress {
     this.silent = new Set(silent)
     this.fetched = new Map(fetched)
     this.began = began
+  }
+
+  /** Returns for each publisher with entries on their way the stamp up to which a round may pass. */
+  limitsOf(round: Round, held: readonly Entry[], ahead: Iterable<Entry>): Map<Incarnation, number> {
+    const origins = new Map([...this.#keepers].map(([pid, incarnation]) => [incarnation, pid]))
+    for (const { pid, incarnation } of [...round.entries, ...ahead]) origins.set(incarnation, pid)
+    origins.delete(this.#self.incarnation)
+    const arrived = new Map(held.map(({ incarnation, stamp }) => [incarnation, stamp]))
+    const limits = new Map<Incarnation, number>()
+    for (const [incarnation, pid] of origins) {
+      const from = round.liveFrom?.({ pid, incarnation }) ?? Infinity
+      const reached = Math.max(arrived.get(incarnation) ?? 0, this.fetched.get(incarnation) ?? 0)
+      if (from < Infinity) limits.set(incarnation, Math.max(from - 1, reached))
+    }
+    return limits
+  }
+
+  /** Leaves the entries above the limits to come live, in later rounds too. */
+  limitTo(limits: ReadonlyMap<Incarnation, number>): void {
+    for (const [incarnation, clock] of this.fetched)
+      this.fetched.set(incarnation, Math.min(clock, limits.get(incarnation) ?? clock))
   }
 
   /** @param held the live entries that have waited for the round */

@@ -22,6 +22,7 @@ import type { Retention } from './history.ts'
 import { RetainedTopic } from './retained-topic.ts'
 import { Reunion } from './reunion.ts'
 import type { Shared } from './shared.ts'
+import { queuedSince } from './under-way.ts'
 import { WakeUp } from './wake-up.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20
@@ -159,8 +160,11 @@ class RetainedTopics implements Shared, Emitter, Feature {
     const head = [mesh.pid, mesh.incarnation, clock] as const
     const to = mesh.peers.get(asker)?.association ?? mesh.self
     const subjects = (): string[] => patterns.flatMap((one) => topic?.history.subjects(one) ?? [])
+    const count = isCounting ? entries.length : undefined
+    const since = queuedSince(flow, name, to)
     return (function* () {
-      if (isCounting) yield [...head, undefined, version, entries.length]
+      if (since !== undefined) yield [...head, undefined, version, count, since]
+      else if (isCounting) yield [...head, undefined, version, count]
       // A version that tells nothing is left out, so that a recording of 0.5.0 replays alike.
       else yield more === undefined && version === 0 ? head : [...head, undefined, version]
       if (isCounting && entries.length > 0) return

@@ -2,9 +2,10 @@
 import { Subject, Subscription, from, mergeMap, timer } from 'rxjs'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
+import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Mesh } from '../association/mesh.ts'
-import type { Entry } from './entry.ts'
+import type { Entry, Origin } from './entry.ts'
 import { Exchange, type ExchangeHost } from './exchange.ts'
 import type { Feed, FeedHost } from './feed.ts'
 import { type Fetched, entriesOfAll } from './fetch.ts'
@@ -22,6 +23,8 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   readonly losses: Pick<Losses, 'evicted'>
   /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
   feedsCovering(pattern: string): readonly Feed[]
+  /** As `Round.liveFrom`, as far as this node can tell without the publisher's answer. */
+  liveFrom?(origin: Origin, wasAsked: boolean): number | undefined
   /** Advances the clock to a stamp that was received. */
   witness(stamp: number): void
   /** @param hasNews whether the feed has caught up with entries that other nodes may lack, too */
@@ -187,6 +190,15 @@ export class Rounds {
       [...heads.values()].map(([, incarnation, clock]) => [incarnation, clock]),
     )
     const failed = new Set([...asked].filter((pid) => !heads.has(pid)))
+    const known = new Map<Incarnation, number>()
+    const liveFrom = (origin: Origin): number => {
+      const { pid, incarnation } = origin
+      const queued = (clocks.has(incarnation) && heads.get(pid)?.[6]) || Infinity
+      const stamp =
+        known.get(incarnation) ?? this.#host.liveFrom?.(origin, asked.has(pid)) ?? Infinity
+      known.set(incarnation, stamp)
+      return Math.min(stamp, queued)
+    }
     for (const member of members) {
       const { feed, life } = member
       if (life.closed) continue
@@ -194,7 +206,7 @@ export class Rounds {
       member.heads = heads
       if (failed.size === 0) member.retryMs = RETRY_MS
       this.#host.witness(entries.at(-1)?.stamp ?? 0)
-      this.#host.onFinished(feed, feed.finish({ entries, clocks, asked, failed }))
+      this.#host.onFinished(feed, feed.finish({ entries, clocks, asked, failed, liveFrom }))
     }
     this.finished.next()
     if (failed.size > 0) this.#retryLater(members, failed)

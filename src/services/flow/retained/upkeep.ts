@@ -16,6 +16,8 @@ const CONFIRM_MS = 1_000
 const CONFIRM_SOON_MS = 20
 /** As long as a subject outlives its last listener, so that a reader that returns finds the topic. */
 const RELEASE_MS = 2 * SWEEP_MS
+/** Most backlogs are gone by then, so their publishers are not asked again. */
+const AHEAD_MS = 1_000
 
 /** What the upkeep needs of its topic. */
 export interface UpkeepHost extends ExchangeHost {
@@ -27,6 +29,7 @@ export interface UpkeepHost extends ExchangeHost {
   readonly history: History
   readonly retention: Retention
   readonly losses: Losses
+  readonly feeds: readonly Feed[]
   feedsCovering(pattern: string): readonly Feed[]
 }
 
@@ -68,6 +71,7 @@ export class Upkeep {
   readonly #sweep: Chore
   readonly #confirmation: Chore
   readonly #release: Chore
+  readonly #aheadCheck: Chore
   /** The next expiry and the next confirmation do not begin before these times. */
   #expireFromMs = 0
   #confirmFromMs = 0
@@ -81,6 +85,10 @@ export class Upkeep {
     this.#sweep = new Chore(host, () => this.#forgetUnwanted())
     this.#confirmation = new Chore(host, () => this.#confirmClearings())
     this.#release = new Chore(host, () => host.life.unsubscribe())
+    this.#aheadCheck = new Chore(host, () => {
+      for (const feed of host.feeds) feed.checkAhead()
+      if (host.feeds.some((feed) => feed.hasEntriesAhead)) this.checkAheadSoon()
+    })
   }
 
   afterWrite(): void {
@@ -101,6 +109,10 @@ export class Upkeep {
     const { users, history } = this.#host
     if (users + history.size > 0) this.#release.cancel()
     else this.#release.runBy(this.#nowMs + RELEASE_MS)
+  }
+
+  checkAheadSoon(): void {
+    this.#aheadCheck.runBy(this.#nowMs + AHEAD_MS)
   }
 
   sweepSoon(): void {

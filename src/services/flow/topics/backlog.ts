@@ -20,8 +20,8 @@ export class Backlog {
   readonly #pace: Pace
   #sinceMs = 0
   readonly #queue: PacedQueue
-  /** When each waiting batch of messages has arrived. */
-  readonly #arrivalsMs = new RingQueue<number>()
+  /** The waiting batches of messages. `at` is the index of a batch's next cell. */
+  readonly #batches = new RingQueue<{ cells: readonly Bytes[]; at: number; arrivalMs: number }>()
 
   constructor(pace: Pace) {
     this.#pace = pace
@@ -39,7 +39,12 @@ export class Backlog {
 
   /** When its oldest message has arrived; Infinity if none waits. */
   get oldestMs(): number {
-    return this.#arrivalsMs.at(0) ?? Infinity
+    return this.#batches.at(0)?.arrivalMs ?? Infinity
+  }
+
+  *cells(): Iterable<Bytes> {
+    for (let index = 0, batch; (batch = this.#batches.at(index)); index++)
+      yield* batch.cells.slice(batch.at)
   }
 
   /** @param deliver gives a message to one listener, or returns the work of giving it to several */
@@ -47,19 +52,19 @@ export class Backlog {
     const [first, last] = [cells[0], cells.at(-1)]
     if (first === undefined || last === undefined) return
     const bytes = last.end - first.start + cells.length * CELL_BYTES
-    let at = 0
+    const batch = { cells, at: 0, arrivalMs: this.#pace.nowMs }
     let rest: PacedWork | void
     this.bytes += bytes
-    this.#arrivalsMs.push(this.#pace.nowMs)
+    this.#batches.push(batch)
     this.#push(() => {
       do {
-        rest ??= deliver(cells[at++] as Bytes)
+        rest ??= deliver(cells[batch.at++] as Bytes)
         if (rest?.() === false) return false
         rest = undefined
-      } while (this.#pace.spend() && at < cells.length)
-      if (at < cells.length) return false
+      } while (this.#pace.spend() && batch.at < cells.length)
+      if (batch.at < cells.length) return false
       this.bytes -= bytes
-      this.#arrivalsMs.shift()
+      this.#batches.shift()
       this.onShrunk?.()
       return true
     })

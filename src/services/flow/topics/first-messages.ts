@@ -65,6 +65,10 @@ export class FirstMessages implements Rendezvous {
     return true
   }
 
+  keptFor(pid: Pid): Published['cell'][] {
+    return this.isStale(pid) ? this.#kept.map(({ message }) => message.cell) : []
+  }
+
   countListener(): void {}
 
   loaded(association: Association): void {

@@ -131,6 +131,11 @@ export class Listeners implements Feature, Emitter {
     })
   }
 
+  /** Returns a peer's messages that have arrived, and wait for the listeners. */
+  waitingFrom(pid: Pid): Iterable<Bytes> {
+    return this.#backlogs.get(pid)?.cells() ?? []
+  }
+
   /** Counts a message for the listeners of this node. @returns its `msgId` */
   countHeard(): number {
     return ++this.#counters.heard

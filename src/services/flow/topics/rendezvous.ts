@@ -36,6 +36,8 @@ export interface Rendezvous {
   isFinding(topic: string): boolean
   /** Takes over a message of a topic that `isFinding`. @returns false if there is no room */
   keep(message: Published): boolean
+  /** Returns the kept messages that a peer has yet to get, at least those of one topic. */
+  keptFor(pid: Pid, topic: string): readonly EncodedMessage[]
   /** An association has brought a listener, or removed one. */
   countListener(topic: string, pid: Pid, by: 1 | -1): void
   /** An association has brought its first records. */

@@ -92,6 +92,10 @@ export class TopicQueue implements OrderedWriter {
     return this.#shares.has(topic)
   }
 
+  cells(): Iterable<Bytes> {
+    return this.#queue.cells()
+  }
+
   /** By topic, the number of queued cells. */
   get counts(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>()
