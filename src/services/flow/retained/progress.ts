@@ -30,10 +30,13 @@ export class Progress {
   /** The clocks of the first round. An entry that is older was not missed. */
   began: Round['clocks'] | undefined
   readonly #self: Origin
+  /** This node's clock when the feed opened. */
+  readonly #ownClock: number
   readonly #keepers: ReadonlyMap<Pid, Incarnation>
 
   constructor(self: Origin, keepers: ReadonlyMap<Pid, Incarnation>, clock: number) {
     this.#self = self
+    this.#ownClock = clock
     this.#keepers = keepers
     this.fetched.set(self.incarnation, clock)
   }
@@ -73,7 +76,7 @@ export class Progress {
   /** @param held the live entries that have waited for the round */
   advance(round: Round, held: readonly Entry[]): void {
     const { fetched, silent, running } = this
-    this.began ??= round.clocks
+    this.began ??= new Map([...round.clocks, [this.#self.incarnation, this.#ownClock]])
     for (const known of fetched.keys()) if (!running.has(known)) fetched.delete(known)
     for (const [incarnation, clock] of round.clocks) fetched.set(incarnation, clock)
     for (const entry of held)
