@@ -76,7 +76,12 @@ export class Progress {
   /** @param held the live entries that have waited for the round */
   advance(round: Round, held: readonly Entry[]): void {
     const { fetched, silent, running } = this
-    this.began ??= new Map([...round.clocks, [this.#self.incarnation, this.#ownClock]])
+    this.began ??= new Map([
+      // For a publisher that has closed without an answer, the feed begins with its first live entry.
+      ...held.toReversed().map(({ incarnation, stamp }) => [incarnation, stamp] as const),
+      ...round.clocks,
+      [this.#self.incarnation, this.#ownClock],
+    ])
     for (const known of fetched.keys()) if (!running.has(known)) fetched.delete(known)
     for (const [incarnation, clock] of round.clocks) fetched.set(incarnation, clock)
     for (const entry of held)
