@@ -76,6 +76,7 @@ export class Progress {
   /** @param held the live entries that have waited for the round */
   advance(round: Round, held: readonly Entry[]): void {
     const { fetched, silent, running } = this
+    const isFirst = this.began === undefined
     this.began ??= new Map([
       // For a publisher that has closed without an answer, the feed begins with its first live entry.
       ...held.toReversed().map(({ incarnation, stamp }) => [incarnation, stamp] as const),
@@ -84,8 +85,10 @@ export class Progress {
     ])
     for (const known of fetched.keys()) if (!running.has(known)) fetched.delete(known)
     for (const [incarnation, clock] of round.clocks) fetched.set(incarnation, clock)
-    for (const entry of held)
-      if (isOutOfReach(round, entry)) fetched.set(entry.incarnation, entry.stamp)
+    for (const entry of held) {
+      const hasLeft = isFirst && !round.asked.has(entry.pid) && !running.has(entry.incarnation)
+      if (hasLeft || isOutOfReach(round, entry)) fetched.set(entry.incarnation, entry.stamp)
+    }
     for (const pid of silent) {
       const incarnation = this.#keepers.get(pid)
       if (incarnation === undefined || round.clocks.has(incarnation)) silent.delete(pid)
