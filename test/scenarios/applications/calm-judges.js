@@ -3,6 +3,8 @@ import { TOPICS } from './calm-application.js'
 
 /** Far above the time that the bursts of a plan take to reach a listener that keeps up. */
 const DELIVERY_MS = 5_000
+/** A close warns after a second, and its search for listeners may have begun shortly before. */
+const NOTICE_MS = 1_300
 
 /** Returns whether a peer had begun to close by this time. */
 function isClosing({ processes }, pid, atMs) {
@@ -65,10 +67,13 @@ function* judgeOrder({ processes, listeners }, { network }) {
   }
 }
 
-/** Returns whether a warning only says that a slow listener or link of the plan takes its time. */
-function isTrueNotice(text, { nodes, slowLinks }) {
-  const isSlow = slowLinks.length > 0 || nodes.some(({ workMs }) => workMs)
-  return isSlow && /is closing, and will wait .* for peer \d/.test(text)
+/** Returns whether a warning only says that a close takes its time, and the run explains that. */
+function isTrueNotice({ text, atMs }, { processes }, { nodes, slowLinks, network }) {
+  if (!text.includes('is closing, and will wait')) return false
+  if (/ for peer \d/.test(text)) return slowLinks.length > 0 || nodes.some(({ workMs }) => workMs)
+  // Without a roster, the search for listeners waits for a peer that has closed while it answered.
+  const hasJustClosed = ({ closedMs }) => closedMs < atMs && closedMs > atMs - NOTICE_MS
+  return network === 'lazy' && processes.some(hasJustClosed)
 }
 
 /** No event of a calm run explains a `missed`, or a failed call: node 1 serves them to the end. */
@@ -84,7 +89,7 @@ function* judgeReports(history, plan) {
     if (step.kind !== 'event' || !plan.nodes.some(hasLeft))
       yield ['explained', `${error} of ${step.kind}`, startMs]
   }
-  for (const { text, atMs } of warnings.filter(({ text }) => !isTrueNotice(text, plan)))
+  for (const { text, atMs } of warnings.filter((one) => !isTrueNotice(one, history, plan)))
     yield ['no-warning', text.replace(/\d+/g, 'N').slice(0, 120), atMs]
 }
 

@@ -3,6 +3,7 @@ import {
   NEVER,
   concatMap,
   defer,
+  delay,
   filter,
   merge,
   of,
@@ -30,6 +31,15 @@ const failingAtClose = (part, name, code) => (self) =>
       (...args) =>
         self.node.isClosing ? failure(code) : call(...args),
   )
+
+/** Passes the messages of the topic `created` through `operatorOf(options)`. */
+const listeningWith =
+  (operatorOf) =>
+  ({ rx }) =>
+    replace(rx, 'listen', (listen) => (node, topic, pattern, options) => {
+      const messages = listen(node, topic, pattern, options)
+      return topic.name === 'created' ? messages.pipe(operatorOf(options)) : messages
+    })
 
 export const PLANTED = {
   settles: ({ store }) => replace(store, 'delete', () => () => NEVER),
@@ -122,6 +132,9 @@ export const PLANTED = {
   },
   stall: ({ rx }) =>
     replace(rx, 'listen', (listen) => (node, topic) => listen(node, topic).pipe(skip(1))),
+  'all-arrive': listeningWith(() => skip(1)),
+  'one-order': listeningWith(() => delay(1)),
+  explained: listeningWith(({ missed }) => tap(({ pid }) => missed({ pid, reason: 'lost' }))),
   durable: (self) => (self.state = { save: (id) => of(id) }),
   simulator: ({ store }) =>
     replace(
@@ -175,8 +188,22 @@ const failingLocks =
   ({ store }) =>
     replace(store, 'withLock', () => () => failure(code))
 
+const CALM = {
+  seed: 1,
+  network: 'mesh',
+  kinds: ['created', 'deleted'],
+  nodes: [
+    { pid: 1, startMs: 1, isServer: true, steps: [] },
+    { pid: 2, startMs: 500, isLeaving: true, steps: [{ kinds: ['created', 'deleted'], count: 2 }] },
+  ],
+  slowLinks: [],
+}
+
 /** The plans for the checks that `EVERYTHING` is too short for. */
 export const PLANS = {
+  'all-arrive': CALM,
+  'one-order': CALM,
+  explained: CALM,
   reunion: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
   stall: { ...planOf(call('get')), stalls: [{ pid: 2, afterMs: 500, ms: 15_000 }] },
 }

@@ -1,0 +1,19 @@
+/** Runs without a fault; `npm run applications -- --only calm` searches hundreds. */
+// @module-tag simulation
+import { expect, it } from 'vitest'
+import { drawCalmPlan } from '../scenarios/applications/plan.js'
+import { runPlan } from '../scenarios/applications/run-plan.js'
+
+it.each([
+  [2, 'a burst with retain: 100'],
+  [7, 'a burst with retain: 1'],
+  [51, 'a close beside a slow listener'],
+  [82, 'a close of Socket.IO beside a slow listener'],
+  [123, 'first messages on two topics of a bus'],
+  [322, 'a publisher that closes before it answers a new listener'],
+  [358, 'a listener that opens while its publisher closes'],
+])('the calm run of seed %i loses nothing: %s', async (seed) => {
+  const { history, symptoms } = await runPlan(drawCalmPlan(seed))
+  expect([...symptoms.keys()]).toEqual([])
+  expect(history.processes.length).toBeGreaterThan(2)
+})
