@@ -40,7 +40,7 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  *     const isShared = await whenShared(node, Devices, id)
  *
  * It serves reading one's own write at another node, and does not make the write durable: a node that
- * is cut off from all others also gets true.
+ * is cut off from all others also gets true. It covers maps, and not the backlog of a listener.
  *
  * It emits false at the timeout, or if the node closes. It emits false at once if that write was
  * refused, or if the node retains no write of its own for the subject.
