@@ -1,0 +1,171 @@
+/** A fetch passes the backlog of a retained topic, and must take nothing from its listeners. */
+import { describe, expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import { FEATURE, FEATURES } from '../../../../src/services/flow/association/packet.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
+import * as testing from '../../../../src/testing.ts'
+import { burstOf, recordBurst } from '../../../compatibility/fixtures/bursts.js'
+import { type On, cluster, upTo } from '../cluster.ts'
+
+const Lines = rx.defineTopic({ name: 'lines', value: Array.isArray, retain: 1 })
+const Rows = rx.defineTopic({ name: 'rows', value: Array.isArray })
+const PADDING = 'x'.repeat(10_000)
+const ALL = upTo(100).join(' ')
+
+function toolsOf(on: On, world: testing.World) {
+  return {
+    on,
+    world,
+    /** Returns a function that describes what was heard. A replayed number is in parentheses. */
+    listen(pid: number, pattern = 'line.*', ms = 50) {
+      const heard: string[] = []
+      world.as(pid, (node) =>
+        rx
+          .listen(node, Lines, pattern, { missed: () => heard.push('missed') })
+          .subscribe(({ msg, replayed }) => heard.push(replayed ? `(${msg[0]})` : `${msg[0]}`)),
+      )
+      if (ms > 0) world.run(ms)
+      return () => heard.join(' ')
+    },
+    publish(numbers = upTo(100), { pid = 1, topic = Lines, subject = 'line.a' } = {}) {
+      for (const number of numbers)
+        world.as(pid, (node) => rx.publishOne(node, topic, subject, [number, PADDING]))
+    },
+  }
+}
+
+/** A burst of node 1 reaches node 3 at once, and takes node 2 four seconds. */
+function withSlowLink(body: (tools: ReturnType<typeof toolsOf>) => void) {
+  cluster(
+    (on, world) => {
+      world.inject('bandwidth 250000 1>2')
+      body(toolsOf(on, world))
+    },
+    { strict: false },
+  )
+}
+
+describe('a running listener', () => {
+  it.each([false, true])('gets a whole first burst live, if its publisher closes: %s', (closes) => {
+    withSlowLink(({ world, listen, publish }) => {
+      const [slow, quick] = [listen(2), listen(3)]
+      publish()
+      if (closes) world.as(1, (node) => void node.close())
+      world.run(6_000)
+      expect([slow(), quick()]).toEqual([ALL, ALL])
+    })
+  })
+
+  it("gets the messages that wait behind another topic's backlog", () => {
+    withSlowLink(({ on, world, listen, publish }) => {
+      const heard = listen(2)
+      on(2, (node) => rx.listen(node, Rows))
+      publish(upTo(100), { topic: Rows })
+      publish([1, 2, 3])
+      world.run(6_000)
+      expect(heard()).toBe('1 2 3')
+    })
+  })
+
+  it('holds up neither a map nor whenShared', () => {
+    withSlowLink(({ on, listen, publish }) => {
+      const heard = listen(2)
+      const updates = on(2, (node) => rx.retainedMap(node, Lines, 'line.*'))
+      publish()
+      const shared = on(1, (node) => rx.whenShared(node, Lines, 'line.a'), 2_500)
+      expect(shared.values).toEqual([true])
+      expect(updates.values.at(-1)?.values.get('line.a')?.[0]).toBe(99)
+      expect(heard()).not.toContain('99')
+    })
+  })
+
+  it('ends on the last value if the publisher crashes in the burst', () => {
+    withSlowLink(({ world, listen, publish }) => {
+      const heard = listen(2)
+      publish()
+      world.run(1_500)
+      world.crash(1)
+      world.run(6_000)
+      expect(heard()).toMatch(/^0 1 2 .* missed \(99\)$/)
+    })
+  })
+
+  it('ends on the last value if the publisher does not say what it has queued', () => {
+    withSlowLink(({ world, listen, publish }) => {
+      const { directory } = flowOf('test', world.node(1))
+      Object.defineProperty(directory, 'features', { value: FEATURES & ~FEATURE.queued })
+      const heard = listen(2)
+      publish()
+      world.run(2_000)
+      expect(heard()).toMatch(/^0 1 2 .* missed \(99\)$/)
+    })
+  })
+})
+
+describe('a listener that opens during a backlog', () => {
+  it.each([
+    ['line.*', 1],
+    ['line.a', 1],
+    ['>', 1_500],
+  ])('on %s gets the last value within %i ms, and never an earlier one', (pattern, ms) => {
+    withSlowLink(({ world, listen, publish }) => {
+      const running = listen(2)
+      publish()
+      world.run(1_500)
+      const late = listen(2, pattern, ms)
+      expect([late(), running().includes('99')]).toEqual(['(99)', false])
+      publish([100])
+      world.run(6_000)
+      expect([late(), running()]).toEqual(['(99) 100', `${ALL} 100`])
+    })
+  })
+
+  it("gets no second publisher's write that is older than its replay", () => {
+    withSlowLink(({ world, listen, publish }) => {
+      listen(2)
+      publish([-1], { pid: 3 })
+      world.run(500)
+      world.inject('delay 2000ms 3>2')
+      publish([-2], { pid: 3 })
+      world.run(1)
+      publish(upTo(100), { subject: 'line.b' })
+      publish([100])
+      world.run(1_500)
+      const late = listen(2, 'line.a', 6_000)
+      expect(late()).toBe('(100)')
+    })
+  })
+
+  it('gets a value that was published before its pattern was known', () => {
+    withSlowLink(({ world, listen, publish }) => {
+      listen(2, 'line.a')
+      publish([-1])
+      world.run(1_000)
+      world.inject('delay 20ms 2>1')
+      const heard = listen(2, 'line.*', 5)
+      publish()
+      publish([100], { subject: 'line.b' })
+      world.run(7_000)
+      expect(heard()).toMatch(/99 \(100\)$/)
+    })
+  })
+})
+
+it('a lone node misses none of its own messages', () => {
+  cluster(
+    (on, world) => {
+      const { listen, publish } = toolsOf(on, world)
+      publish([1])
+      const heard = listen(1, '>', 0)
+      publish([2])
+      world.run(100)
+      expect(heard()).toBe('2')
+    },
+    { peers: 1 },
+  )
+})
+
+it("a publisher's recording replays alike, although less is queued in the replay", () => {
+  const recording = rx.parseRecording(recordBurst(rx, testing, 'bandwidth 800000 1>2'))
+  expect(testing.replayRecording(recording, burstOf(rx)).same).toBe(true)
+})

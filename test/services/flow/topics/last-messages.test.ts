@@ -1,0 +1,103 @@
+/** What a closing publisher hands to a listener that has asked it to hold back, and what it reports. */
+import { expect, it } from 'vitest'
+import { type TopicDefinition, defineTopic, listen, publishOne } from '../../../../src/index.ts'
+import { MESSAGE } from '../../../../src/services/flow/association/packet.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
+import { AnyNews, cluster } from '../cluster.ts'
+import { warningsOf } from '../warnings-of.ts'
+
+const Retained = defineTopic({ name: 'news', value: Array.isArray, retain: 1 })
+const DISCARDED =
+  'node 1 has run out of time to close, and discards messages (10 of topic "news" for node 2): ' +
+  'raise closeTimeoutMs'
+
+function closeWhileHeld({
+  count = 10,
+  bytes = 1,
+  isFirm = false,
+  handlesDead = false,
+  leaves = false,
+  published = AnyNews as TopicDefinition,
+  listened = AnyNews as TopicDefinition,
+}) {
+  let result!: { heard: number; dead: number | undefined; warnings: string[] }
+  cluster((on, world) => {
+    const warnings = warningsOf(world.node(1))
+    const heard = on(2, (node) => listen(node, listened))
+    const dead = handlesDead ? on(1, (node) => node.deadLetters) : undefined
+    world.as(1, (node) => publishOne(node, published, 'a', []))
+    world.run(100)
+    const { association } = flowOf('test', world.node(2)).mesh.peers.get(1)!
+    world.as(2, () => association!.send([MESSAGE.hold, true, isFirm]))
+    world.run(100)
+    world.as(1, (node) => {
+      for (let n = 0; n < count; n++) publishOne(node, published, 'a', ['x'.repeat(bytes)])
+      void node.close()
+    })
+    if (leaves) world.as(2, () => heard.subscription!.unsubscribe())
+    world.run(5_500)
+    result = { heard: heard.values.length - 1, dead: dead?.values.length, warnings }
+  })
+  return result
+}
+
+it('a close ignores the hold', () => {
+  expect(closeWhileHeld({})).toMatchObject({ heard: 10, warnings: [] })
+})
+
+it('a close obeys the hold if the backlog would count over 8 MiB', { tags: 'slow' }, () => {
+  expect(closeWhileHeld({ count: 8_000, bytes: 950 }).heard).toBe(8_000)
+  expect(closeWhileHeld({ count: 8_000, bytes: 1_000 }).heard).toBe(0)
+})
+
+it('a close obeys a firm hold, and names what it waits for and what it discards', () => {
+  expect(closeWhileHeld({ isFirm: true }).warnings).toEqual([
+    expect.stringMatching(/for peer 2 to take the messages of topic "news"$/),
+    DISCARDED,
+  ])
+})
+
+it('a program that handles its dead letters gets those instead of the warning', () => {
+  const { dead, warnings } = closeWhileHeld({ isFirm: true, handlesDead: true })
+  expect([dead, warnings.slice(1)]).toEqual([10, []])
+})
+
+it('a listener that has left causes no warning of a loss', () => {
+  expect(closeWhileHeld({ isFirm: true, leaves: true }).warnings).not.toContain(DISCARDED)
+})
+
+it('a retained topic gets one warning, whether or not its listener retains it', () => {
+  const warningsFor = (listened: TopicDefinition) =>
+    closeWhileHeld({ isFirm: true, published: Retained, listened }).warnings.slice(1)
+  expect(warningsFor(AnyNews)).toEqual([DISCARDED])
+  expect(warningsFor(Retained)).toEqual([expect.stringContaining('lacks up to 10 of its retained')])
+})
+
+it('scripts with one pid never make a backlog block the thread', { tags: 'slow' }, () => {
+  cluster(
+    (on, world) => {
+      const heard = on(2, (node) => listen(node, AnyNews))
+      const { pace } = flowOf('test', world.node(2)).mesh
+      // The listener gets no time, so only a full backlog would deliver.
+      Object.assign(pace, {
+        begin: () => false,
+        defer: (job: () => void) => world.at(world.nowMs + 50, () => world.as(2, job)),
+      })
+      const warnings = [1, 2, 3, 4, 5].map(() => {
+        const own = warningsOf(world.node(1))
+        world.as(1, (node) => {
+          for (let n = 0; n < 70; n++) publishOne(node, AnyNews, 'a', new Uint8Array(100_000))
+          void node.close()
+        })
+        world.run(6_000)
+        world.restart(1)
+        world.awaitLinks()
+        return own.some((text) => text.includes('discards'))
+      })
+      expect([heard.values.length, warnings]).toEqual([0, [false, false, false, true, true]])
+      for (const name of ['begin', 'defer']) Reflect.deleteProperty(pace, name)
+      world.run(100)
+    },
+    { peers: 2 },
+  )
+})
