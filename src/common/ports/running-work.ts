@@ -42,6 +42,8 @@ interface Entry {
 export class RunningWork {
   /** Emits when this list or its parent begins to close. Jobs abort then. */
   readonly stopping = new AsyncSubject<void>()
+  /** Completes after `abandon`, with which a node ends its work before it closes its links. */
+  readonly ended = new AsyncSubject<never>()
   readonly limit: CloseLimit
   readonly parent: RunningWork | undefined
   readonly #entries = STAGES.map(() => new Set<Entry>())
@@ -113,6 +115,7 @@ export class RunningWork {
     this.#onIdle = undefined
     this.#stage = STAGES.length - 1
     giveUp(this.#entries)
+    this.ended.complete()
   }
 
   /**

@@ -25,6 +25,7 @@ import { Presences } from './presence/presences.ts'
 import { Calls } from './streams/calls.ts'
 import { Providers } from './streams/providers.ts'
 import { Debts } from './topics/debts.ts'
+import { LastMessages } from './topics/last-messages.ts'
 import { Listeners } from './topics/listeners.ts'
 import { Publishers } from './topics/publishers.ts'
 import type { Rendezvous } from './topics/rendezvous.ts'
@@ -196,10 +197,8 @@ export class Flow {
       subscriber.add(() => {
         this.#rendezvous.close()
         // The handover warns of what a keeper lacks.
-        const unsent = [...publishers.unsent()]
-        mesh.losses.warnOfUnsent(
-          unsent.filter(({ pid, topic }) => !this.handover?.isKeeper(pid, topic)),
-        )
+        const last = new LastMessages(this, (pid, topic) => this.handover?.isKeeper(pid, topic))
+        work.ended.subscribe({ complete: () => last.report() })
         this.handover?.end()
         this.directory.close()
         mesh.close((association) => providers.lastOpened(association))
@@ -213,8 +212,8 @@ export class Flow {
     if (work.isReleasing) return leave.subscribe().unsubscribe()
     // Only from the last stage on: a node that awaits anything at first keeps its outbox open.
     const awaited = (): string[] =>
-      [...(this.#isEnded ? publishers.unsent() : [])].map(
-        ({ pid, topic }) => `peer ${pid} to take the messages of topic "${topic}"`,
+      (this.#isEnded ? new LastMessages(this).descriptions : []).map(
+        (one) => `its messages to leave (${one})`,
       )
     work.add({ stage: 'releases', finish: leave, awaited })
     work.add({

@@ -70,7 +70,8 @@ function* judgeOrder({ processes, listeners }, { network }) {
 /** Returns whether a warning only says that a close takes its time, and the run explains that. */
 function isTrueNotice({ text, atMs }, { processes }, { nodes, slowLinks, network }) {
   if (!text.includes('is closing, and will wait')) return false
-  if (/ for peer \d/.test(text)) return slowLinks.length > 0 || nodes.some(({ workMs }) => workMs)
+  if (/ for (peer \d|its messages)/.test(text))
+    return slowLinks.length > 0 || nodes.some(({ workMs }) => workMs)
   // Without a roster, the search for listeners waits for a peer that has closed while it answered.
   const hasJustClosed = ({ closedMs }) => closedMs < atMs && closedMs > atMs - NOTICE_MS
   return network === 'lazy' && processes.some(hasJustClosed)

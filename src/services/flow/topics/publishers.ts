@@ -11,7 +11,6 @@ import type { DirectoryRecord } from '../directory/record.ts'
 import type { Published, Rendezvous, TopicSender } from './rendezvous.ts'
 import { SubjectTrie } from './subjects.ts'
 import { reportUnsent } from './topic-carrier.ts'
-import type { Unsent } from './topic-losses.ts'
 import { TopicQueue } from './topic-queue.ts'
 
 /** Programs often publish one message per subscription, so a topic stays announced after its last. */
@@ -151,16 +150,6 @@ export class Publishers implements Feature, TopicSender {
   sendRest(): void {
     this.#isClosing = true
     for (const to of this.receivers) this.queueOf(to)?.sendRest()
-  }
-
-  /** Yields what is queued for each reachable peer that still listens. */
-  *unsent(): Iterable<Unsent> {
-    for (const [to, queue] of this.#queues) {
-      if (to.isEnded || to.carrier.isAway) continue
-      const topics = new Set(this.#directory.recordsOf(to, 'listener').map(({ name }) => name))
-      for (const [topic, count] of queue.counts)
-        if (topics.has(topic)) yield { pid: to.pid, topic, count }
-    }
   }
 
   uses(pid: Pid): boolean {

@@ -14,9 +14,6 @@ const NAMES_MAX = 20
 
 type Report = Parameters<FlowChannel['deadLetter']>
 
-/** The messages of one topic that are queued for one peer. */
-export type Unsent = { readonly pid: Pid; readonly topic: string; readonly count: number }
-
 /**
  * An async subscriber that publishes each dead letter would loop in microtasks, while the full queue
  * waits for the event loop. So the later losses of a task are reported in the next one.
@@ -81,15 +78,12 @@ export class TopicLosses {
   }
 
   /** A close expects dead letters, and so warns of none. But these were for running listeners. */
-  warnOfUnsent(unsent: readonly Unsent[]): void {
-    if (unsent.length === 0 || this.#channel().handlesDeadLetters()) return
-    const parts = unsent.map(
-      ({ pid, topic, count }) => `${count} of topic "${topic}" for node ${pid}`,
-    )
+  warnOfUnsent(parts: readonly string[]): void {
+    if (parts.length === 0 || this.#channel().handlesDeadLetters()) return
     const more = parts.length > NAMES_MAX ? ', and more' : ''
     this.#environment.warn?.(
       `node ${this.#pid} has run out of time to close, and discards messages ` +
-        `(${parts.slice(0, NAMES_MAX).join(', ')}${more}): raise closeTimeoutMs`,
+        `(up to ${parts.slice(0, NAMES_MAX).join(', ')}${more}): raise closeTimeoutMs`,
     )
   }
 

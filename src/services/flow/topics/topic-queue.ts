@@ -206,7 +206,18 @@ export class TopicQueue implements OrderedWriter {
     // At an orderly close the channel still delivers what is in flight.
     for (const cell of reason === 'closed' ? [] : this.#inFlight()) report(cell, true)
     for (const [, cell] of queued) report(cell, false)
-    if (!isDebt) this.sent.rewind(this.sent.count)
+    if (!isDebt && reason !== 'closed') this.sent.rewind(this.sent.count)
+  }
+
+  /** Turns what a close has left in flight into dead letters, and yields the topic of each. */
+  *failInFlight(): Iterable<string> {
+    const detail = `node ${this.#mesh.pid} was closed`
+    for (const cell of this.#inFlight()) {
+      const fields = this.#mesh.codec.decode(cell) as unknown[]
+      if (fields.length <= 2) continue
+      this.#deadLetter({ reason: 'closed', outcome: 'unknown', detail }, cell)
+      yield topicIn(fields)
+    }
   }
 
   /**

@@ -8,7 +8,7 @@ import { warningsOf } from '../warnings-of.ts'
 
 const Retained = defineTopic({ name: 'news', value: Array.isArray, retain: 1 })
 const DISCARDED =
-  'node 1 has run out of time to close, and discards messages (10 of topic "news" for node 2): ' +
+  'node 1 has run out of time to close, and discards messages (up to 10 of topic "news" for node 2): ' +
   'raise closeTimeoutMs'
 
 function closeWhileHeld({
@@ -52,7 +52,7 @@ it('a close obeys the hold if the backlog would count over 8 MiB', { tags: 'slow
 
 it('a close obeys a firm hold, and names what it waits for and what it discards', () => {
   expect(closeWhileHeld({ isFirm: true }).warnings).toEqual([
-    expect.stringMatching(/for peer 2 to take the messages of topic "news"$/),
+    expect.stringMatching(/for its messages to leave \(10 of topic "news" for node 2\)$/),
     DISCARDED,
   ])
 })
@@ -100,4 +100,29 @@ it('scripts with one pid never make a backlog block the thread', { tags: 'slow' 
     },
     { peers: 2 },
   )
+})
+
+it.each([100, 1_000])('a close on a slow link reports all that is lost of %i messages', (count) => {
+  const run = (handlesDead: boolean) => {
+    let result!: { heard: number; dead: number | undefined; warnings: string[] }
+    cluster(
+      (on, world) => {
+        const warnings = warningsOf(world.node(1))
+        const heard = on(2, (node) => listen(node, AnyNews))
+        const dead = handlesDead ? on(1, (node) => node.deadLetters) : undefined
+        world.inject('bandwidth 80000 1>2')
+        world.as(1, (node) => {
+          for (let n = 0; n < count; n++) publishOne(node, AnyNews, 'a', 'x'.repeat(1_000))
+          void node.close()
+        })
+        world.run(1_001)
+        result = { heard: heard.values.length, dead: dead?.values.length, warnings }
+      },
+      { limits: { closeTimeoutMs: 1_000 } },
+    )
+    return result
+  }
+  const { heard, warnings } = run(false)
+  expect(warnings).toEqual([DISCARDED.replace('10', `${count - heard}`)])
+  expect(run(true)).toEqual({ heard, dead: count - heard, warnings: [] })
 })
