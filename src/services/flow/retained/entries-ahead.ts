@@ -9,6 +9,14 @@ export class EntriesAhead {
   readonly entries = new Map<Entry, boolean>()
   /** By listener, the entries that were ahead when it joined. Empty without entries. */
   readonly skips = new Map<Listener, Marks>()
+  /** How far the history has come by these entries, even if it has dropped them since. */
+  kept: Marks | undefined
+
+  add(entry: Entry, isSent: boolean): void {
+    if (!this.entries.has(entry)) this.entries.set(entry, isSent)
+    this.kept ??= new Marks()
+    this.kept.set(entry)
+  }
 
   get marks(): Marks {
     const marks = new Marks()
@@ -28,6 +36,8 @@ export class EntriesAhead {
 
   keepOnly(isAhead: (entry: Entry) => boolean): void {
     for (const entry of this.entries.keys()) if (!isAhead(entry)) this.entries.delete(entry)
-    if (this.entries.size === 0) this.skips.clear()
+    if (this.entries.size > 0) return
+    this.skips.clear()
+    this.kept = undefined
   }
 }

@@ -124,7 +124,7 @@ export class Feed {
     this.#held = held
     this.#heldBytes = held.reduce((sum, entry) => sum + sizeOf(entry), 0)
     for (const [entry, isSent] of wider.#ahead.entries)
-      if (covers(tokens, entry.subject)) this.#ahead.entries.set(entry, isSent)
+      if (covers(tokens, entry.subject)) this.#ahead.add(entry, isSent)
     for (const pid of wider.#gaps) this.#gaps.add(pid)
     for (const pid of [...wider.wanted, ...(wider.#asking ?? []), ...wider.unanswered])
       this.wanted.add(pid)
@@ -201,6 +201,7 @@ export class Feed {
 
   forgetSubject(subject: string): void {
     this.#marks.forget(subject)
+    this.#ahead.kept?.forget(subject)
   }
 
   /** Returns the other nodes that a round would ask now, ascending. */
@@ -308,13 +309,20 @@ export class Feed {
     const { history } = this.#host
     let hasNews = false
     for (const entry of entries) {
-      if (entry.stamp <= this.#marks.of(entry) || this.#ahead.entries.has(entry)) continue
+      if (entry.stamp <= this.#marks.of(entry)) continue
       const last = history.last(entry.subject)
-      history.add(entry)
+      if (!this.#isOutdated(entry)) history.add(entry)
       hasNews ||= history.last(entry.subject) !== last
-      this.#ahead.entries.set(entry, informed.has(entry.incarnation))
+      this.#ahead.add(entry, informed.has(entry.incarnation))
     }
     return hasNews
+  }
+
+  /** Returns whether an entry would bring back a subject that has gone since a fetch passed it. */
+  #isOutdated(entry: Entry): boolean {
+    return (
+      entry.stamp <= (this.#ahead.kept?.of(entry) ?? 0) && !this.#host.history.has(entry.subject)
+    )
   }
 
   /** @returns whether the round has brought an entry that had not passed before */
@@ -362,7 +370,7 @@ export class Feed {
     const isNewPublisher = this.#marks.set(entry)
     const isCurrent = host.retention.count > 1 || this.#marks.setLatest(entry)
     // The history has had this node's own entry since it was published, and may have evicted it.
-    if (incarnation !== host.self.incarnation) host.history.add(entry)
+    if (incarnation !== host.self.incarnation && !this.#isOutdated(entry)) host.history.add(entry)
     const oldest = host.history.first(subject)
     if (oldest === undefined) this.#marks.forget(subject)
     else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)

@@ -151,6 +151,22 @@ describe('a listener that opens during a backlog', () => {
   })
 })
 
+it('the backlog brings no value back to a map after a later one has expired', () => {
+  const topic = rx.defineTopic({ name: 'lines', value: Array.isArray, retain: 1, retainMs: 2_000 })
+  withSlowLink(({ on, world, publish }) => {
+    const heard = on(2, (node) => rx.listen(node, topic))
+    const updates = on(2, (node) => rx.retainedMap(node, topic))
+    publish(upTo(100), { topic })
+    world.run(8_000)
+    const changes = updates.values.flatMap(({ changes }) => changes)
+    const values = changes.map((change) =>
+      change.type === 'set' ? change.value[0] : change.reason,
+    )
+    expect(values.slice(values.indexOf(99))).toEqual([99, 'expired'])
+    expect(heard.values).toHaveLength(100)
+  })
+})
+
 it('a lone node misses none of its own messages', () => {
   cluster(
     (on, world) => {
