@@ -55,6 +55,8 @@ export class Feed {
   readonly wanted = new Set<Pid>()
   /** The keepers of which the history has got an entry ahead of this feed. */
   readonly bypassed = new Set<Pid>()
+  /** The nodes that were last wanted only for the entries ahead, for which no map waits. */
+  readonly #rechecked = new Set<Pid>()
   /** The nodes that the running round asks. It is defined exactly while the feed is in a round. */
   #asking: ReadonlySet<Pid> | undefined
   /** It never turns false again. Until it is true, the feed has no listener and no mark. */
@@ -183,20 +185,30 @@ export class Feed {
     if (!this.#holds(pid)) report()
     else if (!isRepeated) this.#held.push(report)
     if (this.#host.keepers.has(pid) || gap.reason === 'dropped') this.wanted.add(pid)
+    this.#rechecked.delete(pid)
     this.#gaps.add(pid)
     this.#host.schedule(this)
   }
 
   want(pid: Pid): void {
+    this.#rechecked.delete(pid)
     this.wanted.add(pid)
     this.#host.schedule(this)
   }
 
-  /** Asks again for the entries ahead that may never come live. */
-  checkAhead(): void {
+  /** Starts a round for the entries ahead that may never come live. @param mayAsk false for one that is away */
+  checkAhead(mayAsk: (publisher: Origin) => boolean): void {
+    const { keepers, self } = this.#host
     this.#ahead.keepOnly((entry) => entry.stamp > this.#marks.of(entry))
-    for (const [{ pid }, isSent] of this.#ahead.entries)
-      if (!(isSent && this.#host.keepers.has(pid)) && !this.wanted.has(pid)) this.want(pid)
+    const doubtful = [...this.#ahead.entries].filter(
+      ([{ pid }, isSent]) => !isSent || !keepers.has(pid),
+    )
+    for (const origin of new Map(doubtful.map(([one]) => [one.incarnation, one])).values()) {
+      const pid = mayAsk(origin) ? origin.pid : self.pid
+      if (this.#awaits(pid)) continue
+      this.want(pid)
+      this.#rechecked.add(pid)
+    }
   }
 
   forgetSubject(subject: string): void {
@@ -264,7 +276,8 @@ export class Feed {
   }
 
   #awaits(pid: Pid): boolean {
-    return this.wanted.has(pid) || this.#asking?.has(pid) || this.#progress.silent.has(pid)
+    const isAsked = this.wanted.has(pid) || this.#asking?.has(pid) === true
+    return (isAsked && !this.#rechecked.has(pid)) || this.#progress.silent.has(pid)
   }
 
   #holds(pid: Pid): boolean {

@@ -7,6 +7,7 @@ import type { History, Retention } from './history.ts'
 import type { Keepers } from './keepers.ts'
 import type { Losses } from './losses.ts'
 import type { Shared } from './shared.ts'
+import { mayBeSending } from './under-way.ts'
 
 const SWEEP_MS = 10_000
 /** Expiry reads the whole history. A pause of 1 ms for each 32 KiB keeps that below 1% of a core. */
@@ -86,7 +87,8 @@ export class Upkeep {
     this.#confirmation = new Chore(host, () => this.#confirmClearings())
     this.#release = new Chore(host, () => host.life.unsubscribe())
     this.#aheadCheck = new Chore(host, () => {
-      for (const feed of host.feeds) feed.checkAhead()
+      for (const feed of host.feeds)
+        feed.checkAhead((origin) => mayBeSending(host.shared.flow, origin))
       if (host.feeds.some((feed) => feed.hasEntriesAhead)) this.checkAheadSoon()
     })
   }

@@ -68,7 +68,7 @@ describe('a running listener', () => {
   })
 
   it('holds up neither a map nor whenShared', () => {
-    withSlowLink(({ on, listen, publish }) => {
+    withSlowLink(({ on, world, listen, publish }) => {
       const heard = listen(2)
       const updates = on(2, (node) => rx.retainedMap(node, Lines, 'line.*'))
       publish()
@@ -76,6 +76,9 @@ describe('a running listener', () => {
       expect(shared.values).toEqual([true])
       expect(updates.values.at(-1)?.values.get('line.a')?.[0]).toBe(99)
       expect(heard()).not.toContain('99')
+      updates.values.length = 0
+      world.run(3_000)
+      expect(updates.values).toEqual([])
     })
   })
 
