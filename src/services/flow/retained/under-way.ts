@@ -5,6 +5,7 @@
  * a fetch brings, it would have to skip those messages.
  */
 import { isCount } from '../../../common/base/fields.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import { type Bytes, LENGTH_BYTES } from '../association/cells.ts'
 import { FEATURE, tryDecode } from '../association/packet.ts'
@@ -23,16 +24,21 @@ export function queuedSince(flow: Flow, topic: string, to: Association): number 
 
 /** At the listener: returns the first stamp of a topic that waits behind slow listeners. */
 export function waitingSince(flow: Flow, topic: string, { pid }: Origin): number | undefined {
-  return firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
+  // An older publisher obeys a hold while it closes, so slow listeners would prolong its close.
+  return isOlder(flow, pid) ? undefined : firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
 }
 
 /** Returns whether a process is connected, and could be asked what it has queued. */
-export function mayBeSending({ mesh }: Flow, { pid, incarnation }: Origin): boolean {
-  const link = mesh.listen().link(pid)
-  // The features are 0 until the peer has named them.
-  const features = mesh.peers.get(pid)?.association?.features || FEATURE.queued
+export function mayBeSending(flow: Flow, { pid, incarnation }: Origin): boolean {
+  const link = flow.mesh.listen().link(pid)
   const isConnected = link?.incarnation === incarnation && link.isMainUp && link.state !== 'away'
-  return isConnected && (features & FEATURE.queued) !== 0
+  return isConnected && !isOlder(flow, pid)
+}
+
+/** The features are 0 until the peer has named them. */
+function isOlder({ mesh }: Flow, pid: Pid): boolean {
+  const features = mesh.peers.get(pid)?.association?.features ?? 0
+  return features !== 0 && (features & FEATURE.queued) === 0
 }
 
 /** Decodes only cells that begin with the topic's name, behind the one byte of their array. */
