@@ -13,7 +13,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { covers } from '../topics/subjects.ts'
 import type { Listener, Missed } from '../topics/topic-carrier.ts'
 import { Backfill } from './backfill.ts'
-import { EntriesAhead } from './entries-ahead.ts'
+import { EntriesAhead, FETCHED_AHEAD } from './entries-ahead.ts'
 import { type Entry, type Origin, sizeOf } from './entry.ts'
 import type { History, Retention } from './history.ts'
 import { Marks } from './marks.ts'
@@ -138,8 +138,12 @@ export class Feed {
     if (!isActive()) return
     const [host, only] = [this.#host, [listener]]
     const replayed = new Marks()
+    const entries = host.entriesOf(this.pattern)
+    for (const entry of entries)
+      if (FETCHED_AHEAD.has(entry) && entry.stamp > this.#marks.of(entry))
+        this.#ahead.add(entry, false)
     const ahead = this.#ahead.marks
-    for (const entry of host.entriesOf(this.pattern)) {
+    for (const entry of entries) {
       if (entry.stamp > Math.max(this.#marks.of(entry), ahead.of(entry))) continue
       const mark = replayed.of(entry)
       if (mark > 0 && entry.previous > mark) this.#report(only, { pid: entry.pid, reason: 'lost' })
@@ -236,9 +240,10 @@ export class Feed {
     const progress = this.#progress
     const informed = new Set(progress.fetched.keys())
     const limits = progress.limitsOf(round, heldEntries, this.#ahead.entries.keys())
-    const live = isFirst ? this.#skipBacklogs(heldEntries, limits) : heldEntries
     const isAhead = ({ incarnation, stamp }: Entry): boolean =>
       stamp > (limits.get(incarnation) ?? stamp)
+    for (const entry of round.entries) if (isAhead(entry)) FETCHED_AHEAD.add(entry)
+    const live = isFirst ? this.#skipBacklogs(heldEntries, limits) : heldEntries
     progress.advance(round, heldEntries)
     const fetched = round.entries.filter((entry) => !progress.comesLive(entry))
     progress.limitTo(limits)

@@ -123,6 +123,21 @@ describe('a listener that opens during a backlog', () => {
     })
   })
 
+  it('gets the value that a map with a wider pattern has fetched', () => {
+    withSlowLink(({ on, world, listen, publish }) => {
+      const running = listen(2)
+      publish([-1])
+      world.run(1_000)
+      publish()
+      world.run(100)
+      on(2, (node) => rx.retainedMap(node, Lines), 2_000)
+      const late = listen(2, 'line.*', 1)
+      expect([late(), running().includes('99')]).toEqual(['(99)', false])
+      world.run(5_000)
+      expect([late(), running()]).toEqual(['(99)', `-1 ${ALL}`])
+    })
+  })
+
   it("gets no second publisher's write that is older than its replay", () => {
     withSlowLink(({ world, listen, publish }) => {
       listen(2)
