@@ -12,8 +12,15 @@ it.each([
   [123, 'first messages on two topics of a bus'],
   [322, 'a publisher that closes before it answers a new listener'],
   [358, 'a listener that opens while its publisher closes'],
+  [583, 'a script that begins to close before a busy listener has connected'],
 ])('the calm run of seed %i loses nothing: %s', async (seed) => {
   const { history, symptoms } = await runPlan(drawCalmPlan(seed))
   expect([...symptoms.keys()]).toEqual([])
   expect(history.processes.length).toBeGreaterThan(2)
+})
+
+it('a new listener does not wait for the answer of a publisher that has closed', async () => {
+  const { history } = await runPlan(drawCalmPlan(322))
+  const { listeners } = history as unknown as { listeners: { startMs: number; readyMs: number }[] }
+  expect(listeners.filter(({ startMs, readyMs }) => readyMs > startMs + 4_000)).toEqual([])
 })
