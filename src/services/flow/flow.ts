@@ -14,6 +14,7 @@ import type { Channel } from '../../common/ports/mailbox.ts'
 import { otherCopyAdvice, servicesOf } from '../../common/ports/node-services.ts'
 import type { RunningWork } from '../../common/ports/running-work.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
+import type { Association } from './association/association.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
 import { busFabric } from './bus/bus-fabric.ts'
 import { CallMeters } from './call-meters.ts'
@@ -60,10 +61,9 @@ export class Flow {
   handover:
     | {
         readonly keepers: ReadonlySet<Pid>
-        isKeeper(pid: Pid, topic: string): boolean
         whenDone(onDone: () => void): void
         sayFarewell(leftMs: number, onDone: () => void): void
-        end(): void
+        end(): ReadonlyMap<Association, readonly string[]>
       }
     | undefined
   /** Whether a topic has gone over the bus, for which nothing is kept or replayed. */
@@ -174,6 +174,7 @@ export class Flow {
     const { providers, publishers, mesh } = this
     const { environment } = mesh
     let deadlineMs = 0
+    let last: LastMessages | undefined
     const drain = new Observable<never>((subscriber) => {
       deadlineMs = environment.monotonicMs() + work.limit.timeoutMs
       const done = (): void => subscriber.complete()
@@ -194,12 +195,12 @@ export class Flow {
         this.debts
           ? subscriber.add(this.debts.whenSettled().subscribe({ complete: flush }))
           : flush()
+      last = new LastMessages(mesh, this.directory, publishers)
       subscriber.add(() => {
         this.#rendezvous.close()
-        // The handover warns of what a keeper lacks.
-        const last = new LastMessages(this, (pid, topic) => this.handover?.isKeeper(pid, topic))
-        work.ended.subscribe({ complete: () => last.report() })
-        this.handover?.end()
+        const reported = this.handover?.end()
+        last?.end(reported)
+        work.ended.subscribe({ complete: () => last?.report() })
         this.directory.close()
         mesh.close((association) => providers.lastOpened(association))
         this.debts?.close()
@@ -212,9 +213,7 @@ export class Flow {
     if (work.isReleasing) return leave.subscribe().unsubscribe()
     // Only from the last stage on: a node that awaits anything at first keeps its outbox open.
     const awaited = (): string[] =>
-      (this.#isEnded ? new LastMessages(this).descriptions : []).map(
-        (one) => `its messages to leave (${one})`,
-      )
+      last?.waiting.map((one) => `its messages to leave (${one})`) ?? []
     work.add({ stage: 'releases', finish: leave, awaited })
     work.add({
       stage: 'handlers',

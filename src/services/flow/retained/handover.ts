@@ -150,14 +150,16 @@ export class Handover {
     this.#life.add(confirmed.subscribe(tell))
   }
 
-  /** Stops waiting, and warns of what is still owed or queued. */
-  end(): void {
-    for (const [to, topics] of this.#check()) {
+  /** Stops waiting, and warns of what is still owed or queued. @returns by peer, those topics */
+  end(): ReadonlyMap<Association, readonly string[]> {
+    const lacking = new Map(this.#check())
+    for (const [to, topics] of lacking) {
       for (const topic of topics)
         this.#warn(to, topic, [...this.#owed(to, topic)], to.carrier.isAway)
     }
     this.#lacking.clear()
     this.#life.unsubscribe()
+    return lacking
   }
 
   #check(): ReadonlyMap<Association, readonly string[]> {
@@ -165,7 +167,7 @@ export class Handover {
     this.#reachable ??= [...associations].filter((one) => one.pid !== pid && !one.carrier.isAway)
     for (const to of this.#reachable) {
       const lacks = (topic: string): boolean =>
-        this.#isOwed(to, topic) || (this.#isQueued(to, topic) && this.isKeeper(to.pid, topic))
+        this.#isOwed(to, topic) || (this.#isQueued(to, topic) && this.#isKeeper(to, topic))
       this.#lacking.set(to, [...this.#topics.keys()].filter(lacks))
     }
     return this.#lacking
@@ -181,12 +183,12 @@ export class Handover {
 
   /** Yields the debts of the subjects that a peer still keeps. */
   *#owed(to: Association, topic: string): Generator<Debt> {
-    if (!this.isKeeper(to.pid, topic)) return
+    if (!this.#isKeeper(to, topic)) return
     for (const [subject, debt] of this.#debts.get(to)?.get(topic) ?? [])
       if (this.#flow.publishers.listenersOf(topic, subject).includes(to)) yield debt
   }
 
-  isKeeper(pid: Pid, topic: string): boolean {
+  #isKeeper({ pid }: Association, topic: string): boolean {
     return this.#flow.presences.refsOf(KEEPERS.name, topic, pid).length > 0
   }
 

@@ -1,59 +1,84 @@
-/** What a closing node has yet to hand to its listeners, and the report if its time runs out. */
+/** What a closing node has yet to hand to its listeners, and the report of what it discards. */
 import { countIn } from '../../../common/base/count-in.ts'
-import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { Publishers } from './publishers.ts'
 import type { TopicQueue } from './topic-queue.ts'
 
-/** A reachable peer, with the number of queued messages for each topic that it still listens to. */
+/** The queue for one peer, at one moment. */
 interface Rest {
   readonly to: Association
   readonly queue: TopicQueue
+  /** The number of queued messages for each topic that the peer still listens to. */
   readonly counts: Map<string, number>
+  /** A close does not wait for the queue of such a peer, however much time it has. */
+  readonly isAway: boolean
 }
 
-/** A snapshot of the queues, which outlasts the node's goodbye. */
+/** Covers the peers that are reachable when it is created, and those that connect later. */
 export class LastMessages {
   readonly #mesh: Mesh
-  readonly #rests: Rest[] = []
+  readonly #directory: Directory
+  readonly #publishers: Publishers
+  readonly #unreachable: ReadonlySet<Association>
+  /** The queues at the node's goodbye, which empties them. */
+  #rests: Rest[] = []
 
-  /** @param isReported whether another warning covers the queued messages of a topic */
-  constructor(
-    { mesh, directory, publishers }: { mesh: Mesh; directory: Directory; publishers: Publishers },
-    isReported?: (pid: Pid, topic: string) => boolean | undefined,
-  ) {
+  constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
     this.#mesh = mesh
-    for (const to of mesh.associations) {
-      const queue = publishers.queueOf(to)
-      if (queue === undefined || to.carrier.isAway) continue
-      const queued = queue.counts
-      const counts = new Map<string, number>()
-      for (const { name } of directory.recordsOf(to, 'listener'))
-        if (!queued.has(name) || !isReported?.(to.pid, name))
-          counts.set(name, queued.get(name) ?? 0)
-      if (counts.size > 0) this.#rests.push({ to, queue, counts })
-    }
+    this.#directory = directory
+    this.#publishers = publishers
+    this.#unreachable = new Set([...mesh.associations].filter(({ carrier }) => carrier.isAway))
   }
 
-  get descriptions(): string[] {
-    return this.#rests.flatMap(({ to, counts }) =>
-      [...counts]
-        .filter(([, count]) => count > 0)
-        .map(([topic, count]) => `${count} of topic "${topic}" for node ${to.pid}`),
-    )
+  /** Describes the messages that have yet to leave. */
+  get waiting(): string[] {
+    return describe(this.#measure())
+  }
+
+  /** Called just before the goodbye. @param reported by peer, the topics that another warning covers */
+  end(reported?: ReadonlyMap<Association, readonly string[]>): void {
+    this.#rests = this.#measure()
+    for (const { to, counts } of this.#rests)
+      for (const topic of reported?.get(to) ?? []) counts.delete(topic)
   }
 
   /** Called just before the links close, which may lose what is still in flight. */
   report(): void {
-    for (const { to, queue, counts } of this.#rests) {
-      const channel = this.#mesh.listen()
-      if (channel.link(to.pid)?.state !== 'up') continue
-      to.settled(channel.inFlight(to.pid))
-      for (const topic of queue.failInFlight()) if (counts.has(topic)) countIn(counts, topic, 1)
-    }
-    this.#mesh.losses.flush()
-    this.#mesh.losses.warnOfUnsent(this.descriptions)
+    const { losses } = this.#mesh
+    for (const rest of this.#rests) this.#failInFlight(rest)
+    losses.flush()
+    if (this.#rests.length === 0 || this.#mesh.listen().handlesDeadLetters()) return
+    losses.warnOfUnsent(describe(this.#rests.filter(({ isAway }) => !isAway)), 'timeout')
+    losses.warnOfUnsent(describe(this.#rests.filter(({ isAway }) => isAway)), 'silence')
   }
+
+  #measure(): Rest[] {
+    return [...this.#mesh.associations].flatMap((to) => {
+      const queue = this.#publishers.queueOf(to)
+      if (queue === undefined || (to.carrier.isAway && this.#unreachable.has(to))) return []
+      const queued = queue.counts
+      const counts = new Map<string, number>()
+      for (const { name } of this.#directory.recordsOf(to, 'listener'))
+        counts.set(name, queued.get(name) ?? 0)
+      return counts.size === 0 ? [] : [{ to, queue, counts, isAway: to.carrier.isAway }]
+    })
+  }
+
+  #failInFlight({ to, queue, counts }: Rest): void {
+    const channel = this.#mesh.listen()
+    const link = channel.link(to.pid)
+    if (link?.state !== 'up' && link?.isUnresponsive !== true) return
+    to.settled(channel.inFlight(to.pid))
+    for (const topic of queue.failInFlight()) if (counts.has(topic)) countIn(counts, topic, 1)
+  }
+}
+
+function describe(rests: readonly Rest[]): string[] {
+  return rests.flatMap(({ to, counts }) =>
+    [...counts]
+      .filter(([, count]) => count > 0)
+      .map(([topic, count]) => `${count} of topic "${topic}" for node ${to.pid}`),
+  )
 }

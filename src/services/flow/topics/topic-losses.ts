@@ -78,12 +78,19 @@ export class TopicLosses {
   }
 
   /** A close expects dead letters, and so warns of none. But these were for running listeners. */
-  warnOfUnsent(parts: readonly string[]): void {
-    if (parts.length === 0 || this.#channel().handlesDeadLetters()) return
+  warnOfUnsent(parts: readonly string[], cause: 'timeout' | 'silence'): void {
+    if (parts.length === 0) return
+    const [problem, advice] =
+      cause === 'timeout'
+        ? ['has run out of time to close', 'raise closeTimeoutMs']
+        : [
+            'is closing while a listener has fallen silent',
+            'check that node, and publish them again',
+          ]
     const more = parts.length > NAMES_MAX ? ', and more' : ''
     this.#environment.warn?.(
-      `node ${this.#pid} has run out of time to close, and discards messages ` +
-        `(up to ${parts.slice(0, NAMES_MAX).join(', ')}${more}): raise closeTimeoutMs`,
+      `node ${this.#pid} ${problem}, and may lose messages ` +
+        `(up to ${parts.slice(0, NAMES_MAX).join(', ')}${more}): ${advice}`,
     )
   }
 

@@ -1,5 +1,5 @@
 /** What a closing publisher hands to a listener that has asked it to hold back, and what it reports. */
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { type TopicDefinition, defineTopic, listen, publishOne } from '../../../../src/index.ts'
 import { MESSAGE } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
@@ -8,7 +8,7 @@ import { warningsOf } from '../warnings-of.ts'
 
 const Retained = defineTopic({ name: 'news', value: Array.isArray, retain: 1 })
 const DISCARDED =
-  'node 1 has run out of time to close, and discards messages (up to 10 of topic "news" for node 2): ' +
+  'node 1 has run out of time to close, and may lose messages (up to 10 of topic "news" for node 2): ' +
   'raise closeTimeoutMs'
 
 function closeWhileHeld({
@@ -92,7 +92,7 @@ it('scripts with one pid never make a backlog block the thread', { tags: 'slow' 
         world.run(6_000)
         world.restart(1)
         world.awaitLinks()
-        return own.some((text) => text.includes('discards'))
+        return own.some((text) => text.includes('may lose'))
       })
       expect([heard.values.length, warnings]).toEqual([0, [false, false, false, true, true]])
       for (const name of ['begin', 'defer']) Reflect.deleteProperty(pace, name)
@@ -125,4 +125,66 @@ it.each([100, 1_000])('a close on a slow link reports all that is lost of %i mes
   const { heard, warnings } = run(false)
   expect(warnings).toEqual([DISCARDED.replace('10', `${count - heard}`)])
   expect(run(true)).toEqual({ heard, dead: count - heard, warnings: [] })
+})
+
+/** Node 2 listens, and stalls for longer than node 1 takes to publish and close. */
+function closeBesideStall({ count = 5, stalledMs = 0, closeTimeoutMs = 7_000 }) {
+  let discards!: string[]
+  cluster(
+    (on, world) => {
+      const warnings = warningsOf(world.node(1))
+      on(2, (node) => listen(node, AnyNews))
+      world.as(1, (node) => publishOne(node, AnyNews, 'a', []))
+      world.run(500)
+      world.inject('pause 2')
+      world.run(stalledMs)
+      world.as(1, (node) => {
+        for (let n = 0; n < count; n++) publishOne(node, AnyNews, 'a', ['x'.repeat(1_000)])
+        void node.close()
+      })
+      world.run(closeTimeoutMs + 100)
+      discards = warnings.filter((text) => !text.includes('will wait'))
+      world.inject('resume 2')
+    },
+    { limits: { closeTimeoutMs }, strict: false },
+  )
+  return discards
+}
+
+describe('a listener that falls silent during a close', () => {
+  it('causes a warning of the messages in flight', () => {
+    expect(closeBesideStall({})).toEqual([DISCARDED.replace('10', '5')])
+  })
+
+  it('causes a warning of the queued messages, for which more time would not help', () => {
+    expect(closeBesideStall({ count: 500 })).toEqual([
+      'node 1 is closing while a listener has fallen silent, and may lose messages ' +
+        '(up to 500 of topic "news" for node 2): check that node, and publish them again',
+    ])
+  })
+
+  it('causes none if it was unreachable before', () => {
+    expect(closeBesideStall({ count: 500, stalledMs: 6_500, closeTimeoutMs: 500 })).toEqual([])
+  })
+})
+
+it('a retained topic gets one warning if some messages were dropped, and others are in flight', () => {
+  cluster(
+    (on, world) => {
+      const warnings = warningsOf(world.node(1))
+      on(2, (node) => listen(node, Retained))
+      world.as(1, (node) => publishOne(node, Retained, 'a', []))
+      world.run(2_000)
+      world.inject('bandwidth 100000 1>2')
+      world.as(1, (node) => {
+        for (let n = 0; n < 40; n++) publishOne(node, Retained, `s${n}`, ['x'.repeat(8_000)])
+        void node.close()
+      })
+      world.run(600)
+      expect(warnings.filter((text) => text.includes('closeTimeoutMs'))).toEqual([
+        expect.stringContaining('lacks up to'),
+      ])
+    },
+    { limits: { topicBufBytes: 100_000, closeTimeoutMs: 500 }, strict: false },
+  )
 })
