@@ -197,7 +197,7 @@ export class Flow {
           : flush()
       last = new LastMessages(mesh, this.directory, publishers)
       subscriber.add(() => {
-        this.#rendezvous.close()
+        last?.endSearch()
         const reported = this.handover?.end()
         last?.end(reported)
         work.ended.subscribe({ complete: () => last?.report() })

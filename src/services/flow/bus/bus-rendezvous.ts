@@ -126,6 +126,13 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     return search?.kept?.slice(search.served.get(pid)).map(({ message }) => message.cell) ?? []
   }
 
+  get keptCounts(): ReadonlyMap<string, number> {
+    const counts = new Map<string, number>()
+    for (const { topic, kept } of this.#searches.values())
+      if (kept?.length) counts.set(topic, kept.length)
+    return counts
+  }
+
   whenFound(onFound: () => void): void {
     this.#onFound = this.#keptBytes > 0 ? onFound : undefined
     if (this.#keptBytes === 0) onFound()

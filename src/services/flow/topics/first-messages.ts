@@ -69,6 +69,12 @@ export class FirstMessages implements Rendezvous {
     return this.isStale(pid) ? this.#kept.map(({ message }) => message.cell) : []
   }
 
+  get keptCounts(): ReadonlyMap<string, number> {
+    const counts = new Map(this.#unkept)
+    for (const { message } of this.#kept) countIn(counts, message.topic, 1)
+    return counts
+  }
+
   countListener(): void {}
 
   loaded(association: Association): void {

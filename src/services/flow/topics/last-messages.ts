@@ -24,6 +24,8 @@ export class LastMessages {
   readonly #unreachable: ReadonlySet<Association>
   /** The queues at the node's goodbye, which empties them. */
   #rests: Rest[] = []
+  /** Describes the first messages whose search for listeners was cut short. */
+  #first: string[] = []
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
     this.#mesh = mesh
@@ -34,7 +36,13 @@ export class LastMessages {
 
   /** Describes the messages that have yet to leave. */
   get waiting(): string[] {
-    return describe(this.#measure())
+    return [...describe(this.#measure()), ...this.#describeFirst()]
+  }
+
+  /** Ends the search for listeners, which hands the first messages to those that it has found. */
+  endSearch(): void {
+    this.#first = this.#describeFirst()
+    this.#publishers.rendezvous.close()
   }
 
   /** Called just before the goodbye. @param reported by peer, the topics that another warning covers */
@@ -49,9 +57,18 @@ export class LastMessages {
     const { losses } = this.#mesh
     for (const rest of this.#rests) this.#failInFlight(rest)
     losses.flush()
-    if (this.#rests.length === 0 || this.#mesh.listen().handlesDeadLetters()) return
-    losses.warnOfUnsent(describe(this.#rests.filter(({ isAway }) => !isAway)), 'timeout')
-    losses.warnOfUnsent(describe(this.#rests.filter(({ isAway }) => isAway)), 'silence')
+    // The first messages have no receiver yet, and so become no dead letters.
+    const rests = this.#rests.filter(() => !this.#mesh.listen().handlesDeadLetters())
+    const late = describe(rests.filter(({ isAway }) => !isAway))
+    const cutOff = describe(rests.filter(({ isAway }) => isAway))
+    losses.warnOfUnsent([...late, ...this.#first], 'timeout')
+    losses.warnOfUnsent(cutOff, 'silence')
+  }
+
+  #describeFirst(): string[] {
+    return [...this.#publishers.rendezvous.keptCounts].map(
+      ([topic, count]) => `${count} of topic "${topic}" for listeners that it has yet to find`,
+    )
   }
 
   #measure(): Rest[] {

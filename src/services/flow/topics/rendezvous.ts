@@ -38,6 +38,8 @@ export interface Rendezvous {
   keep(message: Published): boolean
   /** Returns the kept messages that a peer has yet to get, at least those of one topic. */
   keptFor(pid: Pid, topic: string): readonly EncodedMessage[]
+  /** By topic, the number of kept messages. */
+  readonly keptCounts: ReadonlyMap<string, number>
   /** An association has brought a listener, or removed one. */
   countListener(topic: string, pid: Pid, by: 1 | -1): void
   /** An association has brought its first records. */

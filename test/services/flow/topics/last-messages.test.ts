@@ -4,6 +4,7 @@ import { type TopicDefinition, defineTopic, listen, publishOne } from '../../../
 import { MESSAGE } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { AnyNews, cluster } from '../cluster.ts'
+import { withBus } from '../simulated-bus.ts'
 import { warningsOf } from '../warnings-of.ts'
 
 const Retained = defineTopic({ name: 'news', value: Array.isArray, retain: 1 })
@@ -188,3 +189,29 @@ it('a retained topic gets one warning if some messages were dropped, and others 
     { limits: { topicBufBytes: 100_000, closeTimeoutMs: 500 }, strict: false },
   )
 })
+
+it.each(['mesh', 'bus'])(
+  'on a %s, a close names the first messages that it still keeps',
+  (kind) => {
+    if (kind === 'bus') withBus({ hasRoster: true })
+    cluster(
+      (on, world) => {
+        const warnings = warningsOf(world.node(1))
+        on(2, (node) => listen(node, AnyNews), 3_500)
+        on(1, (node) => node.deadLetters)
+        world.inject('pause 2')
+        world.as(1, (node) => {
+          for (let n = 0; n < 10; n++) publishOne(node, AnyNews, 'a', n)
+          void node.close()
+        })
+        world.run(2_000)
+        expect(warnings).toEqual([
+          expect.stringContaining('(10 of topic "news" for listeners that it has yet to find)'),
+          DISCARDED.replace('node 2', 'listeners that it has yet to find'),
+        ])
+        world.inject('resume 2')
+      },
+      { limits: { closeTimeoutMs: 1_500 }, strict: false },
+    )
+  },
+)
