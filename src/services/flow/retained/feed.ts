@@ -200,19 +200,21 @@ export class Feed {
     this.#host.schedule(this)
   }
 
-  /** Starts a round for the entries ahead that may never come live. @param mayAsk false for one that is away */
-  checkAhead(mayAsk: (publisher: Origin) => boolean): void {
-    const { keepers, self } = this.#host
+  /** Returns one entry of each publisher whose entries ahead may never come live. */
+  doubtfulEntries(): Entry[] {
+    const { keepers } = this.#host
     this.#ahead.keepOnly((entry) => entry.stamp > this.#marks.of(entry))
-    const doubtful = [...this.#ahead.entries].filter(
-      ([{ pid }, isSent]) => !isSent || !keepers.has(pid),
-    )
-    for (const origin of new Map(doubtful.map(([one]) => [one.incarnation, one])).values()) {
-      const pid = mayAsk(origin) ? origin.pid : self.pid
-      if (this.#awaits(pid)) continue
-      this.want(pid)
-      this.#rechecked.add(pid)
-    }
+    const publishers = new Map<Incarnation, Entry>()
+    for (const [entry, isSent] of this.#ahead.entries)
+      if (!isSent || !keepers.has(entry.pid)) publishers.set(entry.incarnation, entry)
+    return [...publishers.values()]
+  }
+
+  /** Asks a node only for the sake of the entries ahead. */
+  recheck(pid: Pid): void {
+    if (this.#awaits(pid)) return
+    this.want(pid)
+    this.#rechecked.add(pid)
   }
 
   forgetSubject(subject: string): void {

@@ -185,6 +185,37 @@ it('the backlog brings no value back to a map after a later one has expired', ()
   })
 })
 
+/** Node 3 cannot reach node 1, and gets that node's first and last write from node 2. */
+function withCutScript(topic: typeof Lines, body: (tools: ReturnType<typeof toolsOf>) => void) {
+  cluster(
+    (on, world) => {
+      const tools = toolsOf(on, world)
+      on(2, (node) => rx.listen(node, topic))
+      world.at(2_000, () => world.inject('cut 1-3'))
+      world.at(2_100, () => {
+        tools.publish([1], { topic })
+        world.as(1, (node) => void node.close())
+      })
+      body(tools)
+    },
+    { peers: 4, strict: false, limits: { closeTimeoutMs: 1_000 } },
+  )
+}
+
+describe('a publisher that is cut off before it is known', () => {
+  it('holds up no fetch from another node', () => {
+    withCutScript(Lines, ({ on, world, listen, publish }) => {
+      const heard = listen(3)
+      const updates = on(3, (node) => rx.retainedMap(node, Lines), 5_000)
+      publish([2], { pid: 4, subject: 'line.b' })
+      world.run(50)
+      expect(updates.values.at(-1)?.waitingFor).not.toContain(4)
+      world.run(5_000)
+      expect(heard()).toBe('2 (1)')
+    })
+  })
+})
+
 it('a lone node misses none of its own messages', () => {
   cluster(
     (on, world) => {
