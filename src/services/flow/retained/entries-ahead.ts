@@ -1,4 +1,6 @@
 /** The entries that a fetch has brought to the history while they are still on their way live. */
+import type { Incarnation } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Listener } from '../topics/topic-carrier.ts'
 import type { Entry } from './entry.ts'
 import { Marks } from './marks.ts'
@@ -14,11 +16,33 @@ export class EntriesAhead {
   readonly skips = new Map<Listener, Marks>()
   /** How far the history has come by these entries, even if it has dropped them since. */
   kept: Marks | undefined
+  /** By publisher, the last stamp that has come live since there are entries. */
+  readonly #arrived = new Map<Incarnation, number>()
 
   add(entry: Entry, isSent: boolean): void {
     if (!this.entries.has(entry)) this.entries.set(entry, isSent)
     this.kept ??= new Marks()
     this.kept.set(entry)
+  }
+
+  noteLive({ incarnation, stamp }: Entry): void {
+    if (this.entries.size > 0 && stamp > 0) this.#arrived.set(incarnation, stamp)
+  }
+
+  /**
+   * Returns the publishers of the entries that have neither come live, nor are still retained.
+   *
+   * @param isUnderWay whether an entry may still come live
+   */
+  lostPublishers(retained: readonly Entry[], isUnderWay: (entry: Entry) => boolean): Set<Pid> {
+    const overdue = [...this.entries.keys()].filter(
+      (entry) => entry.stamp > (this.#arrived.get(entry.incarnation) ?? 0) && !isUnderWay(entry),
+    )
+    if (overdue.length === 0) return new Set()
+    // A later entry of the subject reveals the gap by itself.
+    const subjects = new Set(retained.map(({ subject }) => subject))
+    const lost = overdue.filter(({ subject, isClearing }) => !isClearing && !subjects.has(subject))
+    return new Set(lost.map(({ pid }) => pid))
   }
 
   get marks(): Marks {
@@ -41,6 +65,7 @@ export class EntriesAhead {
     for (const entry of this.entries.keys()) if (!isAhead(entry)) this.entries.delete(entry)
     if (this.entries.size > 0) return
     this.skips.clear()
+    this.#arrived.clear()
     this.kept = undefined
   }
 }

@@ -167,6 +167,7 @@ export class Feed {
   receive(entry: Entry): void {
     const { pid, incarnation, previous, stamp } = entry
     const { fetched } = this.#progress
+    this.#ahead.noteLive(entry)
     if (pid === this.#host.self.pid) fetched.set(incarnation, stamp)
     const known = Math.max(this.#marks.of(entry), fetched.get(incarnation) ?? 0)
     if (previous > known && this.#isLoaded) {
@@ -252,7 +253,10 @@ export class Feed {
     const due = fetched.filter((entry) => !isAhead(entry))
     const hasPassed = this.#passInOrder(round, new Backfill(due, live), held, isFirst)
     const hasNews = this.#keepAhead(fetched.filter(isAhead), informed) || hasPassed
-    this.#ahead.keepOnly((entry) => isAhead(entry) || progress.comesLive(entry))
+    const isUnderWay = (entry: Entry): boolean => isAhead(entry) || progress.comesLive(entry)
+    for (const pid of this.#ahead.lostPublishers(round.entries, isUnderWay))
+      this.#report(this.#all(), { pid, reason: 'lost' })
+    this.#ahead.keepOnly(isUnderWay)
     // Others can get the news of a first round from the same keepers, if those are still there.
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true

@@ -172,7 +172,8 @@ describe('a listener that opens during a backlog', () => {
 it('the backlog brings no value back to a map after a later one has expired', () => {
   const topic = rx.defineTopic({ name: 'lines', value: Array.isArray, retain: 1, retainMs: 2_000 })
   withSlowLink(({ on, world, publish }) => {
-    const heard = on(2, (node) => rx.listen(node, topic))
+    const missed = () => expect.unreachable()
+    const heard = on(2, (node) => rx.listen(node, topic, '>', { missed }))
     const updates = on(2, (node) => rx.retainedMap(node, topic))
     publish(upTo(100), { topic })
     world.run(8_000)
@@ -212,6 +213,21 @@ describe('a publisher that is cut off before it is known', () => {
       expect(updates.values.at(-1)?.waitingFor).not.toContain(4)
       world.run(5_000)
       expect(heard()).toBe('2 (1)')
+    })
+  })
+
+  it('causes a missed if its write expires while listeners wait for it', () => {
+    const topic = rx.defineTopic({
+      name: 'lines',
+      value: Array.isArray,
+      retain: 1,
+      retainMs: 3_000,
+    })
+    withCutScript(topic, ({ on }) => {
+      const gaps: unknown[] = []
+      const missed = (gap: unknown) => void gaps.push(gap)
+      const heard = on(3, (node) => rx.listen(node, topic, '>', { missed }), 10_000)
+      expect([heard.values, gaps]).toEqual([[], [{ pid: 1, reason: 'lost' }]])
     })
   })
 })
