@@ -2,7 +2,6 @@
 import { Subject, Subscription, from, mergeMap, timer } from 'rxjs'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
-import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Mesh } from '../association/mesh.ts'
 import type { Entry, Origin } from './entry.ts'
@@ -23,8 +22,10 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   readonly losses: Pick<Losses, 'evicted'>
   /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
   feedsCovering(pattern: string): readonly Feed[]
-  /** As `Round.liveFrom`, as far as this node can tell without the publisher's answer. */
-  liveFrom?(origin: Origin, wasAsked: boolean): number | undefined
+  /** Returns whether a process may be sending entries, although it is not known as a keeper. */
+  isHiddenPublisher?(origin: Origin): boolean
+  /** Returns the first stamp of a node that waits here behind slow listeners. It reads their backlog. */
+  waitingSince?(pid: Pid): number | undefined
   /** Advances the clock to a stamp that was received. */
   witness(stamp: number): void
   /** @param hasNews whether the feed has caught up with entries that other nodes may lack, too */
@@ -190,13 +191,14 @@ export class Rounds {
       [...heads.values()].map(([, incarnation, clock]) => [incarnation, clock]),
     )
     const failed = new Set([...asked].filter((pid) => !heads.has(pid)))
-    const known = new Map<Incarnation, number>()
+    // By pid, because many scripts may have had the same one.
+    const waiting = new Map<Pid, number>()
     const liveFrom = (origin: Origin): number => {
       const { pid, incarnation } = origin
+      if (!asked.has(pid) && this.#host.isHiddenPublisher?.(origin) === true) return 0
       const queued = (clocks.has(incarnation) && heads.get(pid)?.[6]) || Infinity
-      const stamp =
-        known.get(incarnation) ?? this.#host.liveFrom?.(origin, asked.has(pid)) ?? Infinity
-      known.set(incarnation, stamp)
+      const stamp = waiting.get(pid) ?? this.#host.waitingSince?.(pid) ?? Infinity
+      waiting.set(pid, stamp)
       return Math.min(stamp, queued)
     }
     for (const member of members) {

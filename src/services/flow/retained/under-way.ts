@@ -23,7 +23,7 @@ export function queuedSince(flow: Flow, topic: string, to: Association): number 
 }
 
 /** At the listener: returns the first stamp of a topic that waits behind slow listeners. */
-export function waitingSince(flow: Flow, topic: string, { pid }: Origin): number | undefined {
+export function waitingSince(flow: Flow, topic: string, pid: Pid): number | undefined {
   // An older publisher obeys a hold while it closes, so slow listeners would prolong its close.
   return isOlder(flow, pid) ? undefined : firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
 }

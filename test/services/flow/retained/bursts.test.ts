@@ -1,5 +1,5 @@
 /** A fetch passes the backlog of a retained topic, and must take nothing from its listeners. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { FEATURE, FEATURES } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
@@ -229,6 +229,23 @@ describe('a publisher that is cut off before it is known', () => {
       const heard = on(3, (node) => rx.listen(node, topic, '>', { missed }), 10_000)
       expect([heard.values, gaps]).toEqual([[], [{ pid: 1, reason: 'lost' }]])
     })
+  })
+})
+
+it("a round reads a node's backlog once, however many scripts have had its pid", () => {
+  cluster((on, world) => {
+    const { listen, publish } = toolsOf(on, world)
+    listen(2)
+    for (const script of upTo(5)) {
+      publish([script], { subject: `line.${script}` })
+      world.as(1, (node) => void node.close())
+      world.run(500)
+      world.restart(1)
+      world.awaitLinks()
+    }
+    const reads = vi.spyOn(flowOf('test', world.node(2)).listeners, 'waitingFrom')
+    expect(listen(2, '>')()).toBe('(0) (1) (2) (3) (4)')
+    expect(reads.mock.calls).toEqual([[1]])
   })
 })
 
