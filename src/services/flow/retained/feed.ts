@@ -30,9 +30,14 @@ export interface FeedHost {
   entriesOf(pattern: string): readonly Entry[]
   /** Starts a round soon, unless one is running. */
   schedule(feed: Feed): void
-  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean): void
+  /** @param isJoining whether it is for one new listener, which need not wait for the others */
+  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, isJoining?: boolean): void
   /** Calls back for each listener, behind what was emitted. */
-  tell(listeners: readonly Listener[], visit: (listener: Listener) => void): void
+  tell(
+    listeners: readonly Listener[],
+    visit: (listener: Listener) => void,
+    isJoining?: boolean,
+  ): void
 }
 
 /**
@@ -137,6 +142,7 @@ export class Feed {
     if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive))
     if (!isActive()) return
     const [host, only] = [this.#host, [listener]]
+    const tell = (visit: (one: Listener) => void): void => host.tell(only, visit, true)
     const replayed = new Marks()
     const entries = host.entriesOf(this.pattern)
     for (const entry of entries)
@@ -146,11 +152,12 @@ export class Feed {
     for (const entry of entries) {
       if (entry.stamp > Math.max(this.#marks.of(entry), ahead.of(entry))) continue
       const mark = replayed.of(entry)
-      if (mark > 0 && entry.previous > mark) this.#report(only, { pid: entry.pid, reason: 'lost' })
+      if (mark > 0 && entry.previous > mark)
+        tell((one) => one.missed({ pid: entry.pid, reason: 'lost' }))
       replayed.set(entry)
-      if (!entry.isClearing) host.emit(only, entry, true)
+      if (!entry.isClearing) host.emit(only, entry, true, true)
     }
-    if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
+    if (listener.ready !== undefined) tell((one) => one.ready?.())
     // A listener may leave during its replay, as with `take(1)`.
     if (!isActive()) return
     this.#listeners.add(listener)
@@ -184,7 +191,7 @@ export class Feed {
   /** Notes that some of a publisher's entries may not have come. */
   interrupted(gap: Missed): void {
     const { pid } = gap
-    const report = (): void => this.#report(this.#all(), gap)
+    const report = (): void => this.#report(gap)
     // One report stands for a whole overflow, whose reports would fill memory as its entries did.
     const isRepeated = this.#heldBytes >= this.#host.retention.bytes && this.wanted.has(pid)
     if (!this.#holds(pid)) report()
@@ -255,7 +262,7 @@ export class Feed {
     const hasNews = this.#keepAhead(fetched.filter(isAhead), informed) || hasPassed
     const isUnderWay = (entry: Entry): boolean => isAhead(entry) || progress.comesLive(entry)
     for (const pid of this.#ahead.lostPublishers(round.entries, isUnderWay))
-      this.#report(this.#all(), { pid, reason: 'lost' })
+      this.#report({ pid, reason: 'lost' })
     this.#ahead.keepOnly(isUnderWay)
     // Others can get the news of a first round from the same keepers, if those are still there.
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
@@ -399,13 +406,13 @@ export class Feed {
     if (oldest === undefined) this.#marks.forget(subject)
     else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)
     const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
-    if (isGap) this.#report(this.#all(), { pid, reason: 'lost' })
+    if (isGap) this.#report({ pid, reason: 'lost' })
     if (isCurrent && !entry.isClearing) host.emit(this.#listenersOf(entry), entry, isReplayed)
     return true
   }
 
-  #report(listeners: readonly Listener[], gap: Missed): void {
-    this.#host.tell(listeners, (one) => one.missed({ ...gap }))
+  #report(gap: Missed): void {
+    this.#host.tell(this.#all(), (one) => one.missed({ ...gap }))
   }
 
   #listenersOf(entry: Entry): readonly Listener[] {

@@ -119,7 +119,7 @@ export class MapView implements Watcher {
 
   #queue(readers: readonly Reader[]): void {
     const { shared } = this.#topic
-    shared.later(() => shared.backlog.after(readers, (reader) => this.#update(reader)))
+    shared.later(() => shared.soon(readers, (reader) => this.#update(reader)))
   }
 
   #update(reader: Reader): void {

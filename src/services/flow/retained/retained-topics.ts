@@ -16,6 +16,7 @@ import { DEMAND } from '../stream-call.ts'
 import { serviceId } from '../streams/service-id.ts'
 import { Backlog } from '../topics/backlog.ts'
 import type { TopicCarrier } from '../topics/topic-carrier.ts'
+import { Bypass } from './bypass.ts'
 import { FETCH, type Fetched, type Question, differing, entriesOfAll, sumsIn } from './fetch.ts'
 import { Handover } from './handover.ts'
 import type { Retention } from './history.ts'
@@ -33,6 +34,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
   readonly backlog: Backlog
+  readonly bypass: Bypass
   readonly handover: Handover
   readonly wakeUp: WakeUp
   readonly life = new Subscription()
@@ -47,6 +49,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.node = node
     this.flow = flow
     this.backlog = new Backlog(flow.mesh.pace)
+    this.bypass = new Bypass(flow.mesh.pace)
     flow.mesh.backlogs.sources.push(() => [this.backlog])
     this.unreached =
       servicesOf(node)?.instance?.unreached ?? new BehaviorSubject<readonly string[]>([])
@@ -85,6 +88,11 @@ class RetainedTopics implements Shared, Emitter, Feature {
 
   nextStamp(): number {
     return (this.clock = Math.max(this.clock + 1, Math.floor(this.wallMs() * 1_000)))
+  }
+
+  soon<T>(items: readonly T[], visit: (item: T) => void): void {
+    const steps = items.map((item) => this.bypass.add(() => visit(item)))
+    this.backlog.after(steps, (step) => step())
   }
 
   later(work: () => void): void {

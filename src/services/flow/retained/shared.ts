@@ -3,6 +3,7 @@ import type { BehaviorSubject, Subscription } from 'rxjs'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import type { Flow } from '../flow.ts'
 import type { Backlog } from '../topics/backlog.ts'
+import type { Bypass } from './bypass.ts'
 import type { Handover } from './handover.ts'
 import type { WakeUp } from './wake-up.ts'
 
@@ -11,6 +12,7 @@ export interface Shared {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
   readonly backlog: Backlog
+  readonly bypass: Bypass
   readonly handover: Handover
   readonly wakeUp: WakeUp
   /** Ends when the node closes. */
@@ -22,6 +24,8 @@ export interface Shared {
   wallMs(): number
   /** A hybrid logical clock in microseconds: near the wall clock, but above all that was received. */
   nextStamp(): number
+  /** Calls back for each item behind the backlog, or earlier if that takes long: see `Bypass`. */
+  soon<T>(items: readonly T[], visit: (item: T) => void): void
   /** Runs work in order, after the code of the application that is running. */
   later(work: () => void): void
   /** Runs work after a delay, unless `life` has ended. */

@@ -1,0 +1,48 @@
+/**
+ * Lets the updates of maps and the replays for new listeners pass the messages of slow listeners.
+ *
+ * Each such *step* has its place in the backlog, and normally runs there, so that a node which keeps
+ * up has one order for everything. Once a step has waited too long, the waiting steps also run in a
+ * queue of their own, which takes turns with the backlog. Whichever reaches a step first runs it.
+ */
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+import { WAIT_MS_MAX } from '../association/arrivals.ts'
+import { type Pace, PacedQueue, eachInTurn } from '../pace.ts'
+
+interface Step {
+  readonly run: () => void
+  readonly sinceMs: number
+}
+
+/** The steps keep their order, and no later message passes them. */
+export class Bypass {
+  readonly #pace: Pace
+  readonly #queue: PacedQueue
+  /** The steps that have not run, in the order of the backlog. */
+  readonly #steps = new RingQueue<Step>()
+
+  constructor(pace: Pace) {
+    this.#pace = pace
+    this.#queue = new PacedQueue(pace)
+  }
+
+  /** @returns what the caller must add to the backlog at once, in the place of `run` */
+  add(run: () => void): () => void {
+    const step = { run, sinceMs: this.#pace.nowMs }
+    this.#steps.push(step)
+    return () => this.#run(step)
+  }
+
+  /** Called before the backlog delivers a message that steps may pass. */
+  check(): void {
+    const steps = this.#steps
+    const waitedMs = this.#pace.spentMs - (steps.at(0)?.sinceMs ?? Infinity)
+    if (waitedMs < WAIT_MS_MAX || !this.#queue.isEmpty) return
+    const due = Array.from({ length: steps.length }, (_, at) => steps.at(at) as Step)
+    this.#queue.push(eachInTurn(this.#pace, due, (step) => this.#run(step)))
+  }
+
+  #run(step: Step): void {
+    if (this.#steps.at(0) === step) this.#steps.shift()?.run()
+  }
+}

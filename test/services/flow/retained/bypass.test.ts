@@ -1,0 +1,97 @@
+/** Maps and new listeners do not wait for the backlog of a slow listener. */
+import { expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import { upTo } from '../cluster.ts'
+import { setUp } from '../working-nodes.ts'
+
+const Rows = rx.defineTopic({ name: 'rows', value: Array.isArray, retain: 1 })
+const Flags = rx.defineTopic({ name: 'flags', value: Array.isArray, retain: 1 })
+
+/** Node 1 needs 2 ms for each row. It publishes them itself, so that all wait in one backlog at once. */
+function withSlowListener() {
+  const nodes = setUp()
+  const heard: unknown[] = []
+  rx.listen(nodes.one, Rows).subscribe(({ msg }) => {
+    heard.push(msg[0])
+    nodes.spend(2)
+  })
+  rx.publishOne(nodes.one, Rows, 'row', [-1])
+  nodes.run(1_000)
+  heard.length = 0
+  function publish(count: number, subjectOf: (n: number) => string = () => 'row'): void {
+    for (const n of upTo(count)) rx.publishOne(nodes.one, Rows, subjectOf(n), [n])
+  }
+  /** Runs to the end, and calls back once the slow listener has heard `count` rows. */
+  function runWith(count: number, work: () => void): void {
+    let isDue = true
+    nodes.run(1_000, () => {
+      if (!isDue || heard.length < count) return
+      isDue = false
+      work()
+    })
+  }
+  return { ...nodes, heard, publish, runWith }
+}
+
+it('a map of another topic emits a write long before the backlog has gone', () => {
+  const { one, two, heard, publish, run, runWith } = withSlowListener()
+  let heardThen = Infinity
+  rx.retainedMap(one, Flags).subscribe(({ changes }) => {
+    if (changes.length > 0) heardThen = heard.length
+  })
+  run(1_000)
+  publish(1_000)
+  runWith(200, () => rx.publishOne(two, Flags, 'on', []))
+  expect(heardThen).toBeLessThan(400)
+  expect(heard).toEqual(upTo(1_000))
+})
+
+it('a new listener gets its replay, ready and whenComplete early, and later rows in their turn', () => {
+  const { one, heard, publish, runWith } = withSlowListener()
+  const events: unknown[] = []
+  const note = (event: unknown) => events.push([event, heard.length < 500 ? 'early' : 'late'])
+  publish(1_000)
+  runWith(300, () => {
+    function ready(): void {
+      note('ready')
+      rx.publishOne(one, Rows, 'row', [1_000])
+    }
+    rx.listen(one, Rows, '>', { ready }).subscribe(({ msg }) => note(msg[0]))
+    rx.retainedMap(one, Rows).whenComplete().subscribe(note)
+  })
+  expect(events).toEqual([
+    [999, 'early'],
+    ['ready', 'early'],
+    [true, 'early'],
+    [1_000, 'late'],
+  ])
+})
+
+it('a map waits for a short backlog', () => {
+  const { one, heard, publish, runWith } = withSlowListener()
+  let heardThen = 0
+  publish(50)
+  runWith(20, () => {
+    const map = rx.retainedMap(one, Rows)
+    map.subscribe(() => (heardThen ||= heard.length))
+  })
+  expect(heardThen).toBe(50)
+})
+
+it("a map's first update stays behind the long replay of an earlier listener", () => {
+  const { one, publish, run, runWith, spend } = withSlowListener()
+  publish(300, (n) => `row.${n}`)
+  run()
+  let [replayed, replayedThen] = [0, 0]
+  publish(500)
+  runWith(400, () => {
+    rx.listen(one, Rows, 'row.*').subscribe(() => {
+      replayed++
+      spend(2)
+    })
+    rx.retainedMap(one, Rows, 'row.*')
+      .whenComplete()
+      .subscribe(() => (replayedThen = replayed))
+  })
+  expect([replayedThen, replayed]).toEqual([300, 300])
+})
