@@ -1,7 +1,8 @@
 /** Finds out whether the entries that were fetched ahead are still on their way. */
-import { type Subscription, catchError, first, map, of } from 'rxjs'
+import { type Subscription, first } from 'rxjs'
+import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Entry } from './entry.ts'
+import type { Entry, Origin } from './entry.ts'
 import type { ExchangeHost } from './exchange.ts'
 import type { Feed, FeedHost } from './feed.ts'
 import type { Shared } from './shared.ts'
@@ -16,43 +17,57 @@ export interface RechecksHost extends ExchangeHost, Pick<FeedHost, 'self' | 'kee
 
 /**
  * A round passes the entries that will not come live. But a feed has one round at a time, and a
- * publisher that is no keeper may be closing or cut off. So such a publisher is first *probed*
- * outside the rounds, until it has nothing queued.
+ * publisher that is no keeper may be closing or cut off. So such a publisher is *probed* outside
+ * the rounds, and the round then asks no other node.
  */
 export class Rechecks {
   readonly #host: RechecksHost
   readonly #probing = new Set<Pid>()
+  /** By probed publisher, the stamp from which it may still send. Empty without entries ahead. */
+  readonly #sendsFrom = new Map<Incarnation, number>()
 
   constructor(host: RechecksHost) {
     this.#host = host
   }
 
-  /** @param probed a publisher whose probe has ended without finding a queue */
-  run(probed?: Pid): void {
+  /** A publisher sends before it is known as a keeper, and while it closes. Returns from which stamp on. */
+  hiddenSince(origin: Origin): number | undefined {
+    const { keepers, shared } = this.#host
+    const isKeeper = keepers.get(origin.pid) === origin.incarnation
+    if (isKeeper || !mayBeSending(shared.flow, origin)) return undefined
+    return this.#sendsFrom.get(origin.incarnation) ?? 0
+  }
+
+  /** @returns whether any entries are ahead */
+  run(): boolean {
     const { feeds, keepers, self, shared } = this.#host
     for (const feed of feeds) {
       for (const entry of feed.doubtfulEntries()) {
         if (!mayBeSending(shared.flow, entry)) feed.recheck(self.pid)
-        else if (keepers.has(entry.pid) || entry.pid === probed) feed.recheck(entry.pid)
-        else if (probed === undefined) this.#probe(entry)
+        else if (keepers.has(entry.pid)) feed.recheck(entry.pid)
+        else this.#probe(entry)
       }
     }
+    const isAhead = feeds.some((feed) => feed.hasEntriesAhead)
+    if (!isAhead) this.#sendsFrom.clear()
+    return isAhead
   }
 
-  #probe({ pid, subject }: Entry): void {
+  /** Asks for a head alone. A publisher that cannot answer is no longer waited for, as in a round. */
+  #probe({ pid, incarnation, subject }: Entry): void {
     const host = this.#host
     if (this.#probing.has(pid)) return
     this.#probing.add(pid)
-    const hasQueue = host.fetch(pid, [host.name, subject, [], undefined, undefined, true]).pipe(
-      first(),
-      map(({ 6: queuedSince }) => queuedSince !== undefined),
-      // The round meets a lasting error too, and warns of it.
-      catchError(() => of(false)),
-    )
-    const onEnded = (isQueued: boolean): void => {
+    const end = (stamp: number): void => {
       this.#probing.delete(pid)
-      if (!isQueued) this.run(pid)
+      this.#sendsFrom.set(incarnation, stamp)
+      for (const feed of host.feeds) if (feed.hasEntriesAhead) feed.recheck(host.self.pid)
     }
-    host.life.add(hasQueue.subscribe(onEnded))
+    const head = host.fetch(pid, [host.name, subject, [], undefined, undefined, true]).pipe(first())
+    const probe = head.subscribe({
+      next: ({ 2: clock, 6: queuedSince }) => end(queuedSince ?? clock + 1),
+      error: () => end(Infinity),
+    })
+    host.life.add(probe)
   }
 }

@@ -11,6 +11,7 @@ import { type Fetched, entriesOfAll } from './fetch.ts'
 import { History } from './history.ts'
 import type { Losses } from './losses.ts'
 import { fetchOneCopy, outcomeOf } from './one-copy.ts'
+import type { Rechecks } from './rechecks.ts'
 
 /** Bounds the memory for answers, of which each round holds up to `retainBytes`. */
 const ROUNDS_MAX = 32
@@ -22,8 +23,7 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   readonly losses: Pick<Losses, 'evicted'>
   /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
   feedsCovering(pattern: string): readonly Feed[]
-  /** Returns whether a process may be sending entries, although it is not known as a keeper. */
-  isHiddenPublisher?(origin: Origin): boolean
+  readonly rechecks?: Pick<Rechecks, 'hiddenSince'>
   /** Returns the first stamp of a node that waits here behind slow listeners. It reads their backlog. */
   waitingSince?(pid: Pid): number | undefined
   /** Advances the clock to a stamp that was received. */
@@ -195,11 +195,11 @@ export class Rounds {
     const waiting = new Map<Pid, number>()
     const liveFrom = (origin: Origin): number => {
       const { pid, incarnation } = origin
-      if (!asked.has(pid) && this.#host.isHiddenPublisher?.(origin) === true) return 0
+      const hidden = asked.has(pid) ? undefined : this.#host.rechecks?.hiddenSince(origin)
       const queued = (clocks.has(incarnation) && heads.get(pid)?.[6]) || Infinity
       const stamp = waiting.get(pid) ?? this.#host.waitingSince?.(pid) ?? Infinity
       waiting.set(pid, stamp)
-      return Math.min(stamp, queued)
+      return Math.min(stamp, queued, hidden ?? Infinity)
     }
     for (const member of members) {
       const { feed, life } = member

@@ -1,12 +1,12 @@
 /** Removes expired entries and unfollowed subjects, confirms clearings, and releases an idle topic. */
 import { EMPTY, Subscription, catchError, from, mergeMap } from 'rxjs'
 import { type Entry, compareEntries } from './entry.ts'
-import { Exchange } from './exchange.ts'
+import { Exchange, type ExchangeHost } from './exchange.ts'
 import type { Feed } from './feed.ts'
 import type { History, Retention } from './history.ts'
 import type { Keepers } from './keepers.ts'
 import type { Losses } from './losses.ts'
-import { Rechecks, type RechecksHost } from './rechecks.ts'
+import type { Rechecks } from './rechecks.ts'
 import type { Shared } from './shared.ts'
 
 const SWEEP_MS = 10_000
@@ -21,7 +21,7 @@ const RELEASE_MS = 2 * SWEEP_MS
 const AHEAD_MS = 1_000
 
 /** What the upkeep needs of its topic. */
-export interface UpkeepHost extends RechecksHost {
+export interface UpkeepHost extends ExchangeHost {
   readonly shared: Shared
   /** Ending it releases the topic. */
   readonly life: Subscription
@@ -30,6 +30,7 @@ export interface UpkeepHost extends RechecksHost {
   readonly history: History
   readonly retention: Retention
   readonly losses: Losses
+  readonly rechecks: Rechecks
   feedsCovering(pattern: string): readonly Feed[]
 }
 
@@ -85,11 +86,7 @@ export class Upkeep {
     this.#sweep = new Chore(host, () => this.#forgetUnwanted())
     this.#confirmation = new Chore(host, () => this.#confirmClearings())
     this.#release = new Chore(host, () => host.life.unsubscribe())
-    const rechecks = new Rechecks(host)
-    this.#aheadCheck = new Chore(host, () => {
-      rechecks.run()
-      if (host.feeds.some((feed) => feed.hasEntriesAhead)) this.checkAheadSoon()
-    })
+    this.#aheadCheck = new Chore(host, () => host.rechecks.run() && this.checkAheadSoon())
   }
 
   afterWrite(): void {

@@ -249,6 +249,28 @@ it("a round reads a node's backlog once, however many scripts have had its pid",
   })
 })
 
+it('a publisher whose close times out holds up no map that has opened meanwhile', () => {
+  cluster(
+    (on, world) => {
+      const { publish } = toolsOf(on, world)
+      const topic = rx.defineTopic({ name: 'lines', value: Array.isArray, retain: 100 })
+      world.inject('bandwidth 150000 1>2')
+      const early = on(2, (node) => rx.retainedMap(node, topic), 1_000)
+      for (const n of upTo(100)) publish([n], { topic, subject: `line.${n}` })
+      world.run(300)
+      world.as(1, (node) => void node.close())
+      world.run(1_700)
+      const late = on(3, (node) => rx.retainedMap(node, topic), 1_500)
+      // Node 3 learns late that node 1 has gone.
+      world.inject('bandwidth 2000 1>3')
+      world.run(3_000)
+      const [one, other] = [early, late].map(({ values }) => values.at(-1)!)
+      expect([other!.complete, other!.values.size]).toEqual([true, one!.values.size])
+    },
+    { strict: false },
+  )
+})
+
 it('a lone node misses none of its own messages', () => {
   cluster(
     (on, world) => {
