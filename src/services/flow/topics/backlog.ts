@@ -5,6 +5,8 @@ import { type Pace, PacedQueue, type PacedWork, eachInTurn } from '../pace.ts'
 
 /** What a waiting message is counted as, beside its bytes. */
 export const CELL_BYTES = 64
+/** A publisher is asked to hold back while this much waits here, until half of it is left. */
+export const HOLD_BYTES = 2 ** 20
 /** Beyond this, delivering blocks the event loop, which holds back any sender. */
 const BYTES_MAX = 32 * 2 ** 20
 /** What a closing publisher may send despite a hold. */

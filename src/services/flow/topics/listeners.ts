@@ -11,16 +11,13 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { RecordOwner } from '../directory/record.ts'
 import { type PacedWork, eachInTurn } from '../pace.ts'
-import { Backlog, FULL_BYTES } from './backlog.ts'
+import { Backlog, FULL_BYTES, HOLD_BYTES } from './backlog.ts'
 import type { Debts } from './debts.ts'
 import { copierOf } from './message-copies.ts'
 import type { Publishers } from './publishers.ts'
 import { A_SUBJECT, SubjectTrie } from './subjects.ts'
 import type { Listener, Missed } from './topic-carrier.ts'
 import { topicIn } from './topic-queue.ts'
-
-/** A publisher is asked to hold back while this much waits here, until half of it is left. */
-const HOLD_BYTES = 2 ** 20
 
 interface Member {
   readonly listener: Listener

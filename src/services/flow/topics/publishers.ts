@@ -168,7 +168,7 @@ export class Publishers implements Feature, TopicSender {
   received(association: Association, { fields }: Message): boolean {
     const { 0: type, 1: field, 2: isFirm } = fields
     if (type === MESSAGE.hold && typeof field === 'boolean')
-      this.queueOf(association)?.hold(field, isFirm === true)
+      this.queueOf(association)?.obey(field, isFirm)
     else if (type === MESSAGE.receipt && isCount(field)) this.queueOf(association)?.confirm(field)
     else return false
     return true

@@ -7,7 +7,7 @@ import type { Association, Loss, OrderedWriter } from '../association/associatio
 import { type Bytes, CellQueue, type Room, copyOf, excessOf } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
-import { CELL_BYTES, LAST_BYTES } from './backlog.ts'
+import { CELL_BYTES, HOLD_BYTES, LAST_BYTES } from './backlog.ts'
 import { SentCells } from './sent-cells.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
@@ -138,6 +138,15 @@ export class TopicQueue implements OrderedWriter {
     countIn(this.#dropped, topic, count)
     this.#hasGap = true
     this.written()
+  }
+
+  /**
+   * Applies the peer's `hold`. A peer before 0.14.0 does not say whether it is firm. It counts as firm
+   * if this node has sent too little to cause it, because a predecessor has then filled the backlog.
+   */
+  obey(isHeld: boolean, isFirm: unknown): void {
+    const sentBytes = this.position - this.#queue.bytes + this.sent.count * CELL_BYTES
+    this.hold(isHeld, typeof isFirm === 'boolean' ? isFirm : sentBytes <= HOLD_BYTES)
   }
 
   /** Stops sending while the peer's listeners are behind, or goes on. */

@@ -1,9 +1,10 @@
 /** What a closing publisher hands to a listener that has asked it to hold back, and what it reports. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type TopicDefinition, defineTopic, listen, publishOne } from '../../../../src/index.ts'
+import { Association } from '../../../../src/services/flow/association/association.ts'
 import { MESSAGE } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
-import { AnyNews, cluster } from '../cluster.ts'
+import { AnyNews, cluster, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 import { warningsOf } from '../warnings-of.ts'
 
@@ -74,34 +75,48 @@ it('a retained topic gets one warning, whether or not its listener retains it', 
   expect(warningsFor(Retained)).toEqual([expect.stringContaining('lacks up to 10 of its retained')])
 })
 
-it('scripts with one pid never make a backlog block the thread', { tags: 'slow' }, () => {
-  cluster(
-    (on, world) => {
-      const heard = on(2, (node) => listen(node, AnyNews))
-      const { pace } = flowOf('test', world.node(2)).mesh
-      // The listener gets no time, so only a full backlog would deliver.
-      Object.assign(pace, {
-        begin: () => false,
-        defer: (job: () => void) => world.at(world.nowMs + 50, () => world.as(2, job)),
-      })
-      const warnings = [1, 2, 3, 4, 5].map(() => {
-        const own = warningsOf(world.node(1))
-        world.as(1, (node) => {
-          for (let n = 0; n < 70; n++) publishOne(node, AnyNews, 'a', new Uint8Array(100_000))
-          void node.close()
+it.each([
+  ['says when its hold is firm', 3],
+  ['is of 0.13.0', 1],
+])(
+  'scripts with one pid never block the thread of a listener that %s',
+  { tags: 'slow' },
+  (kind, fitting) => {
+    cluster(
+      (on, world) => {
+        const heard = on(2, (node) => listen(node, AnyNews))
+        const { pace } = flowOf('test', world.node(2)).mesh
+        // The listener gets no time, so only a full backlog would deliver.
+        Object.assign(pace, {
+          begin: () => false,
+          defer: (job: () => void) => world.at(world.nowMs + 50, () => world.as(2, job)),
         })
-        world.run(6_000)
-        world.restart(1)
-        world.awaitLinks()
-        return own.some((text) => text.includes('may lose'))
-      })
-      expect([heard.values.length, warnings]).toEqual([0, [false, false, false, true, true]])
-      for (const name of ['begin', 'defer']) Reflect.deleteProperty(pace, name)
-      world.run(100)
-    },
-    { peers: 2 },
-  )
-})
+        const { send } = Association.prototype
+        const spy = vi.spyOn(Association.prototype, 'send')
+        onTestFinished(() => spy.mockRestore())
+        spy.mockImplementation(function (this: Association, fields, ...rest) {
+          const isOld = fields[0] === MESSAGE.hold && kind.includes('0.13.0')
+          send.call(this, isOld ? fields.slice(0, 2) : fields, ...rest)
+        })
+        const warnings = [1, 2, 3, 4, 5].map(() => {
+          const own = warningsOf(world.node(1))
+          world.as(1, (node) => {
+            for (let n = 0; n < 70; n++) publishOne(node, AnyNews, 'a', new Uint8Array(100_000))
+            void node.close()
+          })
+          world.run(6_000)
+          world.restart(1)
+          world.awaitLinks()
+          return own.some((text) => text.includes('may lose'))
+        })
+        expect([heard.values.length, warnings]).toEqual([0, upTo(5).map((at) => at >= fitting)])
+        for (const name of ['begin', 'defer']) Reflect.deleteProperty(pace, name)
+        world.run(100)
+      },
+      { peers: 2 },
+    )
+  },
+)
 
 it.each([100, 1_000])('a close on a slow link reports all that is lost of %i messages', (count) => {
   const run = (handlesDead: boolean) => {
