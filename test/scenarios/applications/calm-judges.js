@@ -84,10 +84,10 @@ function* judgeReports(history, plan) {
     for (const { reason, atMs } of gaps) yield ['explained', `missed of ${kind}: ${reason}`, atMs]
   for (const { reason, to, atMs } of deadLetters)
     if (!isClosing(history, to, atMs)) yield ['explained', `a dead letter: ${reason}`, atMs]
-  for (const { step, error, startMs, endMs } of calls.filter(({ error }) => error)) {
-    // An event goes to the service of every server.
-    const hasLeft = ({ pid, isServer }) => isServer && isClosing(history, pid, endMs)
-    if (step.kind !== 'event' || !plan.nodes.some(hasLeft))
+  for (const { step, error, message, startMs, endMs } of calls.filter(({ error }) => error)) {
+    // An event goes to the service of every server, which is named after its pid.
+    const server = Number(/"service-(\d+)"/.exec(message)?.[1])
+    if (step.kind !== 'event' || !isClosing(history, server, endMs))
       yield ['explained', `${error} of ${step.kind}`, startMs]
   }
   for (const { text, atMs } of warnings.filter((one) => !isTrueNotice(one, history, plan)))
