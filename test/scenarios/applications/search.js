@@ -1,6 +1,7 @@
 /** `npm run applications`: searches random applications for a broken promise. */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { Logger } from '@nestjs/common'
 import { createViteServer } from 'vitest/node'
 import { readOptions } from '../../../harness/options.js'
 import { CHECKS } from './judges.js'
@@ -68,6 +69,8 @@ async function* symptomsOf(seed) {
 }
 
 async function search() {
+  // NestJS logs each failed event, which the judges have seen already.
+  Logger.overrideLogger(false)
   const seedsOf = new Map()
   const secondsMax = 60 * (minutes ?? (seeds === undefined ? MINUTES : Infinity))
   let count = 0
