@@ -142,7 +142,6 @@ export class Feed {
     if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive))
     if (!isActive()) return
     const [host, only] = [this.#host, [listener]]
-    const tell = (visit: (one: Listener) => void): void => host.tell(only, visit, true)
     const replayed = new Marks()
     const entries = host.entriesOf(this.pattern)
     for (const entry of entries)
@@ -153,11 +152,12 @@ export class Feed {
       if (entry.stamp > Math.max(this.#marks.of(entry), ahead.of(entry))) continue
       const mark = replayed.of(entry)
       if (mark > 0 && entry.previous > mark)
-        tell((one) => one.missed({ pid: entry.pid, reason: 'lost' }))
+        host.tell(only, (one) => one.missed({ pid: entry.pid, reason: 'lost' }), true)
       replayed.set(entry)
       if (!entry.isClearing) host.emit(only, entry, true, true)
     }
-    if (listener.ready !== undefined) tell((one) => one.ready?.())
+    // `ready` passes no backlog, because the messages that it promises cannot.
+    if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
     // A listener may leave during its replay, as with `take(1)`.
     if (!isActive()) return
     this.#listeners.add(listener)

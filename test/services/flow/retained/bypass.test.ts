@@ -46,7 +46,7 @@ it('a map of another topic emits a write long before the backlog has gone', () =
   expect(heard).toEqual(upTo(1_000))
 })
 
-it('a new listener gets its replay, ready and whenComplete early, and later rows in their turn', () => {
+it('a replay and whenComplete come early, but ready and later rows in their turn', () => {
   const { one, heard, publish, runWith } = withSlowListener()
   const events: unknown[] = []
   const note = (event: unknown) => events.push([event, heard.length < 500 ? 'early' : 'late'])
@@ -61,8 +61,8 @@ it('a new listener gets its replay, ready and whenComplete early, and later rows
   })
   expect(events).toEqual([
     [999, 'early'],
-    ['ready', 'early'],
     [true, 'early'],
+    ['ready', 'late'],
     [1_000, 'late'],
   ])
 })
