@@ -8,9 +8,15 @@
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { WAIT_MS_MAX } from '../association/arrivals.ts'
 import { type Pace, PacedQueue, eachInTurn } from '../pace.ts'
+import { CELL_BYTES } from '../topics/backlog.ts'
+
+/** Steps that have passed still count in the backlog, which blocks the thread at four times this size. */
+const PASSED_BYTES_MAX = 8 * 2 ** 20
 
 interface Step {
   readonly run: () => void
+  /** What it counts as, while its place is in the backlog. */
+  readonly bytes: number
   readonly sinceMs: number
 }
 
@@ -20,6 +26,8 @@ export class Bypass {
   readonly #queue: PacedQueue
   /** The steps that have not run, in the order of the backlog. */
   readonly #steps = new RingQueue<Step>()
+  /** The size of the steps that have run, and whose places the backlog has yet to reach. */
+  #passedBytes = 0
 
   constructor(pace: Pace) {
     this.#pace = pace
@@ -27,22 +35,29 @@ export class Bypass {
   }
 
   /** @returns what the caller must add to the backlog at once, in the place of `run` */
-  add(run: () => void): () => void {
-    const step = { run, sinceMs: this.#pace.nowMs }
+  add(run: () => void, bytes = 0): () => void {
+    const step = { run, bytes: bytes + CELL_BYTES, sinceMs: this.#pace.nowMs }
     this.#steps.push(step)
-    return () => this.#run(step)
+    return () => {
+      this.#passedBytes -= step.bytes
+      this.#run(step)
+    }
   }
 
   /** Called before the backlog delivers a message that steps may pass. */
   check(): void {
     const steps = this.#steps
     const waitedMs = this.#pace.spentMs - (steps.at(0)?.sinceMs ?? Infinity)
-    if (waitedMs < WAIT_MS_MAX || !this.#queue.isEmpty) return
+    if (waitedMs < WAIT_MS_MAX || !this.#queue.isEmpty || this.#passedBytes > PASSED_BYTES_MAX)
+      return
     const due = Array.from({ length: steps.length }, (_, at) => steps.at(at) as Step)
     this.#queue.push(eachInTurn(this.#pace, due, (step) => this.#run(step)))
   }
 
   #run(step: Step): void {
-    if (this.#steps.at(0) === step) this.#steps.shift()?.run()
+    if (this.#steps.at(0) !== step) return
+    this.#steps.shift()
+    this.#passedBytes += step.bytes
+    step.run()
   }
 }

@@ -1,4 +1,5 @@
 /** Maps and new listeners do not wait for the backlog of a slow listener. */
+import { repeat, take, takeWhile } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { upTo } from '../cluster.ts'
@@ -94,4 +95,19 @@ it("a map's first update stays behind the long replay of an earlier listener", (
       .subscribe(() => (replayedThen = replayed))
   })
   expect([replayedThen, replayed]).toEqual([300, 300])
+})
+
+it('replays that pass do not fill the backlog until it blocks the thread', { tags: 'slow' }, () => {
+  const { one, publish, run, heard } = withSlowListener()
+  rx.retainedMap(one, Flags).subscribe()
+  for (const n of upTo(4)) rx.publishOne(one, Flags, `flag.${n}`, [new Uint8Array(900_000)])
+  run()
+  publish(2_000)
+  const reads = rx.listen(one, Flags).pipe(
+    take(4),
+    repeat(),
+    takeWhile(() => heard.length < 2_000),
+  )
+  reads.subscribe()
+  expect(run(1_000)).toBeLessThan(50)
 })
