@@ -12,6 +12,11 @@ import { CELL_BYTES } from '../topics/backlog.ts'
 
 /** Steps that have passed still count in the backlog, which blocks the thread at four times this size. */
 const PASSED_BYTES_MAX = 8 * 2 ** 20
+/**
+ * A pass is followed by a rest of this many times its duration, or once for each second of the backlog's
+ * age if that is more. So slow maps leave the thread to a listener that would keep up without them.
+ */
+const REST_FACTOR_MIN = 4
 
 interface Step {
   readonly run: () => void
@@ -28,6 +33,8 @@ export class Bypass {
   readonly #steps = new RingQueue<Step>()
   /** The size of the steps that have run, and whose places the backlog has yet to reach. */
   #passedBytes = 0
+  /** Infinity during a pass. */
+  #restsUntilMs = -Infinity
 
   constructor(pace: Pace) {
     this.#pace = pace
@@ -44,14 +51,21 @@ export class Bypass {
     }
   }
 
-  /** Called before the backlog delivers a message that steps may pass. */
-  check(): void {
-    const steps = this.#steps
-    const waitedMs = this.#pace.spentMs - (steps.at(0)?.sinceMs ?? Infinity)
-    if (waitedMs < WAIT_MS_MAX || !this.#queue.isEmpty || this.#passedBytes > PASSED_BYTES_MAX)
-      return
+  /** Called before the backlog delivers a message that steps may pass. @param oldestMs of the backlog */
+  check(oldestMs: number): void {
+    const [steps, pace] = [this.#steps, this.#pace]
+    const dueMs = Math.max((steps.at(0)?.sinceMs ?? Infinity) + WAIT_MS_MAX, this.#restsUntilMs)
+    if (pace.spentMs < dueMs || this.#passedBytes > PASSED_BYTES_MAX) return
     const due = Array.from({ length: steps.length }, (_, at) => steps.at(at) as Step)
-    this.#queue.push(eachInTurn(this.#pace, due, (step) => this.#run(step)))
+    const runAll = eachInTurn(pace, due, (step) => this.#run(step))
+    const startMs = pace.nowMs
+    const factor = Math.max(REST_FACTOR_MIN, (startMs - oldestMs) / 1_000)
+    this.#restsUntilMs = Infinity
+    this.#queue.push(() => {
+      if (!runAll()) return false
+      this.#restsUntilMs = pace.nowMs + factor * (pace.nowMs - startMs)
+      return true
+    })
   }
 
   #run(step: Step): void {

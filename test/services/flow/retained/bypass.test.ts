@@ -111,3 +111,16 @@ it('replays that pass do not fill the backlog until it blocks the thread', { tag
   reads.subscribe()
   expect(run(1_000)).toBeLessThan(50)
 })
+
+it('slow maps leave most of the thread to the backlog that they pass', () => {
+  const { one, heard, publish, run, spend, spent } = withSlowListener()
+  for (const _ of upTo(100)) rx.retainedMap(one, Flags).subscribe(() => spend(2))
+  run()
+  const startMs = spent()
+  publish(1_500)
+  let written = 0
+  run(1_000, () => {
+    if (heard.length < 1_500) rx.publishOne(one, Flags, 'count', [written++])
+  })
+  expect(spent() - startMs).toBeLessThan(1.3 * 1_500 * 2)
+})
