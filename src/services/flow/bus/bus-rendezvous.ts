@@ -128,8 +128,14 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
 
   get keptCounts(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>()
-    for (const { topic, kept } of this.#searches.values())
-      if (kept?.length) counts.set(topic, kept.length)
+    for (const { topic, kept } of this.#searches.values()) {
+      const pids = [
+        ...this.#bus.ownersOf('listener', topic),
+        ...this.#bus.claimantsOf('listener', topic),
+      ]
+      if (kept?.length && !pids.every((pid) => this.#isSettled(pid, topic)))
+        counts.set(topic, kept.length)
+    }
     return counts
   }
 
@@ -169,12 +175,16 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   #isFound({ topic, isLoaded }: Search): boolean {
+    return (
+      isLoaded && this.#bus.ownersOf('listener', topic).every((pid) => this.#isSettled(pid, topic))
+    )
+  }
+
+  /** Returns whether a listening node is connected, or not worth waiting for. */
+  #isSettled(pid: Pid, topic: string): boolean {
     // A member that has just answered is only busy, or its link is about to return.
-    const isExpected = (pid: Pid): boolean =>
-      this.#isMember || this.#mesh.peers.get(pid)?.isReachable === true
-    const isSettled = (pid: Pid): boolean =>
-      this.#connected.has(`${pid} ${topic}`) || !isExpected(pid)
-    return isLoaded && this.#bus.ownersOf('listener', topic).every(isSettled)
+    const isExpected = this.#isMember || this.#mesh.peers.get(pid)?.isReachable === true
+    return this.#connected.has(`${pid} ${topic}`) || !isExpected
   }
 
   /** Sends the connected listeners what they lack, because a silent member prolongs the search. */

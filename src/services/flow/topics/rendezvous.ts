@@ -38,7 +38,7 @@ export interface Rendezvous {
   keep(message: Published): boolean
   /** Returns the kept messages that a peer has yet to get, at least those of one topic. */
   keptFor(pid: Pid, topic: string): readonly EncodedMessage[]
-  /** By topic, the number of kept messages. */
+  /** By topic, the number of kept messages, if a listener may still lack them. */
   readonly keptCounts: ReadonlyMap<string, number>
   /** An association has brought a listener, or removed one. */
   countListener(topic: string, pid: Pid, by: 1 | -1): void

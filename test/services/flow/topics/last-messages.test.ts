@@ -230,3 +230,23 @@ it.each(['mesh', 'bus'])(
     )
   },
 )
+
+it.each([true, false])(
+  'a search on a bus that knows of no listener causes no warning, with a roster: %s',
+  (hasRoster) => {
+    withBus({ hasRoster })
+    cluster(
+      (_, world) => {
+        world.run(3_500)
+        const warnings = warningsOf(world.node(1))
+        world.as(1, (node) => {
+          publishOne(node, AnyNews, 'a', 1)
+          void node.close()
+        })
+        world.run(500)
+        expect(warnings).toEqual([])
+      },
+      { limits: { closeTimeoutMs: 100 }, strict: false },
+    )
+  },
+)
