@@ -17,12 +17,17 @@ export class EntriesAhead {
   /** How far the history has come by these entries, even if it has dropped them since. */
   kept: Marks | undefined
   /** By publisher, the last stamp that has come live since there are entries. */
-  readonly #arrived = new Map<Incarnation, number>()
+  #arrived = new Map<Incarnation, number>()
 
   add(entry: Entry, isSent: boolean): void {
     if (!this.entries.has(entry)) this.entries.set(entry, isSent)
     this.kept ??= new Marks()
     this.kept.set(entry)
+  }
+
+  copyFrom(wider: EntriesAhead, isCovered: (entry: Entry) => boolean): void {
+    for (const [entry, isSent] of wider.entries) if (isCovered(entry)) this.add(entry, isSent)
+    if (this.entries.size > 0) this.#arrived = new Map(wider.#arrived)
   }
 
   noteLive({ incarnation, stamp }: Entry): void {

@@ -130,8 +130,7 @@ export class Feed {
     const held = entriesAmong(wider.#held).filter(({ subject }) => covers(tokens, subject))
     this.#held = held
     this.#heldBytes = held.reduce((sum, entry) => sum + sizeOf(entry), 0)
-    for (const [entry, isSent] of wider.#ahead.entries)
-      if (covers(tokens, entry.subject)) this.#ahead.add(entry, isSent)
+    this.#ahead.copyFrom(wider.#ahead, ({ subject }) => covers(tokens, subject))
     for (const pid of wider.#gaps) this.#gaps.add(pid)
     for (const pid of [...wider.wanted, ...(wider.#asking ?? []), ...wider.unanswered])
       this.wanted.add(pid)

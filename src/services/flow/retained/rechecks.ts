@@ -60,8 +60,10 @@ export class Rechecks {
     this.#probing.add(pid)
     const end = (stamp: number): void => {
       this.#probing.delete(pid)
-      this.#sendsFrom.set(incarnation, stamp)
-      for (const feed of host.feeds) if (feed.hasEntriesAhead) feed.recheck(host.self.pid)
+      for (const feed of host.feeds.filter(({ hasEntriesAhead }) => hasEntriesAhead)) {
+        this.#sendsFrom.set(incarnation, stamp)
+        feed.recheck(host.self.pid)
+      }
     }
     const head = host.fetch(pid, [host.name, subject, [], undefined, undefined, true]).pipe(first())
     const probe = head.subscribe({
