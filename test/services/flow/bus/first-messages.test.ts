@@ -19,3 +19,15 @@ it.each([true, false])('keep their order across topics, with a roster: %s', (has
     expect(heard.values.map(({ msg }) => msg[0])).toEqual(upTo(10))
   })
 })
+
+it('do not wait for a listener that leaves as the search begins', () => {
+  withBus()
+  cluster((on, world) => {
+    const [topic] = TOPICS
+    const [leaving, staying] = [2, 3].map((pid) => on(pid, (node) => listen(node, topic!), 500))
+    world.as(1, (node) => publishOne(node, topic!, 'step', []))
+    world.as(2, () => leaving!.subscription!.unsubscribe())
+    world.run(500)
+    expect(staying!.values).toHaveLength(1)
+  })
+})
