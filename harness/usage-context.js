@@ -3,8 +3,8 @@
 
 const IMPORTS = {
   'node:events': 'once',
-  rxjs: 'EMPTY concatMap defer firstValueFrom from lastValueFrom merge repeat retry tap',
-  'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne reply retainedMap subjectToken whenTracked',
+  rxjs: 'EMPTY bufferCount concatMap defer firstValueFrom from lastValueFrom merge repeat retry tap',
+  'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne reply retainedMap subjectToken whenPublished whenTracked',
   'rx-cluster/otel': 'instrument',
   'rx-cluster/raft': 'whileLeader',
   'rx-cluster/testing': 'explore linearizable registerModel renderHistory',

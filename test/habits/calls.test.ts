@@ -76,6 +76,7 @@ const WARNS: Rows = {
   'publish without a source': ({ node }) => rx.publish(node, News, 'a'),
   'retainedMap whenComplete': ({ node }) => rx.retainedMap(node, Kept).whenComplete(),
   'whenTracked after pipe': ({ node }) => rx.whenTracked(node, Online, 'k').pipe(retry(1)),
+  'whenPublished after pipe': ({ node }) => rx.whenPublished(node, News).pipe(retry(1)),
   'whenShared after pipe': ({ node }) => rx.whenShared(node, Kept, 'k').pipe(retry(1)),
   quorum: ({ node }) => node.inbox.pipe(rx.quorum(1), rxjs.timeout(100)),
   majority: ({ node }) =>
@@ -135,6 +136,12 @@ const TAKES_EFFECT: Rows<readonly [call: unknown, hasEffect: () => unknown]> = {
     parts.store.withLock('l', () => parts.store.put('k', 1)),
     () => hasKey(parts),
   ],
+  whenPublished: ({ node }) => {
+    let isHeard = false
+    rx.listen(node, News).subscribe(() => (isHeard = true))
+    rx.publishOne(node, News, 'a', 1)
+    return [rx.whenPublished(node, News, { timeoutMs: Infinity }), () => isHeard]
+  },
   whenShared: ({ node }) => {
     rx.publishOne(node, Kept, 'k', 1)
     const call = rx.whenShared(node, Kept, 'k', { timeoutMs: Infinity })

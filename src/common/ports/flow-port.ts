@@ -19,6 +19,7 @@ export interface FlowLink {
   /** Whether the peer is silent although its connection stands. */
   readonly isUnresponsive: boolean
   readonly isMainUp: boolean
+  readonly isMainUnresponsive: boolean
   /** The process that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
   readonly accepts: MessageLimits

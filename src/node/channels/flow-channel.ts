@@ -25,6 +25,7 @@ export function openFlowChannel(
     reason: undefined,
     isUnresponsive: false,
     isMainUp: false,
+    isMainUnresponsive: false,
     incarnation: undefined,
     accepts: pipeline.config,
   } as const
@@ -45,7 +46,9 @@ export function openFlowChannel(
       const { connectedTo: incarnation, accepts } = main
       const isUnresponsive = own.link.state === 'unresponsive'
       const isMainUp = main.link.state === 'up'
-      return { state: stateOf(own, main), reason, isUnresponsive, isMainUp, incarnation, accepts }
+      const isMainUnresponsive = main.link.state === 'unresponsive'
+      const state = stateOf(own, main)
+      return { state, reason, isUnresponsive, isMainUp, isMainUnresponsive, incarnation, accepts }
     },
     connect: (pid) => outboxes.get(pid)?.attach(),
     hangUp: (pid) => void dispatcher.hangUp(pid),

@@ -175,6 +175,7 @@ export class Flow {
     const { environment } = mesh
     let deadlineMs = 0
     let last: LastMessages | undefined
+    work.stopping.subscribe(() => (this.directory.isClosing = true))
     const drain = new Observable<never>((subscriber) => {
       deadlineMs = environment.monotonicMs() + work.limit.timeoutMs
       const done = (): void => subscriber.complete()

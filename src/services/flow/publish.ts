@@ -23,7 +23,7 @@ import { type Flow, flowOf } from './flow.ts'
 import { PUBLISH_RULES, type PublishOptions, headersOf } from './outgoing-headers.ts'
 import { carrierOf, retainedTopicOf } from './retained/retained-topics.ts'
 import { A_PATTERN, A_SUBJECT } from './topics/subjects.ts'
-import { type Missed, type TopicMessage, reportUnsent } from './topics/topic-carrier.ts'
+import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
 import { asWrapper } from '../../common/codec/stand-in.ts'
 import { isBareObservable } from '../../common/runtime/observable-fields.ts'
 
@@ -55,7 +55,8 @@ const SUBJECTS = anyOf(A_SUBJECT, A_FUNCTION)
  * Delivery is at most once and in the publisher's order. A slow listener never slows a publisher: a
  * message that does not fit in the listener's queue, or cannot be encoded, becomes a dead letter. The
  * first value of a topic that cannot be sent also causes a warning. A node that has just started
- * reaches only the peers that it is already connected to; see `node.ready()`.
+ * reaches only the peers that it is already connected to; see `node.ready()`. To wait for the
+ * listeners, use `whenPublished`.
  *
  * Values are not checked against the schema here: each listener rejects those that do not match.
  * Nothing is sent until the result is subscribed to; `publishOne` sends one message at once.
@@ -221,7 +222,7 @@ function publisherOf<T>(
       const cell =
         isBareObservable(value) && flow.mesh.codec.tryEncode(asWrapper({ value }), flow.mesh.limits)
       if (cell && 'reason' in cell)
-        reportUnsent(flow.mesh, cell, { topic: definition.name, subject, value })
+        flow.publishers.refuse(cell, { topic: definition.name, subject, value })
       else topics.publish(definition.name, subject, value, headers)
     },
   }

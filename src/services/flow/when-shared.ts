@@ -1,4 +1,4 @@
-/** The creation functions `whenShared` and `whenTracked`. */
+/** The creation functions `whenPublished`, `whenShared` and `whenTracked`. */
 import {
   Observable,
   concatMap,
@@ -33,6 +33,45 @@ const TIMEOUT_MS = 5_000
 const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
 
 /**
+ * Emits true once the listeners on every node, including this one, have been given what this node
+ * has published on a topic so far. Subscribe to the result, or await it.
+ *
+ *     for (const row of rows) publishOne(node, Rows, 'row', row)
+ *     const isDelivered = await whenPublished(node, Rows)
+ *
+ * A loop that awaits it after each batch runs at the pace of its slowest synchronous listener. It
+ * does not wait for a listener's async work, so true does not mean stored. Without listeners, it
+ * emits true, and a listener that has unsubscribed no longer counts.
+ *
+ * In doubt it emits false, although the messages may have arrived: at the timeout, if this node
+ * closes, after a dead letter of the topic, or if a listening node is lost or closes before it has
+ * confirmed. Such a loss also counts if it came earlier, until a call has reported it and this node
+ * publishes again. Concurrent callers must therefore await it directly after their publish.
+ *
+ * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
+ * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`
+ */
+export function whenPublished(
+  node: Mailbox<unknown, never>,
+  definition: TopicDefinition,
+  options: { readonly timeoutMs?: number | undefined } = {},
+): Observable<boolean> & PromiseLike<boolean> {
+  const call = 'whenPublished'
+  const flow = flowOf(call, node)
+  checkTopic(call, definition)
+  checkOptions(call, options, OPTIONS)
+  const topic = `definition: topic "${definition.name}"`
+  if (definition.retain !== undefined)
+    throw invalidArgument(call, [`${topic} has retain: use whenShared`])
+  if (definition.via === 'bus')
+    throw invalidArgument(call, [`${topic} has via: 'bus', whose listeners confirm nothing`])
+  const timeout = delayOf(options.timeoutMs ?? TIMEOUT_MS, flow.mesh.environment.scheduler)
+  const confirmed = flow.publishers.confirmations.wait(definition.name).pipe(takeUntil(timeout))
+  const outcome = flow.whileOpen<boolean>((subscriber) => confirmed.subscribe(subscriber))
+  return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
+}
+
+/**
  * Emits true once every reachable node that follows a retained subject has this node's latest write
  * or clearing of it, or a later one. Subscribe to the result, or await it.
  *
@@ -56,13 +95,13 @@ export function whenShared(
 ): Observable<boolean> & PromiseLike<boolean> {
   const call = 'whenShared'
   const flow = flowOf(call, node)
-  if ((definition?.kind as string) === 'presence')
-    throw invalidArgument(call, [`definition: "${definition.name}" is a presence: use whenTracked`])
-  checkDefinition(call, definition, 'topic')
+  checkTopic(call, definition)
   checkArgument(call, 'subject', subject, A_SUBJECT)
   checkOptions(call, options, OPTIONS)
   if (definition.retain === undefined)
-    throw invalidArgument(call, [`definition: topic "${definition.name}" has no retain`])
+    throw invalidArgument(call, [
+      `definition: topic "${definition.name}" has no retain: use whenPublished`,
+    ])
   const timeout = delayOf(options.timeoutMs ?? TIMEOUT_MS, flow.mesh.environment.scheduler)
   const outcome = flow.whileOpen<boolean>((subscriber) =>
     retainedTopicOf(call, node, flow, definition)
@@ -120,4 +159,10 @@ export function whenTracked(
     return shown.pipe(map(hasLasted), takeUntil(timeout)).subscribe(subscriber)
   })
   return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
+}
+
+function checkTopic(call: string, definition: TopicDefinition): void {
+  if ((definition?.kind as string) === 'presence')
+    throw invalidArgument(call, [`definition: "${definition.name}" is a presence: use whenTracked`])
+  checkDefinition(call, definition, 'topic')
 }

@@ -37,8 +37,8 @@ export const MESSAGE = {
   /** ref, and unless it is removed: kind, name, key, headers; for presence, one value */
   record: 7,
   /**
-   * version, whether to confirm, features, and in the first one after a loss a `Greeting`: all changes
-   * of records up to this version were sent
+   * version, whether to confirm, features, two fields of a `Greeting`, whether to wait for viewers,
+   * whether the node closes: all changes of records up to this version were sent
    */
   mark: 8,
   /** version */
@@ -71,10 +71,18 @@ export const MESSAGE = {
 } as const
 
 /** The messages and fields that a peer may send only after a `mark` has named them. */
-export const FEATURE = { hold: 1, part: 2, resume: 4, farewell: 8, busy: 16, queued: 32 } as const
+export const FEATURE = {
+  hold: 1,
+  part: 2,
+  resume: 4,
+  farewell: 8,
+  busy: 16,
+  queued: 32,
+  closing: 64,
+} as const
 /** The features that every node of this release has. */
 export const FEATURES =
-  FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy | FEATURE.queued
+  FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy | FEATURE.queued | FEATURE.closing
 
 /** A packet takes nothing more from this size on; its last value may be of any size. */
 export const PACKET_BYTES = 64 * 1024

@@ -129,11 +129,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   get keptCounts(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>()
     for (const { topic, kept } of this.#searches.values()) {
-      const pids = [
-        ...this.#bus.ownersOf('listener', topic),
-        ...this.#bus.claimantsOf('listener', topic),
-      ]
-      if (kept?.length && !pids.every((pid) => this.#isSettled(pid, topic)))
+      if (kept?.length && !this.#listenersOf(topic).every((pid) => this.#isSettled(pid, topic)))
         counts.set(topic, kept.length)
     }
     return counts
@@ -180,6 +176,11 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     )
   }
 
+  /** Returns the nodes that listen to a topic, according to the bus. */
+  #listenersOf(topic: string): Pid[] {
+    return [...this.#bus.ownersOf('listener', topic), ...this.#bus.claimantsOf('listener', topic)]
+  }
+
   /** Returns whether a listening node is connected, or not worth waiting for. */
   #isSettled(pid: Pid, topic: string): boolean {
     // A member that has just answered is only busy, or its link is about to return.
@@ -223,6 +224,10 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   #release(searches: readonly Search[]): void {
+    const lacksListener = ({ topic, kept = [] }: Search): boolean =>
+      kept.length > 0 &&
+      this.#listenersOf(topic).some((pid) => !this.#connected.has(`${pid} ${topic}`))
+    const doubtful = searches.filter(lacksListener).map(({ topic }) => topic)
     if (!this.#isMember) this.#sendInOrder(searches, 'peers')
     for (const search of searches) {
       if (this.#isMember) this.#serve(search)
@@ -235,6 +240,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
       search.kept = undefined
       if (!search.isWanted) search.life.unsubscribe()
     }
+    this.#sender.searched(doubtful)
     if (this.#onFound !== undefined) this.whenFound(this.#onFound)
   }
 }

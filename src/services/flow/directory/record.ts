@@ -43,6 +43,8 @@ export interface RecordIndex {
   removed(record: DirectoryRecord, isWithdrawn?: boolean): void
   /** The snapshot of a peer was added. @param absence the one that has ended with it */
   loaded?(owner: Association, absence: Absence | undefined): void
+  /** A peer has said whether it closes, behind the changes of its records. */
+  marked?(owner: Association, isClosing: boolean): void
   /** Calls back once the subscribers have got the present records of an owner. */
   whenShown?(owner: RecordOwner, onShown: () => void): void
 }

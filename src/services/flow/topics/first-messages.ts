@@ -3,6 +3,7 @@ import { Subscription, noop, of, race, timer } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
+import type { FlowPeer } from '../association/flow-peer.ts'
 import type { Mesh } from '../association/mesh.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
@@ -119,7 +120,16 @@ export class FirstMessages implements Rendezvous {
     for (const pid of this.#loaded) if (!peers.has(pid)) this.#loaded.delete(pid)
   }
 
+  /** Returns whether a peer seems to run, but has not said whether it listens. */
+  #mayListen({ pid, isReachable, isBusy, association }: FlowPeer): boolean {
+    if (this.#loaded.has(pid)) return false
+    if (isReachable || isBusy || association !== undefined) return true
+    return this.#mesh.listen().link(pid)?.isMainUnresponsive === true
+  }
+
   #forget(): void {
+    const isDoubtful = [...this.#mesh.peers.values()].some((peer) => this.#mayListen(peer))
+    this.#sender.searched(isDoubtful ? [...this.keptCounts.keys()] : [])
     this.#counters.unheard += this.#kept.splice(0).filter(({ isHeard }) => !isHeard).length
     this.#unkept.clear()
     this.#loaded.clear()

@@ -1,5 +1,6 @@
 /** The sending end of topics: queues each message for the nodes that listen to it. */
 import { isCount } from '../../../common/base/fields.ts'
+import type { DeadLetter } from '../../../common/model/dead-letter.ts'
 import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Feature, Loss } from '../association/association.ts'
@@ -8,9 +9,10 @@ import { MESSAGE, type Message } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
+import { Confirmations } from './confirmations.ts'
 import type { Published, Rendezvous, TopicSender } from './rendezvous.ts'
 import { SubjectTrie } from './subjects.ts'
-import { reportUnsent } from './topic-carrier.ts'
+import { type Unsent, reportUnsent } from './topic-carrier.ts'
 import { TopicQueue } from './topic-queue.ts'
 
 /** Programs often publish one message per subscription, so a topic stays announced after its last. */
@@ -25,6 +27,7 @@ interface Announced {
 /** The publishers of a node. */
 export class Publishers implements Feature, TopicSender {
   readonly rendezvous: Rendezvous
+  readonly confirmations: Confirmations
   /** By retained topic, the function that notes a dropped message, or several of any subjects. */
   readonly dropTaps = new Map<string, (to: Association, subject?: string) => void>()
   /** For `Debts`: called when a peer's records are in, and when a kept queue may have grown. */
@@ -53,12 +56,15 @@ export class Publishers implements Feature, TopicSender {
     this.#directory = directory
     this.#counters = counters
     this.rendezvous = rendezvousOf(this)
+    this.confirmations = new Confirmations(mesh, directory, this.rendezvous)
     directory.indexes.listener = {
       added: (one) => this.#count(one, 1),
-      removed: (one) => this.#count(one, -1),
+      removed: (one, isWithdrawn) => this.#count(one, -1, isWithdrawn),
+      marked: (association, isClosing) => this.confirmations.marked(association, isClosing),
       loaded: (association) => {
         this.onLoaded?.(association)
         this.rendezvous.loaded(association)
+        this.confirmations.found()
       },
     }
   }
@@ -92,6 +98,7 @@ export class Publishers implements Feature, TopicSender {
     const isFinding = this.rendezvous.isFinding(topic)
     this.#counters.published++
     this.#mesh.backlogs.publishing()
+    this.confirmations.publishing(topic)
     const nodes = this.listenersOf(topic, subject)
     if (!isFinding && nodes.length === 0) {
       this.#counters.unheard++
@@ -100,9 +107,15 @@ export class Publishers implements Feature, TopicSender {
     const fields =
       headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
     const cell = codec.tryEncode(fields, limits)
-    if ('reason' in cell) return reportUnsent(this.#mesh, cell, { topic, subject, value })
+    if ('reason' in cell) return this.refuse(cell, { topic, subject, value })
     if (!isFinding) return this.#queueFor(nodes, topic, subject, cell)
     this.#keep({ topic, subject, cell }, value)
+  }
+
+  /** Reports a message that leaves for no listener. */
+  refuse(problem: Pick<DeadLetter, 'reason' | 'detail'>, message: Unsent): void {
+    this.confirmations.fail(message.topic)
+    reportUnsent(this.#mesh, problem, message)
   }
 
   /** Sends a message that is encoded already. */
@@ -127,7 +140,13 @@ export class Publishers implements Feature, TopicSender {
       if (this.rendezvous.isStale(node.pid)) continue
       this.queueOf(node)?.drop(topic, count)
       this.dropTaps.get(topic)?.(node)
+      this.confirmations.skipped(topic, node)
     }
+  }
+
+  searched(doubtful: readonly string[]): void {
+    for (const topic of doubtful) this.confirmations.fail(topic)
+    this.confirmations.found()
   }
 
   queueOf(to: Association): TopicQueue | undefined {
@@ -169,14 +188,17 @@ export class Publishers implements Feature, TopicSender {
     const { 0: type, 1: field, 2: isFirm } = fields
     if (type === MESSAGE.hold && typeof field === 'boolean')
       this.queueOf(association)?.obey(field, isFirm)
-    else if (type === MESSAGE.receipt && isCount(field)) this.queueOf(association)?.confirm(field)
-    else return false
+    else if (type === MESSAGE.receipt && isCount(field)) {
+      this.queueOf(association)?.confirm(field)
+      this.confirmations.checkSoon()
+    } else return false
     return true
   }
 
   lost(association: Association, loss: Loss): void {
     const queue = this.#queues.get(association)
     this.#queues.delete(association)
+    this.confirmations.lost(association, loss)
     queue?.fail(loss, this.#kept.has(association))
   }
 
@@ -191,7 +213,7 @@ export class Publishers implements Feature, TopicSender {
     const detail =
       'this node is still finding out which nodes listen to the topic, ' +
       'and its queue of waiting messages is full (bufBytes)'
-    reportUnsent(this.#mesh, { reason: 'queue-full', detail }, { topic, subject, value })
+    this.refuse({ reason: 'queue-full', detail }, { topic, subject, value })
   }
 
   listenersOf(topic: string, subject: string): readonly Association[] {
@@ -206,7 +228,10 @@ export class Publishers implements Feature, TopicSender {
   ): void {
     for (const node of nodes) {
       if (this.rendezvous.isStale(node.pid)) continue
-      if (this.queueOf(node)?.push(topic, cell) === false) this.dropTaps.get(topic)?.(node, subject)
+      const reason = this.queueOf(node)?.push(topic, cell)
+      if (reason === undefined) this.confirmations.queued(topic, node)
+      else this.confirmations.fail(topic)
+      if (reason === 'queue-full') this.dropTaps.get(topic)?.(node, subject)
     }
     if (this.#kept.size > 0) this.onKept?.()
   }
@@ -232,11 +257,14 @@ export class Publishers implements Feature, TopicSender {
     this.#announced.delete(name)
   }
 
-  #count({ name, key, owner }: DirectoryRecord, by: 1 | -1): void {
+  #count({ name, key, owner }: DirectoryRecord, by: 1 | -1, isWithdrawn = false): void {
+    const to = owner as Association
     const nodes = this.#nodes.get(name) ?? new SubjectTrie()
-    nodes.count(key, owner as Association, by)
+    nodes.count(key, to, by)
     if (nodes.isEmpty) this.#nodes.delete(name)
     else this.#nodes.set(name, nodes)
-    this.rendezvous.countListener(name, owner.pid, by)
+    this.rendezvous.countListener(name, to.pid, by)
+    if (by === 1) this.confirmations.added(name, to, this.queueOf(to))
+    else this.confirmations.removed(name, to, isWithdrawn)
   }
 }

@@ -63,11 +63,18 @@ export interface TopicCarrier {
   listen(topic: string, pattern: string, listener: Listener): () => void
 }
 
+/** The `msg` of a topic's dead letter. */
+export interface Unsent {
+  readonly topic: string
+  readonly subject: string
+  readonly value: unknown
+}
+
 /** Reports a message that has left for no listener. */
 export function reportUnsent(
   mesh: Mesh,
   { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,
-  msg: { readonly topic: string; readonly subject: string; readonly value: unknown },
+  msg: Unsent,
 ): void {
   const fate = { reason, detail: detail?.replace('msg[2]', 'msg.value') }
   mesh.losses.warnIfRefused(msg.topic, fate)

@@ -1,13 +1,14 @@
 /** The published messages that wait for one peer. */
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import type { DeadLetter } from '../../../common/model/dead-letter.ts'
+import type { DeadLetter, DeadReason } from '../../../common/model/dead-letter.ts'
 import type { EncodedMessage } from '../../../common/ports/codec.ts'
 import type { Association, Loss, OrderedWriter } from '../association/association.ts'
 import { type Bytes, CellQueue, type Room, copyOf, excessOf } from '../association/cells.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
 import { CELL_BYTES, HOLD_BYTES, LAST_BYTES } from './backlog.ts'
+import { Receipts } from './receipts.ts'
 import { SentCells } from './sent-cells.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
@@ -41,6 +42,7 @@ export class TopicQueue implements OrderedWriter {
   /** The bytes of all cells that were ever queued. */
   position = 0
   readonly sent = new SentCells()
+  readonly receipts = new Receipts()
   /** It has ended while the queue is kept as a debt. */
   #association: Association
   /** A replay lasts until the peer has got this many cells. Infinity until the queue has run empty. */
@@ -111,26 +113,32 @@ export class TopicQueue implements OrderedWriter {
     return count
   }
 
-  /** @returns false if there was no room */
-  push(topic: string, cell: EncodedMessage): boolean {
+  /** @returns why the message has become a dead letter, if it has */
+  push(topic: string, cell: EncodedMessage): DeadReason | undefined {
     const association = this.#association
-    if (association.isEnded && this.#retained.has(topic)) return true
+    if (association.isEnded && this.#retained.has(topic)) return undefined
     const problem = this.#shortageOf(topic) ?? excessOf(cell, association.carrier.limits)
     if (problem !== undefined) {
       this.drop(topic, 1)
       this.#mesh.losses.warnIfRefused(topic, problem)
       this.#deadLetter({ ...problem, outcome: 'not-delivered' }, cell)
-      return problem.reason !== 'queue-full'
+      return problem.reason
     }
     if (this.#passesReplay(topic)) {
       association.send([MESSAGE.publish, true], copyOf(cell))
-      return true
+      return undefined
     }
     if (this.#dropped.size > 0) this.#queueDropped(topic)
     this.#enqueue(topic, cell)
     if (this.#isHeld) this.written()
     else this.#association.feed(this)
-    return true
+    return undefined
+  }
+
+  /** Asks for a receipt behind a position. A control message would pass what is still queued. */
+  askBehind(position: number, turn: number): void {
+    this.receipts.want(position, turn)
+    if (this.#takeQuestion()) this.#association.send([MESSAGE.receipt])
   }
 
   /** Tells the peer that it misses messages. */
@@ -193,6 +201,7 @@ export class TopicQueue implements OrderedWriter {
   /** Notes that the peer's listeners have got this many cells. */
   confirm(count: number): void {
     this.sent.received = count
+    this.receipts.confirm(count)
     if (count >= this.#replayEnd) this.#endReplay()
     this.#trim()
   }
@@ -207,6 +216,7 @@ export class TopicQueue implements OrderedWriter {
       const outcome = hasLeft || isKept ? 'unknown' : 'not-delivered'
       if (fields.length > 2) this.#deadLetter({ reason, outcome, detail }, cell, isKept)
     }
+    this.receipts.clear()
     // What a replay has left over was reported at the first loss.
     if (isDebt && this.sent.received < this.#replayEnd) return
     // A debt is queued again before any report, because a subscriber of dead letters may publish.
@@ -305,8 +315,20 @@ export class TopicQueue implements OrderedWriter {
     return this.#queue.bytes - (this.position - position)
   }
 
+  #takeQuestion(): boolean {
+    return this.receipts.take(this.position - this.#queue.bytes, this.sent.count)
+  }
+
   #write(packet: PacketWriter, position: number): void {
-    if (this.#bytesUpTo(position) <= 0) return
+    while (this.#bytesUpTo(position) > 0) {
+      this.#writeCells(packet, Math.min(position, this.receipts.next))
+      const isNeeded = this.#association.canResume && this.#needsReceipt()
+      if (this.#takeQuestion() || isNeeded) packet.message([MESSAGE.receipt])
+      if (packet.isFull) return
+    }
+  }
+
+  #writeCells(packet: PacketWriter, position: number): void {
     packet.message([MESSAGE.publish])
     const before = packet.count
     do {
@@ -318,10 +340,13 @@ export class TopicQueue implements OrderedWriter {
       packet.value(cells, cells.count)
     } while (this.#bytesUpTo(position) > 0 && !packet.isFull)
     this.sent.add(this.#association.window.sent, copyOf(packet.values), packet.count - before)
-    if (!this.#association.canResume) return
+  }
+
+  /** Returns whether the cells that are kept for a replay need a receipt now. */
+  #needsReceipt(): boolean {
     const isReplayed = this.#replayEnd === Infinity && this.#queue.length === 0
     if (isReplayed) this.#replayEnd = this.sent.count
-    if (this.sent.needsReceipt() || isReplayed) packet.message([MESSAGE.receipt])
+    return this.sent.needsReceipt() || isReplayed
   }
 
   /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
