@@ -1,7 +1,7 @@
 /** The application of a calm plan: servers and scripts that send numbered messages of every kind. */
 import * as rx from 'rx-cluster'
 import { connectStore, fileStorage, openStore } from 'rx-cluster/raft'
-import { lastValueFrom, of, toArray } from 'rxjs'
+import { lastValueFrom, of, tap, toArray } from 'rxjs'
 import { KINDS } from './stalls.js'
 
 const isAnything = () => true
@@ -109,6 +109,18 @@ function sendBurst(self, { kinds, count }) {
   }
 }
 
+/** Calls `whenPublished`, and notes how much each listener has heard at its result. */
+async function waitForListeners(self, kind) {
+  const { world, listeners, waits } = self.history
+  const sent = self.sent.filter((one) => one.kind === kind)
+  const result = self.rx.whenPublished(self.node, TOPICS[kind], { timeoutMs: Infinity })
+  const note = (isTrue) => {
+    const counts = new Map(listeners.map((one) => [one, one.heard.length]))
+    waits.push({ self, kind, sent, isTrue, counts, atMs: world.nowMs })
+  }
+  await lastValueFrom(result.pipe(tap(note)))
+}
+
 export async function closeProcess(self) {
   const { world } = self.history
   self.closingMs = world.nowMs
@@ -118,7 +130,7 @@ export async function closeProcess(self) {
 }
 
 /** Runs a process from the moment in which its node has joined. */
-export async function runProcess(self, { isServer, isLeaving, steps }, kinds) {
+export async function runProcess(self, { isServer, isLeaving, steps }, { kinds, hasWaits }) {
   const { world, deadLetters } = self.history
   self.node.deadLetters.subscribe(({ reason, envelope }) => {
     deadLetters.push({ self, reason, to: envelope.pid, atMs: world.nowMs })
@@ -128,6 +140,8 @@ export async function runProcess(self, { isServer, isLeaving, steps }, kinds) {
     if (step.afterMs > 0) await sleep(step.afterMs)
     if (step.pattern) listenTo(self, step.kind, step.pattern)
     else sendBurst(self, step)
+    const plain = step.kinds?.filter((kind) => kind in TOPICS && !TOPICS[kind].retain) ?? []
+    if (hasWaits) self.outcomes.push(...plain.map((kind) => waitForListeners(self, kind)))
   }
   if (self.outcomes.length > 0) await Promise.all(self.outcomes)
   if (isLeaving) await closeProcess(self)

@@ -5,6 +5,8 @@ import { TOPICS } from './calm-application.js'
 const DELIVERY_MS = 5_000
 /** A close warns after a second, and its search for listeners may have begun shortly before. */
 const NOTICE_MS = 1_300
+/** Above the time in which a publisher finds a listener, if the link is slow or the node is busy. */
+const SEARCH_MS = 1_000
 
 /** Returns whether a peer had begun to close by this time. */
 function isClosing({ processes }, pid, atMs) {
@@ -36,6 +38,26 @@ function* judgeListeners(history, plan) {
     for (const from of history.processes)
       for (const text of judgeListener(listener, from, history, plan))
         yield ['all-arrive', `${kind}: ${text}`, startMs]
+  }
+}
+
+/** After a true, each listener has all that was published while it listened. Only a close explains a false. */
+function* judgeWaits({ waits }) {
+  for (const { self: from, kind, sent, isTrue, counts, atMs } of waits) {
+    const listeners = [...counts.keys()].filter((one) => one.kind === kind)
+    if (!isTrue && !listeners.some(({ self }) => self.closingMs <= atMs))
+      yield ['confirmed', 'whenPublished is false without a cause', atMs]
+    for (const listener of isTrue ? listeners : []) {
+      const { self, readyMs, heard } = listener
+      const own = heard.slice(0, counts.get(listener)).filter(({ pid }) => pid === from.pid)
+      const numbers = new Set(own.map(({ number }) => number))
+      // A node that closes while the publisher still looks for listeners may never count as one.
+      const wasMissed =
+        own.length === 0 && self.closingMs < Math.min(atMs, sent[0].atMs + SEARCH_MS)
+      const isDue = (one) => one.atMs > readyMs && !(one.atMs >= self.closingMs)
+      if (!wasMissed && sent.some((one) => isDue(one) && !numbers.has(one.number)))
+        yield ['confirmed', 'whenPublished is true, but a message is missing', atMs]
+    }
   }
 }
 
@@ -108,4 +130,4 @@ function* judgeViews({ views, processes, restMs }) {
     if (values?.get(subject)?.[1] !== number) yield ['maps-agree', 'a last write is lost', restMs]
 }
 
-export const CALM_JUDGES = [judgeListeners, judgeOrder, judgeReports, judgeViews]
+export const CALM_JUDGES = [judgeListeners, judgeWaits, judgeOrder, judgeReports, judgeViews]

@@ -75,13 +75,13 @@ export async function startCalmProcess(plan, history, given, plant) {
   }
   history.processes.push(self)
   plant?.(self)
-  await runProcess(self, role, plan.kinds)
+  await runProcess(self, role, plan)
   self.isDone = true
 }
 
 export async function operateCalmly({ nodes, slowLinks }, history) {
   const { world, processes } = history
-  Object.assign(history, { listeners: [], deadLetters: [] })
+  Object.assign(history, { listeners: [], deadLetters: [], waits: [] })
   for (const link of slowLinks) world.inject(`bandwidth 2000000 ${link}`)
   while (processes.filter(({ isDone }) => isDone).length < nodes.length) {
     if (world.nowMs > RUN_MS_MAX) throw new Error('a process has not come to its end')

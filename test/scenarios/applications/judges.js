@@ -32,6 +32,7 @@ export const CHECKS = {
   durable: 'a restart finds every change that was confirmed, or made before close()',
   'all-arrive': 'without a fault, a ready listener gets each message once, in order and live',
   'one-order': "without a fault, a publisher's topics share one order",
+  confirmed: 'without a fault, whenPublished is true only after delivery, and false only at a close',
   explained: 'without a fault, each missed, dead letter and failed call has a cause in the run',
   simulator: 'no rejection is unhandled, and the delivery guarantees hold',
 }

@@ -189,6 +189,7 @@ export function drawCalmPlan(seed) {
     kinds: [...new Set([...published, ...others])],
     nodes,
     slowLinks: maybe([`${between(3, nodes.length)}>2`]) ?? [],
+    hasWaits: maybe(true),
   }
 }
 

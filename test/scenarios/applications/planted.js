@@ -134,6 +134,7 @@ export const PLANTED = {
     replace(rx, 'listen', (listen) => (node, topic) => listen(node, topic).pipe(skip(1))),
   'all-arrive': listeningWith(() => skip(1)),
   'one-order': listeningWith(() => delay(1)),
+  confirmed: ({ rx }) => replace(rx, 'whenPublished', () => () => of(true)),
   explained: listeningWith(({ missed }) => tap(({ pid }) => missed({ pid, reason: 'lost' }))),
   durable: (self) => (self.state = { save: (id) => of(id) }),
   simulator: ({ store }) =>
@@ -203,6 +204,7 @@ const CALM = {
 export const PLANS = {
   'all-arrive': CALM,
   'one-order': CALM,
+  confirmed: { ...CALM, hasWaits: true },
   explained: CALM,
   reunion: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
   stall: { ...planOf(call('get')), stalls: [{ pid: 2, afterMs: 500, ms: 15_000 }] },
