@@ -1,9 +1,10 @@
-/** Streams and topics between processes, beside gRPC, NestJS and NATS; and how their cost grows. */
+/** Streams and topics between processes, beside gRPC, NestJS, NATS and Redis; and how their cost grows. */
 import { timed } from '../runner/slices.js'
 import { absence, withNatsServer } from '../runner/contenders.js'
 import { medians, ratio } from '../runner/contest.js'
 import { WorkerPool, nowMs } from '../runner/worker-pool.js'
 import { freePorts } from '../../harness/ports.js'
+import { importLines, measureImport } from './import.js'
 
 const ENDS = new URL('./ends-worker.js', import.meta.url)
 const GROWTH = new URL('./growth-worker.js', import.meta.url)
@@ -18,20 +19,21 @@ const CASES = {
   fanOut: { others: ['nats.js'], share: 1 / 4, listeners: 8 },
 }
 
-export const about = 'streams and topics, beside gRPC, NestJS and NATS'
+export const about = 'streams and topics, beside gRPC, NestJS, NATS and Redis'
 
 export const options = {
   values: { default: 200_000, min: 1_000, about: 'values of one run' },
+  rows: { default: 500_000, min: 10, about: 'rows of the import' },
   runs: { default: 3, about: 'runs of each contender, after a warm-up' },
   stall: { default: 60, about: 'seconds for which a subscriber stalls' },
 }
 
 /**
- * @param {{ values: number, runs: number, stall: number }} settings
+ * @param {{ values: number, rows: number, runs: number, stall: number }} settings
  * @param {(line: string) => void} log
  * @returns {Promise<Record<string, any>>}
  */
-export async function run({ values, runs, stall }, log) {
+export async function run({ values, rows, runs, stall }, log) {
   const rates = {}
   await withNatsServer(async ({ natsUrl }) => {
     for (const [name, { others, share, ...rest }] of Object.entries(CASES)) {
@@ -51,6 +53,7 @@ export async function run({ values, runs, stall }, log) {
     largeVsGrpc: versus('large', 'grpc'),
     topicVsNats: versus('topic', 'nats.js'),
     fanOutVsNats: versus('fanOut', 'nats.js'),
+    import: await measureImport({ rows, runs }, log),
     growth: await withPool((pool) => pool.start(GROWTH).call('measure', { values, runs })),
     stall: await withPool((pool) => measureStall(pool, stall, values)),
   }
@@ -72,7 +75,7 @@ export function rigs() {
 }
 
 /** @type {(result: Record<string, any>) => string[]} */
-export function lines({ rates, growth, stall }) {
+export function lines({ rates, growth, stall, import: imported }) {
   const rate = ([name, value]) => `${name} ${value.toLocaleString('en-US')}/s`
   return [
     ...Object.entries(rates).map(
@@ -83,6 +86,7 @@ export function lines({ rates, growth, stall }) {
         `  ${name.padEnd(9)} ${micros.join(' and ')} µs of CPU among ${sizes.join(' and ')}`,
     ),
     `  stall     ${stall.seconds} s: the processes grow by ${stall.grownMiB.join(' and ')} MiB; another stream has ${stall.otherStream} of its rate`,
+    ...importLines(imported),
   ]
 }
 
