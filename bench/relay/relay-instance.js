@@ -11,7 +11,7 @@ import { serve } from '../runner/worker-pool.js'
 const HOST = '127.0.0.1'
 
 /** @type {OpenBus} */
-async function openTopic({ config, pid, options, isText }, deliver) {
+async function openTopic({ config, pid, options, isText, isAwaited }, deliver) {
   const { library: rx, rxjs } = await import('../runner/adapters.js')
   // Redis checks no schema either.
   const type = isText ? 'string' : 'object'
@@ -21,7 +21,11 @@ async function openTopic({ config, pid, options, isText }, deliver) {
   await new Promise((ready) => {
     rx.listen(node, Hooks, '>', { ready }).subscribe(({ msg }) => deliver(msg))
   })
-  return (message) => rx.publishOne(node, Hooks, 'push', message)
+  if (!isAwaited) return (message) => rx.publishOne(node, Hooks, 'push', message)
+  return async (message) => {
+    rx.publishOne(node, Hooks, 'push', message)
+    if (!(await rx.whenPublished(node, Hooks))) throw new Error('a webhook was not confirmed')
+  }
 }
 
 /** @type {OpenBus} */

@@ -26,12 +26,17 @@ const STAYS_WARM = { execArgv: ['--no-memory-reducer'] }
 /** By contender, prepares what connects the instances. @type {Record<string, () => Promise<Bus>>} */
 const BUSES = {
   tls: async () => ({ settings: await clusterOf(INSTANCES, true, LIMITS) }),
+  'tls awaited': async () => ({
+    settings: { ...(await clusterOf(INSTANCES, true, LIMITS)), isAwaited: true },
+  }),
   hardened: async () => ({ settings: await clusterOf(INSTANCES, false, LIMITS) }),
   'redis tls': async () => redisBus(await loopbackCertificate(tempFolder())),
   redis: () => redisBus(),
 }
 const NAMES = Object.keys(BUSES)
-const OWN = ['tls', 'hardened']
+const OWN = new Set(['tls', 'tls awaited', 'hardened'])
+/** Those that every build can run. */
+const COMPARED = ['tls', 'hardened']
 
 /** The figures of a round, and their headings. */
 const COLUMNS = {
@@ -62,7 +67,7 @@ export const options = {
 }
 
 export const figures = Object.fromEntries(
-  OWN.flatMap((name) => [
+  COMPARED.flatMap((name) => [
     [`${name}: peakPerSecond`, 'higher'],
     [`${name}: peakCpuUs`, 'lower'],
     [`${name}: pacedCpuUs`, 'lower'],
@@ -71,7 +76,7 @@ export const figures = Object.fromEntries(
 
 /** @type {(settings: Settings) => import('../runner/slices.js').Rig[]} */
 export function rigs(settings) {
-  return OWN.map((name) => ({
+  return COMPARED.map((name) => ({
     name: `${name}: `,
     open: async (use) => {
       const relay = await openRelay(name, settings)
@@ -159,8 +164,8 @@ function summaryOf(rounds) {
   for (const name of present) {
     const lost = valuesOf(name, 'lost').reduce((sum, count) => sum + count)
     contenders[name] = { ...byMeasure((figure) => median(valuesOf(name, figure))), lost }
-    if (!OWN.includes(name)) continue
-    for (const other of present.filter((one) => !OWN.includes(one))) {
+    if (!OWN.has(name)) continue
+    for (const other of present.filter((one) => !OWN.has(one))) {
       const ratioOf = (figure) => ratio(valuesOf(name, figure), valuesOf(other, figure))
       ratios[`${name} / ${other}`] = byMeasure(ratioOf)
     }

@@ -68,12 +68,20 @@ describe('npm run bench', () => {
     const few = ['--runs', '1', '--ms', '100', '--pending', '3', '--warm-up-calls', '10']
     const result = await bench('relay', ...few, ...(kind === 'text' ? ['--text'] : []))
     const { contenders, absent } = result as Record<string, object>
-    expect(Object.keys({ ...contenders, ...absent })).toEqual(['tls', 'hardened', 'redis tls', 'redis'])
+    expect(Object.keys({ ...contenders, ...absent })).toEqual(['tls', 'tls awaited', 'hardened', 'redis tls', 'redis'])
     for (const contender of Object.values(contenders!)) {
       expect(contender).toMatchObject({ lost: 0, peakP99Ms: aNumber, pacedP99Ms: aNumber })
       expect(contender.peakPerSecond).toBeGreaterThan(0)
     }
   })
+
+  it('streams: every present contender imports all rows', async () => {
+    const result = await bench('streams', '--values', '1000', '--rows', '2500', '--runs', '1', '--stall', '1')
+    const { contenders, absent } = result['import'] as Record<string, object>
+    expect(Object.keys({ ...contenders, ...absent })).toEqual(['tls', 'redis tls'])
+    for (const contender of Object.values(contenders!))
+      expect(contender).toMatchObject({ perSecond: aNumber, lost: 0 })
+  }, 300_000)
 
   it('relay: compares the chosen figure with another build', async () => {
     const few = ['--warm-up-calls', '10', '--alternations', '1', '--slices', '1']
