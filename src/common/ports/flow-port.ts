@@ -54,6 +54,8 @@ export interface FlowChannel {
   flush(pid: Pid): void
   /** Acknowledges what has arrived at the end of this task, instead of after a timer. */
   acknowledge(): void
+  /** Lets the acknowledgement of the envelope that has just arrived wait for a ride. */
+  noteUnhurried(bytes: number): void
   inFlight(pid: Pid): number
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>

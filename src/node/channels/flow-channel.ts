@@ -58,6 +58,7 @@ export function openFlowChannel(
     },
     flush: (pid) => outboxes.get(pid)?.flushNow(),
     acknowledge: () => receiver.scheduleFlush(),
+    noteUnhurried: (bytes) => receiver.noteUnhurried(bytes),
     inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
     takeHeard: () => receiver.takeHeard(),
     deadLetter: (fate, envelope, to, isKept = false) => {

@@ -31,8 +31,10 @@ import { isGroupChannel } from '../../common/model/channel.ts'
 
 /** How long an acknowledgement may wait for others, unless it is urgent. */
 const ACK_DELAY_MS = 5
-/** Long enough for the answer to a write to carry it. */
-const GROUP_ACK_DELAY_MS = 25
+/** Long enough for the answer to a write, or the next message of a topic, to carry it. */
+const LATE_ACK_DELAY_MS = 25
+/** Half of the envelopes and bytes that fill the smallest send window of topics. */
+const UNHURRIED_MAX = { entries: 32, bytes: 32 * 1024 }
 /** The shortest time between two searches for abandoned connections. */
 const SWEEP_MS = 1_000
 
@@ -131,7 +133,10 @@ export class ReceiverDriver {
   #excused: Map<ConnectionId, true> | undefined
   #sweptMs = -Infinity
   #flushScheduled = false
-  #flushDelayed = false
+  /** The delays whose timers run. */
+  readonly #delays = new Set<number>()
+  /** Since the last flush: the settled entries, and those of them whose sender does not wait. */
+  #unflushed = { settled: 0, unhurried: 0, bytes: 0 }
   #onClosed: (() => void) | undefined
 
   constructor(parts: ReceiverParts) {
@@ -322,6 +327,8 @@ export class ReceiverDriver {
   }
 
   #step(event: ReceiverEvent): void {
+    if (event.type === 'settled') this.#unflushed.settled += event.count
+    else if (event.type === 'flush') this.#unflushed = { settled: 0, unhurried: 0, bytes: 0 }
     const { 0: receiver, 1: effects } = stepReceiver(this.#receiver, event, this.#context)
     this.#receiver = receiver
     this.#countAnswers(event, effects)
@@ -441,12 +448,23 @@ export class ReceiverDriver {
     })
   }
 
+  /** Notes that the sender of the entry that is being taken does not wait for its acknowledgement. */
+  noteUnhurried(bytes: number): void {
+    this.#unflushed.unhurried++
+    this.#unflushed.bytes += bytes
+    this.#receiver.hasUnhurriedAcks = true
+  }
+
   #delayFlush(): void {
-    if (this.#flushDelayed) return
-    this.#flushDelayed = true
-    const delayMs = isGroupChannel(this.#receiver.channel) ? GROUP_ACK_DELAY_MS : ACK_DELAY_MS
+    const { settled, unhurried, bytes } = this.#unflushed
+    const isLight = settled <= UNHURRIED_MAX.entries && bytes <= UNHURRIED_MAX.bytes
+    const mayBeLate = isLight && unhurried > 0 && unhurried >= settled
+    const delayMs =
+      mayBeLate || isGroupChannel(this.#receiver.channel) ? LATE_ACK_DELAY_MS : ACK_DELAY_MS
+    if (this.#delays.has(delayMs) || this.#delays.has(ACK_DELAY_MS)) return
+    this.#delays.add(delayMs)
     this.#environment.scheduler.schedule(() => {
-      this.#flushDelayed = false
+      this.#delays.delete(delayMs)
       this.#queue.run({ type: 'flush' })
     }, delayMs)
   }

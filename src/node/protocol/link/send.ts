@@ -175,8 +175,8 @@ function endsResentFrame(session: OutboundSession, frameBytes: number): boolean 
 }
 
 /**
- * Returns the acknowledgement of the session of the other direction, where one is due now. With one
- * in every batch a ping-pong would take longer: the peer settles entries before it replies.
+ * Returns the acknowledgement of the session of the other direction, where one is due or waits for a
+ * batch. With one in every batch a ping-pong would take longer: the peer settles entries before it replies.
  */
 function acknowledgementFor(
   outbound: OutboundSession,
@@ -185,7 +185,8 @@ function acknowledgementFor(
   const { localNode, to, accepts, writtenBytes } = outbound
   if ((accepts.features & FEATURE.acknowledgements) === 0) return undefined
   const { inbound } = localNode
-  const session = always || inbound?.ackNow === true ? inbound?.sessions.get(to) : undefined
+  const isDue = always || inbound?.ackNow === true || inbound?.hasUnhurriedAcks === true
+  const session = isDue ? inbound?.sessions.get(to) : undefined
   if (session === undefined) return undefined
   return carryAcknowledgement(session, writtenBytes <= CARRIED_BEHIND_BYTES_MAX)
 }

@@ -58,7 +58,7 @@ export function flushAcks(
   const { pendingAcks } = receiver
   if (pendingAcks.length === 0) return
   receiver.pendingAcks = EMPTY_LIST
-  receiver.ackNow = false
+  receiver.ackNow = receiver.hasUnhurriedAcks = false
   receiver.unackedBatches = 0
   for (const session of pendingAcks) session.ackPending = false
   const [only] = pendingAcks

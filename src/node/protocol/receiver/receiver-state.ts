@@ -64,6 +64,8 @@ export interface Receiver {
   pendingAcks: InboundSession[]
   /** Whether the ACK must not be delayed. */
   ackNow: boolean
+  /** Whether an ACK waits for DATA that could carry it. The driver sets it, and a flush clears it. */
+  hasUnhurriedAcks: boolean
   /** Batches that came in since the last ACK. */
   unackedBatches: number
   /** Whether it has sent BYE, and ignores what senders have sent before they knew. */
@@ -229,6 +231,7 @@ export function createReceiver(
     paused: false,
     pendingAcks: EMPTY_LIST,
     ackNow: false,
+    hasUnhurriedAcks: false,
     unackedBatches: 0,
     saidBye: false,
     // Last: after a leading spread, V8 gives each receiver a hidden class of its own.

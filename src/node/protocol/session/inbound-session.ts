@@ -87,6 +87,8 @@ export interface InboundSessions {
   readonly handshakes: ReadonlyMap<ConnectionId, { readonly heardMs: number }>
   /** Whether an acknowledgement is due in this task. */
   readonly ackNow: boolean
+  /** Whether an acknowledgement waits for DATA that could carry it. */
+  readonly hasUnhurriedAcks?: boolean
 }
 
 /** New consecutive entries of one session, for the inbox to deliver. */

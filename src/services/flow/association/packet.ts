@@ -79,6 +79,7 @@ export const FEATURE = {
   busy: 16,
   queued: 32,
   closing: 64,
+  lateAcks: 128,
 } as const
 /** The features that every node of this release has. */
 export const FEATURES =
@@ -110,6 +111,7 @@ export class PacketWriter {
   #count = 0
   #messageAt = 0
   #valuesAt = 0
+  #hasOnlyTopics = true
 
   constructor(codec: CellCodec) {
     this.#codec = codec
@@ -117,6 +119,10 @@ export class PacketWriter {
 
   get isFull(): boolean {
     return this.#length >= PACKET_BYTES || this.#count > PACKET_VALUES
+  }
+
+  get hasOnlyTopics(): boolean {
+    return this.#hasOnlyTopics
   }
 
   /** How many more values and bytes fit into the packet. */
@@ -136,6 +142,7 @@ export class PacketWriter {
 
   /** Begins a message. */
   message(fields: Fields, value?: Bytes): void {
+    this.#hasOnlyTopics &&= fields[0] === MESSAGE.publish
     this.#messageAt = this.#length
     this.#length += LENGTH_BYTES
     this.value(this.#codec.encode(fields))
@@ -170,6 +177,7 @@ export class PacketWriter {
     this.#memory = this.#usual
     this.#length = 0
     this.#count = 0
+    this.#hasOnlyTopics = true
     return packet
   }
 }

@@ -24,6 +24,8 @@ interface Packet {
   readonly sentMs: number
   /** What was in flight once it was sent. */
   readonly inFlightBytes: number
+  /** Whether the peer may delay its acknowledgement, which then overstates the round trip. */
+  readonly mayBeLate: boolean
 }
 
 /**
@@ -90,12 +92,12 @@ export class SendWindow {
     this.#peerDelay = { ms, untilMs: this.#environment.monotonicMs() + REPORT_LIFE * ms }
   }
 
-  add(envelopes: number, bytes: number): void {
+  add(envelopes: number, bytes: number, mayBeLate = false): void {
     this.sent++
     this.#envelopes += envelopes
     this.#bytes += bytes
     const sentMs = this.#environment.monotonicMs()
-    this.#inFlight.push({ envelopes, bytes, sentMs, inFlightBytes: this.#bytes })
+    this.#inFlight.push({ envelopes, bytes, sentMs, inFlightBytes: this.#bytes, mayBeLate })
   }
 
   /** Notes that only this many envelopes are still in flight. */
@@ -113,9 +115,10 @@ export class SendWindow {
     }
   }
 
-  #adapt({ bytes, inFlightBytes }: Packet, delayMs: number, turnsMs: number): void {
+  #adapt({ bytes, inFlightBytes, mayBeLate }: Packet, delayMs: number, turnsMs: number): void {
     // It rises slowly: a route may have changed, but one stall of a process proves nothing.
-    const risenMs = inFlightBytes <= UNLOADED_BYTES ? 1.25 * this.#roundTripMs + 1 : undefined
+    const isUnloaded = inFlightBytes <= UNLOADED_BYTES && !mayBeLate
+    const risenMs = isUnloaded ? 1.25 * this.#roundTripMs + 1 : undefined
     this.#roundTripMs = Math.min(delayMs, risenMs ?? this.#roundTripMs)
     this.#leastMs = Math.min(this.#leastMs, delayMs)
     // The window grows only while delays stay below the target, so that needs a margin.

@@ -1,0 +1,77 @@
+/** Light traffic of topics is acknowledged late, and nothing that waits for an acknowledgement is. */
+import { of } from 'rxjs'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import { FEATURES } from '../../../../src/services/flow/association/packet.ts'
+import { flowOf } from '../../../../src/services/flow/flow.ts'
+import { AnyNews, Work } from '../cluster.ts'
+import { setUp } from '../working-nodes.ts'
+
+/** Returns two nodes that listen. @param isOlder whether the first one lacks the feature */
+function setUpTopic({ timerSlackMs = 100, isOlder = false } = {}) {
+  const { one, two, run } = setUp(false, timerSlackMs)
+  const { mesh, directory } = flowOf('test', one)
+  if (isOlder) {
+    const spy = vi.spyOn(directory, 'features', 'get').mockReturnValue(FEATURES)
+    onTestFinished(() => spy.mockRestore())
+  }
+  const publish = (bytes = 100, node = one) => rx.publishOne(node, AnyNews, 'a', 'x'.repeat(bytes))
+  for (const node of [one, two]) rx.listen(node, AnyNews).subscribe()
+  rx.handle(two, Work, ({ msg }) => of(msg), { offer: true }).subscribe()
+  for (const node of [one, two]) publish(1, node)
+  run(1_000)
+  /** Returns the time until the first node has no packet in flight. */
+  function acknowledgedMs(): number {
+    let ms = 0
+    for (run(0); mesh.listen().inFlight(2) > 0; ms++) run(1)
+    return ms
+  }
+  return { one, two, run, publish, acknowledgedMs, window: mesh.peers.get(2)!.association!.window }
+}
+
+it('a small message waits for one in the other direction, or for 25 ms', () => {
+  const { two, run, publish, acknowledgedMs } = setUpTopic()
+  publish()
+  expect(acknowledgedMs()).toBe(25)
+  publish()
+  run(10)
+  publish(100, two)
+  expect(acknowledgedMs()).toBe(0)
+})
+
+it.each<[string, (parts: ReturnType<typeof setUpTopic>) => unknown]>([
+  ['a large message', ({ publish }) => publish(40_000)],
+  ['a call', ({ one }) => rx.request(one, rx.oneOf(), Work, 1).subscribe()],
+  ['a question for a receipt', ({ one }) => rx.whenPublished(one, AnyNews).subscribe()],
+  ['a close', ({ one }) => void one.close()],
+])('%s behind a small message is acknowledged within 5 ms', (_, act) => {
+  const parts = setUpTopic()
+  parts.publish()
+  parts.run(1)
+  act(parts)
+  expect(parts.acknowledgedMs()).toBeLessThanOrEqual(5)
+})
+
+it('small messages are acknowledged within 5 ms before they fill a window', () => {
+  const { run, publish, acknowledgedMs } = setUpTopic()
+  for (let count = 0; count < 9; count++) {
+    publish(4_000)
+    run(0)
+  }
+  expect(acknowledgedMs()).toBe(5)
+})
+
+it('a late acknowledgement does not count as a longer round trip', () => {
+  const { publish, acknowledgedMs, window } = setUpTopic()
+  for (let count = 0; count < 20; count++) {
+    publish()
+    acknowledgedMs()
+  }
+  expect(window.roundTripMs).toBeLessThanOrEqual(5)
+})
+
+it.each([{ isOlder: true }, { timerSlackMs: 0 }])('with %o, a message waits 5 ms', (options) => {
+  const { publish, acknowledgedMs } = setUpTopic(options)
+  publish()
+  expect(acknowledgedMs()).toBe(5)
+})
