@@ -1,5 +1,6 @@
 /** Describes a config in lines of text. */
 import type { Config } from '../../node/config/config.ts'
+import { LIMIT_KEYS } from '../../node/config/config-codecs.ts'
 import type { KeysOf } from './member-keys.ts'
 import {
   DEFAULT_LIMITS,
@@ -12,10 +13,6 @@ import { fingerprint } from '../../common/keys/key-text.ts'
 import { regularPids } from '../../common/model/peer.ts'
 import { formatCount, formatInteger } from '../numbers.ts'
 import { hardeningOf } from '../../common/model/hardening.ts'
-
-/** The limits of a config, in the order in which they are printed. */
-export const LIMIT_KEYS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
-const KEY_WIDTH = Math.max(...LIMIT_KEYS.map((key) => key.length))
 
 /** Describes a config in lines of text: its members, its limits, and who can connect to it. */
 export function describeConfig(path: string, config: Config, keysOf?: KeysOf): string[] {
@@ -61,16 +58,18 @@ function keyLines(nodes: readonly NamedNode[], keysOf: KeysOf): string[] {
 }
 
 function limitLines(config: Config): string[] {
-  const values = LIMIT_KEYS.map((key) => limitText(key, config[key]))
+  const keys = LIMIT_KEYS.filter((key) => config[key] !== undefined)
+  const keyWidth = Math.max(...keys.map((key) => key.length))
+  const values = keys.map((key) => limitText(key, config[key]))
   const valueWidth = Math.max(...values.map((value) => value.length))
   const lazy =
     'Sessions open on first use, and close after being idle for ' +
     `${limitText('idleMs', config.idleMs ?? IDLE_MS)}.`
-  const lines = LIMIT_KEYS.map((key, index) => {
+  const lines = keys.map((key, index) => {
     const value = (values[index] ?? '').padStart(valueWidth)
-    const isDefault = config[key] === DEFAULT_LIMITS[key]
-    const note = isDefault ? '' : `(default ${limitText(key, DEFAULT_LIMITS[key])})`
-    return `${key.padEnd(KEY_WIDTH)}  ${value}  ${note}`.trimEnd()
+    const usual = DEFAULT_LIMITS[key] ?? config[key]
+    const note = config[key] === usual ? '' : `(default ${limitText(key, usual)})`
+    return `${key.padEnd(keyWidth)}  ${value}  ${note}`.trimEnd()
   })
   return config.connect === 'lazy' ? [...lines, '', lazy] : lines
 }

@@ -134,9 +134,10 @@ export const DEFAULT_LIMITS: Limits = {
   recordBytes: 16 * 2 ** 20,
 }
 
-const LIMIT_KEYS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
+/** A recording has only these, because earlier releases refuse one with a key that they do not know. */
+const RECORDED_KEYS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
 
-/** Returns only the limits of an object that has other fields, too. */
-export function limitsOf(source: Limits): Limits {
-  return Object.fromEntries(LIMIT_KEYS.map((key) => [key, source[key]])) as unknown as Limits
+/** Returns the limits of a config that a recording has. */
+export function recordedLimitsOf(source: Limits): Limits {
+  return Object.fromEntries(RECORDED_KEYS.map((key) => [key, source[key]])) as unknown as Limits
 }

@@ -3,7 +3,7 @@ import * as t from 'io-ts'
 import { EXPECTED_ENDPOINT, type EndpointUse, endpointError } from '../../common/model/endpoint.ts'
 import type { Hardening } from '../../common/model/hardening.ts'
 import { isRecord, strictObject } from './strict-object.ts'
-import type { OnRestart, Overflow } from '../../common/model/limits.ts'
+import type { Limits, OnRestart, Overflow } from '../../common/model/limits.ts'
 import { publicKeyProblems } from '../../common/keys/peer-keys.ts'
 import { PID_MAX, type Pid, isPid } from '../../common/model/pid.ts'
 import { hostOfServer, webSocketAdvice } from '../../common/model/nats.ts'
@@ -78,7 +78,10 @@ export const LIMIT_FIELDS = {
   maxStallMs: integerCodec(0, TIMER_MS_MAX),
   callsAfterStall: oneOf<'send' | 'wait'>('send', 'wait'),
   maxTurnMs: integerCodec(1, TIMER_MS_MAX),
-}
+} satisfies Record<keyof Limits, unknown>
+
+/** The names of all limits. `DEFAULT_LIMITS` lacks the optional ones. */
+export const LIMIT_KEYS = Object.keys(LIMIT_FIELDS) as readonly (keyof Limits)[]
 
 /** Whether nodes may bind and connect beyond this machine without keys. */
 export const INSECURE_FIELD = refinement<boolean>(

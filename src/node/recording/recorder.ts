@@ -20,7 +20,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { Probe, SentHeader } from '../../common/ports/probe.ts'
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { applyToLinks } from './link-states.ts'
-import { limitsOf } from '../../common/model/limits.ts'
+import { recordedLimitsOf } from '../../common/model/limits.ts'
 import { systemDate } from '../../common/runtime/system.ts'
 import type { Watchers } from '../../common/ports/node-services.ts'
 import { FLOW_CHANNEL, channelField } from '../../common/model/channel.ts'
@@ -142,7 +142,7 @@ export class Recorder implements Probe {
       cluster,
       bind,
       startedAt: this.#startedAt,
-      limits: limitsOf(this.#config),
+      limits: recordedLimitsOf(this.#config),
       dropped: this.#dropped,
       peers: withoutKeys(this.#peers).map((peer): RecordedPeer => {
         return { ...peer, link: this.#links.get(peer.pid) ?? 'connecting' }

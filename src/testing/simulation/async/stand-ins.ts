@@ -10,12 +10,13 @@ import { existsSync, readFileSync } from 'node:fs'
 import { firstValueFrom } from 'rxjs'
 import { defined } from '../../../common/base/defined.ts'
 import type { Config, NodeConfig } from '../../../node/config/config.ts'
+import { LIMIT_KEYS } from '../../../node/config/config-codecs.ts'
 import { decodeConfig } from '../../../node/config/decode-config.ts'
 import { nodeConfig } from '../../../node/config/node-config.ts'
 import { decodeConfigFile } from '../../../node/config/read-config.ts'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
-import { DEFAULT_LIMITS, type Limits } from '../../../common/model/limits.ts'
+import { DEFAULT_LIMITS, type LimitOptions, type Limits } from '../../../common/model/limits.ts'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
 import type { NodeOptions } from '../../../node/node-options.ts'
 import type { StandIns } from '../../../common/ports/stand-ins.ts'
@@ -65,7 +66,8 @@ class AppNodes {
     const instance = this.#check('createNode', options)
     const { pid } = instance.process
     const { admit, ...overrides } = options
-    const base = withSettings(cluster.configOf(pid), configOf(given))
+    const own = configOf(given)
+    const base = withSettings(cluster.configOf(pid), own)
     const config = nodeConfig(base, pid, {
       ...overrides,
       ...defined(cluster.options.limits),
@@ -77,6 +79,7 @@ class AppNodes {
       cluster.reopen(instance, config, { admit: admit ?? cluster.options.admit })
     }
     this.#taken.add(instance.node)
+    this.#hintAtDropped({ ...own, ...defined(overrides) }, instance.config)
     await firstValueFrom(instance.node.bound())
     return instance.node
   }
@@ -100,6 +103,17 @@ class AppNodes {
         this.#taken.add(cluster.reopen(instance, config, setup))
         return instance.node
       },
+    }
+  }
+
+  #hintAtDropped(wanted: LimitOptions, applied: NodeConfig): void {
+    const { cluster, census } = this.#world
+    for (const key of LIMIT_KEYS) {
+      const value = wanted[key]
+      const isOverridden = cluster.options.limits?.[key] !== undefined
+      if (value === undefined || value === applied[key] || isOverridden) continue
+      const remedy = `Add ${key}: ${JSON.stringify(value)} to the simulation's limits`
+      census.hint(`${key} is not applied`, 'a simulated createNode ignores this setting', remedy)
     }
   }
 

@@ -1,6 +1,7 @@
 /** Parses the command line of a cluster marble test: `cluster 3 tick=10ms protocol=election`. */
 import { type MarbleCall, marbleProblem, tickMsOf } from '../../marbles/marble-test.ts'
-import { DEFAULT_LIMITS, type Limits } from '../../../common/model/limits.ts'
+import type { Limits } from '../../../common/model/limits.ts'
+import { LIMIT_KEYS } from '../../../node/config/config-codecs.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { LaneKind } from '../../marbles/trace-lanes.ts'
 import { channelField } from '../../../common/model/channel.ts'
@@ -102,7 +103,7 @@ function selectionsOf(show: string): readonly LaneSelection[] {
 
 function limitsOf(options: Readonly<Record<string, string>>): Partial<Limits> {
   const entries = Object.entries(options).map(([key, text]) => {
-    if (!(key in DEFAULT_LIMITS))
+    if (!LIMIT_KEYS.includes(key as keyof Limits))
       throw marbleProblem(`there is no option "${key}=": write ${USAGE}`)
     return [key, /^\d+$/.test(text) ? Number(text) : text]
   })
