@@ -4,6 +4,8 @@ import { isError } from './built-ins.ts'
 /** An error with the code of a system error, such as `EADDRINUSE`. */
 export interface SystemError extends Error {
   readonly code?: string | undefined
+  /** Whether a listener has ended a handshake without a word, where a refusal would have one. */
+  readonly isHangUp?: boolean | undefined
 }
 
 /** Creates an error with a code. */

@@ -1,6 +1,7 @@
 /** Asks other processes for their members, and answers those that ask. */
 import { EMPTY, type Observable, Subject, Subscription, catchError, defer, finalize } from 'rxjs'
 import { filter, map, of, retry, share, tap, throwError, timer, toArray } from 'rxjs'
+import type { SystemError } from '../../common/base/system-error.ts'
 import { endpointError, formatEndpoint, transportOf } from '../../common/model/endpoint.ts'
 import type { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
@@ -42,6 +43,8 @@ export type Outcome = { readonly endpoint: string } & (
   | {
       readonly type: 'closed' | 'silent' | 'refused' | 'contested' | 'apart'
       readonly reason: string
+      /** Whether the refusal was a bare hang-up over TLS, as from the proxy of a process that is starting. */
+      readonly isHangUp?: boolean | undefined
     }
 )
 
@@ -212,7 +215,8 @@ export class Introductions implements Greeter {
         catchError((error: ClusterError) => {
           const unreached = CLOSED_CODES.has(causeCodeOf(error)) ? 'closed' : 'silent'
           const type = isRefusal(error) ? 'refused' : unreached
-          return of<Outcome>({ type, endpoint, reason: reasonOf(error, endpoint) })
+          const { isHangUp } = (error.cause ?? {}) as Partial<SystemError>
+          return of<Outcome>({ type, endpoint, reason: reasonOf(error, endpoint), isHangUp })
         }),
         tap((outcome) => this.outcomes.next(outcome)),
       )
@@ -305,7 +309,7 @@ function reasonOf(error: ClusterError, endpoint: string): string {
   if (!isVague) return error.message.split(`${endpoint}: `).at(-1) as string
   return (
     'it ended the handshake, which means that it has a different secret or cluster name, ' +
-    'uses tls://, or is not an rx-cluster node'
+    'uses tls://, is a proxy behind which no process listens, or is not an rx-cluster node'
   )
 }
 

@@ -65,7 +65,7 @@ export interface Progress {
 export function phaseOf(progress: Progress): Phase {
   const { pid, settings, round, members, connected, sinceStartMs, sinceMemberMs } = progress
   const error = refusalOf(progress)
-  if (error !== undefined) return { type: 'refused', error }
+  if (error !== undefined) return doubtfulRefusal(progress) ?? { type: 'refused', error }
   const type = members > connected ? 'connecting' : 'searching'
   const hasWaited =
     (sinceMemberMs >= SINCE_MEMBER_MS.stragglers && !progress.isSifting) ||
@@ -85,6 +85,16 @@ export function phaseOf(progress: Progress): Phase {
       ? sinceMemberMs >= SINCE_MEMBER_MS.warning
       : sinceStartMs >= SINCE_START_MS.warning
   return isLate ? { type, obstacle } : { type }
+}
+
+/** A wrong secret causes a TLS alert, so a member outwaits listeners that only hang up. */
+function doubtfulRefusal({ pid, round, sinceStartMs }: Progress): Phase | undefined {
+  const refused = refusalsAmong(round?.listed ?? [])
+  const { warning, patience } = SINCE_START_MS
+  if (isClient(pid) || sinceStartMs >= patience || !refused.every(({ isHangUp }) => isHangUp))
+    return undefined
+  const obstacle = `${describeFailures(refused)}. It keeps trying for ${patience / 1_000} s before it fails`
+  return sinceStartMs >= warning ? { type: 'searching', obstacle } : { type: 'searching' }
 }
 
 /** Returns what keeps the node from starting, if anything. */

@@ -156,16 +156,17 @@ export class TlsConnection implements Connection {
     } else if (failure !== undefined) this.#fail('EPROTO', failure)
     else if (error.code === 'ECONNRESET' || error.code === 'EPIPE') {
       const causes =
-        'either it is shutting down, it has too many connections, or it is a ZeroMQ node (tcp://)'
-      this.#fail('EPIPE', `ended the TLS handshake: ${causes}`)
+        'either it is shutting down, it has too many connections, it is a ZeroMQ node (tcp://), ' +
+        'or it is a proxy behind which no process listens'
+      this.#fail('EPIPE', `ended the TLS handshake: ${causes}`, this.#framed === undefined)
     } else if (error.code === 'ECONNREFUSED')
       this.#closeWith(`no answer from ${this.#endpoint}`, error)
     else this.#closeWith(`cannot connect to ${this.#endpoint}: ${error.message}`, error)
   }
 
-  #fail(code: string, failure: string): void {
+  #fail(code: string, failure: string, isHangUp = false): void {
     const reason = `${this.#endpoint} ${failure}`
-    this.#closeWith(reason, systemError(code, reason))
+    this.#closeWith(reason, Object.assign(systemError(code, reason), isHangUp && { isHangUp }))
   }
 
   #closeWith(reason: string, error?: SystemError, lingerMs = 0): void {
