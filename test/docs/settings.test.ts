@@ -73,7 +73,7 @@ it('a setting that is dropped fails no strict search', async () => {
     async: true as const,
     peers: 1,
     untilMs: 100,
-    strict: true,
+    strict: { allow: ['no checks'] },
     protocol: async () => void (await createNode({ peers }, 1, { maxStallMs: 2_000 })),
   }
   const result = await explore({ scenario, seeds: 2 })
