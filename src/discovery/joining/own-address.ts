@@ -43,7 +43,7 @@ export async function ownAddress(
 ): Promise<OwnAddress> {
   const listed = listedAddress(members)
   if (listed !== undefined) return { address: listed, basis: 'listed' }
-  const routes = await Promise.all(members.slice(0, ROUTES_MAX).map(routeTo))
+  const routes = await Promise.all(members.slice(0, ROUTES_MAX).map((one) => routeTo(one)))
   const sources = routes.filter((address) => address !== undefined)
   // A machine may resolve its own name to loopback.
   const remote = sources.find((address) => !isLoopback(`tcp://${hostOf(address)}:1`))
@@ -62,8 +62,12 @@ export async function ownAddress(
   throw new ClusterError('DISCOVERY_FAILED', message)
 }
 
-/** Returns the host to listen on, given the addresses that DNS lists now. */
-export type Locate = (listed: readonly HostEndpoint[]) => Promise<string>
+/**
+ * Returns the host to listen on, given the endpoints that are listed now.
+ *
+ * @param isUnreached whether the node has met members, and none of them has connected to it
+ */
+export type Locate = (listed: readonly HostEndpoint[], isUnreached?: boolean) => Promise<string>
 
 /** A guess gives way to a route, and a route to an address that is listed. That one is final. */
 export function locator(first: OwnAddress): Locate {
@@ -81,8 +85,32 @@ export function locator(first: OwnAddress): Locate {
   }
 }
 
-/** Connecting a UDP socket chooses a source address, and sends nothing. */
-async function routeTo({ host, port }: HostEndpoint): Promise<string | undefined> {
+/** A guess in IPv4 gives way to seeds in IPv6, if one names this machine or the guess has failed. */
+export function seedLocator({ address, basis }: OwnAddress): Locate {
+  return async (seeds, isUnreached = false) => {
+    if (basis !== 'guess' || isIP(address) === 6) return hostOf(address)
+    const routes = await Promise.all(seeds.map((seed) => routeTo(seed, !isUnreached)))
+    const sources = externalAddresses().filter((one) => routes.includes(one))
+    if (sources.every((one) => isIP(one) === 6)) address = sources[0] ?? address
+    return hostOf(address)
+  }
+}
+
+/** Returns the host that stands for all addresses of the family in which a name leads somewhere. */
+export async function everyAddressFor(endpoint: HostEndpoint): Promise<string> {
+  const isIPv6 = endpoint.host.startsWith('[') || isIP((await routeTo(endpoint)) ?? '') === 6
+  return isIPv6 ? hostOf('::') : '*'
+}
+
+/**
+ * Connecting a UDP socket chooses a source address, and sends nothing.
+ *
+ * @param isOwnOnly whether only a route to this machine counts
+ */
+async function routeTo(
+  { host, port }: HostEndpoint,
+  isOwnOnly = false,
+): Promise<string | undefined> {
   const address = host.replace(/^\[|\]$/g, '')
   const family = isIP(address)
   const types = family === 0 ? (['udp4', 'udp6'] as const) : ([`udp${family as 4 | 6}`] as const)
@@ -91,7 +119,8 @@ async function routeTo({ host, port }: HostEndpoint): Promise<string | undefined
     try {
       socket.connect(port, address)
       await once(socket, 'connect', { signal: AbortSignal.timeout(ROUTE_TIMEOUT_MS) })
-      return socket.address().address
+      const source = socket.address().address
+      return isOwnOnly && socket.remoteAddress().address !== source ? undefined : source
     } catch {
       // The node reports a member that it cannot reach when it asks that member.
     } finally {

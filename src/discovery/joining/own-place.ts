@@ -23,10 +23,10 @@ export class OwnPlace {
   }
 
   /** Emits whether the node has moved. Errors if it cannot listen at the better address. */
-  follow(listed: readonly HostEndpoint[]): Observable<boolean> {
+  follow(listed: readonly HostEndpoint[], isUnreached?: boolean): Observable<boolean> {
     const locate = this.#locate
     if (locate === undefined) return of(false)
-    return defer(() => locate(listed)).pipe(
+    return defer(() => locate(listed, isUnreached)).pipe(
       concatMap((host) => (host === this.endpoint.host ? of(false) : this.#moveTo(host, 0))),
     )
   }

@@ -4,9 +4,11 @@ import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import {
+  everyAddressFor,
   externalAddresses,
   locator,
   ownAddress,
+  seedLocator,
 } from '../../../src/discovery/joining/own-address.ts'
 
 afterEach(() => {
@@ -125,5 +127,50 @@ describe('a node that can move', () => {
       '192.0.2.3',
       '192.0.2.3',
     ])
+  })
+})
+
+describe('names with only IPv6 addresses', () => {
+  const GUESS = { address: '192.0.2.1', basis: 'guess' } as const
+  const ROUTES = {
+    'udp6 own.test': '2001:db8::1',
+    'udp6 other.test': '2001:db8::1',
+    'udp4 old.test': '192.0.2.1',
+  }
+
+  function dualStack() {
+    machine(['192.0.2.1', '2001:db8::1'], ROUTES)
+    const { mock } = vi.mocked(Socket.prototype.connect)
+    vi.spyOn(Socket.prototype, 'remoteAddress').mockImplementation(function (this: Socket) {
+      const [, host]: unknown[] = mock.calls[mock.contexts.indexOf(this)] ?? []
+      return { address: host === 'own.test' ? '2001:db8::1' : '2001:db8::9' } as never
+    })
+  }
+
+  it.each([
+    ['own.test', '[::]'],
+    ['old.test', '*'],
+    ['unknown.test', '*'],
+    ['[2001:db8::9]', '[::]'],
+  ])('a node with an endpoint at %s listens on %s', async (host, expected) => {
+    dualStack()
+    expect(await everyAddressFor(members(host)[0]!)).toBe(expected)
+  })
+
+  it.each<[string, string[], boolean, string]>([
+    ['moves to its own name', ['other.test', 'own.test'], false, '[2001:db8::1]'],
+    ['stays while the others may still call it', ['other.test'], false, '192.0.2.1'],
+    ['moves once they have not', ['other.test'], true, '[2001:db8::1]'],
+    ['stays if a seed has its family', ['other.test', 'old.test'], true, '192.0.2.1'],
+    ['stays while no name resolves', ['unknown.test'], true, '192.0.2.1'],
+  ])('a node that has guessed its address %s', async (_, hosts, isUnreached, expected) => {
+    dualStack()
+    expect(await seedLocator(GUESS)(members(...hosts), isUnreached)).toBe(expected)
+  })
+
+  it('a node that has not guessed stays', async () => {
+    dualStack()
+    const locate = seedLocator({ ...GUESS, basis: 'route' })
+    expect(await locate(members('own.test'), true)).toBe('192.0.2.1')
   })
 })

@@ -5,6 +5,7 @@ import { writeFile } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { join as joinPath } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Observable, firstValueFrom, of } from 'rxjs'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
 import { freePortRange } from '../../../harness/port-range.js'
@@ -98,6 +99,23 @@ it('does not dial an address beyond this host without a secret, whoever names it
     'it is not local, and this node has no secret',
   )
 })
+
+it('with seeds, asks for a better address only until a member on another host has called', async () => {
+  const options = { cluster: 'chat', seeds: [`tls://127.0.0.7:${port}`], port, portCount: 1 }
+  const settings = joinSettings({ ...options, environment: { ...systemEnvironment, warn() {} } })
+  let host = '127.0.0.6'
+  const plan = { settings, host: '127.0.0.5', clusterSecret, isClient: false, locate: async () => host }
+  const node = await firstValueFrom(openMember(plan, (await loadTransport(memberConfig(plan), {})).transport))
+  onTestFinished(() => node.close())
+  const moved = `tls://127.0.0.6:${port}`
+  await expect.poll(() => firstValueFrom(node.bound()), PATIENT).toBe(moved)
+  await join({ ...options, host: '127.0.0.7', clusterSecret, minPeers: 1 })
+  await firstValueFrom(node.ready({ count: 1 }))
+  host = '127.0.0.8'
+  // A round comes within 5 s.
+  await sleep(6_000)
+  expect(await firstValueFrom(node.bound())).toBe(moved)
+}, 60_000)
 
 it.each(['tcp', 'tls'] as const)('moves to the address that DNS lists later, and keeps its pid (%s)', async (scheme) => {
   const [guessed, listed, other] = ['127.0.0.5', '127.0.0.6', '127.0.0.7']
