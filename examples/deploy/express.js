@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
-import { Subject, firstValueFrom, interval, takeUntil } from 'rxjs'
+import { Subject, filter, firstValueFrom, interval, merge, takeUntil } from 'rxjs'
 import express from 'express'
 
 /** A client that reads slower is disconnected, and can connect again. */
@@ -22,9 +22,20 @@ const { CLUSTER_DNS: dns, CLUSTER_HOST: host, CLUSTER_PORT = 7200, HOST, PORT = 
 const { CLUSTER_NAME: cluster = 'orders' } = process.env
 // Between machines, set it to tls, and set RX_CLUSTER_SECRET. A running cluster keeps its scheme.
 const { CLUSTER_SCHEME: scheme } = process.env
-const { CLUSTER_SEEDS, METRICS_PORT = 9464, STORE_MEMBERS } = process.env
+const { CLUSTER_MIN_PEERS, CLUSTER_SEEDS, METRICS_PORT = 9464, STORE_MEMBERS } = process.env
 const seeds = CLUSTER_SEEDS?.split(',')
-const node = await joinCluster({ cluster, scheme, dns, seeds, host, port: Number(CLUSTER_PORT) })
+const node = await joinCluster({
+  cluster,
+  scheme,
+  dns,
+  seeds,
+  host,
+  port: Number(CLUSTER_PORT),
+  minPeers: CLUSTER_MIN_PEERS ? Number(CLUSTER_MIN_PEERS) : undefined,
+  // An instance that is paused or cut off gets its events afterwards.
+  maxStallMs: 300_000,
+  // With callsAfterStall: 'wait', its first calls would also succeed, but fail later if a peer has died.
+})
 logTo(node, { info: console.info, warn: console.warn, error: console.error })
 serveDashboard(node, { name: 'orders' }).subscribe()
 // Discards broadcasts, which would otherwise back up at their senders.
@@ -53,8 +64,11 @@ app.get('/events', (request, response) => {
   response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   // A client that has the headers hears every event that is posted afterwards, on any instance.
   const ready = () => response.flushHeaders()
-  const events = listen(node, Events, 'posted', { ready })
-    .pipe(takeUntil(draining))
+  // At a gap, the stream ends, so that a browser reconnects. With a count of 0, events were only late.
+  const missed = new Subject()
+  const lost = missed.pipe(filter(({ count }) => count !== 0))
+  const events = listen(node, Events, 'posted', { ready, missed })
+    .pipe(takeUntil(merge(draining, lost)))
     .subscribe({
       next: ({ pid, msg }) => {
         response.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)

@@ -45,7 +45,10 @@ function join() {
   const { CLUSTER_NAME: cluster = 'orders', CLUSTER_DNS: dns, CLUSTER_HOST: host } = process.env
   const { CLUSTER_SCHEME: scheme, CLUSTER_SEEDS, CLUSTER_PORT = 7200 } = process.env
   const seeds = CLUSTER_SEEDS?.split(',')
-  return joinCluster({ cluster, scheme, dns, seeds, host, port: Number(CLUSTER_PORT), pid })
+  const { CLUSTER_MIN_PEERS } = process.env
+  const minPeers = CLUSTER_MIN_PEERS ? Number(CLUSTER_MIN_PEERS) : undefined
+  const port = Number(CLUSTER_PORT)
+  return joinCluster({ cluster, scheme, dns, seeds, host, port, minPeers, pid })
 }
 
 /** @param {number} exitCode */

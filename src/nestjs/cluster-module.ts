@@ -73,7 +73,8 @@ const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT), cluste
  * A global module that provides a node and a store. At shutdown it drains the node's servers before
  * the application's hooks, and closes the store and the node after them.
  *
- *     imports: [ClusterModule.forRoot({ join: { cluster: 'shop', dns: process.env.CLUSTER_DNS } })]
+ *     const dns = process.env.CLUSTER_DNS
+ *     const cluster = ClusterModule.forRoot({ join: { cluster: 'shop', dns, maxStallMs: 300_000 } })
  *
  * To use a config file instead, pass `config` and `pid`. If `joinCluster` or `createNode` fails,
  * the application fails to start with that error.

@@ -397,3 +397,36 @@ interface EnvVariable {
   value?: string
   valueFrom: { secretKeyRef?: object }
 }
+
+describe.each(['express.js', 'fastify.js'])('%s', (file) => {
+  async function startTwo() {
+    const hosts = [210, 211].map((last) => `${network}.${last}`)
+    const seeds = hosts.map((host) => `tls://${host}:${joining.CLUSTER_PORT}`)
+    const variables = { ...SECRET, ...joining, CLUSTER_SEEDS: seeds.join(), CLUSTER_MIN_PEERS: '1' }
+    const instances = hosts.map((host) => start(['node', file], host, variables))
+    await Promise.all(instances.map((one) => one.ready()))
+    return instances as [Instance, Instance]
+  }
+
+  it('keeps the stream and the events of an instance that is paused until it is lost', async () => {
+    const [sender, receiver] = await startTwo()
+    const seen: number[] = []
+    await receiver.events(({ msg }) => seen.push(msg.index))
+    const traffic = new Traffic([sender])
+    receiver.child.kill('SIGSTOP')
+    await sleep(13_000)
+    receiver.child.kill('SIGCONT')
+    await sleep(3_000)
+    await traffic.stop()
+    const posted = Array.from({ length: traffic.to(sender) }, (_, index) => index)
+    await expect.poll(() => seen, { timeout: 20_000 }).toEqual(posted)
+  })
+
+  it('ends an event stream at a gap', async () => {
+    const [sender, receiver] = await startTwo()
+    const response = await fetch(receiver.url('/events'))
+    sender.child.kill('SIGKILL')
+    expect(await response.text()).toBe('')
+    expect(await receiver.isOk('/readyz')).toBe(true)
+  })
+})
