@@ -28,6 +28,7 @@ export class Site {
   #directory
   #ledger
   #onLog
+  #hasDefaults = false
   #join = { cluster: 'shop', dns: NAME, scheme: 'tls', clusterSecret: newSecret() }
   /** @type {Set<Host>} */
   #listed = new Set()
@@ -50,9 +51,10 @@ export class Site {
     this.network = new Network(directory)
   }
 
-  /** @param {'mesh' | 'nats'} transport @param {{ busy: boolean }} options */
-  async open(transport, { busy }) {
+  /** @param {'mesh' | 'nats'} transport @param {{ busy: boolean, defaults: boolean }} options */
+  async open(transport, { busy, defaults }) {
     this.#isBusy = busy
+    this.#hasDefaults = defaults
     const { network } = this
     const hosts = STORE.members.map((pid) => network.add(`store-${pid}`))
     await (transport === 'nats' ? this.#startNats() : this.#startNameServer())
@@ -111,7 +113,7 @@ export class Site {
     const name = `${service}-${++this.#lastNumber}`
     const host = this.network.add(name)
     const socketPath = join(this.#directory, name)
-    const settings = { name, service, calls: CALLS[service], socketPath, busy: this.#isBusy }
+    const settings = { name, service, calls: CALLS[service], socketPath, busy: this.#isBusy, defaults: this.#hasDefaults }
     const child = await this.#run(host, 'week/instance.js', settings)
     child.follow('begun', (operation) => this.#ledger.begun({ ...operation, sender: name }))
     child.follow('ended', (outcome) => this.#ledger.ended(outcome))
