@@ -1,8 +1,4 @@
-/**
- * A closing server passes its waiting events to other instances: their senders rely on it.
- *
- * In the handler of such an event, `getPid()` names the closing node instead of the first sender.
- */
+/** A closing server passes its waiting events to other instances: their senders rely on it. */
 import {
   EMPTY,
   Observable,

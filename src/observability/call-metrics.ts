@@ -7,14 +7,7 @@ const OUTCOMES = ['succeeded', 'failed', 'cancelled'] as const
 
 type Labelled = readonly [calls: CallStats, labels: Readonly<Record<string, string>>]
 
-/**
- * They have no values at a node without calls and handlers.
- *
- * A call is `cancelled` if its subscriber leaves first. A timeout fails at the caller and cancels
- * at the provider, except that the handler of a request to a pid runs on. In NestJS, a message is
- * timed to its first reply, `emit` until an instance takes it, and unknown patterns count as
- * `service/_OTHER`.
- */
+/** They have no values at a node without calls and handlers. */
 export const CALL_METRICS: readonly Metric[] = metricsOf('', 'calls', ({ stats: { calls = [] } }) =>
   calls.map((one) => [one, { side: one.side, kind: one.kind, name: one.name }]),
 )

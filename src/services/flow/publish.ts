@@ -32,6 +32,7 @@ export interface ListenOptions {
   /**
    * Called once, when every reachable peer knows about this listener, and after the retained
    * messages have been replayed. A silent peer may have more, which only `retainedMap` reports.
+   * With `via: 'bus'`, it means only that this node's own NATS server knows the listener.
    */
   readonly ready?: Sink<void> | undefined
   /** Notified of each gap in the messages, caused by dropped messages or a lost publisher. */

@@ -1,10 +1,4 @@
-/**
- * Turns the result of a handler into replies, whichever way its request has come.
- *
- * A promised Observable is not subscribed to after a cancellation. If `handle` is unsubscribed,
- * running calls that came by pid from another node time out, and the others get a remote
- * `NOT_SERVED`.
- */
+/** Turns the result of a handler into replies, whichever way its request has come. */
 import {
   Observable,
   type Subscriber,

@@ -174,7 +174,9 @@ export interface DefinedRequestOptions extends RequestOptions {
  * With a definition, the message is `{ request: name, value }`, and the reply is decoded. A reply
  * that does not match the schema causes a `REPLY_INVALID` error. A request with a definition can
  * also target this node or `oneOf()`. If no provider accepts the request within `timeoutMs`, the
- * result errors with `NOT_SERVED` or `OVERLOADED`.
+ * result errors with `NOT_SERVED` or `OVERLOADED`. A request to this node's pid errors with
+ * `NOT_DELIVERED` if its handler is missing or draining, and with `OVERLOADED` if that is full.
+ * Refusals do not count towards `maxAttempts`.
  *
  * @param mailbox a node, or any object with a node's `inbox`, `peers`, `links` and `deliver`. If
  *   the object has no `consumeReplies`, or its `deliver` returns no `msgId`, replies are read from

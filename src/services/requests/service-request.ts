@@ -1,9 +1,4 @@
-/**
- * Requests to `oneOf`, or to the own node. They travel as streams of one value.
- *
- * A request to the own pid fails with `NOT_DELIVERED` if its handler is missing or draining, and
- * with `OVERLOADED` if it is full. Refusals do not count towards `maxAttempts`.
- */
+/** Requests to `oneOf`, or to the own node. They travel as streams of one value. */
 import {
   type MonoTypeOperatorFunction,
   type Observable,

@@ -1,11 +1,4 @@
-/**
- * `replayRecording`: feeds the recorded input of a node to a protocol, in virtual time.
- *
- * A replay can differ from its recording for two causes that its report does not name. With
- * retained topics and a peer that was silent or began to use services late, a replay fetches at
- * other times, and may start calls late. If a peer was removed and added within one task, a replay
- * ignores its later packets.
- */
+/** `replayRecording`: feeds the recorded input of a node to a protocol, in virtual time. */
 import type { Member, NodeConfig } from '../../node/config/config.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import type { Peer } from '../../common/model/peer.ts'

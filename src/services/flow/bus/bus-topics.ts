@@ -1,8 +1,4 @@
-/**
- * Topics with `via: 'bus'`: a message leaves once, and the server passes it to the listeners.
- *
- * `ready` means only that the listener's own server knows it.
- */
+/** Topics with `via: 'bus'`: a message leaves once, and the server passes it to the listeners. */
 import { noop } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
 import { isCount } from '../../../common/base/fields.ts'

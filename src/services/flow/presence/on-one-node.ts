@@ -1,8 +1,4 @@
-/**
- * The creation function `onOneNode`.
- *
- * On NATS, no job starts until 4 s after the server is back.
- */
+/** The creation function `onOneNode`. */
 import {
   BehaviorSubject,
   EMPTY,
@@ -52,7 +48,8 @@ const BUS_SETTLE_MS = 1_000
  *
  * Subscribers wait in line. The next subscriber takes over when the job ends, when the current
  * subscriber unsubscribes or its node closes, or 5 s after that node becomes unreachable. When the
- * sides of a partition meet, the job that has run longer stays.
+ * sides of a partition meet, the job that has run longer stays. After an outage of NATS, no job
+ * starts until 4 s after the server is back.
  *
  * @param name up to 255 bytes, the same on all nodes
  * @param job returns an Observable, a promise or anything else that `from` accepts. Its `signal` is
