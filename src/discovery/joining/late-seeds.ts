@@ -3,8 +3,8 @@ import { type Observable, catchError, of } from 'rxjs'
 import type { ClusterError } from '../../common/model/cluster-error.ts'
 import { formatEndpoint, parseHostEndpoint } from '../../common/model/endpoint.ts'
 import { internalsOf } from '../../node/node-internals.ts'
-import type { SourceReports } from '../source-reports.ts'
-import type { SearchParts } from './introductions.ts'
+import { SourceReports } from '../source-reports.ts'
+import type { Failure, SearchParts } from './introductions.ts'
 
 /** Handshakes take seconds on a machine that starts many processes at once. */
 const CALL_BACK_MS = 10_000
@@ -13,23 +13,17 @@ const CALL_BACK_MS = 10_000
 export class LateSeeds {
   readonly #parts: SearchParts
   readonly #reports: SourceReports
-  /** By seed, whether its last question had a result. More look-ups would pile up at a silent name server. */
-  readonly #isPrompt: Map<string, boolean>
   /** Since when the node has had members on other hosts. */
   #metMs = Infinity
   #wasCalled = false
 
-  constructor(parts: SearchParts, reports: SourceReports) {
+  constructor(parts: SearchParts) {
     this.#parts = parts
-    this.#reports = reports
-    this.#isPrompt = new Map(parts.settings.seeds.map((seed) => [formatEndpoint(seed), false]))
-    parts.introductions.outcomes.subscribe(({ type, endpoint }) => {
-      if (this.#isPrompt.has(endpoint)) this.#isPrompt.set(endpoint, type !== 'silent')
-    })
+    this.#reports = new SourceReports(internalsOf(parts.node).peers.discovering)
   }
 
-  /** Emits once the node is at its best address. */
-  follow(): Observable<unknown> {
+  /** Emits once the node is at its best address. @param failures those of the seeds in this round */
+  follow(failures: readonly Failure[]): Observable<unknown> {
     const { node, place, settings, roster, environment } = this.#parts
     const nowMs = environment.monotonicMs()
     const remote = roster.members.filter(
@@ -37,10 +31,14 @@ export class LateSeeds {
     )
     this.#wasCalled ||= remote.some(({ pid }) => internalsOf(node).hasCalled(pid))
     this.#metMs = remote.length === 0 ? Infinity : Math.min(this.#metMs, nowMs)
-    const seeds = settings.seeds.filter((seed) => this.#isPrompt.get(formatEndpoint(seed)))
-    if (this.#wasCalled || seeds.length === 0) return of(false)
+    const isUnreached = nowMs - this.#metMs >= CALL_BACK_MS
+    const mayBeCalled = this.#wasCalled || (remote.length > 0 && !isUnreached)
+    if (mayBeCalled || settings.dns !== undefined) return of(false)
+    // Further look-ups would pile up at a silent name server.
+    const silent = failures.filter(({ type }) => type === 'silent').map(({ endpoint }) => endpoint)
+    const seeds = settings.seeds.filter((seed) => !silent.includes(formatEndpoint(seed)))
     return place
-      .follow(seeds, nowMs - this.#metMs >= CALL_BACK_MS)
-      .pipe(catchError((error: ClusterError) => of(this.#reports.failed(error, 'move'))))
+      .follow(seeds, isUnreached)
+      .pipe(catchError((error: ClusterError) => of(this.#reports.failed(error))))
   }
 }

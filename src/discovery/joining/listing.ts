@@ -14,7 +14,6 @@ import { SearchingResolver } from '../search-domains.ts'
 import { shuffled } from '../shuffled.ts'
 import { SourceReports } from '../source-reports.ts'
 import type { SearchParts } from './introductions.ts'
-import { LateSeeds } from './late-seeds.ts'
 import { LOOK_UP_MS, adviceFor, hostOf, isService, isUnanswered, lookUp } from './look-up.ts'
 
 /** The time limit of a look-up doubles up to this, for name servers that are slow. */
@@ -35,7 +34,6 @@ export class Listing {
   failure: { readonly error: ClusterError; readonly sinceMs: number } | undefined
   readonly #parts: SearchParts
   readonly #lookUps: SourceReports
-  readonly #lateSeeds: LateSeeds
   /** The last answer of a name server. A split may cut the name servers off too. */
   #found: readonly HostEndpoint[] = []
   #lookUpMs = LOOK_UP_MS
@@ -43,7 +41,6 @@ export class Listing {
   constructor(parts: SearchParts) {
     this.#parts = parts
     this.#lookUps = new SourceReports(internalsOf(parts.node).peers.discovering)
-    this.#lateSeeds = new LateSeeds(parts, this.#lookUps)
     this.isDnsUnanswered = parts.settings.dns !== undefined
     const { resolver } = parts.settings
     if (resolver instanceof SearchingResolver) resolver.listsUs = (hosts) => this.#listsUs(hosts)
@@ -77,11 +74,7 @@ export class Listing {
     const list = (found: readonly HostEndpoint[]): void => {
       this.endpoints = new Set([...seeds, ...found].map(formatEndpoint))
     }
-    if (dns === undefined)
-      return this.#lateSeeds.follow().pipe(
-        map(() => seeds),
-        tap(list),
-      )
+    if (dns === undefined) return of(seeds).pipe(tap(list))
     const family = place.endpoint.host.startsWith('[') ? 6 : 4
     const options = { scheduler: environment.scheduler, timeoutMs: this.#lookUpMs, family } as const
     const startMs = environment.monotonicMs()

@@ -6,6 +6,7 @@ import { delayOf } from '../../common/ports/long-timer.ts'
 import { shuffled } from '../shuffled.ts'
 import { ASKS_AT_ONCE } from './ask-queue.ts'
 import { type Failure, type Outcome, type SearchParts, failures } from './introductions.ts'
+import { LateSeeds } from './late-seeds.ts'
 import { Listing } from './listing.ts'
 import { LostPeers } from './lost-peers.ts'
 import { PortScan } from './port-scan.ts'
@@ -40,12 +41,14 @@ export class Search {
   sparesAsked = 0
   readonly #parts: SearchParts
   readonly #scan: PortScan
+  readonly #lateSeeds: LateSeeds
 
   constructor(parts: SearchParts) {
     this.#parts = parts
     this.listing = new Listing(parts)
     this.lost = new LostPeers(parts, this.listing)
     this.#scan = new PortScan(parts, this.lost)
+    this.#lateSeeds = new LateSeeds(parts)
     this.lost.apart.subscribe(this.apart)
   }
 
@@ -67,6 +70,7 @@ export class Search {
         if (outcome.type === 'answered') this.listing.aliases.set(outcome.endpoint, outcome.pid)
       }),
       failures(),
+      concatMap((listed) => this.#lateSeeds.follow(listed).pipe(map(() => listed))),
       concatMap((listed) => forkJoin([of(listed), this.#scan.otherHosts(listed)])),
     )
     const all = expectsNeighbours
