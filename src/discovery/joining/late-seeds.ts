@@ -35,8 +35,8 @@ export class LateSeeds {
     const mayBeCalled = this.#wasCalled || (remote.length > 0 && !isUnreached)
     if (mayBeCalled || settings.dns !== undefined) return of(false)
     // Further look-ups would pile up at a silent name server.
-    const silent = failures.filter(({ type }) => type === 'silent').map(({ endpoint }) => endpoint)
-    const seeds = settings.seeds.filter((seed) => !silent.includes(formatEndpoint(seed)))
+    const results = new Map(failures.map(({ endpoint, type }) => [endpoint, type]))
+    const seeds = settings.seeds.filter((seed) => results.get(formatEndpoint(seed)) !== 'silent')
     return place
       .follow(seeds, isUnreached)
       .pipe(catchError((error: ClusterError) => of(this.#reports.failed(error))))
