@@ -8,6 +8,9 @@ import type { Pid } from '../model/pid.ts'
 /** The largest message that a node accepts. */
 export type MessageLimits = Pick<Limits, 'maxMessageBytes' | 'maxMessageValues'>
 
+/** The delay of an acknowledgement that waits for a ride on an answer, or on a topic's next message. */
+export const LATE_ACK_DELAY_MS = 25
+
 /** The link to a peer on the channel `rx/flow`. */
 export interface FlowLink {
   /**

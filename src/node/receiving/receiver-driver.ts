@@ -27,12 +27,11 @@ import { abandonedConnections } from '../protocol/receiver/abandoned.ts'
 import { admitsKey } from '../protocol/receiver/receiver-keys.ts'
 import { isExpected } from '../protocol/receiver/caller-frames.ts'
 import { stepReceiver } from '../protocol/receiver/receiver.ts'
+import { LATE_ACK_DELAY_MS } from '../../common/ports/flow-port.ts'
 import { isGroupChannel } from '../../common/model/channel.ts'
 
 /** How long an acknowledgement may wait for others, unless it is urgent. */
 const ACK_DELAY_MS = 5
-/** Long enough for the answer to a write, or the next message of a topic, to carry it. */
-const LATE_ACK_DELAY_MS = 25
 /** Half of the envelopes and bytes that fill the smallest send window of topics. */
 const UNHURRIED_MAX = { entries: 32, bytes: 32 * 1024 }
 /** The shortest time between two searches for abandoned connections. */

@@ -39,14 +39,17 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  *     for (const row of rows) publishOne(node, Rows, 'row', row)
  *     const isDelivered = await whenPublished(node, Rows)
  *
- * A loop that awaits it after each batch runs at the pace of its slowest synchronous listener. It
- * does not wait for a listener's async work, so true does not mean stored. Without listeners, it
- * emits true, and a listener that has unsubscribed no longer counts.
+ * A loop that awaits it after each batch runs at the pace of its slowest synchronous listener. True
+ * does not mean stored: it waits for no async work of a listener, and for no check of its schema.
+ * Without listeners, it emits true. A listener that has unsubscribed no longer counts. The first call
+ * also covers what is published while the node still looks for the listeners.
  *
  * In doubt it emits false, although the messages may have arrived: at the timeout, if this node
  * closes, after a dead letter of the topic, or if a listening node is lost or closes before it has
  * confirmed. Such a loss also counts if it came earlier, until a call has reported it and this node
- * publishes again. Concurrent callers must therefore await it directly after their publish.
+ * publishes again. Concurrent callers must therefore await `whenPublished` directly after their
+ * publish. After that report, a node that stays cut off counts only while `maxStallMs` keeps its
+ * messages.
  *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`
@@ -66,7 +69,7 @@ export function whenPublished(
   if (definition.via === 'bus')
     throw invalidArgument(call, [`${topic} has via: 'bus', whose listeners confirm nothing`])
   const timeout = delayOf(options.timeoutMs ?? TIMEOUT_MS, flow.mesh.environment.scheduler)
-  const confirmed = flow.publishers.confirmations.wait(definition.name).pipe(takeUntil(timeout))
+  const confirmed = flow.publishers.confirmations.wait(definition.name, timeout)
   const outcome = flow.whileOpen<boolean>((subscriber) => confirmed.subscribe(subscriber))
   return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
 }

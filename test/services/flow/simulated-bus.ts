@@ -15,6 +15,8 @@ export function withBus({ hasRoster = false, onEnd = onTestFinished } = {}) {
   const server = {
     published: [] as string[],
     drops: (_subject: string) => false,
+    /** Whether new subscriptions get no answer. */
+    isDown: false,
     subscriptions: new Map<number, Map<BusHandler, RegExp>>(),
   }
   const { of } = LinkPool
@@ -80,7 +82,7 @@ export function withBus({ hasRoster = false, onEnd = onTestFinished } = {}) {
             `^${pattern.replaceAll('.', '\\.').replaceAll('*', '[^.]+').replace('>', '.+')}$`,
           ),
         )
-        asyncScheduler.schedule(() => own.has(handler) && handler.subscribed(), 1)
+        asyncScheduler.schedule(() => own.has(handler) && !server.isDown && handler.subscribed(), 1)
         return () => void own.delete(handler)
       },
     }

@@ -6,7 +6,7 @@ import * as rx from '../../../src/index.ts'
 import { VirtualClock } from '../../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../../src/testing/simulation/time/virtual-scheduler.ts'
 
-export function setUp(hasBus = false, timerSlackMs = 0) {
+export function setUp(hasBus = false, timerSlackMs = 0, limits: rx.NodeOptions = {}) {
   const clock = new VirtualClock()
   const microtasks: (() => void)[] = []
   let spentMs = 0
@@ -37,7 +37,7 @@ export function setUp(hasBus = false, timerSlackMs = 0) {
   const transport = Object.assign(rx.memoryTransport({ microtask: task }), hasBus && { bus })
   const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://${pid}` }))
   const open = (pid: number) =>
-    rx.openNode({ cluster: 'c', peers }, pid, { transport, environment })
+    rx.openNode({ cluster: 'c', peers }, pid, { transport, environment, ...limits })
   const [one, two] = [open(1), open(2)]
   /** @returns the longest work between two turns of a task that keeps queueing itself */
   function run(ms = 50, onTurn = () => {}): number {

@@ -37,8 +37,8 @@ export const MESSAGE = {
   /** ref, and unless it is removed: kind, name, key, headers; for presence, one value */
   record: 7,
   /**
-   * version, whether to confirm, features, two fields of a `Greeting`, whether to wait for viewers,
-   * whether the node closes: all changes of records up to this version were sent
+   * version, whether to confirm, features, and in the first one after a loss a `Greeting`: all changes
+   * of records up to this version were sent
    */
   mark: 8,
   /** version */
@@ -78,12 +78,16 @@ export const FEATURE = {
   farewell: 8,
   busy: 16,
   queued: 32,
+  /** No feature, but set from the start of a node's close. A bit leaves the size of a `mark` alone. */
   closing: 64,
   lateAcks: 128,
 } as const
 /** The features that every node of this release has. */
 export const FEATURES =
-  FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy | FEATURE.queued | FEATURE.closing
+  FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy | FEATURE.queued
+
+/** A peer with this feature also sets `closing`. */
+export const SAYS_IF_CLOSING = FEATURE.queued
 
 /** A packet takes nothing more from this size on; its last value may be of any size. */
 export const PACKET_BYTES = 64 * 1024

@@ -1,6 +1,7 @@
 /** How much an association keeps in flight. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
+import { LATE_ACK_DELAY_MS } from '../../../common/ports/flow-port.ts'
 import { PACKET_BYTES } from './packet.ts'
 import type { TurnClock } from './turn-clock.ts'
 
@@ -117,9 +118,9 @@ export class SendWindow {
 
   #adapt({ bytes, inFlightBytes, mayBeLate }: Packet, delayMs: number, turnsMs: number): void {
     // It rises slowly: a route may have changed, but one stall of a process proves nothing.
-    const isUnloaded = inFlightBytes <= UNLOADED_BYTES && !mayBeLate
-    const risenMs = isUnloaded ? 1.25 * this.#roundTripMs + 1 : undefined
-    this.#roundTripMs = Math.min(delayMs, risenMs ?? this.#roundTripMs)
+    const risenMs = inFlightBytes <= UNLOADED_BYTES ? 1.25 * this.#roundTripMs + 1 : undefined
+    const provenMs = Math.max(this.#roundTripMs, delayMs - (mayBeLate ? LATE_ACK_DELAY_MS : 0))
+    this.#roundTripMs = Math.min(delayMs, provenMs, risenMs ?? this.#roundTripMs)
     this.#leastMs = Math.min(this.#leastMs, delayMs)
     // The window grows only while delays stay below the target, so that needs a margin.
     const busyMs = this.#leastMs + turnsMs + Math.min(turnsMs / 2, QUEUE_MS_MAX)

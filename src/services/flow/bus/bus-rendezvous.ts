@@ -224,10 +224,11 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   #release(searches: readonly Search[]): void {
-    const lacksListener = ({ topic, kept = [] }: Search): boolean =>
-      kept.length > 0 &&
+    const mayLackListener = (topic: string): boolean =>
+      !this.#bus.hasAsked('listener', topic) ||
       this.#listenersOf(topic).some((pid) => !this.#connected.has(`${pid} ${topic}`))
-    const doubtful = searches.filter(lacksListener).map(({ topic }) => topic)
+    const topics = searches.filter(({ kept }) => kept?.length).map(({ topic }) => topic)
+    const doubtful = topics.filter(mayLackListener)
     if (!this.#isMember) this.#sendInOrder(searches, 'peers')
     for (const search of searches) {
       if (this.#isMember) this.#serve(search)

@@ -14,7 +14,6 @@ export interface OwnRecords {
   readonly awaitsConfirmation: boolean
   /** Whether a peer is to confirm only what its subscribers of presences have got. */
   readonly awaitsViewers: boolean
-  readonly isClosing: boolean
   /** The first version after the node's last stall, or 0. */
   readonly wokenVersion: number
 }
@@ -90,15 +89,14 @@ export class RecordSender implements OrderedWriter {
       this.#highestSent = Math.max(this.#highestSent, ref)
       writeRecord(packet, ref, this.#records.own.get(ref))
     }
-    const { version, awaitsConfirmation, awaitsViewers, isClosing } = this.#records
+    const { version, awaitsConfirmation } = this.#records
     const [firstUnsent = version + 1] = this.#unsent.values()
     if (firstUnsent - 1 > this.#markedVersion) {
       const mustConfirm = awaitsConfirmation || Math.max(0, this.#markedVersion) < this.required
       this.#markedVersion = firstUnsent - 1
       const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, this.#records.features]
       const greeting = fieldsOfGreeting(this.#greeting)
-      const flags = isClosing ? [awaitsViewers, true] : awaitsViewers ? [true] : []
-      const rest = flags.length > 0 ? [greeting[0], greeting[1], ...flags] : greeting
+      const rest = this.#records.awaitsViewers ? [greeting[0], greeting[1], true] : greeting
       packet.message([...mark, ...rest])
       this.#greeting = undefined
     }

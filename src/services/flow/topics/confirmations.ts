@@ -6,15 +6,12 @@
  * listener that leaves before it has confirmed still counts, until its node says that it stays.
  */
 import { Observable, type Subscriber, type Subscription } from 'rxjs'
-import { remember } from '../../../common/base/remember.ts'
-import type { Pid } from '../../../common/model/pid.ts'
 import { runTask } from '../../../common/ports/environment.ts'
-import type { Absence } from '../association/absences.ts'
-import type { Association, Loss } from '../association/association.ts'
+import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
-import { FEATURE } from '../association/packet.ts'
+import { FEATURE, SAYS_IF_CLOSING } from '../association/packet.ts'
 import type { Directory } from '../directory/directory.ts'
-import { peerRecordsMaxOf } from '../directory/record.ts'
+import { Doubts } from './doubts.ts'
 import type { Rendezvous } from './rendezvous.ts'
 import type { TopicQueue } from './topic-queue.ts'
 
@@ -37,8 +34,8 @@ interface Receiver {
 interface Waiter {
   readonly topic: string
   readonly subscriber: Subscriber<boolean>
-  /** Whether the topic had failed at its start. */
-  readonly hasFailed: boolean
+  /** Whether its result is false. It still waits for the other listeners, so a loop keeps their pace. */
+  hasFailed: boolean
   /** The position that each receiver is to confirm. Undefined until the listeners are known. */
   ends?: readonly (readonly [Receiver, number])[]
 }
@@ -51,15 +48,10 @@ export class Confirmations {
   readonly #receivers = new Map<string, Map<Association, Receiver>>()
   /** The receivers without a pattern, each with its timer if it needs one. */
   readonly #leaving = new Map<Receiver, Subscription | undefined>()
-  /** The topics that may have lost a message, each with whether a call has reported that. */
-  readonly #failed = new Map<string, boolean>()
-  /** By topic, the lost nodes that may still run and listen. */
-  readonly #cutOff = new Map<string, Map<Pid, Absence>>()
+  readonly #doubts: Doubts
   /** By topic, the oldest first. */
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #unasked = new Set<Waiter>()
-  /** Topics may be made from data, so only as many are remembered as a node can listen to. */
-  readonly #topicsMax: number
   #turn = 0
   #isCheckDue = false
 
@@ -67,18 +59,19 @@ export class Confirmations {
     this.#mesh = mesh
     this.#directory = directory
     this.#rendezvous = rendezvous
-    this.#topicsMax = peerRecordsMaxOf(mesh.limits)
+    this.#doubts = new Doubts(mesh)
   }
 
   /** Emits in a later task, so that a loop of calls cannot starve timers and sockets. */
-  wait(topic: string): Observable<boolean> {
+  wait(topic: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
-      const waiter = { topic, subscriber, hasFailed: this.#failed.has(topic) }
+      const waiter = { topic, subscriber, hasFailed: this.#doubts.has(topic) }
       const waiters = this.#waiters.get(topic) ?? new Set()
       this.#waiters.set(topic, waiters.add(waiter))
       this.#unasked.add(waiter)
       this.#ask(waiter)
       this.checkSoon()
+      subscriber.add(timeout.subscribe(() => this.#end([waiter], false)))
       return () => {
         this.#unasked.delete(waiter)
         waiters.delete(waiter)
@@ -89,18 +82,7 @@ export class Confirmations {
 
   /** Called before each message of a topic. */
   publishing(topic: string): void {
-    const isReported = this.#failed.get(topic)
-    if (isReported === true) this.#failed.delete(topic)
-    const cutOff = this.#cutOff.get(topic)
-    if (cutOff === undefined) return
-    const { absences, peers } = this.#mesh
-    // A node that stays away fails the topic once, and one that reconnects does until it is known.
-    for (const [pid, absence] of cutOff) {
-      const isCounted = isReported !== undefined && peers.get(pid)?.isReachable !== true
-      if (isCounted || absences.all.get(pid) !== absence) cutOff.delete(pid)
-    }
-    if (cutOff.size > 0) this.fail(topic)
-    else this.#cutOff.delete(topic)
+    if (this.#doubts.publishing(topic)) this.fail(topic)
   }
 
   queued(topic: string, to: Association): void {
@@ -116,7 +98,8 @@ export class Confirmations {
   }
 
   fail(topic: string): void {
-    if (this.#failed.get(topic) !== false) remember(this.#failed, topic, false, this.#topicsMax)
+    if (!this.#doubts.add(topic)) return
+    for (const waiter of this.#waiters.get(topic) ?? []) waiter.hasFailed = true
     this.checkSoon()
   }
 
@@ -133,10 +116,9 @@ export class Confirmations {
   removed(topic: string, to: Association, isWithdrawn: boolean): void {
     const receiver = this.#receivers.get(topic)?.get(to)
     if (receiver === undefined || --receiver.patterns > 0) return
-    if (!isWithdrawn || receiver.queue.receipts.confirmed >= receiver.end)
-      return this.#forget(receiver)
+    if (!isWithdrawn || !this.#mayLack(receiver)) return this.#forget(receiver)
     const { scheduler } = this.#mesh.environment
-    const saysIfClosing = (to.features & FEATURE.closing) !== 0
+    const saysIfClosing = (to.features & SAYS_IF_CLOSING) !== 0
     const forget = (): void => this.#forget(receiver)
     this.#leaving.set(receiver, saysIfClosing ? undefined : scheduler.schedule(forget, GOODBYE_MS))
   }
@@ -150,17 +132,14 @@ export class Confirmations {
     }
   }
 
-  lost(association: Association, { isByPeer }: Loss): void {
-    const absence = this.#mesh.absences.of(association)
-    const mayRun = absence !== undefined && (isByPeer === true || absence.silentMs !== undefined)
+  lost(association: Association): void {
     for (const [topic, receivers] of this.#receivers) {
       const receiver = receivers.get(association)
       if (receiver === undefined) continue
-      if (!isConfirmed(receiver, receiver.end)) this.fail(topic)
+      const mayLack = receiver.patterns === 0 || this.#mayLack(receiver)
+      if (mayLack) this.fail(topic)
+      this.#doubts.lost(topic, association, mayLack)
       this.#forget(receiver)
-      if (!mayRun) continue
-      const cutOff = this.#cutOff.get(topic) ?? new Map<Pid, Absence>()
-      remember(this.#cutOff, topic, cutOff.set(association.pid, absence), this.#topicsMax)
     }
   }
 
@@ -177,17 +156,17 @@ export class Confirmations {
   }
 
   #ask(waiter: Waiter): void {
-    const { topic, hasFailed } = waiter
+    const { topic } = waiter
     const all = [...(this.#receivers.get(topic)?.values() ?? [])]
     const open = all.filter((receiver) => !isConfirmed(receiver, receiver.end))
     const isLoading = open.some(({ to }) => this.#directory.isLoading(to))
-    if (hasFailed || isLoading || this.#rendezvous.isFinding(topic)) return
+    if (isLoading || this.#rendezvous.isFinding(topic)) return
     this.#unasked.delete(waiter)
     waiter.ends = open.map((receiver) => [receiver, receiver.end])
     for (const receiver of open) {
       const { to, queue, end } = receiver
       const canAnswer = (to.features & ANSWERS_RECEIPTS) !== 0 && !this.#rendezvous.isStale(to.pid)
-      if (canAnswer) queue.askBehind(end, this.#turn)
+      if (canAnswer) queue.askBehind({ topic, position: end, turn: this.#turn })
       else {
         receiver.end = 0
         this.fail(topic)
@@ -198,19 +177,26 @@ export class Confirmations {
   #check(): void {
     this.#isCheckDue = false
     this.#turn++
-    const results = new Map<Waiter, boolean>()
-    for (const [topic, waiters] of this.#waiters) {
-      const hasFailed = this.#failed.has(topic)
-      if (hasFailed) this.#failed.set(topic, true)
+    const done: Waiter[] = []
+    for (const waiters of this.#waiters.values()) {
       for (const waiter of waiters) {
-        if (hasFailed || waiter.hasFailed) results.set(waiter, false)
-        else if (waiter.ends?.every(([one, end]) => isConfirmed(one, end)))
-          results.set(waiter, true)
-        else break
+        if (!waiter.ends?.every(([receiver, end]) => isConfirmed(receiver, end))) break
+        done.push(waiter)
       }
     }
+    this.#end(done, true)
+  }
+
+  #end(waiters: readonly Waiter[], isInTime: boolean): void {
+    const results = waiters.map(({ hasFailed }) => isInTime && !hasFailed)
+    for (const { topic, hasFailed } of waiters) if (hasFailed) this.#doubts.reported(topic)
     // Last, because a subscriber may publish and call again.
-    for (const [{ subscriber }, result] of results) subscriber.next(result)
+    for (const [at, { subscriber }] of waiters.entries()) subscriber.next(results[at] === true)
+  }
+
+  /** Returns whether a receiver has yet to confirm a message, or to get one that a search keeps. */
+  #mayLack({ topic, to, queue, end }: Receiver): boolean {
+    return queue.receipts.confirmed < end || this.#rendezvous.keptFor(to.pid, topic).length > 0
   }
 
   #forget(receiver: Receiver): void {

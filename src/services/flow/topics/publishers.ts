@@ -198,7 +198,7 @@ export class Publishers implements Feature, TopicSender {
   lost(association: Association, loss: Loss): void {
     const queue = this.#queues.get(association)
     this.#queues.delete(association)
-    this.confirmations.lost(association, loss)
+    this.confirmations.lost(association)
     queue?.fail(loss, this.#kept.has(association))
   }
 

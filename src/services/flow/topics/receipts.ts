@@ -1,12 +1,20 @@
 /** The receipts that callers wait for from one peer. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
+import { PACKET_BYTES } from '../association/packet.ts'
+
+/** A call's wish for a question behind the last message of its topic. */
+export interface Wish {
+  readonly topic: string
+  readonly position: number
+  readonly turn: number
+}
 
 /** Translates between the positions of a topic queue, and the counts of cells in the peer's answers. */
 export class Receipts {
   /** The peer's listeners have got the messages up to this position. */
   confirmed = 0
   /** The positions whose question waits behind queued messages, ascending. */
-  readonly #wanted = new RingQueue<{ position: number; readonly turn: number }>()
+  readonly #wanted = new RingQueue<{ readonly first: Wish; position: number }>()
   readonly #asked = new RingQueue<{ readonly position: number; readonly count: number }>()
   /** A question was asked, or will be, behind this position. */
   #covered = 0
@@ -16,13 +24,17 @@ export class Receipts {
     return this.#wanted.at(0)?.position ?? Infinity
   }
 
-  /** @param turn the wishes of one turn share a question */
-  want(position: number, turn: number): void {
+  /** The wishes of one turn share a question, unless another topic's burst would delay the first. */
+  want(wish: Wish): void {
+    const { topic, position, turn } = wish
     if (position <= this.#covered) return
     this.#covered = position
     const last = this.#wanted.at(this.#wanted.length - 1)
-    if (last?.turn === turn) last.position = position
-    else this.#wanted.push({ position, turn })
+    const isShared =
+      last?.first.turn === turn &&
+      (last.first.topic === topic || position - last.first.position <= PACKET_BYTES)
+    if (isShared) last.position = position
+    else this.#wanted.push({ first: wish, position })
   }
 
   /** Returns whether to ask now, when the messages up to a position have left as `count` cells. */

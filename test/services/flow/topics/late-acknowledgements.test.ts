@@ -3,13 +3,14 @@ import { of } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import { FEATURES } from '../../../../src/services/flow/association/packet.ts'
+import { SendWindow } from '../../../../src/services/flow/association/send-window.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import { AnyNews, Work } from '../cluster.ts'
 import { setUp } from '../working-nodes.ts'
 
 /** Returns two nodes that listen. @param isOlder whether the first one lacks the feature */
-function setUpTopic({ timerSlackMs = 100, isOlder = false } = {}) {
-  const { one, two, run } = setUp(false, timerSlackMs)
+function setUpTopic({ timerSlackMs = 100, isOlder = false, windowBytes = 2 ** 20 } = {}) {
+  const { one, two, run } = setUp(false, timerSlackMs, { windowBytes })
   const { mesh, directory } = flowOf('test', one)
   if (isOlder) {
     const spy = vi.spyOn(directory, 'features', 'get').mockReturnValue(FEATURES)
@@ -70,8 +71,22 @@ it('a late acknowledgement does not count as a longer round trip', () => {
   expect(window.roundTripMs).toBeLessThanOrEqual(5)
 })
 
-it.each([{ isOlder: true }, { timerSlackMs: 0 }])('with %o, a message waits 5 ms', (options) => {
-  const { publish, acknowledgedMs } = setUpTopic(options)
-  publish()
-  expect(acknowledgedMs()).toBe(5)
+it.each([{ isOlder: true }, { timerSlackMs: 0 }, { windowBytes: 32_768 }])(
+  'with %o, a message waits 5 ms',
+  (options) => {
+    const { publish, acknowledgedMs } = setUpTopic(options)
+    publish()
+    expect(acknowledgedMs()).toBe(5)
+  },
+)
+
+it('a longer route raises the round trip, although its acknowledgements are late', () => {
+  let nowMs = 0
+  const window = new SendWindow({ monotonicMs: () => nowMs })
+  for (const delayMs of [5, ...Array<number>(30).fill(225)]) {
+    window.add(1, 100, true)
+    nowMs += delayMs
+    window.settled(0)
+  }
+  expect(window.roundTripMs).toBe(200)
 })

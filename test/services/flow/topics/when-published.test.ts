@@ -117,15 +117,30 @@ describe.each([
     }),
   )
 
-  it.each(Object.entries(ENDS))('is true if a node %s after it has confirmed', (_, end) =>
+  it.each([
+    ['closes', true],
+    ['crashes', false],
+  ] as const)('is true if a node %s after it has confirmed, and then %s', (name, next) =>
     run((on, world) => {
       follow(on, 2)
       expect(send(on)).toEqual([true])
-      end(world)
+      ENDS[name](world)
       world.run(20_000)
-      expect(send(on, 0)).toEqual([true])
+      expect([send(on, 0), send(on)]).toEqual([[true], [next]])
     }),
   )
+
+  it('is false if a connected listener closes just behind the first message', () =>
+    run((on, world) => {
+      const heard = follow(on, 2)
+      on(2, (node) => rx.listen(node, Other))
+      world.as(1, (node) => rx.publishOne(node, Other, 'a', 1))
+      world.run(1_000)
+      const results = send(on, 1, 0)
+      ENDS.closes(world)
+      world.run(1_500)
+      expect([results, heard.values]).toEqual([[false], []])
+    }))
 
   it('is false if a listener falls silent during the search', () =>
     run((on, world) => {
@@ -194,6 +209,29 @@ describe('a loss', () => {
       expect([send(on, 0), send(on), send(on)]).toEqual([[true], [false], [true]])
     }))
 
+  it('is reported for a listener whose connection has ended, also after an earlier false', () =>
+    cluster((on, world) => {
+      follow(on, 2)
+      expect(send(on)).toEqual([true])
+      world.as(1, (node) => publish(node, 1, Symbol()))
+      expect(send(on, 0)).toEqual([false])
+      world.inject('cut 1-2')
+      world.inject('reset 1-2')
+      world.run(20_000)
+      expect([send(on), send(on)]).toEqual([[false], [true]])
+    }))
+
+  it('counts as reported after a timeout, too', () =>
+    cluster((on, world) => {
+      follow(on, 2)
+      expect(send(on)).toEqual([true])
+      hold(world, true)
+      world.as(1, (node) => publish(node, 1, Symbol()))
+      expect(send(on, 1, 2_100)).toEqual([false])
+      hold(world, false)
+      expect(send(on)).toEqual([true])
+    }))
+
   it('is not reported for a listener that is back before the next message', () =>
     cluster((on, world) => {
       follow(on, 2)
@@ -237,6 +275,43 @@ it('a lost listener whose messages are kept gives false at once, and true after 
     world.runUntil(() => heard.values.length > 301, 10_000)
     expect([send(on), heard.values.length]).toEqual([[true], 304])
   }, STALLS))
+
+it('beside a lost listener, it still waits for the others', () =>
+  cluster((on, world) => {
+    const heard = follow(on, 2)
+    follow(on, 3)
+    expect(send(on)).toEqual([true])
+    world.pause(3)
+    world.run(20_000)
+    hold(world, true)
+    const results = send(on)
+    expect(results).toEqual([])
+    hold(world, false)
+    expect([results, heard.values.length]).toEqual([[false], 2])
+  }, STALLS))
+
+it('is false if the server of a bus has not heard the search', () =>
+  onBus((on, _, server) => {
+    follow(on, 2)
+    server.isDown = true
+    server.drops = () => true
+    expect(send(on, 1, 4_000, 5_000)).toEqual([false])
+  }))
+
+it('a burst of another topic in the same turn does not prolong the wait', () =>
+  cluster((on, world) => {
+    follow(on, 2)
+    on(2, (node) => rx.listen(node, Other))
+    expect(send(on)).toEqual([true])
+    world.inject('bandwidth 100000 1>2')
+    const results = send(on, 1, 0)
+    const burst = (node: rx.ClusterNode) => {
+      for (let n = 0; n < 10_000; n++) rx.publishOne(node, Other, 'a'.repeat(50), n)
+      return rx.whenPublished(node, Other)
+    }
+    on(1, burst, 1_500)
+    expect(results).toEqual([true])
+  }))
 
 describe('a node that closes slowly', () => {
   function closeSlowly(on: On, world: World) {
