@@ -41,8 +41,7 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  *
  * A loop that awaits it after each batch runs at the pace of its slowest synchronous listener. True
  * does not mean stored: it waits for no async work of a listener, and for no check of its schema.
- * Without listeners, it emits true. A listener that has unsubscribed no longer counts. The first call
- * also covers what is published while the node still looks for the listeners.
+ * Without listeners, it emits true. A listener that has unsubscribed no longer counts.
  *
  * In doubt it emits false, although the messages may have arrived: at the timeout, if this node
  * closes, after a dead letter of the topic, or if a listening node is lost or closes before it has

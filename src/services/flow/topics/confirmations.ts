@@ -6,6 +6,7 @@
  * listener that leaves before it has confirmed still counts, until its node says that it stays.
  */
 import { Observable, type Subscriber, type Subscription } from 'rxjs'
+import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { runTask } from '../../../common/ports/environment.ts'
 import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
@@ -28,12 +29,17 @@ interface Receiver {
   patterns: number
   /** The position of its last message in the queue. */
   end: number
+  /** While calls wait for a search: the messages that it has released, each with the `end` before it. */
+  found?: RingQueue<{ readonly number: number; readonly end: number }> | undefined
 }
 
 /** One subscription of `whenPublished`. */
 interface Waiter {
   readonly topic: string
   readonly subscriber: Subscriber<boolean>
+  readonly turn: number
+  /** The number of the last message before it. */
+  readonly last: number
   /** Whether its result is false. It still waits for the other listeners, so a loop keeps their pace. */
   hasFailed: boolean
   /** The position that each receiver is to confirm. Undefined until the listeners are known. */
@@ -52,6 +58,7 @@ export class Confirmations {
   /** By topic, the oldest first. */
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #unasked = new Set<Waiter>()
+  #published = 0
   #turn = 0
   #isCheckDue = false
 
@@ -65,7 +72,8 @@ export class Confirmations {
   /** Emits in a later task, so that a loop of calls cannot starve timers and sockets. */
   wait(topic: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
-      const waiter = { topic, subscriber, hasFailed: this.#doubts.has(topic) }
+      const hasFailed = this.#doubts.has(topic)
+      const waiter = { topic, subscriber, turn: this.#turn, last: this.#published, hasFailed }
       const waiters = this.#waiters.get(topic) ?? new Set()
       this.#waiters.set(topic, waiters.add(waiter))
       this.#unasked.add(waiter)
@@ -80,16 +88,20 @@ export class Confirmations {
     })
   }
 
-  /** Called before each message of a topic. */
-  publishing(topic: string): void {
+  /** Called before each message of a topic. @returns its number */
+  publishing(topic: string): number {
     if (this.#doubts.publishing(topic)) this.fail(topic)
+    return ++this.#published
   }
 
-  queued(topic: string, to: Association): void {
+  /** @param number that of a message which a search has kept */
+  queued(topic: string, to: Association, number: number | undefined): void {
     const receiver = this.#receivers.get(topic)?.get(to)
     // Only the debt of a lost node has a queue without a receiver.
-    if (receiver === undefined) this.fail(topic)
-    else receiver.end = receiver.queue.position
+    if (receiver === undefined) return this.fail(topic)
+    if (number === undefined || this.#unasked.size === 0) receiver.found = undefined
+    else (receiver.found ??= new RingQueue()).push({ number, end: receiver.end })
+    receiver.end = receiver.queue.position
   }
 
   /** Notes that a node will not get some messages, which matters if it listens. */
@@ -156,17 +168,17 @@ export class Confirmations {
   }
 
   #ask(waiter: Waiter): void {
-    const { topic } = waiter
+    const { topic, turn, last } = waiter
     const all = [...(this.#receivers.get(topic)?.values() ?? [])]
     const open = all.filter((receiver) => !isConfirmed(receiver, receiver.end))
     const isLoading = open.some(({ to }) => this.#directory.isLoading(to))
     if (isLoading || this.#rendezvous.isFinding(topic)) return
     this.#unasked.delete(waiter)
-    waiter.ends = open.map((receiver) => [receiver, receiver.end])
-    for (const receiver of open) {
-      const { to, queue, end } = receiver
+    waiter.ends = open.map((receiver) => [receiver, endAfter(receiver, last)])
+    for (const [receiver, position] of waiter.ends) {
+      const { to, queue } = receiver
       const canAnswer = (to.features & ANSWERS_RECEIPTS) !== 0 && !this.#rendezvous.isStale(to.pid)
-      if (canAnswer) queue.askBehind({ topic, position: end, turn: this.#turn })
+      if (canAnswer) queue.askBehind({ topic, position, turn })
       else {
         receiver.end = 0
         this.fail(topic)
@@ -217,4 +229,10 @@ export class Confirmations {
 /** Returns whether a receiver owes no receipt up to a position. One that has left has an `end` of 0. */
 function isConfirmed({ queue, patterns, end }: Receiver, position: number): boolean {
   return end === 0 || (patterns > 0 && queue.receipts.confirmed >= position)
+}
+
+/** Returns the `end` that a receiver had after the messages up to a number. Numbers must not fall. */
+function endAfter({ found, end }: Receiver, number: number): number {
+  while ((found?.at(0)?.number ?? Infinity) <= number) found?.shift()
+  return found?.at(0)?.end ?? end
 }

@@ -98,7 +98,7 @@ export class Publishers implements Feature, TopicSender {
     const isFinding = this.rendezvous.isFinding(topic)
     this.#counters.published++
     this.#mesh.backlogs.publishing()
-    this.confirmations.publishing(topic)
+    const number = this.confirmations.publishing(topic)
     const nodes = this.listenersOf(topic, subject)
     if (!isFinding && nodes.length === 0) {
       this.#counters.unheard++
@@ -109,7 +109,7 @@ export class Publishers implements Feature, TopicSender {
     const cell = codec.tryEncode(fields, limits)
     if ('reason' in cell) return this.refuse(cell, { topic, subject, value })
     if (!isFinding) return this.#queueFor(nodes, topic, subject, cell)
-    this.#keep({ topic, subject, cell }, value)
+    this.#keep({ topic, subject, cell, number }, value)
   }
 
   /** Reports a message that leaves for no listener. */
@@ -126,11 +126,11 @@ export class Publishers implements Feature, TopicSender {
     else this.send(message)
   }
 
-  send({ topic, subject, cell }: Published, only?: Association | 'peers'): boolean {
+  send({ topic, subject, cell, number }: Published, only?: Association | 'peers'): boolean {
     const nodes = this.listenersOf(topic, subject).filter((node) =>
       only === 'peers' ? node.pid !== this.#mesh.pid : node === (only ?? node),
     )
-    this.#queueFor(nodes, topic, subject, cell)
+    this.#queueFor(nodes, topic, subject, cell, number)
     return nodes.length > 0
   }
 
@@ -225,11 +225,12 @@ export class Publishers implements Feature, TopicSender {
     topic: string,
     subject: string,
     cell: Published['cell'],
+    number?: number,
   ): void {
     for (const node of nodes) {
       if (this.rendezvous.isStale(node.pid)) continue
       const reason = this.queueOf(node)?.push(topic, cell)
-      if (reason === undefined) this.confirmations.queued(topic, node)
+      if (reason === undefined) this.confirmations.queued(topic, node, number)
       else this.confirmations.fail(topic)
       if (reason === 'queue-full') this.dropTaps.get(topic)?.(node, subject)
     }

@@ -12,6 +12,8 @@ export interface Published {
   readonly topic: string
   readonly subject: string
   readonly cell: EncodedMessage
+  /** Tells a kept message of a plain topic from those behind a call of `whenPublished`. */
+  readonly number?: number
 }
 
 /** Queues messages for the listeners that are known. */

@@ -77,6 +77,21 @@ describe.each([
       }
     }))
 
+  it('is not prolonged by the messages behind a first one', () =>
+    run((on, world) => {
+      const heard = follow(on, 2)
+      world.inject('bandwidth 200000 1>2')
+      const firstAndBurst = (node: rx.ClusterNode) => {
+        publish(node, 3)
+        const result = see(wait(node).pipe(map((is) => is && heard.values.length >= 3)))
+        publish(node, 600)
+        return result
+      }
+      const { values } = world.as(1, firstAndBurst)
+      world.run(2_100)
+      expect(values).toEqual([true])
+    }))
+
   it('is true without listeners, and without messages', () =>
     run((on) => {
       expect(send(on, 0)).toEqual([true])
