@@ -22,7 +22,8 @@ export interface FlowLink {
   /** Whether the peer is silent although its connection stands. */
   readonly isUnresponsive: boolean
   readonly isMainUp: boolean
-  readonly isMainUnresponsive: boolean
+  /** Whether a member that this node has met is out of reach, and has not said goodbye. */
+  readonly isMainLost: boolean
   /** The process that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
   readonly accepts: MessageLimits

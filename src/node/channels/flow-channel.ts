@@ -25,7 +25,7 @@ export function openFlowChannel(
     reason: undefined,
     isUnresponsive: false,
     isMainUp: false,
-    isMainUnresponsive: false,
+    isMainLost: false,
     incarnation: undefined,
     accepts: pipeline.config,
   } as const
@@ -46,9 +46,9 @@ export function openFlowChannel(
       const { connectedTo: incarnation, accepts } = main
       const isUnresponsive = own.link.state === 'unresponsive'
       const isMainUp = main.link.state === 'up'
-      const isMainUnresponsive = main.link.state === 'unresponsive'
+      const isMainLost = !isMainUp && wasMet(main) && !main.saidGoodbye
       const state = stateOf(own, main)
-      return { state, reason, isUnresponsive, isMainUp, isMainUnresponsive, incarnation, accepts }
+      return { state, reason, isUnresponsive, isMainUp, isMainLost, incarnation, accepts }
     },
     connect: (pid) => outboxes.get(pid)?.attach(),
     hangUp: (pid) => void dispatcher.hangUp(pid),
@@ -71,6 +71,10 @@ export function openFlowChannel(
     badMessage: (pid, detail) =>
       events.next({ type: 'bad-frame', pid, detail, channel: FLOW_CHANNEL }),
   }
+}
+
+function wasMet({ incarnation, peer }: PeerOutbox): boolean {
+  return incarnation !== undefined && peer.occasional !== true
 }
 
 function stateOf(own: PeerOutbox, main: PeerOutbox): FlowLink['state'] {

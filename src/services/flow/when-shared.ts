@@ -40,8 +40,8 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  *     const isDelivered = await whenPublished(node, Rows)
  *
  * A loop that awaits it after each batch runs at the pace of its slowest synchronous listener. True
- * does not mean stored: it waits for no async work of a listener, and for no check of its schema.
- * Without listeners, it emits true. A listener that has unsubscribed no longer counts.
+ * does not mean stored: it waits for no async work of a listener, and a message that fails the
+ * schema counts as given. Without listeners, it emits true. One that has unsubscribed no longer counts.
  *
  * In doubt it emits false, although the messages may have arrived: at the timeout, if this node
  * closes, after a dead letter of the topic, or if a listening node is lost or closes before it has

@@ -120,11 +120,11 @@ export class FirstMessages implements Rendezvous {
     for (const pid of this.#loaded) if (!peers.has(pid)) this.#loaded.delete(pid)
   }
 
-  /** Returns whether a peer seems to run, but has not said whether it listens. */
+  /** Returns whether a peer may run, but has not said whether it listens. */
   #mayListen({ pid, isReachable, isBusy, association }: FlowPeer): boolean {
     if (this.#loaded.has(pid)) return false
     if (isReachable || isBusy || association !== undefined) return true
-    return this.#mesh.listen().link(pid)?.isMainUnresponsive === true
+    return this.#mesh.listen().link(pid)?.isMainLost === true
   }
 
   #forget(): void {

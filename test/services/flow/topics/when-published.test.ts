@@ -169,6 +169,25 @@ describe.each([
     }))
 })
 
+describe('the first call of a node that has not used topics', () => {
+  it.each([5_000, 15_000, 70_000])('is false if a listener has been silent for %i ms', (ms) =>
+    cluster((on, world) => {
+      follow(on, 2)
+      world.pause(2)
+      world.run(ms)
+      expect(send(on)).toEqual([false])
+    }),
+  )
+
+  it('is true if a listener has closed before', () =>
+    cluster((on, world) => {
+      follow(on, 2)
+      world.as(2, (node) => void node.close())
+      world.run(15_000)
+      expect(send(on)).toEqual([true])
+    }))
+})
+
 describe('a loss', () => {
   it.each<[string, (node: rx.ClusterNode) => void]>([
     ['a full queue', (node) => publish(node, 100)],
