@@ -85,13 +85,17 @@ export function locator(first: OwnAddress): Locate {
   }
 }
 
-/** A guess in IPv4 gives way to seeds in IPv6, if one names this machine or the guess has failed. */
-export function seedLocator({ address, basis }: OwnAddress): Locate {
+/**
+ * A guess in IPv4 gives way to seeds in IPv6, if one names this machine or the guess has failed. It
+ * comes back with a seed in IPv4, whose process may have no other way to call.
+ */
+export function seedLocator({ address: first, basis }: OwnAddress): Locate {
+  let address = first
   return async (seeds, isUnreached = false) => {
-    if (basis !== 'guess' || isIP(address) === 6) return hostOf(address)
+    if (basis !== 'guess' || isIP(first) === 6) return hostOf(first)
     const routes = await Promise.all(seeds.map((seed) => routeTo(seed, !isUnreached)))
     const sources = externalAddresses().filter((one) => routes.includes(one))
-    if (sources.every((one) => isIP(one) === 6)) address = sources[0] ?? address
+    address = sources.some((one) => isIP(one) === 4) ? first : (sources[0] ?? address)
     return hostOf(address)
   }
 }

@@ -168,6 +168,13 @@ describe('names with only IPv6 addresses', () => {
     expect(await seedLocator(GUESS)(members(...hosts), isUnreached)).toBe(expected)
   })
 
+  it('a node that has moved returns for a member in IPv4 that cannot call it', async () => {
+    dualStack()
+    const locate = seedLocator(GUESS)
+    expect(await locate(members('own.test'), false)).toBe('[2001:db8::1]')
+    expect(await locate(members('own.test', 'old.test'), true)).toBe('192.0.2.1')
+  })
+
   it('a node that has not guessed stays', async () => {
     dualStack()
     const locate = seedLocator({ ...GUESS, basis: 'route' })
