@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
-import { Subject, filter, firstValueFrom, interval, merge, takeUntil } from 'rxjs'
+import { Subject, filter, firstValueFrom, interval, merge, takeUntil, tap } from 'rxjs'
 import express from 'express'
 
 /** A client that reads slower is disconnected, and can connect again. */
@@ -66,7 +66,11 @@ app.get('/events', (request, response) => {
   const ready = () => response.flushHeaders()
   // At a gap, the stream ends, so that a browser reconnects. With a count of 0, events were only late.
   const missed = new Subject()
-  const lost = missed.pipe(filter(({ count }) => count !== 0))
+  const lost = missed.pipe(
+    filter(({ count }) => count !== 0),
+    // By default, a browser would miss the events of another 3 s.
+    tap(() => response.write('retry: 100\n\n')),
+  )
   const events = listen(node, Events, 'posted', { ready, missed })
     .pipe(takeUntil(merge(draining, lost)))
     .subscribe({

@@ -15,7 +15,7 @@ import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish }
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
 import Fastify from 'fastify'
-import { Subject, filter, firstValueFrom, interval, merge, takeUntil } from 'rxjs'
+import { Subject, filter, firstValueFrom, interval, merge, takeUntil, tap } from 'rxjs'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
@@ -72,7 +72,11 @@ app.get('/events', (request, reply) => {
   const ready = () => raw.flushHeaders()
   // At a gap, the stream ends, so that a browser reconnects. With a count of 0, events were only late.
   const missed = new Subject()
-  const lost = missed.pipe(filter(({ count }) => count !== 0))
+  const lost = missed.pipe(
+    filter(({ count }) => count !== 0),
+    // By default, a browser would miss the events of another 3 s.
+    tap(() => raw.write('retry: 100\n\n')),
+  )
   const events = listen(node, Events, 'posted', { ready, missed })
     .pipe(takeUntil(merge(draining, lost)))
     .subscribe({

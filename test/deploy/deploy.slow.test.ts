@@ -426,7 +426,7 @@ describe.each(['express.js', 'fastify.js'])('%s', (file) => {
     const [sender, receiver] = await startTwo()
     const response = await fetch(receiver.url('/events'))
     sender.child.kill('SIGKILL')
-    expect(await response.text()).toBe('')
+    expect(await response.text()).toBe('retry: 100\n\n')
     expect(await receiver.isOk('/readyz')).toBe(true)
   })
 })
