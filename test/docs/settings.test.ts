@@ -68,6 +68,15 @@ it('a simulation whose limits have a setting gives no hint', async () => {
   expect(warnings).toEqual([])
 })
 
+it('a setting that is turned off gives no hint', async () => {
+  const warnings = collectWarnings()
+  await simulateAsync({ peers: 1 }, async (world) => {
+    await world.as(1, () => createNode({ peers }, 1, { connect: 'eager', maxStallMs: 0 }))
+    await world.sleep(100)
+  })
+  expect(warnings).toEqual([])
+})
+
 it('a setting that is dropped fails no strict search', async () => {
   const scenario = {
     async: true as const,

@@ -28,6 +28,9 @@ import type { NodeInstance } from '../cluster/sim-cluster.ts'
 import { callerOf } from '../disk/folder-stand-ins.ts'
 import type { SimWorld } from '../sim-world.ts'
 
+/** The values that turn a setting off, which is the same as dropping it. */
+const WHEN_UNSET: LimitOptions = { connect: 'eager', maxStallMs: 0 }
+
 /** The settings taken from an application's config. Further ones would change existing runs. */
 const LIMITS = [...Object.keys(DEFAULT_LIMITS), 'callsAfterStall'] as readonly (keyof Limits)[]
 
@@ -111,7 +114,8 @@ class AppNodes {
     for (const key of LIMIT_KEYS) {
       const value = wanted[key]
       const isOverridden = cluster.options.limits?.[key] !== undefined
-      if (value === undefined || value === applied[key] || isOverridden) continue
+      if (value === undefined || value === (applied[key] ?? WHEN_UNSET[key]) || isOverridden)
+        continue
       const remedy = `Add ${key}: ${JSON.stringify(value)} to the simulation's limits`
       census.hint(`${key} is not applied`, 'a simulated createNode ignores this setting', remedy)
     }
