@@ -73,8 +73,11 @@ const TESTING_OPTIONS = { optional: { store: anyOf(A_BOOLEAN, AN_OBJECT), cluste
  * A global module that provides a node and a store. At shutdown it drains the node's servers before
  * the application's hooks, and closes the store and the node after them.
  *
- *     const dns = process.env.CLUSTER_DNS
- *     const cluster = ClusterModule.forRoot({ join: { cluster: 'shop', dns, maxStallMs: 300_000 } })
+ *     imports: [
+ *       ClusterModule.forRoot({
+ *         join: { cluster: 'shop', dns: process.env.CLUSTER_DNS, maxStallMs: 300_000 },
+ *       }),
+ *     ]
  *
  * To use a config file instead, pass `config` and `pid`. If `joinCluster` or `createNode` fails,
  * the application fails to start with that error.
