@@ -105,7 +105,7 @@ it('check shows every setting of a file', async () => {
 it('the manual names the settings that a recording lacks', async () => {
   const node = await createNode({ peers, ...ALL }, 1)
   onTestFinished(() => node.close())
-  const { limits } = node.recording()
+  const { limits } = node.recording()!
   const [item = ''] = /\*\*Some settings\.\*\*[^.]*/.exec(textOf('how-to/recording')) ?? []
   expect(item.match(/(?<=`)\w+(?=`)/g)).toEqual(LIMIT_KEYS.filter((key) => !(key in limits)))
 })

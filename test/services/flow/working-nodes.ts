@@ -6,7 +6,7 @@ import * as rx from '../../../src/index.ts'
 import { VirtualClock } from '../../../src/testing/simulation/time/virtual-clock.ts'
 import { VirtualScheduler } from '../../../src/testing/simulation/time/virtual-scheduler.ts'
 
-export function setUp(hasBus = false, timerSlackMs = 0, limits: rx.NodeOptions = {}) {
+export function setUp(hasBus = false, timerSlackMs = 0, limits: Partial<rx.Limits> = {}) {
   const clock = new VirtualClock()
   const microtasks: (() => void)[] = []
   let spentMs = 0

@@ -12,7 +12,7 @@ import { withBus } from '../simulated-bus.ts'
 import { warningsOf } from '../warnings-of.ts'
 import { setUp } from '../working-nodes.ts'
 
-const Other = rx.defineTopic({ name: 'other', value: Number.isInteger })
+const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
 const ROW = 'x'.repeat(1_000)
 const STALLS = { limits: { maxStallMs: 60_000 } }
 
