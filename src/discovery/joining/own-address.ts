@@ -87,7 +87,7 @@ export function locator(first: OwnAddress): Locate {
 
 /**
  * A guess in IPv4 gives way to seeds in IPv6, if one names this machine or the guess has failed. It
- * comes back with a seed in IPv4, whose process may have no other way to call.
+ * stays, or comes back, with a seed in IPv4, whose process may have no other way to call.
  */
 export function seedLocator({ address: first, basis }: OwnAddress): Locate {
   let address = first
@@ -109,7 +109,7 @@ export async function everyAddressFor(endpoint: HostEndpoint): Promise<string> {
 /**
  * Connecting a UDP socket chooses a source address, and sends nothing.
  *
- * @param isOwnOnly whether only a route to this machine counts
+ * @param isOwnOnly whether a route in IPv6 counts only if it leads to this machine
  */
 async function routeTo(
   { host, port }: HostEndpoint,
@@ -124,7 +124,8 @@ async function routeTo(
       socket.connect(port, address)
       await once(socket, 'connect', { signal: AbortSignal.timeout(ROUTE_TIMEOUT_MS) })
       const source = socket.address().address
-      return isOwnOnly && socket.remoteAddress().address !== source ? undefined : source
+      const mustBeOwn = isOwnOnly && type === 'udp6'
+      return mustBeOwn && socket.remoteAddress().address !== source ? undefined : source
     } catch {
       // The node reports a member that it cannot reach when it asks that member.
     } finally {

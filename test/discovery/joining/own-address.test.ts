@@ -162,6 +162,7 @@ describe('names with only IPv6 addresses', () => {
     ['stays while the others may still call it', ['other.test'], false, '192.0.2.1'],
     ['moves once they have not', ['other.test'], true, '[2001:db8::1]'],
     ['stays if a seed has its family', ['other.test', 'old.test'], true, '192.0.2.1'],
+    ['stays beside its own name, too', ['own.test', 'old.test'], false, '192.0.2.1'],
     ['stays while no name resolves', ['unknown.test'], true, '192.0.2.1'],
   ])('a node that has guessed its address %s', async (_, hosts, isUnreached, expected) => {
     dualStack()
