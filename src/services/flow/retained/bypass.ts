@@ -1,5 +1,7 @@
 /**
  * Lets the updates of maps and the replays for new listeners pass the messages of slow listeners.
+ * They do so only while those get messages that a fetch has overtaken, since the maps are then ahead
+ * anyway. Otherwise a program can rely on one order for its listeners and maps.
  *
  * Each such *step* has its place in the backlog, and normally runs there, so that a node which keeps
  * up has one order for everything. Once a step has waited too long, the waiting steps also run in a

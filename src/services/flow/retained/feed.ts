@@ -19,6 +19,14 @@ import type { History, Retention } from './history.ts'
 import { Marks } from './marks.ts'
 import { Progress, type Round, isOutOfReach } from './progress.ts'
 
+/**
+ * How a message differs from the others in the backlog.
+ *
+ * - `joining`: it is for one new listener, and may pass overtaken messages.
+ * - `overtaken`: a fetch has brought it, or a later one, to the maps already.
+ */
+export type Turn = 'joining' | 'overtaken'
+
 /** What a feed needs of its topic. */
 export interface FeedHost {
   readonly self: Origin
@@ -30,8 +38,7 @@ export interface FeedHost {
   entriesOf(pattern: string): readonly Entry[]
   /** Starts a round soon, unless one is running. */
   schedule(feed: Feed): void
-  /** @param isJoining whether it is for one new listener, which need not wait for the others */
-  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, isJoining?: boolean): void
+  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, turn?: Turn): void
   /** Calls back for each listener, behind what was emitted. */
   tell(
     listeners: readonly Listener[],
@@ -153,7 +160,7 @@ export class Feed {
       if (mark > 0 && entry.previous > mark)
         host.tell(only, (one) => one.missed({ pid: entry.pid, reason: 'lost' }), true)
       replayed.set(entry)
-      if (!entry.isClearing) host.emit(only, entry, true, true)
+      if (!entry.isClearing) host.emit(only, entry, true, 'joining')
     }
     // `ready` passes no backlog, because the messages that it promises cannot.
     if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
@@ -350,9 +357,12 @@ export class Feed {
 
   /** Returns whether an entry would bring back a subject that has gone since a fetch passed it. */
   #isOutdated(entry: Entry): boolean {
-    return (
-      entry.stamp <= (this.#ahead.kept?.of(entry) ?? 0) && !this.#host.history.has(entry.subject)
-    )
+    return this.#isOvertaken(entry) && !this.#host.history.has(entry.subject)
+  }
+
+  /** Returns whether a fetch has brought this entry ahead, or a later one of its subject. */
+  #isOvertaken(entry: Entry): boolean {
+    return entry.stamp <= (this.#ahead.kept?.of(entry) ?? 0)
   }
 
   /** @returns whether the round has brought an entry that had not passed before */
@@ -406,7 +416,8 @@ export class Feed {
     else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)
     const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
     if (isGap) this.#report({ pid, reason: 'lost' })
-    if (isCurrent && !entry.isClearing) host.emit(this.#listenersOf(entry), entry, isReplayed)
+    const turn = this.#isOvertaken(entry) ? 'overtaken' : undefined
+    if (isCurrent && !entry.isClearing) host.emit(this.#listenersOf(entry), entry, isReplayed, turn)
     return true
   }
 

@@ -1,4 +1,4 @@
-/** Maps and new listeners do not wait for the backlog of a slow listener. */
+/** Maps and new listeners do not wait while a slow listener gets messages that a fetch has overtaken. */
 import { repeat, take, takeWhile } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
@@ -6,26 +6,32 @@ import { upTo } from '../cluster.ts'
 import { setUp } from '../working-nodes.ts'
 
 const Rows = rx.defineTopic({ name: 'rows', value: Array.isArray, retain: 1 })
+const Notes = rx.defineTopic({ name: 'notes', value: Array.isArray, retain: 1 })
 const Flags = rx.defineTopic({ name: 'flags', value: Array.isArray, retain: 1 })
 
-/** Node 1 needs 2 ms for each row. It publishes them itself, so that all wait in one backlog at once. */
+/** Node 1 needs 2 ms for each row. The first burst of node 2 exceeds its window, so a fetch overtakes it. */
 function withSlowListener() {
   const nodes = setUp()
   const heard: unknown[] = []
   rx.listen(nodes.one, Rows).subscribe(({ msg }) => {
     heard.push(msg[0])
     nodes.spend(2)
+    // While this note waits, the remaining rows pile up behind it in one backlog.
+    if (msg[0] === 100) rx.publishOne(nodes.one, Notes, 'progress', [])
   })
-  rx.publishOne(nodes.one, Rows, 'row', [-1])
+  rx.listen(nodes.one, Notes).subscribe()
   nodes.run(1_000)
-  heard.length = 0
-  function publish(count: number, subjectOf: (n: number) => string = () => 'row'): void {
-    for (const n of upTo(count)) rx.publishOne(nodes.one, Rows, subjectOf(n), [n])
+  function publish(
+    count: number,
+    node = nodes.two,
+    subjectOf: (n: number) => string = () => 'row',
+  ): void {
+    for (const n of upTo(count)) rx.publishOne(node, Rows, subjectOf(n), [n])
   }
-  /** Runs to the end, and calls back once the slow listener has heard `count` rows. */
-  function runWith(count: number, work: () => void): void {
+  /** Runs to the end, and calls back once the slow listener has heard `count` rows. @returns as `run` */
+  function runWith(count: number, work: () => void): number {
     let isDue = true
-    nodes.run(1_000, () => {
+    return nodes.run(1_000, () => {
       if (!isDue || heard.length < count) return
       isDue = false
       work()
@@ -35,14 +41,14 @@ function withSlowListener() {
 }
 
 it('a map of another topic emits a write long before the backlog has gone', () => {
-  const { one, two, heard, publish, run, runWith } = withSlowListener()
+  const { one, heard, publish, run, runWith } = withSlowListener()
   let heardThen = Infinity
   rx.retainedMap(one, Flags).subscribe(({ changes }) => {
     if (changes.length > 0) heardThen = heard.length
   })
   run(1_000)
   publish(1_000)
-  runWith(200, () => rx.publishOne(two, Flags, 'on', []))
+  runWith(200, () => rx.publishOne(one, Flags, 'on', []))
   expect(heardThen).toBeLessThan(400)
   expect(heard).toEqual(upTo(1_000))
 })
@@ -68,20 +74,38 @@ it('a replay and whenComplete come early, but ready and later rows in their turn
   ])
 })
 
+it.each(['one', 'two'] as const)(
+  'a map waits for the rows of node %s that no fetch has overtaken',
+  (name) => {
+    const nodes = withSlowListener()
+    const { one, heard, publish, run } = nodes
+    const publisher = nodes[name]
+    let heardThen = 0
+    rx.retainedMap(one, Flags).subscribe(() => (heardThen = heard.length))
+    publish(1, publisher)
+    rx.publishOne(publisher, Flags, 'import', ['running'])
+    run(1_000)
+    publish(500, publisher)
+    rx.publishOne(publisher, Flags, 'import', ['done'])
+    run(1_000)
+    expect(heardThen).toBe(501)
+  },
+)
+
 it('a map waits for a short backlog', () => {
   const { one, heard, publish, runWith } = withSlowListener()
   let heardThen = 0
-  publish(50)
-  runWith(20, () => {
+  publish(170)
+  runWith(140, () => {
     const map = rx.retainedMap(one, Rows)
     map.subscribe(() => (heardThen ||= heard.length))
   })
-  expect(heardThen).toBe(50)
+  expect(heardThen).toBe(170)
 })
 
 it("a map's first update stays behind the long replay of an earlier listener", () => {
   const { one, publish, run, runWith, spend } = withSlowListener()
-  publish(300, (n) => `row.${n}`)
+  publish(300, one, (n) => `row.${n}`)
   run()
   let [replayed, replayedThen] = [0, 0]
   publish(500)
@@ -98,7 +122,7 @@ it("a map's first update stays behind the long replay of an earlier listener", (
 })
 
 it('replays that pass do not fill the backlog until it blocks the thread', { tags: 'slow' }, () => {
-  const { one, publish, run, heard } = withSlowListener()
+  const { one, publish, run, runWith, heard } = withSlowListener()
   rx.retainedMap(one, Flags).subscribe()
   for (const n of upTo(4)) rx.publishOne(one, Flags, `flag.${n}`, [new Uint8Array(900_000)])
   run()
@@ -108,8 +132,7 @@ it('replays that pass do not fill the backlog until it blocks the thread', { tag
     repeat(),
     takeWhile(() => heard.length < 2_000),
   )
-  reads.subscribe()
-  expect(run(1_000)).toBeLessThan(50)
+  expect(runWith(300, () => reads.subscribe())).toBeLessThan(50)
 })
 
 it('slow maps leave most of the thread to the backlog that they pass', () => {
@@ -120,7 +143,7 @@ it('slow maps leave most of the thread to the backlog that they pass', () => {
   publish(1_500)
   let written = 0
   run(1_000, () => {
-    if (heard.length < 1_500) rx.publishOne(one, Flags, 'count', [written++])
+    if (heard.length > 200 && heard.length < 1_500) rx.publishOne(one, Flags, 'count', [written++])
   })
   expect(spent() - startMs).toBeLessThan(1.3 * 1_500 * 2)
 })
