@@ -48,7 +48,9 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  * confirmed. Such a loss also counts if it came earlier, until a call has reported it and this node
  * publishes again. Concurrent callers must therefore await `whenPublished` directly after their
  * publish. After that report, a node that stays cut off counts only while `maxStallMs` keeps its
- * messages.
+ * messages, which on NATS it also does for one that has crashed. A peer that is lost before its
+ * listeners are known counts only for the topics of this node's first messages. A paused listener
+ * makes each call take its whole timeout, until its node is lost after up to 11 s.
  *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`
