@@ -143,15 +143,21 @@ export class Feed {
       this.wanted.add(pid)
   }
 
-  /** Replays what has passed or is ahead to a listener, and then adds it. @param isActive false once it has left */
-  join(listener: Listener, isActive: () => boolean): void {
-    if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive))
+  /**
+   * Replays what has passed or is ahead to a listener, and then adds it.
+   *
+   * @param isActive false once it has left
+   * @param wasHeld whether it has waited for the first round. The entries since then follow it live,
+   *   so it must not skip to what other feeds have fetched ahead
+   */
+  join(listener: Listener, isActive: () => boolean, wasHeld = false): void {
+    if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive, true))
     if (!isActive()) return
     const [host, only] = [this.#host, [listener]]
     const replayed = new Marks()
     const entries = host.entriesOf(this.pattern)
     for (const entry of entries)
-      if (FETCHED_AHEAD.has(entry) && entry.stamp > this.#marks.of(entry))
+      if (!wasHeld && FETCHED_AHEAD.has(entry) && entry.stamp > this.#marks.of(entry))
         this.#ahead.add(entry, false)
     const ahead = this.#ahead.marks
     for (const entry of entries) {

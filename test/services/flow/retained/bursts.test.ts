@@ -138,6 +138,25 @@ describe('a listener that opens during a backlog', () => {
     })
   })
 
+  it.each([1, 3, 5, 7, 9])(
+    'never steps back if it opens %i ms into a burst that a narrower pattern fetches',
+    (ms) => {
+      cluster(
+        (on, world) => {
+          const { listen, publish } = toolsOf(on, world)
+          publish([-1], { pid: 2, subject: 'line.b' })
+          world.run(350)
+          for (const number of upTo(100)) publish([number], { subject: `line.${'ab'[number % 2]}` })
+          world.run(ms)
+          const heard = listen(2, '>', 3_000)().match(/-?\d+/g)?.map(Number) ?? []
+          expect(heard).toEqual(heard.toSorted((one, other) => one - other))
+          expect(heard.slice(-2)).toEqual([98, 99])
+        },
+        { strict: false },
+      )
+    },
+  )
+
   it("gets no second publisher's write that is older than its replay", () => {
     withSlowLink(({ world, listen, publish }) => {
       listen(2)
