@@ -99,6 +99,19 @@ it('a spy on the prototype of one node sees the calls of all nodes', () => {
   world.end()
 })
 
+it('a method that is defined on the prototype for good can be called', () => {
+  const world = new World()
+  const node = world.open(1, [1, 2])
+  const getPid = Symbol('getPid')
+  Object.defineProperty(Object.getPrototypeOf(node), getPid, {
+    value(this: typeof node) {
+      return this.pid
+    },
+  })
+  expect(Reflect.get(node, getPid).call(node)).toBe(1)
+  world.end()
+})
+
 it('the method of one node can be called on another', () => {
   const world = new World()
   const [one, two] = [world.open(1, [1, 2, 3]), world.open(2, [1, 2, 3])]

@@ -27,7 +27,10 @@ function get(prototype: object, name: PropertyKey, instance: object): unknown {
   const method = Reflect.get(prototype, name, instance)
   const methods = BOUND.get(instance)
   const isMethod = typeof method === 'function' && name !== 'constructor'
-  if (methods === undefined || !isMethod || !Object.hasOwn(prototype, name)) return method
+  if (methods === undefined || !isMethod) return method
+  // A proxy may not replace a frozen property. Inherited ones need no binding.
+  const own = Object.getOwnPropertyDescriptor(prototype, name)
+  if (!own?.configurable && !own?.writable) return method
   if (!methods.has(method)) methods.set(method, boundTo(instance, method))
   return methods.get(method)
 }
