@@ -70,6 +70,15 @@ it.each<[string, 'tcp' | 'tls', (parts: Parts) => Promise<unknown>, string]>([
     ({ join }) => join(1, { minPeers: 0, clusterSecret: secretOf(2) }).then(() => join(0)),
     'secret',
   ],
+  [
+    'a member with another secret, whose other seed hangs up,',
+    'tls',
+    async ({ join }) => {
+      await join(1, { minPeers: 0, clusterSecret: secretOf(2) })
+      await join(0, { endpoint: undefined, port: await freePortRange(1), portCount: 1 })
+    },
+    'secret',
+  ],
 ])(
   '%s fails without that wait',
   async (_, scheme, act, cause) => {
