@@ -1,7 +1,9 @@
 /** The methods of a node and of a channel work without their object. */
+import { inspect } from 'node:util'
 import { concatMap, from, of, tap } from 'rxjs'
 import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
+import { bindMethods } from '../../src/common/base/bind-methods.ts'
 import { boundedMergeMap, typed, withSelf } from '../../src/index.ts'
 import { simulate } from '../../src/testing.ts'
 import { collect } from './collect.ts'
@@ -111,6 +113,29 @@ it('a method that is defined on the prototype for good can be called', () => {
   expect(Reflect.get(node, getPid).call(node)).toBe(1)
   world.end()
 })
+
+it.each(['freeze', 'seal', 'preventExtensions'] as const)(
+  'an object can be printed and used after Object.%s on the prototype of its class',
+  (lock) => {
+    // A class of its own, because nothing unlocks a prototype.
+    class Counter {
+      count = 1
+      constructor() {
+        bindMethods(this)
+      }
+      read() {
+        return this.count
+      }
+    }
+    const early = new Counter()
+    Object[lock](Counter.prototype)
+    for (const counter of [early, new Counter()]) {
+      expect(inspect(counter)).toContain('count: 1')
+      expect(counter).toBeInstanceOf(Object)
+      expect(counter.read()).toBe(1)
+    }
+  },
+)
 
 it('the method of one node can be called on another', () => {
   const world = new World()

@@ -15,12 +15,18 @@ const BOUND = new WeakMap<object, WeakMap<Method, Method>>()
 /** Binds the public methods of an instance. A call on another such instance still goes to that one. */
 export function bindMethods(instance: object): void {
   const prototype = Object.getPrototypeOf(instance)
-  // The view inherits from the prototype, so that `instanceof` holds.
-  const view =
-    VIEWS.get(prototype) ?? new Proxy(prototype, { get, getPrototypeOf: () => prototype })
+  const view = VIEWS.get(prototype) ?? new Proxy(prototype, { get, getPrototypeOf })
   VIEWS.set(prototype, view)
   BOUND.set(instance, new WeakMap())
   Object.setPrototypeOf(instance, view)
+}
+
+/**
+ * The view inherits from the prototype, so that `instanceof` holds. The proxy of a frozen or sealed
+ * object must name that object's own parent.
+ */
+function getPrototypeOf(prototype: object): object | null {
+  return Object.isExtensible(prototype) ? prototype : Object.getPrototypeOf(prototype)
 }
 
 function get(prototype: object, name: PropertyKey, instance: object): unknown {
