@@ -3,7 +3,7 @@
  * be compared: timing decides how values are batched, and when demand and records are exchanged.
  */
 import { isBytes } from '../../common/base/built-ins.ts'
-import { CellCodec } from '../../services/flow/association/cells.ts'
+import { type Bytes, CellCodec } from '../../services/flow/association/cells.ts'
 import {
   MESSAGE,
   type Message,
@@ -11,10 +11,15 @@ import {
   tryDecode,
 } from '../../services/flow/association/packet.ts'
 import { FETCH } from '../../services/flow/retained/fetch.ts'
+import { serviceId } from '../../services/flow/streams/service-id.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import { type Differences, differencesOf } from './differences.ts'
+
+const FETCH_SERVICE = serviceId(FETCH.kind, FETCH.name).wire
+/** The stamps follow the topic, the subject, the value and the headers. */
+const STAMPS_AT = 4
 
 /** One value, or the completion of a stream. */
 interface Item {
@@ -120,18 +125,34 @@ function laneOf({ fields }: Message): string {
 
 /** A failure shows as a missing completion. Its code may only say that the node has closed. */
 function keysOf(
-  { fields: [type, , , code], values }: Message,
+  { fields: [type, , , code, service], values }: Message,
   codec: CellCodec,
   { incarnation }: Recording,
 ): string[] {
   if (type === MESSAGE.end) return code === undefined ? ['complete'] : []
-  return values.map((cell, at) => {
-    const head = type === MESSAGE.values && at === 0 && tryDecode(codec, cell, false)
-    // The head of a fetch may end with what was still queued, which timing decides.
-    if (FETCH.value(head) && head[1] === incarnation && head[3] === undefined)
-      return `head ${head[2]} ${head[4] ?? 0} ${head[5]}`
-    return Buffer.from(cell.memory.subarray(cell.start, cell.end)).toString('base64')
+  return values.map((cell) => {
+    if (type === MESSAGE.publish) return publishedKey(cell, codec)
+    const isQuestion = type === MESSAGE.open && service === FETCH_SERVICE
+    const value = (isQuestion || type === MESSAGE.values) && tryDecode(codec, cell, false)
+    // The checksums in the question of a fetch cover stamps.
+    if (isQuestion && FETCH.request(value)) return `fetch ${value[0]} ${value[1]} ${value[3]}`
+    if (!FETCH.value(value) || value[1] !== incarnation) return bytesKey(cell)
+    // Timing decides the clock and the queue in the head of a fetch, and the age of an entry.
+    const [, , , memory, version = 0, count] = value
+    if (memory === undefined) return `head ${version} ${count}`
+    return publishedKey({ memory, start: 0, end: memory.length }, codec)
   })
+}
+
+/** Leaves out the two stamps of a retained message, which come from the clock. */
+function publishedKey(cell: Bytes, codec: CellCodec): string {
+  const fields = tryDecode(codec, cell, false)
+  const isStamped = Array.isArray(fields) && fields.length > STAMPS_AT
+  return bytesKey(isStamped ? codec.encode(fields.toSpliced(STAMPS_AT, 2)) : cell)
+}
+
+function bytesKey({ memory, start, end }: Bytes): string {
+  return Buffer.from(memory.subarray(start, end)).toString('base64')
 }
 
 function eventsOf(items: readonly Item[]): SentEvent[] {
