@@ -128,7 +128,7 @@ it.each(['freeze', 'seal', 'preventExtensions'] as const)(
       }
     }
     const early = new Counter()
-    Object[lock](Counter.prototype)
+    Reflect.apply(Object[lock], Object, [Counter.prototype])
     for (const counter of [early, new Counter()]) {
       expect(inspect(counter)).toContain('count: 1')
       expect(counter).toBeInstanceOf(Object)
