@@ -3,23 +3,14 @@
  * be compared: timing decides how values are batched, and when demand and records are exchanged.
  */
 import { isBytes } from '../../common/base/built-ins.ts'
-import { type Bytes, CellCodec } from '../../services/flow/association/cells.ts'
-import {
-  MESSAGE,
-  type Message,
-  readPacket,
-  tryDecode,
-} from '../../services/flow/association/packet.ts'
-import { FETCH } from '../../services/flow/retained/fetch.ts'
-import { serviceId } from '../../services/flow/streams/service-id.ts'
+import { CellCodec } from '../../services/flow/association/cells.ts'
+import { MESSAGE, type Message, readPacket } from '../../services/flow/association/packet.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import type { Pid } from '../../common/model/pid.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 import type { NodeTraceEvent, ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import { type Differences, differencesOf } from './differences.ts'
-
-const FETCH_SERVICE = serviceId(FETCH.kind, FETCH.name).wire
-/** The stamps follow the topic, the subject, the value and the headers. */
-const STAMPS_AT = 4
+import { MessageKeys } from './message-keys.ts'
 
 /** One value, or the completion of a stream. */
 interface Item {
@@ -64,10 +55,12 @@ export class PacketReader {
 /** Compares the sends to one peer. @returns the envelopes whose content differs */
 export function compareFlow(
   recording: Recording,
+  pid: Pid,
   recorded: readonly SentEvent[],
   replayed: readonly SentEvent[],
 ): Differences<SentEvent> {
-  const [before, now] = [itemsIn(recorded, recording), itemsIn(replayed, recording)]
+  const keys = new MessageKeys(recording, messagesFrom(pid, recording))
+  const [before, now] = [itemsIn(recorded, recording, keys), itemsIn(replayed, recording, keys)]
   const { missing, added } = differencesOf(before, now, ({ lane, key }) => `${lane} ${key}`)
   return { missing: eventsOf(missing), added: eventsOf(added) }
 }
@@ -103,17 +96,27 @@ export function flowLimitsOf(recording: Recording, trace: readonly NodeTraceEven
   ]
 }
 
-function itemsIn(events: readonly SentEvent[], recording: Recording): Item[] {
-  const items: Item[] = []
+function messagesFrom(pid: Pid, recording: Recording): Message[] {
   const packets = new PacketReader(recording)
-  const codec = new CellCodec(recording.limits)
-  for (const event of events) {
-    for (const message of packets.read(event)) {
+  return recording.events.flatMap((event) =>
+    event.type === 'received' && event.from === pid && isFlow(event) ? packets.read(event) : [],
+  )
+}
+
+function itemsIn(events: readonly SentEvent[], recording: Recording, keys: MessageKeys): Item[] {
+  const packets = new PacketReader(recording)
+  const items = events.flatMap((event) =>
+    packets.read(event).flatMap((message) => {
       const lane = laneOf(message)
-      for (const key of keysOf(message, codec, recording)) items.push({ lane, key, event })
-    }
-  }
-  return items.toSorted((a, b) => Number(a.lane > b.lane) - Number(a.lane < b.lane))
+      return keys.of(message).map((key) => ({ lane, key, event, message }))
+    }),
+  )
+  // Whether a fetch repeats a message that went out live depends on its stamp.
+  const published = items.filter(({ message }) => message.fields[0] === MESSAGE.publish)
+  const live = new Set(published.map(({ key }) => key))
+  return items
+    .filter(({ message, key }) => !(keys.answersFetch(message) && live.has(key)))
+    .toSorted((a, b) => Number(a.lane > b.lane) - Number(a.lane < b.lane))
 }
 
 /** An answer has the id that its recorded caller chose. Other messages are known by their names. */
@@ -121,38 +124,6 @@ function laneOf({ fields }: Message): string {
   const [type, id] = fields
   if (type === MESSAGE.values || type === MESSAGE.end) return `answer ${id}`
   return JSON.stringify([type, ...fields.filter((field) => typeof field === 'string')])
-}
-
-/** A failure shows as a missing completion. Its code may only say that the node has closed. */
-function keysOf(
-  { fields: [type, , , code, service], values }: Message,
-  codec: CellCodec,
-  { incarnation }: Recording,
-): string[] {
-  if (type === MESSAGE.end) return code === undefined ? ['complete'] : []
-  return values.map((cell) => {
-    if (type === MESSAGE.publish) return publishedKey(cell, codec)
-    const isQuestion = type === MESSAGE.open && service === FETCH_SERVICE
-    const value = (isQuestion || type === MESSAGE.values) && tryDecode(codec, cell, false)
-    // The checksums in the question of a fetch cover stamps.
-    if (isQuestion && FETCH.request(value)) return `fetch ${value[0]} ${value[1]} ${value[3]}`
-    if (!FETCH.value(value) || value[1] !== incarnation) return bytesKey(cell)
-    // Timing decides the clock and the queue in the head of a fetch, and the age of an entry.
-    const [, , , memory, version = 0, count] = value
-    if (memory === undefined) return `head ${version} ${count}`
-    return publishedKey({ memory, start: 0, end: memory.length }, codec)
-  })
-}
-
-/** Leaves out the two stamps of a retained message, which come from the clock. */
-function publishedKey(cell: Bytes, codec: CellCodec): string {
-  const fields = tryDecode(codec, cell, false)
-  const isStamped = Array.isArray(fields) && fields.length > STAMPS_AT
-  return bytesKey(isStamped ? codec.encode(fields.toSpliced(STAMPS_AT, 2)) : cell)
-}
-
-function bytesKey({ memory, start, end }: Bytes): string {
-  return Buffer.from(memory.subarray(start, end)).toString('base64')
 }
 
 function eventsOf(items: readonly Item[]): SentEvent[] {

@@ -165,7 +165,7 @@ function compareSends(
     const isPacket = (event: SentEvent): boolean => event.to === pid && isFlow(event)
     return [
       differencesOf(recorded.filter(isEnvelope), replayed.filter(isEnvelope), messageKey),
-      compareFlow(recording, recorded.filter(isPacket), replayed.filter(isPacket)),
+      compareFlow(recording, pid, recorded.filter(isPacket), replayed.filter(isPacket)),
     ]
   })
   const byTime = (a: SentEvent, b: SentEvent): number => a.atMs - b.atMs

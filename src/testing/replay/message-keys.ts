@@ -1,0 +1,71 @@
+/** Turns the values of a message into keys that are equal if the application has sent the same. */
+import { type Bytes, CellCodec } from '../../services/flow/association/cells.ts'
+import { MESSAGE, type Message, tryDecode } from '../../services/flow/association/packet.ts'
+import { FETCH } from '../../services/flow/retained/fetch.ts'
+import { serviceId } from '../../services/flow/streams/service-id.ts'
+import type { Recording } from '../../node/recording/recording.ts'
+
+const FETCH_SERVICE = serviceId(FETCH.kind, FETCH.name).wire
+/** The two stamps of a retained message follow its topic, subject, value and headers. */
+const STAMPS_AT = 4
+
+/** The keys of what is sent to one peer. They leave out stamps, which come from the clock. */
+export class MessageKeys {
+  readonly #codec: CellCodec
+  readonly #incarnation: string
+  /** The ids of the streams by which the peer has fetched retained messages. */
+  readonly #fetches: ReadonlySet<unknown>
+
+  /** @param received the messages from that peer */
+  constructor({ limits, incarnation }: Recording, received: readonly Message[]) {
+    this.#codec = new CellCodec(limits)
+    this.#incarnation = incarnation
+    this.#fetches = new Set(received.filter(opensFetch).map(({ fields: [, id] }) => id))
+  }
+
+  answersFetch({ fields: [type, id] }: Message): boolean {
+    return type === MESSAGE.values && this.#fetches.has(id)
+  }
+
+  /** A failure shows as a missing completion. Its code may only say that the node has closed. */
+  of(message: Message): string[] {
+    const [type, , , code] = message.fields
+    if (type === MESSAGE.end) return code === undefined ? ['complete'] : []
+    return message.values.map((cell) => {
+      if (type === MESSAGE.publish) return this.#ofPublished(cell)
+      if (opensFetch(message)) return this.#ofQuestion(cell)
+      return this.answersFetch(message) ? this.#ofFetched(cell) : keyOf(cell)
+    })
+  }
+
+  #ofPublished(cell: Bytes): string {
+    const fields = tryDecode(this.#codec, cell, false)
+    const isStamped = Array.isArray(fields) && fields.length > STAMPS_AT
+    return keyOf(isStamped ? this.#codec.encode(fields.toSpliced(STAMPS_AT, 2)) : cell)
+  }
+
+  /** Leaves out the checksums, which cover stamps. */
+  #ofQuestion(cell: Bytes): string {
+    const question = tryDecode(this.#codec, cell, false)
+    if (!FETCH.request(question)) return keyOf(cell)
+    const [topic, pattern, , more] = question
+    return `fetch ${topic} ${pattern} ${more}`
+  }
+
+  /** Timing decides the clock and the queue in the head of an answer, and the age of an entry. */
+  #ofFetched(cell: Bytes): string {
+    const fetched = tryDecode(this.#codec, cell, false)
+    if (!FETCH.value(fetched) || fetched[1] !== this.#incarnation) return keyOf(cell)
+    const [, , , memory, version = 0, count] = fetched
+    if (memory === undefined) return `head ${version} ${count}`
+    return this.#ofPublished({ memory, start: 0, end: memory.length })
+  }
+}
+
+function opensFetch({ fields: [type, , , , service] }: Message): boolean {
+  return type === MESSAGE.open && service === FETCH_SERVICE
+}
+
+function keyOf({ memory, start, end }: Bytes): string {
+  return Buffer.from(memory.subarray(start, end)).toString('base64')
+}
