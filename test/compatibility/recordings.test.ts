@@ -17,6 +17,7 @@ import * as library from '../../src/index.ts'
 import { replayRecording } from '../../src/testing.ts'
 import { VALUES, fixture } from './fixtures.ts'
 import { burstOf } from './fixtures/bursts.js'
+import { importOf } from './fixtures/imports.js'
 import { ABSENCES, priceServerOf } from './fixtures/returns.js'
 
 const textOf = (release: string) => readFileSync(fixture(`${release}/recording.jsonl`), 'utf8')
@@ -30,7 +31,7 @@ describe.each(RELEASES)('a recording of %s', (release) => {
     expect(recording.events).toMatchObject([
       { type: 'started', incarnation: recording.incarnation },
       { type: 'sent', to: 2, msgId: 1000, msg: VALUES },
-      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8', '39af106a', 'db842b13'].includes(release) ? links.toReversed() : links),
+      ...(['cf52dfcf', 'b2c1d4b9', 'ac3601b0', '171f40e8', '39af106a', 'db842b13', '689d1967'].includes(release) ? links.toReversed() : links),
       { type: 'received', from: 2, re: 1000, msg: 'thanks' },
       { type: 'sent', to: 3, msgId: 1001, msg: 'never sent' },
       { type: 'dead', to: 3, msgId: 1001, reason: 'cancelled', outcome: 'not-delivered' },
@@ -106,4 +107,12 @@ describe.each(releasesSince('ac3601b0'))('a server of %s with a retained map', (
 it.each(releasesSince('db842b13'))('replays a fetch that overtook a burst in %s', (release) => {
   const text = gunzipSync(readFileSync(fixture(`${release}/burst-recording.jsonl.gz`))).toString()
   expect(replayRecording(parseRecording(text), burstOf(library)).same).toBe(true)
+})
+
+it.each(releasesSince('689d1967'))('replays an import that awaited its listener in %s', (release) => {
+  const text = readFileSync(fixture(`${release}/import-recording.jsonl`), 'utf8')
+  const recording = parseRecording(text)
+  expect(replayRecording(recording, importOf(library)).same).toBe(true)
+  const neverConfirmed = importOf({ ...library, whenPublished: () => of(false) })
+  expect(replayRecording(recording, neverConfirmed).same).toBe(false)
 })

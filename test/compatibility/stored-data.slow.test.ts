@@ -109,6 +109,8 @@ it.each([
   ['crashed', '01228765'],
   ['closed', 'db842b13'],
   ['crashed', 'db842b13'],
+  ['closed', '689d1967'],
+  ['crashed', '689d1967'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -187,6 +189,7 @@ it.each([
   ['39af106a', 2],
   ['01228765', 2],
   ['db842b13', 2],
+  ['689d1967', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

@@ -40,6 +40,7 @@ describe.each([
   ['39af106a', marbleCommandsOf(library, testing)],
   ['01228765', marbleCommandsOf(library, testing)],
   ['db842b13', marbleCommandsOf(library, testing)],
+  ['689d1967', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
