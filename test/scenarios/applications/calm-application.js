@@ -36,7 +36,7 @@ function addListener(self, kind, readyMs) {
   const listener = { self, kind, readyMs, startMs: world.nowMs, heard: [], gaps: [] }
   listeners.push(listener)
   function hear([pid, number], replayed) {
-    listener.heard.push({ pid, number, replayed, place: self.heardCount++ })
+    listener.heard.push({ pid, number, replayed, place: self.heardCount++, atMs: world.nowMs })
     self.history.heardMs = world.nowMs
     // Socket.IO serves its own clients within `emit`, where slow work would be a stall.
     if (kind in TOPICS || (kind === 'broadcast' && pid !== self.pid)) self.work()
@@ -121,6 +121,41 @@ async function waitForListeners(self, kind) {
   await lastValueFrom(result.pipe(tap(note)))
 }
 
+/** Publishes and waits until the run is quiet, and goes on after a false, as a server does. */
+async function keepPublishing(self, { kind, count, everyMs, isSerial, timeoutMs, atMs = 0 }) {
+  const { node, history } = self
+  const { world, listeners, waits } = history
+  if (atMs > world.nowMs) await sleep(atMs - world.nowMs)
+  const firstMs = world.nowMs
+  let hasResult = false
+  async function publishAndWait() {
+    for (let left = count; left > 0; left--) send(self, kind)
+    const wait = {
+      self,
+      kind,
+      sent: self.sent.slice(-count),
+      startMs: world.nowMs,
+      firstMs,
+      isInSearch: !hasResult,
+      peers: new Set(node.peers.value.keys()),
+      isAlone: [...node.links.value.values()].every(({ state }) => state !== 'up'),
+    }
+    function note(isTrue) {
+      const counts = new Map(listeners.map((one) => [one, one.heard.length]))
+      waits.push({ ...wait, isTrue, counts, endMs: world.nowMs, place: waits.length })
+      hasResult = true
+      self.openWaits--
+    }
+    self.openWaits++
+    await lastValueFrom(self.rx.whenPublished(node, TOPICS[kind], { timeoutMs }).pipe(tap(note)))
+  }
+  while (!history.isQuiet && !node.isClosing) {
+    const waiting = publishAndWait()
+    if (isSerial) await waiting
+    await sleep(everyMs)
+  }
+}
+
 export async function closeProcess(self) {
   const { world } = self.history
   self.closingMs = world.nowMs
@@ -138,7 +173,8 @@ export async function runProcess(self, { isServer, isLeaving, steps }, { kinds, 
   if (isServer) startServer(self, kinds)
   for (const step of steps) {
     if (step.afterMs > 0) await sleep(step.afterMs)
-    if (step.pattern) listenTo(self, step.kind, step.pattern)
+    if (step.everyMs) void keepPublishing(self, step)
+    else if (step.pattern) listenTo(self, step.kind, step.pattern)
     else sendBurst(self, step)
     const plain = step.kinds?.filter((kind) => kind in TOPICS && !TOPICS[kind].retain) ?? []
     if (hasWaits) self.outcomes.push(...plain.map((kind) => waitForListeners(self, kind)))

@@ -1,6 +1,6 @@
 /** The operator of a calm plan, who starts each process, causes no fault, and at last closes all. */
 import * as rx from 'rx-cluster'
-import { filter, firstValueFrom, timer } from 'rxjs'
+import { filter, firstValueFrom, pairwise, timer } from 'rxjs'
 import { closeProcess, runProcess } from './calm-application.js'
 import { STALL_LIMITS } from './stalls.js'
 
@@ -9,10 +9,16 @@ const REST_MS = 9_000
 const RUN_MS_MAX = 600_000
 
 /** Returns the options of the simulation, and gives it a bus until `life` ends. */
-export async function calmOptions({ network, nodes, hasMaxStall }, life) {
+export async function calmOptions(plan, history, life) {
+  const { network, nodes, hasMaxStall, hasEagerSessions } = plan
+  const isLazy = network === 'lazy' && !hasEagerSessions
   if (network !== 'mesh') {
     const { withBus } = await import('../../services/flow/simulated-bus.ts')
-    withBus({ hasRoster: network === 'members', onEnd: (undo) => life.add(undo) })
+    history.server = withBus({
+      hasRoster: network === 'members',
+      isOnHosts: plan.faults !== undefined,
+      onEnd: (undo) => life.add(undo),
+    })
   }
   return {
     peers: nodes.map(({ pid }) => pid),
@@ -21,7 +27,7 @@ export async function calmOptions({ network, nodes, hasMaxStall }, life) {
       atMs: startMs,
       fault: { type: 'restart', isLate: true, pid },
     })),
-    limits: { ...(hasMaxStall && STALL_LIMITS), ...(network === 'lazy' && { connect: 'lazy' }) },
+    limits: { ...(hasMaxStall && STALL_LIMITS), ...(isLazy && { connect: 'lazy' }) },
   }
 }
 
@@ -48,14 +54,31 @@ function workOf(world, pid, workMs) {
 }
 
 /** A simulated `joinCluster` has no bus, so a member waits here for the links that it would await. */
-async function join({ network }, { processes }, node) {
-  const pid = node.pid === 1 ? 1 : undefined
+async function join({ network, hasFixedPids }, { processes }, node) {
+  const pid = node.pid === 1 || hasFixedPids ? node.pid : undefined
   if (network === 'mesh') return rx.joinCluster({ cluster: 'calm', dns: 'calm.example', pid })
   const isUp = (from, to) => from.links.value.get(to.pid)?.state === 'up'
-  const isMet = (other) => other.node.isClosing || (isUp(node, other) && isUp(other.node, node))
+  const isGone = (other) => other.node.isClosing || other.crashedMs !== undefined
+  const isMet = (other) => isGone(other) || (isUp(node, other) && isUp(other.node, node))
   if (network === 'members')
     await firstValueFrom(timer(20, 20).pipe(filter(() => processes.every(isMet))))
   return node
+}
+
+/** Notes when each peer of a process has first been connected, and when it has last left `peers`. */
+function followPeers(self) {
+  const { node, history } = self
+  const metMs = new Map()
+  self.hasMet = (other, atMs) => metMs.get(other.node.pid) <= atMs
+  self.departures = new Map()
+  node.links.subscribe((links) => {
+    for (const [pid, { state }] of links)
+      if (state === 'up' && !metMs.has(pid)) metMs.set(pid, history.world.nowMs)
+  })
+  node.peers.pipe(pairwise()).subscribe(([former, peers]) => {
+    for (const pid of former.keys())
+      if (!peers.has(pid)) self.departures.set(pid, history.world.nowMs)
+  })
 }
 
 export async function startCalmProcess(plan, history, given, plant) {
@@ -67,13 +90,17 @@ export async function startCalmProcess(plan, history, given, plant) {
     node: await join(plan, history, given),
     rx: { ...rx },
     work: workOf(history.world, pid, role.workMs),
-    sent: [],
+    startMs: history.world.nowMs,
+    // A restarted process goes on with the numbers of its predecessor.
+    sent: [...(history.processes.findLast((former) => former.pid === pid)?.sent ?? [])],
     outcomes: [],
     heardCount: 0,
+    openWaits: 0,
     maps: {},
     integrations: {},
   }
   history.processes.push(self)
+  if (plan.faults) followPeers(self)
   plant?.(self)
   await runProcess(self, role, plan)
   self.isDone = true

@@ -3,6 +3,7 @@ import { CALM_JUDGES } from './calm-judges.js'
 import { judgeCounts } from './outages.js'
 import { SENDS, WRITES } from './plan.js'
 import { judgeFeeds } from './stalls.js'
+import { WAIT_JUDGES } from './wait-judges.js'
 
 export const CHECKS = {
   settles: 'every call ends, at the latest with its node',
@@ -33,6 +34,8 @@ export const CHECKS = {
   'all-arrive': 'without a fault, a ready listener gets each message once, in order and live',
   'one-order': "without a fault, a publisher's topics share one order",
   confirmed: 'without a fault, whenPublished is true only after delivery, and false only at a close',
+  trusted: 'with faults, whenPublished is true only after delivery, or within a limit of the manual',
+  'false-ends': 'each false has a cause, and falses end within 30 s of a fault or a removal from peers',
   explained: 'without a fault, each missed, dead letter and failed call has a cause in the run',
   simulator: 'no rejection is unhandled, and the delivery guarantees hold',
 }
@@ -315,5 +318,6 @@ export function judge(history, plan) {
     judgeCounts,
     judgeFeeds,
   ]
-  return (plan.nodes ? CALM_JUDGES : judges).flatMap((one) => [...one(history, plan)])
+  const ofNodes = plan.faults ? WAIT_JUDGES : CALM_JUDGES
+  return (plan.nodes ? ofNodes : judges).flatMap((one) => [...one(history, plan)])
 }

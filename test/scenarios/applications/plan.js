@@ -193,6 +193,78 @@ export function drawCalmPlan(seed) {
   }
 }
 
+/**
+ * Draws publishers that await `whenPublished`, and faults one after another. Its networks are those of a
+ * calm plan. A pid above 999 leaves `peers` like one that `joinCluster` has chosen.
+ */
+export function drawWaitsPlan(seed) {
+  const { between, pick, maybe, some } = drawsOf(seed + 2 ** 42)
+  const network = pick('mesh', 'members', 'members', 'lazy', 'lazy')
+  const hasFixedPids = network === 'lazy' || maybe(true, 0.2)
+  const kinds = ['created', 'deleted']
+  const [nodes, faults] = [[], []]
+
+  // A server waits for each request, beside its other requests. An import waits for each batch.
+  const drawPublisher = (afterMs) => ({
+    afterMs,
+    kind: pick(...kinds),
+    timeoutMs: pick(500, 5_000, 5_000, 30_000),
+    ...pick({ count: 1, everyMs: pick(130, 400) }, { count: 10, everyMs: 1_000, isSerial: true }),
+  })
+  function addNode(startMs, steps, isServer = true) {
+    nodes.push({ pid: (hasFixedPids ? 1 : 1_001) + nodes.length, startMs, isServer, steps })
+    return nodes.at(-1)
+  }
+  const addServer = (startMs, least) =>
+    addNode(
+      startMs,
+      some(least, 1, () => drawPublisher(CALM_START_MS)),
+    )
+  let servers = some(2, 4, (index) => addServer(1 + 100 * index, index < 2 ? 1 : 0))
+
+  let atMs = 3 * CALM_START_MS
+  function addFault(kind, pid, ms) {
+    faults.push({ kind, pid, atMs, ms, isInboxFirst: kind === 'pause' ? maybe(true) : undefined })
+    atMs += ms ?? 0
+  }
+  function end(kind, pid) {
+    servers = servers.filter((one) => one.pid !== pid)
+    addFault(kind, pid)
+  }
+  function replace(kind, pid) {
+    servers = [...servers, addServer(atMs, 1)]
+    if (kind === 'close') atMs += CALM_START_MS
+    end(kind, pid)
+  }
+  for (let left = between(1, 3); left > 0; left--) {
+    const outage = network === 'mesh' ? 'partition' : 'outage'
+    const kind = pick(outage, outage, 'pause', 'turn', 'crash', 'vanish', 'deploy', 'partition')
+    const { pid } = pick(...servers)
+    // A script whose first messages meet the fault.
+    const firstMs = kind === 'turn' ? 1 : maybe(pick(1, 2_000, 12_000), 0.3)
+    if (firstMs) addNode(atMs - 2_000, [{ ...drawPublisher(0), atMs: atMs + firstMs }], false)
+    if (kind === 'deploy') for (const server of servers) replace('close', server.pid)
+    else if (kind === 'turn') addFault('pause', pid, pick(300, 600, 1_500, 3_500))
+    else if (kind !== 'crash' && kind !== 'vanish')
+      addFault(kind, pid, between(2_000, pick(8_000, 20_000, 60_000)))
+    else if (servers.length === 1 || maybe(true)) replace(kind, pid)
+    else if (kind === 'crash' && maybe('restart')) addFault('restart', pid, between(100, 8_000))
+    else end(kind, pid)
+    atMs += pick(3_000, 10_000, 40_000)
+  }
+  return {
+    seed,
+    network,
+    delayMs: pick(1, 5, 20),
+    hasMaxStall: maybe(true, 0.5),
+    hasFixedPids,
+    hasEagerSessions: maybe(true, 0.5),
+    kinds,
+    nodes,
+    faults,
+  }
+}
+
 /** Yields each copy of a value that lacks one item of an array, or one optional field. */
 export function* smallerThan(value) {
   const OPTIONAL = /^(is|has)[A-Z]|^(cancelMs|retry|ttlMs|waitMs|concurrency|delayMs|workMs)$/

@@ -135,6 +135,8 @@ export const PLANTED = {
   'all-arrive': listeningWith(() => skip(1)),
   'one-order': listeningWith(() => delay(1)),
   confirmed: ({ rx }) => replace(rx, 'whenPublished', () => () => of(true)),
+  trusted: ({ rx }) => replace(rx, 'whenPublished', () => () => of(true)),
+  'false-ends': ({ rx }) => replace(rx, 'whenPublished', () => () => of(false)),
   explained: listeningWith(({ missed }) => tap(({ pid }) => missed({ pid, reason: 'lost' }))),
   durable: (self) => (self.state = { save: (id) => of(id) }),
   simulator: ({ store }) =>
@@ -200,11 +202,24 @@ const CALM = {
   slowLinks: [],
 }
 
+const WAITS = {
+  seed: 1,
+  network: 'mesh',
+  kinds: ['created'],
+  nodes: [
+    { pid: 1, startMs: 1, isServer: true, steps: [] },
+    { pid: 2, startMs: 500, steps: [{ kind: 'created', count: 1, everyMs: 1_000 }] },
+  ],
+  faults: [{ kind: 'pause', pid: 1, atMs: 5_000, ms: 15_000 }],
+}
+
 /** The plans for the checks that `EVERYTHING` is too short for. */
 export const PLANS = {
   'all-arrive': CALM,
   'one-order': CALM,
   confirmed: { ...CALM, hasWaits: true },
+  trusted: WAITS,
+  'false-ends': WAITS,
   explained: CALM,
   reunion: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
   stall: { ...planOf(call('get')), stalls: [{ pid: 2, afterMs: 500, ms: 15_000 }] },

@@ -7,16 +7,19 @@ import { judge, nameOf } from './judges.js'
 import { operate } from './operate.js'
 import { smallerThan } from './plan.js'
 import { STALL_LIMITS } from './stalls.js'
+import { operateWithFaults } from './wait-faults.js'
 
 /** Simulates a plan. Returns its history, and the time at which each symptom was first seen. */
 export async function runPlan(plan, plant) {
   const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [], counts: [] }
-  const [start, run] = plan.nodes ? [startCalmProcess, operateCalmly] : [startProcess, operate]
+  const [start, run] = plan.nodes
+    ? [startCalmProcess, plan.faults ? operateWithFaults : operateCalmly]
+    : [startProcess, operate]
   const protocol = (node) => start(plan, history, node, plant)
   const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs ?? 1 } }
   const limits = plan.stalls ? STALL_LIMITS : {}
   const life = new Subscription()
-  const options = plan.nodes ? await calmOptions(plan, life) : { peers: 3, limits }
+  const options = plan.nodes ? await calmOptions(plan, history, life) : { peers: 3, limits }
   let found
   try {
     await simulateAsync({ seed: plan.seed, protocol, conditions, ...options }, (world) => {
@@ -45,8 +48,21 @@ export async function shrink(plan, text) {
   return plan
 }
 
-export function printHistory({ calls, scopes, processes, troubles, warnings, listeners = [] }) {
+/** Returns the waits whose result differs from their publisher's last one. */
+function changesOf(waits) {
+  const results = new Map()
+  return waits.filter(({ self, kind, isTrue }) => {
+    const key = `${self.pid} ${kind}`
+    const isChange = results.get(key) !== isTrue
+    results.set(key, isTrue)
+    return isChange
+  })
+}
+
+export function printHistory(history) {
+  const { calls, scopes, processes, troubles, warnings, listeners = [], waits = [] } = history
   const lines = [
+    ...changesOf(waits).map((wait) => [wait, `WAITS for ${wait.kind} are ${wait.isTrue}`]),
     ...listeners.map(({ self, kind, startMs, readyMs, heard, gaps }) => [
       { self, startMs, endMs: readyMs },
       `LISTEN to ${kind}: heard ${heard.length}, missed ${JSON.stringify(gaps)}`,
@@ -71,4 +87,5 @@ export function printHistory({ calls, scopes, processes, troubles, warnings, lis
     .filter(([{ startMs }]) => startMs !== undefined)
     .toSorted(([one], [other]) => one.startMs - other.startMs))
     console.log(`${Math.round(startMs)} to ${Math.round(endMs)}, node ${self?.pid ?? '?'}: ${text}`)
+  for (const limit of history.limits ?? []) console.log(`A true without delivery, because ${limit}`)
 }

@@ -5,7 +5,7 @@ import { Logger } from '@nestjs/common'
 import { createViteServer } from 'vitest/node'
 import { readOptions } from '../../../harness/options.js'
 import { CHECKS } from './judges.js'
-import { drawCalmPlan, drawPlan, withProcessFaults } from './plan.js'
+import { drawCalmPlan, drawPlan, drawWaitsPlan, withProcessFaults } from './plan.js'
 import * as built from './run-plan.js'
 
 /** Short enough for the check of each release. */
@@ -16,8 +16,9 @@ const USAGE = `Usage: npm run -s applications -- [options]
 Each seed draws a small, correct application for three nodes with a store, and a few restarts,
 crashes, pauses, partitions, outages of several nodes and long stalls. Crashes may lose sends, pauses
 may end with the inbox, and links may come up late. It also draws a calm run, in which servers and
-scripts join, send bursts and close without any fault, on the mesh or on a bus. Both are simulated,
-and their histories are checked for this:
+scripts join, send bursts and close without any fault, on the mesh or on a bus. In a third run,
+publishers await whenPublished through outages of the bus, crashes, pauses, partitions and deploys.
+All are simulated, and their histories are checked for this:
 
 ${Object.entries(CHECKS)
   .map(([name, rule]) => `  ${name.padEnd(15)}${rule}`)
@@ -34,14 +35,18 @@ const { from, seeds, minutes, only, ...asked } = readOptions(USAGE, {
     about: `stop after this time (default ${MINUTES}, or none with --seeds)`,
   },
   only: {
-    choices: ['faults', 'calm'],
+    choices: ['faults', 'calm', 'waits'],
     about: 'one kind of run; --show and --shrink default to faults',
   },
   show: { value: 'seed or file', about: 'run one seed or saved plan, and print its history' },
   shrink: { value: 'text', about: 'print the smallest plan of the first seed with such a symptom' },
 }).values
 
-const DRAWS = { faults: (seed) => withProcessFaults(drawPlan(seed)), calm: drawCalmPlan }
+const DRAWS = {
+  faults: (seed) => withProcessFaults(drawPlan(seed)),
+  calm: drawCalmPlan,
+  waits: drawWaitsPlan,
+}
 const planOf = DRAWS[only ?? 'faults']
 let vite
 
@@ -64,7 +69,7 @@ const shrink = async (plan, text) => (await runnerOf(plan)).shrink(plan, text)
 async function* symptomsOf(seed) {
   for (const kind of only === undefined ? Object.keys(DRAWS) : [only]) {
     const { symptoms } = await runPlan(DRAWS[kind](seed))
-    for (const symptom of symptoms.keys()) yield kind === 'calm' ? `calm, ${symptom}` : symptom
+    for (const symptom of symptoms.keys()) yield kind === 'faults' ? symptom : `${kind}, ${symptom}`
   }
 }
 

@@ -10,14 +10,22 @@ const OPTIONS = { maxPartBytes: 2 ** 20 }
 const MAX_BYTES = 16_384
 const ignore = () => undefined
 
-/** With `hasRoster`, the nodes follow each other by heartbeats, as those of `joinCluster({ nats })` do. */
-export function withBus({ hasRoster = false, onEnd = onTestFinished } = {}) {
+/**
+ * With `hasRoster`, the nodes follow each other by heartbeats, as those of `joinCluster({ nats })` do.
+ * Any partition stops the whole bus, unless `isOnHosts` routes it like the links between the nodes.
+ */
+export function withBus({ hasRoster = false, isOnHosts = false, onEnd = onTestFinished } = {}) {
+  const endpointOf = (pid: number) => (isOnHosts ? `tcp://node-${pid}:4222` : `bus-${pid}`)
   const server = {
     published: [] as string[],
     drops: (_subject: string) => false,
-    /** Whether new subscriptions get no answer. */
+    /** Whether new subscriptions get no answer. A node without a roster also sees it as `outage`. */
     isDown: false,
     subscriptions: new Map<number, Map<BusHandler, RegExp>>(),
+    /** Confirms a node's subscriptions again, as after an outage. Call it as that node. */
+    reconnect(pid: number) {
+      for (const handler of [...(server.subscriptions.get(pid)?.keys() ?? [])]) handler.subscribed()
+    },
   }
   const { of } = LinkPool
   onEnd(() => void (LinkPool.of = of))
@@ -38,7 +46,7 @@ export function withBus({ hasRoster = false, onEnd = onTestFinished } = {}) {
       for (const [handler, pattern] of own)
         if (pattern.test(subject!)) handler.message(Number(from), bytes!)
     }
-    transport.bind(`bus-${pid}`, OPTIONS, {
+    transport.bind(endpointOf(pid), OPTIONS, {
       frame: deliver,
       bound: ignore,
       failed: ignore,
@@ -52,7 +60,7 @@ export function withBus({ hasRoster = false, onEnd = onTestFinished } = {}) {
       }
       const handler = { opened, frame: ignore, closed: () => lines.delete(to) }
       const line = lines.get(to) ?? {
-        connection: transport.connect(`bus-${to}`, OPTIONS, handler),
+        connection: transport.connect(endpointOf(to), OPTIONS, handler),
         waiting: [],
       }
       lines.set(to, line)
@@ -60,6 +68,9 @@ export function withBus({ hasRoster = false, onEnd = onTestFinished } = {}) {
     }
     return {
       maxBytes: MAX_BYTES,
+      get outage() {
+        return server.isDown && !hasRoster ? 'the server is down' : undefined
+      },
       publish: (subject, bytes) => {
         if (bytes.length > MAX_BYTES || !/^[\w%.-]+$/.test(subject))
           throw new Error(`refused: ${subject}`)
