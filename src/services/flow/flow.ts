@@ -6,7 +6,6 @@ import type { FlowStats } from '../../common/model/stats.ts'
 import type { RejectedMessage } from '../../operators/decode-message.ts'
 import { rawMailboxOf } from '../../common/handlers/raw-mailbox.ts'
 import type { Sink } from '../../common/handlers/sink.ts'
-import type { Bus } from '../../common/ports/bus.ts'
 import { runTask } from '../../common/ports/environment.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { ErrorReports } from '../../common/ports/error-reports.ts'
@@ -38,11 +37,6 @@ const A_NODE: Rule = {
   accepts: (value) =>
     typeof value === 'object' && value !== null && servicesOf(value) !== undefined,
   advice: otherCopyAdvice,
-}
-
-/** What a flow needs of its node. */
-export interface FlowParts extends MeshParts {
-  readonly bus?: Bus | undefined
 }
 
 /** A node creates its flow at the first use. */
@@ -77,7 +71,7 @@ export class Flow {
   readonly #reports: ErrorReports
   #isEnded = false
 
-  constructor(parts: FlowParts) {
+  constructor(parts: MeshParts) {
     const counters = this.#counters
     this.#reports = new ErrorReports(parts.environment)
     this.meters = new CallMeters(() => parts.environment.monotonicMs())

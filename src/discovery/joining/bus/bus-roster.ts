@@ -126,6 +126,10 @@ export class BusRoster implements BusMembers {
     this.#changes.next()
   }
 
+  has(pid: Pid): boolean {
+    return this.#members.has(pid)
+  }
+
   vouchesFor(pid: Pid): boolean {
     const member = this.#members.get(pid)
     const sinceMs = this.#environment.monotonicMs() - PING_MS - DELAY_MS

@@ -5,7 +5,7 @@
 import { type Observable, Subject, defer, first } from 'rxjs'
 import type { Reception } from '../../../common/ports/bus-members.ts'
 import type { Bus } from '../../../common/ports/bus.ts'
-import { PING_MS, TICK_MS } from '../../../services/flow/tuning.ts'
+import { LOSS_MS, PING_MS, TICK_MS } from '../../../services/flow/tuning.ts'
 
 /** So many ticks without an echo are an outage. One may only mean that this process was busy. */
 const DEAF_TICKS = 2
@@ -36,6 +36,10 @@ export class Echo implements Reception {
 
   get isDisconnected(): boolean {
     return this.#bus.outage !== undefined
+  }
+
+  get explainsLoss(): boolean {
+    return this.outage !== undefined || (this.#hadOutage && this.listenedMs < LOSS_MS)
   }
 
   /** Notes any message of this node that the server has returned. */

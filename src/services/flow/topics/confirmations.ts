@@ -12,6 +12,7 @@ import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { FEATURE, SAYS_IF_CLOSING } from '../association/packet.ts'
 import type { Directory } from '../directory/directory.ts'
+import { AbsentListeners } from './absent-listeners.ts'
 import { Doubts } from './doubts.ts'
 import type { Rendezvous } from './rendezvous.ts'
 import type { TopicQueue } from './topic-queue.ts'
@@ -55,6 +56,7 @@ export class Confirmations {
   /** The receivers without a pattern, each with its timer if it needs one. */
   readonly #leaving = new Map<Receiver, Subscription | undefined>()
   readonly #doubts: Doubts
+  readonly #absent: AbsentListeners
   /** By topic, the oldest first. */
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #unasked = new Set<Waiter>()
@@ -67,6 +69,7 @@ export class Confirmations {
     this.#directory = directory
     this.#rendezvous = rendezvous
     this.#doubts = new Doubts(mesh)
+    this.#absent = new AbsentListeners(mesh)
   }
 
   /** Emits in a later task, so that a loop of calls cannot starve timers and sockets. */
@@ -90,7 +93,8 @@ export class Confirmations {
 
   /** Called before each message of a topic. @returns its number */
   publishing(topic: string): number {
-    if (this.#doubts.publishing(topic)) this.fail(topic)
+    this.#doubts.publishing(topic)
+    if (this.#absent.publishing(topic)) this.fail(topic)
     return ++this.#published
   }
 
@@ -98,10 +102,15 @@ export class Confirmations {
   queued(topic: string, to: Association, number: number | undefined): void {
     const receiver = this.#receivers.get(topic)?.get(to)
     // Only the debt of a lost node has a queue without a receiver.
-    if (receiver === undefined) return this.fail(topic)
+    if (receiver === undefined) return this.withheld(topic, to)
     if (number === undefined || this.#unasked.size === 0) receiver.found = undefined
     else (receiver.found ??= new RingQueue()).push({ number, end: receiver.end })
     receiver.end = receiver.queue.position
+  }
+
+  /** Notes that a listening node does not get a message now, because it is lost or its queue is full. */
+  withheld(topic: string, to: Association): void {
+    if (!to.isEnded || this.#absent.countsIfOwed(to)) this.fail(topic)
   }
 
   /** Notes that a node will not get some messages, which matters if it listens. */
@@ -150,7 +159,7 @@ export class Confirmations {
       if (receiver === undefined) continue
       const mayLack = receiver.patterns === 0 || this.#mayLack(receiver)
       if (mayLack) this.fail(topic)
-      this.#doubts.lost(topic, association, mayLack)
+      this.#absent.add(topic, association, mayLack)
       this.#forget(receiver)
     }
   }

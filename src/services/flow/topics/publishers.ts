@@ -231,7 +231,7 @@ export class Publishers implements Feature, TopicSender {
       if (this.rendezvous.isStale(node.pid)) continue
       const reason = this.queueOf(node)?.push(topic, cell)
       if (reason === undefined) this.confirmations.queued(topic, node, number)
-      else this.confirmations.fail(topic)
+      else this.confirmations.withheld(topic, node)
       if (reason === 'queue-full') this.dropTaps.get(topic)?.(node, subject)
     }
     if (this.#kept.size > 0) this.onKept?.()

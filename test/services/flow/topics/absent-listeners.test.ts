@@ -1,0 +1,239 @@
+/** For how long a lost listener makes `whenPublished` false. */
+import { describe, expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import type { SimulationOptions, World } from '../../../../src/testing.ts'
+import { AnyNews, cluster, see } from '../cluster.ts'
+import { withBus } from '../simulated-bus.ts'
+
+/** These leave `peers` like the pids that `joinCluster` chooses. */
+const CHOSEN = [1_001, 1_002, 1_003]
+const FIXED = [1, 2, 3]
+const STALLS = { maxStallMs: 300_000 }
+
+interface Setup extends Pick<SimulationOptions, 'limits'> {
+  readonly hasRoster?: boolean
+  readonly pids?: number[]
+}
+
+function sceneOf(world: World, server: ReturnType<typeof withBus>, pids: number[]) {
+  const [publisher, listener] = pids as [number, number]
+  const listen = (pid: number) => world.as(pid, (node) => see(rx.listen(node, AnyNews))).values
+  /** Publishes one message, and returns the result of its wait. */
+  function send(value: unknown = 1) {
+    const { values } = world.as(publisher, (node) => {
+      rx.publishOne(node, AnyNews, 'a', value)
+      return see(rx.whenPublished(node, AnyNews, { timeoutMs: 500 }))
+    })
+    world.run(501)
+    return values[0]
+  }
+  /** Returns the distinct results of the waits within a time. */
+  const sendFor = (ms: number, value?: unknown) => [
+    ...new Set(Array.from({ length: ms / 500 }, () => send(value))),
+  ]
+  /** Cuts these nodes off from each other, and from all others. */
+  const isolate = (...alone: number[]) =>
+    world.partition(
+      ...alone.map((pid) => [pid]),
+      ...[pids.filter((pid) => !alone.includes(pid))].filter(({ length }) => length > 0),
+    )
+  function stopServer(isKnown = true) {
+    Object.assign(server, { isDown: isKnown, drops: () => true })
+    isolate(...pids)
+  }
+  /** @param late the nodes that have not reconnected yet */
+  function startServer(...late: number[]) {
+    Object.assign(server, { isDown: false, drops: () => false })
+    world.heal()
+    if (late.length > 0) isolate(...late)
+    for (const pid of pids) if (!late.includes(pid)) world.as(pid, () => server.reconnect(pid))
+  }
+  const isPeer = (pid: number) => world.node(publisher).peers.value.has(pid)
+  return {
+    world,
+    publisher,
+    listener,
+    listen,
+    send,
+    sendFor,
+    isolate,
+    stopServer,
+    startServer,
+    isPeer,
+  }
+}
+
+type Scene = ReturnType<typeof sceneOf> & { readonly heard: readonly unknown[] }
+
+/** The first node publishes, and the second has confirmed one message. */
+function onBus({ hasRoster = true, pids = CHOSEN, limits }: Setup, body: (scene: Scene) => void) {
+  const server = withBus({ hasRoster, isOnHosts: true })
+  cluster(
+    (_, world) => {
+      const scene = sceneOf(world, server, pids)
+      const heard = scene.listen(scene.listener)
+      world.run(1_000)
+      expect(scene.send()).toBe(true)
+      body({ ...scene, heard })
+    },
+    { peers: pids, limits },
+  )
+}
+
+describe('a member that is lost in an outage of the bus', () => {
+  it.each([
+    ['without', {}],
+    ['with', STALLS],
+  ])('counts until it is back, %s maxStallMs', (_, limits) =>
+    onBus({ limits }, ({ world, listener, heard, send, sendFor, stopServer, startServer }) => {
+      stopServer()
+      expect(sendFor(40_000)).toEqual([false])
+      startServer(listener)
+      expect(sendFor(15_000)).toEqual([false])
+      startServer()
+      world.run(5_000)
+      expect([send('last'), heard.at(-1)]).toMatchObject([true, { msg: 'last' }])
+    }),
+  )
+
+  it('counts if nothing was published during the outage', () =>
+    onBus({}, ({ world, listener, sendFor, stopServer, startServer }) => {
+      stopServer()
+      world.run(20_000)
+      startServer(listener)
+      expect(sendFor(15_000)).toEqual([false])
+    }))
+
+  it('counts if its grace period ends only after the outage', () =>
+    onBus({}, ({ world, listener, sendFor, stopServer, startServer }) => {
+      stopServer()
+      world.run(4_500)
+      startServer(listener)
+      expect(sendFor(15_000)).toEqual([false])
+    }))
+
+  it.each([
+    ['chosen', CHOSEN],
+    ['fixed', FIXED],
+  ])('counts no longer once it is forgotten, with a %s pid', (_, pids) =>
+    onBus({ pids }, ({ world, listener, sendFor, stopServer, startServer }) => {
+      stopServer()
+      world.crash(listener)
+      expect(sendFor(12_000)).toEqual([false])
+      startServer(listener)
+      expect(sendFor(20_000)).toEqual([false])
+      world.run(3_000)
+      expect(sendFor(2_000)).toEqual([true])
+    }),
+  )
+
+  it('counts no longer if its pid returns without a listener', () =>
+    onBus({ pids: FIXED }, ({ world, listener, sendFor, stopServer, startServer }) => {
+      stopServer()
+      world.crash(listener)
+      expect(sendFor(12_000)).toEqual([false])
+      world.restart(listener)
+      startServer()
+      world.run(5_000)
+      expect(sendFor(2_000)).toEqual([true])
+    }))
+})
+
+it('a member that crashes long after an outage counts only for its grace period', () =>
+  onBus({}, ({ world, listener, sendFor, stopServer, startServer }) => {
+    stopServer()
+    world.run(12_000)
+    startServer()
+    world.run(15_000)
+    world.crash(listener)
+    expect(sendFor(5_000)).toEqual([false])
+    sendFor(1_000)
+    expect(sendFor(2_000)).toEqual([true])
+  }))
+
+describe('without a roster, a lost listener', () => {
+  const FIXED_NODES = { hasRoster: false, pids: FIXED }
+
+  it('counts while the server is missing, and no longer', () =>
+    onBus(FIXED_NODES, ({ listener, sendFor, stopServer, startServer }) => {
+      stopServer()
+      expect(sendFor(40_000)).toEqual([false])
+      startServer(listener)
+      expect(sendFor(2_000)).toEqual([true])
+    }))
+
+  it('counts again once a hanging server is known to be missing', () =>
+    onBus(FIXED_NODES, ({ sendFor, stopServer }) => {
+      stopServer(false)
+      expect(sendFor(15_000)).toEqual([false, true])
+      stopServer()
+      expect(sendFor(5_000)).toEqual([false])
+    }))
+})
+
+it.each([true, false])(
+  'an outage fails no topic without a remote listener (roster: %s)',
+  (hasRoster) =>
+    onBus({ hasRoster }, ({ world, publisher, stopServer }) => {
+      const Local = rx.defineTopic({ name: 'local', value: AnyNews.value })
+      function send() {
+        const { values } = world.as(publisher, (node) => {
+          rx.publishOne(node, Local, 'a', 1)
+          return see(rx.whenPublished(node, Local))
+        })
+        world.run(1_000)
+        return values
+      }
+      world.as(publisher, (node) => see(rx.listen(node, Local)))
+      expect(send()).toEqual([true])
+      stopServer()
+      world.run(15_000)
+      expect(send()).toEqual([true])
+    }),
+)
+
+describe('with maxStallMs, a listener that has left peers', () => {
+  it.each([
+    ['has room', 1],
+    ['is full', 'x'.repeat(5_000)],
+  ])('counts no longer, also if its queue %s', (_, value) =>
+    onBus({ limits: { ...STALLS, topicBufBytes: 20_000 } }, (scene) => {
+      const { world, listener, sendFor, isPeer } = scene
+      world.crash(listener)
+      expect([sendFor(18_000, value), isPeer(listener)]).toEqual([[false], true])
+      world.runUntil(() => !isPeer(listener), 10_000)
+      expect(sendFor(2_000, value)).toEqual([true])
+    }),
+  )
+
+  it('still gives one false', () =>
+    onBus({ limits: STALLS }, ({ world, listener, send }) => {
+      world.crash(listener)
+      world.run(30_000)
+      expect([send(), send()]).toEqual([false, true])
+    }))
+
+  it('gets the confirmed messages when it wakes', () =>
+    onBus({ limits: STALLS }, ({ world, listener, heard, send }) => {
+      world.pause(listener)
+      world.run(30_000)
+      expect([send(2), send(3), heard.length]).toEqual([false, true, 1])
+      world.resume(listener)
+      world.run(5_000)
+      expect([send(4), heard]).toMatchObject([true, [1, 2, 3, 4].map((msg) => ({ msg }))])
+    }))
+
+  it('counts while the publisher reaches nobody', () =>
+    onBus({ limits: STALLS }, ({ publisher, listener, sendFor, isolate, isPeer }) => {
+      isolate(publisher)
+      expect([sendFor(40_000), isPeer(listener)]).toEqual([[false], false])
+    }))
+})
+
+it('with maxStallMs, a listener with a fixed pid counts while its messages are kept', () =>
+  onBus({ pids: FIXED, limits: { maxStallMs: 40_000 } }, ({ world, listener, sendFor }) => {
+    world.crash(listener)
+    expect(sendFor(50_000)).toEqual([false])
+    world.run(10_000)
+    expect(sendFor(2_000)).toEqual([true])
+  }))
