@@ -24,6 +24,8 @@ export interface FlowLink {
   readonly isMainUp: boolean
   /** Whether a member that this node has met is out of reach, and has not said goodbye. */
   readonly isMainLost: boolean
+  /** Whether the peer is absent, or refuses this node. A silent one may be running. */
+  readonly isMainRefused: boolean
   /** The process that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
   readonly accepts: MessageLimits
@@ -50,6 +52,8 @@ export interface FlowChannel {
   isPeer(pid: Pid): boolean
   /** Opens the main link to a peer that is idle. */
   wake(pid: Pid): void
+  /** Ends the back-off of the main link, at most once a second. */
+  redial(pid: Pid): void
   connect(pid: Pid): void
   /** Closes the connection to a peer. What is in flight is lost. */
   hangUp(pid: Pid): void

@@ -26,6 +26,7 @@ export function openFlowChannel(
     isUnresponsive: false,
     isMainUp: false,
     isMainLost: false,
+    isMainRefused: false,
     incarnation: undefined,
     accepts: pipeline.config,
   } as const
@@ -39,16 +40,26 @@ export function openFlowChannel(
     pids: () => dispatcher.pids,
     isPeer,
     wake: (pid) => lazy?.wake(pid),
+    redial: (pid) => channels.main.dispatcher.outboxes.get(pid)?.senderConnected(),
     link: (pid) => {
       const [own, main] = [outboxes.get(pid), channels.main.dispatcher.outboxes.get(pid)]
       if (own === undefined || main === undefined) return lazy?.members.has(pid) ? idle : undefined
       const reason = main.link.reason ?? own.link.reason
-      const { connectedTo: incarnation, accepts } = main
+      const { connectedTo: incarnation, accepts, isRefused: isMainRefused } = main
       const isUnresponsive = own.link.state === 'unresponsive'
       const isMainUp = main.link.state === 'up'
       const isMainLost = !isMainUp && wasMet(main) && !main.saidGoodbye
       const state = stateOf(own, main)
-      return { state, reason, isUnresponsive, isMainUp, isMainLost, incarnation, accepts }
+      return {
+        state,
+        reason,
+        isUnresponsive,
+        isMainUp,
+        isMainLost,
+        isMainRefused,
+        incarnation,
+        accepts,
+      }
     },
     connect: (pid) => outboxes.get(pid)?.attach(),
     hangUp: (pid) => void dispatcher.hangUp(pid),

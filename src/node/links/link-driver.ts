@@ -73,6 +73,8 @@ export interface LinkTarget {
 
 /** Queues the events of one link, so that its steps run one at a time. */
 export class LinkDriver implements ConnectionHandler {
+  /** Whether the latest dial has found no listener, or one that does not admit this node. */
+  wasRefused = false
   readonly #environment: Environment
   readonly #transport: Transport
   readonly #endpoint: string
@@ -296,6 +298,7 @@ export class LinkDriver implements ConnectionHandler {
   /** Handles a connection that has ended by itself, and not through `LinkConnection.detach`. */
   closed(reason: string, error?: Error & { readonly code?: string | undefined }): void {
     this.#connection = undefined
+    this.wasRefused = error?.code === 'ECONNREFUSED' || error?.code === 'EACCES'
     if (error?.code === 'EMFILE') this.#onOutOfDescriptors(error)
     else if (!this.#hasOpened && this.#keys.failed(error?.code, this.#link.sessions.size)) {
       // The driver dials again with another key. To the link this is still the same attempt, but
@@ -406,6 +409,7 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   #dial(): void {
+    this.wasRefused = false
     const spare = this.#spare
     if (spare?.isTaken === false) {
       spare.isTaken = true

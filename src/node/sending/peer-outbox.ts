@@ -146,6 +146,11 @@ export class PeerOutbox implements SessionObserver {
     return this.#session.status === 'refused' && this.#session.lastRefusal?.reason === 'no-channel'
   }
 
+  /** Whether the peer is absent or refuses the session. An occasional client may have no link. */
+  get isRefused(): boolean {
+    return this.#link === undefined || this.#link.wasRefused || this.#session.status === 'refused'
+  }
+
   get accepts(): OutboundSession['accepts'] {
     return this.#session.accepts
   }

@@ -12,7 +12,7 @@ export function busFabric(mesh: Mesh, bus: Bus, counters: FlowCounters): Fabric 
   const lookup = new BusDirectory(mesh, bus)
   return {
     lookup,
-    rendezvous: (sender) => new BusRendezvous(mesh, lookup, sender, counters),
+    rendezvous: (sender, directory) => new BusRendezvous(mesh, lookup, directory, sender, counters),
     fanOut: new BusTopics(mesh, bus, counters),
   }
 }

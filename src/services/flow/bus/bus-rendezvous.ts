@@ -5,6 +5,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import type { FlowCounters } from '../counters.ts'
+import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord, RecordIndex } from '../directory/record.ts'
 import {
   KEPT_BYTES,
@@ -14,6 +15,7 @@ import {
 } from '../topics/rendezvous.ts'
 import { BUSY_MS } from '../tuning.ts'
 import type { BusDirectory } from './bus-directory.ts'
+import { RollCall } from './roll-call.ts'
 
 const POLL_MS = 10
 /** A listener that cannot be connected must not hold up the others for longer. */
@@ -30,6 +32,8 @@ interface Search {
   isWanted: boolean
   /** Whether the bus has named the listeners. */
   isLoaded: boolean
+  /** Its round of the roll call; 0 unless a call has waited for it. */
+  round: number
   /** How many kept messages were sent: among members to each listener, and otherwise to all. */
   readonly served: Map<Pid | 'peers', number>
 }
@@ -40,6 +44,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   readonly #bus: BusDirectory
   readonly #sender: TopicSender
   readonly #counters: FlowCounters
+  readonly #rollCall: RollCall
   /** By pid, its records on the bus that match a record of this node. */
   readonly #partners = new Map<Pid, number>()
   /** By pid and topic, the listeners that associations have brought. */
@@ -48,11 +53,18 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   #keptBytes = 0
   #onFound: (() => void) | undefined
 
-  constructor(mesh: Mesh, bus: BusDirectory, sender: TopicSender, counters: FlowCounters) {
+  constructor(
+    mesh: Mesh,
+    bus: BusDirectory,
+    directory: Directory,
+    sender: TopicSender,
+    counters: FlowCounters,
+  ) {
     this.#mesh = mesh
     this.#bus = bus
     this.#sender = sender
     this.#counters = counters
+    this.#rollCall = new RollCall(mesh, directory)
   }
 
   uses(pid: Pid): boolean {
@@ -71,6 +83,18 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
 
   isFinding(topic: string): boolean {
     return this.#searches.get(topic)?.kept !== undefined
+  }
+
+  /** Members need no roll call, because their heartbeats say who listens. */
+  askAll(topic: string): void {
+    const search = this.#searches.get(topic)
+    if (search?.kept?.length && !this.#isMember) search.round ||= this.#rollCall.begin()
+  }
+
+  isBlind(topic: string): boolean {
+    if (this.#isMember || !this.#mesh.lacksServer) return false
+    const search = this.#searches.get(topic)
+    return search !== undefined && search.kept === undefined && this.#lacksAnswer(search)
   }
 
   added({ owner }: DirectoryRecord, former?: DirectoryRecord): void {
@@ -153,7 +177,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   #begin(name: string): Search {
     const pollsMax = this.#isMember ? BUSY_MS / POLL_MS : POLLS_MAX
     const life = new Subscription(() => this.#searches.delete(name))
-    const start = { dropped: 0, isWanted: true, isLoaded: false }
+    const start = { dropped: 0, isWanted: true, isLoaded: false, round: 0 }
     const search: Search = { topic: name, life, kept: [], served: new Map(), ...start }
     this.#searches.set(name, search)
     life.add(this.#bus.follow('listener', name, this))
@@ -170,10 +194,14 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     return search
   }
 
-  #isFound({ topic, isLoaded }: Search): boolean {
-    return (
-      isLoaded && this.#bus.ownersOf('listener', topic).every((pid) => this.#isSettled(pid, topic))
-    )
+  #isFound({ topic, isLoaded, round }: Search): boolean {
+    if (!isLoaded || this.#rollCall.lacksAnswer(round)) return false
+    return this.#bus.ownersOf('listener', topic).every((pid) => this.#isSettled(pid, topic))
+  }
+
+  /** Returns whether a node may listen without having had a chance to say so. */
+  #lacksAnswer({ topic, round }: Search): boolean {
+    return !this.#bus.hasAsked('listener', topic) || this.#rollCall.lacksAnswer(round)
   }
 
   /** Returns the nodes that listen to a topic, according to the bus. */
@@ -224,11 +252,12 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   #release(searches: readonly Search[]): void {
-    const mayLackListener = (topic: string): boolean =>
-      !this.#bus.hasAsked('listener', topic) ||
-      this.#listenersOf(topic).some((pid) => !this.#connected.has(`${pid} ${topic}`))
-    const topics = searches.filter(({ kept }) => kept?.length).map(({ topic }) => topic)
-    const doubtful = topics.filter(mayLackListener)
+    const mayLackListener = (search: Search): boolean =>
+      this.#lacksAnswer(search) ||
+      this.#listenersOf(search.topic).some((pid) => !this.#connected.has(`${pid} ${search.topic}`))
+    const doubtful = searches
+      .filter((search) => search.kept?.length && mayLackListener(search))
+      .map(({ topic }) => topic)
     if (!this.#isMember) this.#sendInOrder(searches, 'peers')
     for (const search of searches) {
       if (this.#isMember) this.#serve(search)

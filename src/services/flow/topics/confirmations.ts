@@ -80,6 +80,7 @@ export class Confirmations {
       const waiters = this.#waiters.get(topic) ?? new Set()
       this.#waiters.set(topic, waiters.add(waiter))
       this.#unasked.add(waiter)
+      this.#rendezvous.askAll?.(topic)
       this.#ask(waiter)
       this.checkSoon()
       subscriber.add(timeout.subscribe(() => this.#end([waiter], false)))
@@ -94,7 +95,7 @@ export class Confirmations {
   /** Called before each message of a topic. @returns its number */
   publishing(topic: string): number {
     this.#doubts.publishing(topic)
-    if (this.#absent.publishing(topic)) this.fail(topic)
+    if (this.#absent.publishing(topic) || this.#rendezvous.isBlind?.(topic)) this.fail(topic)
     return ++this.#published
   }
 

@@ -38,6 +38,10 @@ export interface Rendezvous {
   /** @returns `found` emits once the publishers are known; `stop` ends the search */
   findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
   isFinding(topic: string): boolean
+  /** A call waits for the kept messages, so their search must hear from every running peer. */
+  askAll?(topic: string): void
+  /** Returns whether a search has lacked answers, which cannot come while the server is missing. */
+  isBlind?(topic: string): boolean
   /** Takes over a message of a topic that `isFinding`. @returns false if there is no room */
   keep(message: Published): boolean
   /** Returns the kept messages that a peer has yet to get, at least those of one topic. */

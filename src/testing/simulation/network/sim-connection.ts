@@ -1,4 +1,5 @@
 /** A simulated connection: two channels, and the state of both ends. */
+import { systemError } from '../../../common/base/system-error.ts'
 import type {
   BindingHandler,
   ConnectionHandler,
@@ -234,7 +235,7 @@ export class SimConnection implements Connection {
   #refuse(error?: KeyRefusal): void {
     this.#phase = 'closed'
     if (error !== undefined) this.#sendToDialer(this.#onKeyRefused, error)
-    else this.#sendToDialer(this.#onClosed, `no listener at ${this.#endpoint}`)
+    else this.#sendToDialer(this.#onNoListener, `no listener at ${this.#endpoint}`)
   }
 
   /** Sends a control packet, which is never lost. */
@@ -254,6 +255,10 @@ export class SimConnection implements Connection {
     this.#dialerClosed = true
     this.#releaseIfClosed()
     this.#handler.closed(reason, error)
+  }
+
+  #onNoListener(reason: string): void {
+    this.#onClosed(reason, systemError('ECONNREFUSED', reason))
   }
 
   #onKeyRefused(error: KeyRefusal): void {

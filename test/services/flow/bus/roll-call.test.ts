@@ -1,0 +1,182 @@
+/** On a bus without a roster, the first wait of a topic hears from every running peer. */
+import { describe, expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import type { SimulationOptions, World } from '../../../../src/testing.ts'
+import type { SimWorld } from '../../../../src/testing/simulation/sim-world.ts'
+import { AnyNews, cluster, see, upTo } from '../cluster.ts'
+import { withBus } from '../simulated-bus.ts'
+
+const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
+const LAZY = { limits: { connect: 'lazy' } } as const
+
+function onBus(
+  options: Partial<SimulationOptions>,
+  body: (world: World, server: ReturnType<typeof withBus>) => void,
+) {
+  const server = withBus({ isOnHosts: true })
+  cluster((_, world) => body(world, server), { connected: false, ...options })
+}
+
+function listen(world: World, pid: number, topic = AnyNews) {
+  const { values } = world.as(pid, (node) => see(rx.listen(node, topic)))
+  world.run(1_000)
+  return values
+}
+
+/** Publishes on node 1, and returns the results of the wait, which have yet to come. */
+function send(world: World, topic = AnyNews) {
+  return world.as(1, (node) => {
+    rx.publishOne(node, topic, 'a', 1)
+    return see(rx.whenPublished(node, topic)).values
+  })
+}
+
+function resultOf(world: World, values: boolean[]) {
+  const startMs = world.nowMs
+  world.runUntil(() => values.length > 0, 6_000)
+  return { isTrue: values[0], tookMs: world.nowMs - startMs }
+}
+
+const connectedPids = (world: World) =>
+  [...world.node(1).links.value].filter(([, { state }]) => state === 'up').map(([pid]) => pid)
+
+describe.each([
+  ['eager', {}],
+  ['lazy', LAZY],
+])('with %s sessions, the first wait', (_, options) => {
+  function sendDuringTurn(world: World, ms: number, topic = AnyNews) {
+    world.pause(2)
+    world.at(world.nowMs + ms, () => world.resume(2))
+    return resultOf(world, send(world, topic)).isTrue
+  }
+
+  it.each([300, 1_500])('reaches a listener that is busy for %i ms', (ms) =>
+    onBus(options, (world) => {
+      const heard = listen(world, 2)
+      expect([sendDuringTurn(world, ms), heard.length]).toEqual([true, 1])
+    }),
+  )
+
+  it('reaches a listener behind a slow route', () =>
+    onBus(options, (world) => {
+      const heard = listen(world, 2)
+      world.inject('delay 80ms 1-2')
+      expect([resultOf(world, send(world)).isTrue, heard.length]).toEqual([true, 1])
+    }))
+
+  it('asks a peer again that used no topics at an earlier wait', () =>
+    onBus(options, (world) => {
+      expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
+      const heard = listen(world, 2)
+      expect([sendDuringTurn(world, 600), heard.length]).toEqual([true, 1])
+    }))
+
+  it('asks a peer again that has restarted since an earlier wait', () =>
+    onBus(options, (world) => {
+      listen(world, 2, Other)
+      expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
+      world.crash(2)
+      world.run(20_000)
+      world.restart(2)
+      const heard = listen(world, 2)
+      expect([sendDuringTurn(world, 600), heard.length]).toEqual([true, 1])
+    }))
+
+  it.each([1, 2, 3, 4])('asks a peer again that was absent a moment ago (seed %i)', (seed) =>
+    onBus({ ...options, seed }, (world) => {
+      world.crash(2)
+      expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
+      world.run(10_000)
+      const dials = (world as SimWorld).network
+      let hasDialled = false
+      dials.tap = (from, to) => (hasDialled ||= from === 1 && to === 2)
+      world.runUntil(() => hasDialled, 5_000)
+      world.run(5)
+      world.restart(2)
+      const heard = world.as(2, (node) => see(rx.listen(node, AnyNews))).values
+      world.run(260)
+      expect([sendDuringTurn(world, 600), heard.length]).toEqual([true, 1])
+    }),
+  )
+
+  it.each([0, 5_000, 70_000])('is false beside a peer that has been paused for %i ms', (ms) =>
+    onBus(options, (world) => {
+      listen(world, 2)
+      const heard = listen(world, 3)
+      world.pause(2)
+      world.run(ms)
+      expect([resultOf(world, send(world)).isTrue, heard.length]).toEqual([false, 1])
+    }),
+  )
+
+  it.each<[string, (world: World) => void]>([
+    ['uses no topics', () => {}],
+    ['listens to another topic', (world) => void listen(world, 3, Other)],
+    ['has closed', (world) => world.as(3, (node) => void node.close())],
+    ['has crashed', (world) => world.crash(3)],
+    ['has removed this node', (world) => world.as(3, (node) => void node.removePeer(1))],
+  ])('is true without delay beside a peer that %s', (_, prepare) =>
+    onBus(options, (world) => {
+      const heard = listen(world, 2)
+      prepare(world)
+      world.run(100)
+      const { isTrue, tookMs } = resultOf(world, send(world))
+      expect([isTrue, heard.length, tookMs < 300]).toEqual([true, 1, true])
+    }),
+  )
+
+  it('and all later ones are false while an outage keeps the peers from answering', () =>
+    onBus(options, (world, server) => {
+      listen(world, 2)
+      Object.assign(server, { isDown: true, drops: () => true })
+      world.partition([1], [2], [3])
+      const results = upTo(4).map(() => resultOf(world, send(world)).isTrue)
+      expect(results).toEqual([false, false, false, false])
+    }))
+})
+
+it(
+  'the first waits of a run of topics are true beside a peer that uses none',
+  { tags: 'slow' },
+  () =>
+    onBus({ conditions: { delay: { kind: 'uniform', fromMs: 5, toMs: 5 } } }, (world) => {
+      const results = upTo(600).map((n) => {
+        world.run(5)
+        return send(world, rx.defineTopic({ name: `job-${n}`, value: AnyNews.value }))
+      })
+      world.run(400)
+      expect(results.flat()).toEqual(upTo(600).map(() => true))
+    }),
+)
+
+it('a publisher connects to the peers that do not listen only for a wait', () =>
+  onBus({ ...LAZY, peers: 5 }, (world) => {
+    listen(world, 2)
+    world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 1))
+    world.run(1_000)
+    expect(connectedPids(world)).toEqual([2])
+    expect([resultOf(world, send(world)).isTrue, connectedPids(world)]).toEqual([true, [2]])
+    expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
+    expect(connectedPids(world)).toEqual([2, 3, 4, 5])
+    world.run(90_000)
+    expect(connectedPids(world)).toEqual([2])
+  }))
+
+it(
+  'the first wait among 1,000 lazy peers takes no longer, and 20 frames each',
+  { tags: ['slow', 'simulation'] },
+  () => {
+    const pids = upTo(1_001).map((n) => n + 1)
+    const peersOf = (pid: number) => (pid === 1 ? pids.slice(1) : [1])
+    onBus({ ...LAZY, peers: pids, peersOf }, (world) => {
+      for (const pid of pids.slice(2)) world.as(pid, (node) => see(rx.listen(node, Other)))
+      const heard = listen(world, 2)
+      let frames = 0
+      ;(world as SimWorld).network.tap = () => frames++
+      const { isTrue, tookMs } = resultOf(world, send(world))
+      expect([isTrue, heard.length, connectedPids(world).length]).toEqual([true, 1, 1_000])
+      expect(tookMs).toBeLessThan(260)
+      expect(frames).toBeLessThan(20_000)
+    })
+  },
+)
