@@ -142,11 +142,15 @@ export class BusRoster implements BusMembers {
   }
 
   ownersOf(hash: string): readonly Pid[] {
-    return this.#present.filter((pid) => {
-      const { note, downMs } = this.#members.get(pid) as Member
-      // A member that only changes its server is back sooner.
-      return downMs <= BACK_OFF_MS && (note === undefined || hash in note.digest)
-    })
+    // A member that only changes its server is back sooner.
+    return this.everyOwnerOf(hash).filter(
+      (pid) => !this.#lost.has(pid) && (this.#members.get(pid) as Member).downMs <= BACK_OFF_MS,
+    )
+  }
+
+  everyOwnerOf(hash: string): readonly Pid[] {
+    const owners = [...this.#members].filter(([, { note }]) => !note || hash in note.digest)
+    return owners.map(([pid]) => pid)
   }
 
   /** The members that are not lost. */

@@ -251,12 +251,15 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     }
   }
 
+  #mayLackListener(search: Search): boolean {
+    const { topic } = search
+    const pids = [...this.#listenersOf(topic), ...this.#bus.suspectsOf('listener', topic)]
+    return this.#lacksAnswer(search) || pids.some((pid) => !this.#connected.has(`${pid} ${topic}`))
+  }
+
   #release(searches: readonly Search[]): void {
-    const mayLackListener = (search: Search): boolean =>
-      this.#lacksAnswer(search) ||
-      this.#listenersOf(search.topic).some((pid) => !this.#connected.has(`${pid} ${search.topic}`))
     const doubtful = searches
-      .filter((search) => search.kept?.length && mayLackListener(search))
+      .filter((search) => search.kept?.length && this.#mayLackListener(search))
       .map(({ topic }) => topic)
     if (!this.#isMember) this.#sendInOrder(searches, 'peers')
     for (const search of searches) {

@@ -237,3 +237,38 @@ it('with maxStallMs, a listener with a fixed pid counts while its messages are k
     world.run(10_000)
     expect(sendFor(2_000)).toEqual([true])
   }))
+
+describe('the first wait of a member', () => {
+  function firstResults(fault: 'pause' | 'crash', afterMs: number, topic = AnyNews) {
+    const server = withBus({ hasRoster: true, isOnHosts: true })
+    const results: unknown[] = []
+    cluster(
+      (_, world) => {
+        const { publisher, listener, send } = sceneOf(world, server, CHOSEN)
+        world.as(listener, (node) => see(rx.listen(node, topic)))
+        world.run(1_000)
+        world[fault](listener)
+        world.run(afterMs)
+        const { values } = world.as(publisher, (node) => {
+          rx.publishOne(node, AnyNews, 'a', 1)
+          return see(rx.whenPublished(node, AnyNews, { timeoutMs: Infinity }))
+        })
+        world.runUntil(() => values.length > 0, 30_000)
+        results.push(...values, send())
+      },
+      { peers: CHOSEN },
+    )
+    return results
+  }
+
+  it.each([0, 5_000, 15_000])('is false if a listener has been paused for %i ms', (ms) => {
+    expect(firstResults('pause', ms)).toEqual([false, true])
+  })
+
+  it('is true if that listener has crashed or is forgotten, or follows another topic', () => {
+    const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
+    expect(firstResults('crash', 8_000)).toEqual([true, true])
+    expect(firstResults('pause', 30_000)).toEqual([true, true])
+    expect(firstResults('pause', 15_000, Other)).toEqual([true, true])
+  })
+})
