@@ -36,21 +36,31 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  * Emits true once the listeners on every node, including this one, have been given what this node
  * has published on a topic so far. Subscribe to the result, or await it.
  *
+ *     const unheardBefore = node.stats().flow?.unheard ?? 0
  *     for (const row of rows) publishOne(node, Rows, 'row', row)
  *     const isDelivered = await whenPublished(node, Rows)
+ *     const isHeard = node.stats().flow?.unheard === unheardBefore
  *
- * A loop that awaits it after each batch runs at the pace of its slowest synchronous listener. True
- * does not mean stored: it waits for no async work of a listener, and a message that fails the
- * schema counts as given. Without listeners, it emits true. One that has unsubscribed no longer counts.
+ * Call it directly after publishing. A loop that awaits it after each batch runs at the pace of its
+ * slowest synchronous listener. True does not mean stored: it waits for no async work of a listener,
+ * and a message that fails the schema counts as given. Without listeners, it emits true. `unheard`
+ * counts such messages for all topics of the node, but none that any node listens to.
  *
  * In doubt it emits false, although the messages may have arrived: at the timeout, if this node
- * closes, after a dead letter of the topic, or if a listening node is lost or closes before it has
- * confirmed. Such a loss also counts if it came earlier, until a call has reported it and this node
- * publishes again. Concurrent callers must therefore await `whenPublished` directly after their
- * publish. After that report, a node that stays cut off counts only while `maxStallMs` keeps its
- * messages, which on NATS it also does for one that has crashed. A peer that is lost before its
- * listeners are known counts only for the topics of this node's first messages. A paused listener
- * makes each call take its whole timeout, until its node is lost after up to 11 s.
+ * closes, after a dead letter of the topic, and in the events below. A doubt lasts until a call has
+ * reported it and this node publishes again.
+ *
+ * | Event | Calls are false | With `maxStallMs` |
+ * | --- | --- | --- |
+ * | A listener closes | If it has yet to confirm a message | The same |
+ * | It crashes | For 5 s | On NATS, or if its host vanishes, until it leaves `peers` |
+ * | It pauses, or is cut off | For up to 11 s | Until it leaves `peers`; it gets later messages after a true |
+ * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until the server is back | The same |
+ *
+ * With `maxStallMs`, a lost listener counts for that whole time if it has a fixed pid, or if this
+ * node reaches nobody. A listener that this node does not know yet may not count: one that has
+ * started while the two were apart, or one that was silent at this node's first messages, after one
+ * false. With `createNode`, a hanging NATS server counts as down only after about 10 s.
  *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`
