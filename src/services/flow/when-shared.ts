@@ -55,10 +55,10 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  * | A listener closes | If it has yet to confirm a message | The same |
  * | It crashes | For 5 s | On NATS, or if its host vanishes, until it leaves `peers` |
  * | It pauses, or is cut off | For up to 11 s | Until it leaves `peers`; it gets later messages after a true |
- * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until the server is back | The same |
+ * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until this node is back | The same |
  *
- * With `maxStallMs`, a lost listener counts for that whole time if it has a fixed pid, or if this
- * node reaches nobody. A listener that this node does not know yet may not count: one that has
+ * If a lost listener has a fixed pid, or this node reaches nobody, calls stay false until
+ * `maxStallMs` runs out. A listener that this node does not know yet may not count: one that has
  * started while the two were apart, or one that was silent at this node's first messages, after one
  * false. With `createNode`, a hanging NATS server counts as down only after about 10 s.
  *
