@@ -64,6 +64,15 @@ describe.each([
       expect([resultOf(world, send(world)).isTrue, heard.length]).toEqual([true, 1])
     }))
 
+  it('reaches a listener with many patterns on a slow link, although the bus loses the question', () =>
+    onBus(options, (world, server) => {
+      for (const n of upTo(500)) world.as(2, (node) => see(rx.listen(node, Other, `room-${n}`)))
+      const heard = listen(world, 2)
+      server.drops = () => true
+      world.inject('bandwidth 50000 2>1')
+      expect([resultOf(world, send(world)).isTrue, heard.length]).toEqual([true, 1])
+    }))
+
   it('asks a peer again that used no topics at an earlier wait', () =>
     onBus(options, (world) => {
       expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
@@ -73,10 +82,12 @@ describe.each([
 
   it('asks a peer again that has restarted since an earlier wait', () =>
     onBus(options, (world) => {
-      listen(world, 2, Other)
+      const { subscription } = world.as(2, (node) => see(rx.listen(node, Other)))
+      world.run(1_000)
       expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
+      world.as(2, () => subscription!.unsubscribe())
+      world.run(90_000)
       world.crash(2)
-      world.run(20_000)
       world.restart(2)
       const heard = listen(world, 2)
       expect([sendDuringTurn(world, 600), heard.length]).toEqual([true, 1])
@@ -135,18 +146,15 @@ describe.each([
     }))
 })
 
-it(
-  'the first waits of a run of topics are true beside a peer that uses none',
-  { tags: 'slow' },
-  () =>
-    onBus({ conditions: { delay: { kind: 'uniform', fromMs: 5, toMs: 5 } } }, (world) => {
-      const results = upTo(600).map((n) => {
-        world.run(5)
-        return send(world, rx.defineTopic({ name: `job-${n}`, value: AnyNews.value }))
-      })
-      world.run(400)
-      expect(results.flat()).toEqual(upTo(600).map(() => true))
-    }),
+it('the first waits of later topics do not prolong an earlier one', { tags: 'slow' }, () =>
+  onBus({ conditions: { delay: { kind: 'uniform', fromMs: 5.3, toMs: 5.3 } } }, (world) => {
+    const first = send(world)
+    for (const n of upTo(600)) {
+      send(world, rx.defineTopic({ name: `job-${n}`, value: AnyNews.value }))
+      world.run(0.5)
+    }
+    expect(first).toEqual([true])
+  }),
 )
 
 it('a publisher connects to the peers that do not listen only for a wait', () =>

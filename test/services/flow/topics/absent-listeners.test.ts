@@ -162,6 +162,15 @@ describe('without a roster, a lost listener', () => {
       expect(sendFor(2_000)).toEqual([true])
     }))
 
+  it('does not count again while its successor connects', () =>
+    onBus(FIXED_NODES, ({ world, listener, sendFor }) => {
+      world.crash(listener)
+      expect(sendFor(10_000)).toEqual([false, true])
+      world.inject('delay 400ms 1-2')
+      world.restart(listener)
+      expect(sendFor(10_000)).toEqual([true])
+    }))
+
   it('counts again once a hanging server is known to be missing', () =>
     onBus(FIXED_NODES, ({ sendFor, stopServer }) => {
       stopServer(false)
