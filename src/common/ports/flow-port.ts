@@ -52,7 +52,7 @@ export interface FlowChannel {
   isPeer(pid: Pid): boolean
   /** Opens the main link to a peer that is idle. */
   wake(pid: Pid): void
-  /** Ends the back-off of the main link, at most once a second. */
+  /** Dials a peer again at once if it was absent, so that `isMainRefused` is up to date. */
   redial(pid: Pid): void
   connect(pid: Pid): void
   /** Closes the connection to a peer. What is in flight is lost. */

@@ -40,7 +40,7 @@ export function openFlowChannel(
     pids: () => dispatcher.pids,
     isPeer,
     wake: (pid) => lazy?.wake(pid),
-    redial: (pid) => channels.main.dispatcher.outboxes.get(pid)?.senderConnected(),
+    redial: (pid) => channels.main.dispatcher.outboxes.get(pid)?.redial(),
     link: (pid) => {
       const [own, main] = [outboxes.get(pid), channels.main.dispatcher.outboxes.get(pid)]
       if (own === undefined || main === undefined) return lazy?.members.has(pid) ? idle : undefined

@@ -73,7 +73,7 @@ export interface LinkTarget {
 
 /** Queues the events of one link, so that its steps run one at a time. */
 export class LinkDriver implements ConnectionHandler {
-  /** Whether the latest dial has found no listener, or one that does not admit this node. */
+  /** Whether the last finished dial has found no listener, or one that does not admit this node. */
   wasRefused = false
   readonly #environment: Environment
   readonly #transport: Transport
@@ -219,6 +219,13 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run({ type: 'peer-started' })
   }
 
+  /** Ends the back-off after a refusal, which no longer counts: the peer may have started since. */
+  redial(): void {
+    if (!this.wasRefused) return
+    this.wasRefused = false
+    this.#queue.run({ type: 'redial' })
+  }
+
   /** The `mainReceiver` of a channel's session has changed. */
   mainLinkChanged(session: OutboundSession): void {
     this.#keys.tryAll()
@@ -274,6 +281,7 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   opened(): void {
+    this.wasRefused = false
     this.#outOfDescriptors = false
     this.#hasOpened = true
     this.#keys.tryAll()
@@ -390,6 +398,7 @@ export class LinkDriver implements ConnectionHandler {
         if (!this.#closed) this.#dial()
         return
       case 'disconnect':
+        this.wasRefused = false
         this.#disconnect(0)
         return
       case 'state':
@@ -409,7 +418,6 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   #dial(): void {
-    this.wasRefused = false
     const spare = this.#spare
     if (spare?.isTaken === false) {
       spare.isTaken = true

@@ -232,6 +232,10 @@ export class PeerOutbox implements SessionObserver {
     this.#link?.peerStarted()
   }
 
+  redial(): void {
+    this.#link?.redial()
+  }
+
   /** Applies the present keys and kind of the peer to its link. */
   update(peer: Peer): void {
     const wasOnDemand = this.#isOnDemand

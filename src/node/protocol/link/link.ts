@@ -14,6 +14,7 @@ import type { OutboundSession } from '../session/outbound-session.ts'
 import type { Step, StepContext } from '../../../common/model/step.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import {
+  anyMayJoin,
   describeRestart,
   dial,
   awaitsMainLink,
@@ -97,6 +98,10 @@ function applyEvent(
       return
     case 'peer-started':
       onPeerStarted(link, context, effects)
+      return
+    case 'redial':
+      if (link.phase === 'disconnected' && anyMayJoin(link, context.nowMs))
+        dial(link, context, effects)
       return
     case 'progressed':
       link.progressMs = context.nowMs

@@ -27,7 +27,7 @@ export class RollCall {
     for (const pid of [...channel.pids()]) {
       if (this.#hasAnswered(pid)) this.#awaited.delete(pid)
       // Since its last answer, the peer may have started, or opened the channel.
-      if (channel.link(pid)?.isMainRefused === true) channel.redial(pid)
+      channel.redial(pid)
       this.#mesh.reach(pid)?.probe()
       if (!this.#awaited.has(pid)) this.#awaited.set(pid, this.#round)
     }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
-import { AnyNews, cluster, see } from '../cluster.ts'
+import { AnyNews, cluster, see, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 
 /** These leave `peers` like the pids that `joinCluster` chooses. */
@@ -281,3 +281,29 @@ describe('the first wait of a member', () => {
     expect(firstResults('pause', 15_000, Other)).toEqual([true, true])
   })
 })
+
+it(
+  'the first waits of a member stay true while it dials a crashed listener again',
+  { tags: 'slow' },
+  () => {
+    const topics = upTo(100).map((n) => rx.defineTopic({ name: `job-${n}`, value: AnyNews.value }))
+    withBus({ hasRoster: true, isOnHosts: true })
+    cluster(
+      (on, world) => {
+        for (const topic of topics) on(1_002, (node) => rx.listen(node, topic), 0)
+        world.run(1_000)
+        world.inject('delay 50ms 1001-1002')
+        world.crash(1_002)
+        world.run(6_000)
+        const firstWait = (topic: typeof AnyNews) => (node: rx.ClusterNode) => {
+          rx.publishOne(node, topic, 'a', 1)
+          return rx.whenPublished(node, topic)
+        }
+        const results = topics.map((topic) => on(1_001, firstWait(topic), 100).values)
+        world.run(1_000)
+        expect(results.flat()).toEqual(topics.map(() => true))
+      },
+      { peers: CHOSEN },
+    )
+  },
+)
