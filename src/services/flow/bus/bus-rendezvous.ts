@@ -1,5 +1,5 @@
 /** With a bus, connects the publishers of a topic with its listeners, and with no other node. */
-import { Subscription, filter, switchMap, take, tap, timer } from 'rxjs'
+import { Subscription, filter, switchMap, takeWhile, tap, timer } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
@@ -34,7 +34,9 @@ interface Search {
   isLoaded: boolean
   /** Its round of the roll call; 0 unless a call has waited for it. */
   round: number
-  /** How many kept messages were sent: among members to each listener, and otherwise to all. */
+  /** Whether each connected listener gets messages at once, since a silent node prolongs the search. */
+  isServing: boolean
+  /** How many kept messages were sent: to each listener if it `isServing`, and otherwise to all. */
   readonly served: Map<Pid | 'peers', number>
 }
 
@@ -134,7 +136,7 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
       if (search === undefined) return false
       this.#serve(search)
       search.dropped++
-      return this.#isMember && this.#sender.send(message)
+      return search.isServing && this.#sender.send(message)
     }
     this.#keptBytes += sizeOf(message)
     const entry = { message, order: this.#counters.published, isHeard: false }
@@ -177,25 +179,37 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   #begin(name: string): Search {
     const pollsMax = this.#isMember ? BUSY_MS / POLL_MS : POLLS_MAX
     const life = new Subscription(() => this.#searches.delete(name))
-    const start = { dropped: 0, isWanted: true, isLoaded: false, round: 0 }
+    const start = {
+      dropped: 0,
+      isWanted: true,
+      isLoaded: false,
+      round: 0,
+      isServing: this.#isMember,
+    }
     const search: Search = { topic: name, life, kept: [], served: new Map(), ...start }
     this.#searches.set(name, search)
     life.add(this.#bus.follow('listener', name, this))
-    const found = this.#bus.loaded({ kind: 'listener', name }).pipe(
+    const due = this.#bus.loaded({ kind: 'listener', name }).pipe(
       tap(() => (search.isLoaded = true)),
       switchMap(() => timer(0, POLL_MS, this.#mesh.environment.scheduler)),
-      filter((polls) => polls >= pollsMax || this.#isFound(search)),
-      take(1),
+      takeWhile(() => search.kept !== undefined),
+      filter((polls) => polls >= pollsMax || this.#isDue(search)),
     )
     // Searches that end together keep the order of their messages.
-    const isDue = (one: Search): boolean => one === search || (!!one.kept && this.#isFound(one))
-    const release = (): void => this.#release([...this.#searches.values()].filter(isDue))
-    life.add(found.subscribe(() => search.kept && release()))
+    const isDue = (one: Search): boolean => one === search || (!!one.kept && this.#isDue(one))
+    const release = (polls: number): void => {
+      const searches = [...this.#searches.values()].filter(isDue)
+      const mayGoOn = (one: Search): boolean => one !== search || polls < pollsMax
+      const open = searches.filter((one) => mayGoOn(one) && this.#rollCall.lacksAnswer(one.round))
+      this.#release(searches, open)
+    }
+    life.add(due.subscribe(release))
     return search
   }
 
-  #isFound({ topic, isLoaded, round }: Search): boolean {
-    if (!isLoaded || this.#rollCall.lacksAnswer(round)) return false
+  /** A search is due when the named listeners are connected, and again when its roll call ends. */
+  #isDue({ topic, isLoaded, isServing, round }: Search): boolean {
+    if (!isLoaded || (isServing && this.#rollCall.lacksAnswer(round))) return false
     return this.#bus.ownersOf('listener', topic).every((pid) => this.#isSettled(pid, topic))
   }
 
@@ -216,13 +230,16 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     return this.#connected.has(`${pid} ${topic}`) || !isExpected
   }
 
-  /** Sends the connected listeners what they lack, because a silent member prolongs the search. */
+  /** Sends the connected listeners what they lack. */
   #serve(search: Search): void {
-    if (!this.#isMember || search.kept === undefined) return
+    if (!search.isServing || search.kept === undefined) return
     for (const to of this.#sender.receivers) {
       if (to.pid === this.#mesh.pid || !this.#connected.has(`${to.pid} ${search.topic}`)) continue
-      const isNew = ({ topic, kept, served }: Search): boolean =>
-        kept !== undefined && !served.has(to.pid) && this.#connected.has(`${to.pid} ${topic}`)
+      const isNew = ({ topic, kept, served, isServing }: Search): boolean =>
+        isServing &&
+        kept !== undefined &&
+        !served.has(to.pid) &&
+        this.#connected.has(`${to.pid} ${topic}`)
       if (isNew(search)) this.#sendInOrder([...this.#searches.values()].filter(isNew), to)
       else this.#send(search, to)
     }
@@ -257,14 +274,30 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
     return this.#lacksAnswer(search) || pids.some((pid) => !this.#connected.has(`${pid} ${topic}`))
   }
 
-  #release(searches: readonly Search[]): void {
+  /** Notes that the connected listeners have all kept messages, and serves each from now on. */
+  #beginServing(search: Search): void {
+    search.isServing = true
+    for (const { pid } of this.#sender.receivers)
+      if (this.#connected.has(`${pid} ${search.topic}`))
+        search.served.set(pid, search.served.get('peers') ?? 0)
+  }
+
+  /** @param open those of the searches that go on for their roll call, although their messages leave */
+  #release(searches: readonly Search[], open: readonly Search[] = []): void {
     const doubtful = searches
-      .filter((search) => search.kept?.length && this.#mayLackListener(search))
+      .filter((one) => !open.includes(one) && one.kept?.length && this.#mayLackListener(one))
       .map(({ topic }) => topic)
-    if (!this.#isMember) this.#sendInOrder(searches, 'peers')
+    this.#sendInOrder(
+      searches.filter(({ isServing }) => !isServing),
+      'peers',
+    )
     for (const search of searches) {
-      if (this.#isMember) this.#serve(search)
+      if (search.isServing) this.#serve(search)
       else this.#send(search, 'peers')
+      if (open.includes(search)) {
+        this.#beginServing(search)
+        continue
+      }
       for (const { message, isHeard } of search.kept ?? []) {
         this.#keptBytes -= sizeOf(message)
         if (!isHeard) this.#counters.unheard++

@@ -1,4 +1,5 @@
 /** On a bus without a roster, the first wait of a topic hears from every running peer. */
+import { map, merge } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
@@ -110,6 +111,46 @@ describe.each([
     }),
   )
 
+  it('asks a peer again that was absent at a wait just before', () =>
+    onBus(options, (world) => {
+      world.crash(2)
+      world.run(10_000)
+      expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
+      world.restart(2)
+      const heard = world.as(2, (node) => see(rx.listen(node, AnyNews))).values
+      world.run(260)
+      expect([sendDuringTurn(world, 800), heard.length]).toEqual([true, 1])
+    }))
+
+  it('holds no message back for a silent peer, and gives each once to a late one', () =>
+    onBus(options, (world) => {
+      const heard = [listen(world, 2), listen(world, 3)]
+      const counts = () => heard.map(({ length }) => length)
+      world.pause(2)
+      const results = send(world)
+      world.run(300)
+      expect(counts()).toEqual([0, 1])
+      world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 2))
+      world.run(10)
+      expect([counts(), results]).toEqual([[0, 2], []])
+      world.resume(2)
+      world.run(3_000)
+      expect([counts(), results]).toEqual([[2, 2], [true]])
+    }))
+
+  it('keeps the order of the first messages of two topics beside a silent peer', () =>
+    onBus(options, (world) => {
+      const both = (node: rx.ClusterNode) => merge(rx.listen(node, Other), rx.listen(node, AnyNews))
+      const { values } = world.as(3, (node) => see(both(node).pipe(map(({ msg }) => msg))))
+      world.run(1_000)
+      world.pause(2)
+      world.as(1, (node) => rx.publishOne(node, Other, 'a', 0))
+      send(world)
+      world.as(1, (node) => rx.publishOne(node, Other, 'a', 2))
+      world.run(3_000)
+      expect(values).toEqual([0, 1, 2])
+    }))
+
   it.each([0, 5_000, 70_000])('is false beside a peer that has been paused for %i ms', (ms) =>
     onBus(options, (world) => {
       listen(world, 2)
@@ -147,11 +188,11 @@ describe.each([
 })
 
 it('the first waits of later topics do not prolong an earlier one', { tags: 'slow' }, () =>
-  onBus({ conditions: { delay: { kind: 'uniform', fromMs: 5.3, toMs: 5.3 } } }, (world) => {
+  onBus({ peers: 12, conditions: { delay: { kind: 'uniform', fromMs: 1, toMs: 9 } } }, (world) => {
     const first = send(world)
-    for (const n of upTo(600)) {
+    for (const n of upTo(200)) {
       send(world, rx.defineTopic({ name: `job-${n}`, value: AnyNews.value }))
-      world.run(0.5)
+      world.run(1.5)
     }
     expect(first).toEqual([true])
   }),
