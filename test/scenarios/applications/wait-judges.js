@@ -3,6 +3,8 @@ import { STALL_LIMITS } from './stalls.js'
 
 /** How long falses may outlast their fault. */
 const RECOVERY_MS = 30_000
+/** Above the time in which two nodes connect again after a fault. */
+const RETURN_MS = 10_000
 /** Above the time until a publisher's next call, which reports an orderly close. */
 const NEXT_CALL_MS = 3_000
 /** Above the time from a new link until its records are in. */
@@ -31,7 +33,8 @@ function faultsBetween({ troubles }, one, other, atMs) {
 /** Returns the limit of the manual that excuses a listener which the publisher has never reached. */
 function limitOfUnknown(wait, { self: to, readyMs }, faults, falses, { network }) {
   const [{ kind, startMs }] = faults
-  if (readyMs > startMs) return '`ready` covers only the publishers that are in reach'
+  if (readyMs > startMs && readyMs < faults.at(-1).endMs + RETURN_MS)
+    return '`ready` covers only the publishers that are in reach'
   if (network === 'lazy') return undefined
   if (!wait.self.hasMet(to, wait.startMs - SYNC_MS))
     return 'a node knows only the peers that it has met'
@@ -61,7 +64,7 @@ function limitAfterFalse(wait, listener, message, faults, history, plan) {
 /** Returns the limit of the manual that lets a wait be true although a listener lacks a message. */
 function limitOfTrue(wait, listener, message, history, plan) {
   const faults = faultsBetween(history, wait.self, listener.self, wait.startMs)
-  if (faults.length === 0) return undefined
+  if (!faults.some(({ endMs }) => wait.startMs < endMs + RETURN_MS)) return undefined
   const falses = history.waits
     .slice(0, wait.place)
     .filter(
