@@ -54,13 +54,16 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  * | --- | --- | --- |
  * | A listener closes | If it has yet to confirm a message | The same |
  * | It crashes | For 5 s | On NATS, or if its host vanishes, until it leaves `peers` |
- * | It pauses, or is cut off | For up to 11 s | Until it leaves `peers`; it gets later messages after a true |
+ * | It pauses, or is cut off | For up to 11 s | Until it leaves `peers` |
  * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until this node is back | The same |
  *
- * If a lost listener has a fixed pid, or this node reaches nobody, calls stay false until
- * `maxStallMs` runs out. A listener that this node does not know yet may not count: one that has
- * started while the two were apart, or one that was silent at this node's first messages, after one
- * false. With `createNode`, a hanging NATS server counts as down only after about 10 s.
+ * After that, calls are true although the listener lacks the messages. But while `maxStallMs` keeps
+ * them, it still counts if it has a fixed pid, or if this node reaches nobody. With `createNode` on
+ * NATS, that option has no effect, and a hanging server counts as down only after about 10 s.
+ *
+ * A silent peer that may listen makes the first call of a topic false, or on direct connections the
+ * first calls of this node. A listener does not count if this node has never met its node, has
+ * forgotten it before the topic's first message, or was out of reach when it subscribed.
  *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`
