@@ -162,6 +162,8 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   whenFound(onFound: () => void): void {
+    // The node is closing, which has ended the calls that wanted a roll call.
+    for (const search of this.#searches.values()) search.round = 0
     this.#onFound = this.#keptBytes > 0 ? onFound : undefined
     if (this.#keptBytes === 0) onFound()
   }

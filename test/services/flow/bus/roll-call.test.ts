@@ -138,6 +138,19 @@ describe.each([
       expect([counts(), results]).toEqual([[2, 2], [true]])
     }))
 
+  it('does not prolong a close beside a silent peer', () =>
+    onBus(options, (world) => {
+      const heard = listen(world, 3)
+      world.pause(2)
+      const results = send(world)
+      const closed = world.as(1, (node) => {
+        void node.close()
+        return see(node.closed)
+      })
+      world.run(800)
+      expect([results, heard.length, closed.end]).toEqual([[false], 1, 'complete'])
+    }))
+
   it('keeps the order of the first messages of two topics beside a silent peer', () =>
     onBus(options, (world) => {
       const both = (node: rx.ClusterNode) => merge(rx.listen(node, Other), rx.listen(node, AnyNews))
