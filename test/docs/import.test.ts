@@ -4,10 +4,11 @@ import * as rx from 'rx-cluster'
 import { simulateAsync } from 'rx-cluster/testing'
 import { takeWhile } from 'rxjs'
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import { absolute } from './documents.ts'
 import { fencesOf } from './fences.ts'
 
-const Rows = rx.defineTopic({ name: 'rows', value: Number.isInteger })
+const Rows = rx.defineTopic({ name: 'rows', value: z.number() })
 const ROWS = Array.from({ length: 3_000 }, (_, index) => index)
 const fences = fencesOf(readFileSync(absolute('docs/reference/topics.md'), 'utf8'))
 const { body } = fences.find((fence) => fence.body.includes('await whenPublished'))!

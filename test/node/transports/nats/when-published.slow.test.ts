@@ -1,10 +1,11 @@
 /** `whenPublished` between nodes of `createNode` on a real NATS server. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
 import * as rx from 'rx-cluster'
 import { client, collect, configOf, eventually, open, server, withNats } from './servers.ts'
 
-const Rows = rx.defineTopic({ name: 'rows', value: Number.isInteger })
+const Rows = rx.defineTopic({ name: 'rows', value: z.number() })
 
 function send(node: rx.ClusterNode, timeoutMs = 30_000) {
   rx.publishOne(node, Rows, 'row', 1)
