@@ -36,6 +36,8 @@ interface Search {
   round: number
   /** Whether each connected listener gets messages at once, since a silent node prolongs the search. */
   isServing: boolean
+  /** Whether a pattern has come only after its node was served, as those behind an idle link do. */
+  hasLatePattern?: true
   /** How many kept messages were sent: to each listener if it `isServing`, and otherwise to all. */
   readonly served: Map<Pid | 'peers', number>
 }
@@ -114,6 +116,8 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
 
   countListener(topic: string, pid: Pid, by: 1 | -1): void {
     countIn(this.#connected, `${pid} ${topic}`, by)
+    const search = this.#searches.get(topic)
+    if (by === 1 && search?.round && search.served.has(pid)) search.hasLatePattern = true
   }
 
   findPublishers(name: string): ReturnType<Rendezvous['findPublishers']> {
@@ -132,11 +136,19 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
 
   keep(message: Published): boolean {
     const search = this.#searches.get(message.topic)
+    if (this.#keptBytes >= this.#mesh.limits.bufBytes && !this.#isMember) {
+      // A search that only waits for its roll call must not cost any other message its room.
+      this.#release([...this.#searches.values()].filter((one) => one.isServing && one.kept))
+      if (search?.isServing) {
+        if (!this.#sender.send(message)) this.#counters.unheard++
+        return true
+      }
+    }
     if (this.#keptBytes >= this.#mesh.limits.bufBytes) {
       if (search === undefined) return false
       this.#serve(search)
       search.dropped++
-      return search.isServing && this.#sender.send(message)
+      return this.#isMember && this.#sender.send(message)
     }
     this.#keptBytes += sizeOf(message)
     const entry = { message, order: this.#counters.published, isHeard: false }
@@ -271,9 +283,10 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   }
 
   #mayLackListener(search: Search): boolean {
-    const { topic } = search
+    const { topic, hasLatePattern } = search
+    if (hasLatePattern || this.#lacksAnswer(search)) return true
     const pids = [...this.#listenersOf(topic), ...this.#bus.suspectsOf('listener', topic)]
-    return this.#lacksAnswer(search) || pids.some((pid) => !this.#connected.has(`${pid} ${topic}`))
+    return pids.some((pid) => !this.#connected.has(`${pid} ${topic}`))
   }
 
   /** Notes that the connected listeners have all kept messages, and serves each from now on. */

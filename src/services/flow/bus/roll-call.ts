@@ -3,53 +3,72 @@
  * listener that is busy or far away. A roll call dials every peer instead. A peer answers with the
  * records of its association, or by refusing the channel. The server answers for an absent one.
  */
+import type { Subscription } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
 import type { Directory } from '../directory/directory.ts'
+
+/** The first round that a peer may not have answered. */
+interface Question {
+  /** The version of the directory at which the round began. */
+  readonly round: number
+  /** The association at that time. An idle link carries no records, so the peer must confirm it. */
+  readonly former: Association | undefined
+}
 
 /** The rounds of all topics share one list, so that a peer's answer serves each earlier round. */
 export class RollCall {
   readonly #mesh: Mesh
   readonly #directory: Directory
-  /** By pid, the first round that it may not have answered, ascending. */
-  readonly #awaited = new Map<Pid, number>()
-  #round = 0
+  /** In the order of their rounds. */
+  readonly #questions = new Map<Pid, Question>()
+  /** Peers confirm only while this lasts. It ends once each has done so, or is out of reach. */
+  #confirming: Subscription | undefined
 
   constructor(mesh: Mesh, directory: Directory) {
     this.#mesh = mesh
     this.#directory = directory
   }
 
-  /** Asks all peers. @returns the number of this round */
+  /** Asks all peers. @returns the round, which is above 0 */
   begin(): number {
-    this.#round++
+    this.#confirming?.unsubscribe()
+    this.#confirming = this.#directory.confirmed().subscribe()
+    const round = this.#directory.version
     const channel = this.#mesh.listen()
     for (const pid of [...channel.pids()]) {
-      if (this.#hasAnswered(pid)) this.#awaited.delete(pid)
+      const isAwaited = this.#awaits(pid)
       // Since its last answer, the peer may have started, or opened the channel.
       channel.redial(pid)
-      this.#mesh.reach(pid)?.probe()
-      if (!this.#awaited.has(pid)) this.#awaited.set(pid, this.#round)
+      const peer = this.#mesh.reach(pid)
+      peer?.probe()
+      if (!isAwaited) this.#questions.set(pid, { round, former: peer?.association })
     }
-    return this.#round
+    return round
   }
 
   /** Returns whether a peer may be running, and has not answered a round. */
   lacksAnswer(round: number): boolean {
-    for (const [pid, first] of this.#awaited) {
-      if (first > round) return false
-      if (!this.#hasAnswered(pid)) return true
-      this.#awaited.delete(pid)
+    for (const [pid, question] of this.#questions) {
+      if (question.round > round) return false
+      if (this.#awaits(pid)) return true
     }
     return false
   }
 
-  #hasAnswered(pid: Pid): boolean {
+  /** Returns whether a peer owes an answer. It forgets a question that has one. */
+  #awaits(pid: Pid): boolean {
+    const question = this.#questions.get(pid)
+    if (question !== undefined && this.#hasAnswered(pid, question)) this.#questions.delete(pid)
+    return this.#questions.has(pid)
+  }
+
+  #hasAnswered(pid: Pid, { round, former }: Question): boolean {
     const peer = this.#mesh.reach(pid)
     if (peer === undefined || this.#mesh.listen().link(pid)?.isMainRefused === true) return true
     const { state, association } = peer
     if (association === undefined) return state === 'unopened' || state === 'unsupported'
-    // Until its link is up, an association may be that of a former process.
-    return (state === 'up' || state === 'away') && !this.#directory.isLoading(association)
+    return this.#directory.hasConfirmed(association, association === former ? round : 0)
   }
 }

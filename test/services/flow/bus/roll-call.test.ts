@@ -58,6 +58,14 @@ describe.each([
     }),
   )
 
+  it('reaches a busy listener that is connected already', () =>
+    onBus(options, (world) => {
+      listen(world, 2, Other)
+      const heard = listen(world, 2)
+      expect(resultOf(world, send(world, Other)).isTrue).toBe(true)
+      expect([sendDuringTurn(world, 600), heard.length]).toEqual([true, 1])
+    }))
+
   it('reaches a listener behind a slow route', () =>
     onBus(options, (world) => {
       const heard = listen(world, 2)
@@ -211,6 +219,65 @@ it('the first waits of later topics do not prolong an earlier one', { tags: 'slo
   }),
 )
 
+describe('behind an idle link, whose records are outdated, the first wait', () => {
+  /** Node 2 listens to the subject of `send` only after its link has become idle. */
+  function outcome(former: typeof AnyNews, change: (world: World) => void, pauseMs: number) {
+    let result: unknown[] = []
+    onBus({ limits: { connect: 'lazy', idleMs: 1_000 } }, (world) => {
+      world.as(2, (node) => see(rx.listen(node, former, 'b')))
+      const topic = rx.defineTopic({ name: 'third', value: AnyNews.value })
+      expect(resultOf(world, send(world, topic)).isTrue).toBe(true)
+      world.run(5_000)
+      change(world)
+      const heard = listen(world, 2)
+      world.pause(2)
+      world.at(world.nowMs + pauseMs, () => world.resume(2))
+      const { isTrue } = resultOf(world, send(world))
+      result = [isTrue, heard.length]
+    })
+    return result
+  }
+  function restart(world: World) {
+    world.crash(2)
+    world.restart(2)
+  }
+
+  describe.each([
+    ['the same process', () => {}],
+    ['a successor', restart],
+  ])('for a new pattern of %s', (_, change) => {
+    it('delivers the message', () => {
+      // The loss of a former listener is a doubt of its own.
+      expect(outcome(AnyNews, change, 50)).toEqual([change !== restart, 1])
+      expect(outcome(Other, change, 1_000)).toEqual([true, 1])
+    })
+
+    it('is false if the message has left by the former patterns', () => {
+      expect(outcome(AnyNews, change, 1_000)).toEqual([false, 0])
+    })
+  })
+})
+
+it('a search that waits for a silent peer gives up its room for the first messages of others', () =>
+  onBus({ limits: { bufBytes: 20_000 } }, (world) => {
+    const heard = [listen(world, 3), listen(world, 3, Other)]
+    const deadLetters = see(world.node(1).deadLetters).values
+    world.pause(2)
+    const results = send(world)
+    world.run(300)
+    for (const _ of upTo(30)) {
+      world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 'x'.repeat(1_000)))
+      world.run(10)
+    }
+    world.as(1, (node) => rx.publishOne(node, Other, 'a', 1))
+    world.run(500)
+    expect([results, heard.map(({ length }) => length), deadLetters]).toEqual([
+      [false],
+      [31, 1],
+      [],
+    ])
+  }))
+
 it('a publisher connects to the peers that do not listen only for a wait', () =>
   onBus({ ...LAZY, peers: 5 }, (world) => {
     listen(world, 2)
@@ -225,7 +292,7 @@ it('a publisher connects to the peers that do not listen only for a wait', () =>
   }))
 
 it(
-  'the first wait among 1,000 lazy peers takes no longer, and 20 frames each',
+  'the first wait among 1,000 lazy peers takes no longer, and 21 frames each',
   { tags: ['slow', 'simulation'] },
   () => {
     const pids = upTo(1_001).map((n) => n + 1)
@@ -238,7 +305,7 @@ it(
       const { isTrue, tookMs } = resultOf(world, send(world))
       expect([isTrue, heard.length, connectedPids(world).length]).toEqual([true, 1, 1_000])
       expect(tookMs).toBeLessThan(260)
-      expect(frames).toBeLessThan(20_000)
+      expect(frames).toBeLessThan(22_000)
     })
   },
 )
