@@ -1,10 +1,11 @@
 /** The same service as `fastify.js`, behind Express. */
 import workers from 'node:cluster'
+import { randomInt } from 'node:crypto'
 import { createServer } from 'node:http'
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
-import { Subject, filter, firstValueFrom, interval, merge, takeUntil, tap } from 'rxjs'
+import { ReplaySubject, Subject, firstValueFrom, interval, takeUntil } from 'rxjs'
 import express from 'express'
 
 /** A client that reads slower is disconnected, and can connect again. */
@@ -45,7 +46,7 @@ const Events = defineTopic({ name: 'events', value: (value) => value !== undefin
 const posted = new Subject()
 posted.pipe(publish(node, Events, 'posted')).subscribe()
 const app = express()
-const draining = new Subject()
+const draining = new ReplaySubject()
 let isDraining = false
 
 // A proxy keeps its connections, and the server closes only after all of them.
@@ -64,21 +65,19 @@ app.get('/events', (request, response) => {
   response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   // A client that has the headers hears every event that is posted afterwards, on any instance.
   const ready = () => response.flushHeaders()
-  // At a gap, the stream ends, so that a browser reconnects. With a count of 0, events were only late.
-  const missed = new Subject()
-  const lost = missed.pipe(
-    filter(({ count }) => count !== 0),
-    // By default, a browser would miss the events of another 3 s.
-    tap(() => response.write('retry: 100\n\n')),
-  )
+  // At a gap, a page reloads its state. With a count of 0, events were only late.
+  const missed = ({ count }) => {
+    if (count !== 0) response.write('event: gap\ndata:\n\n')
+  }
   const events = listen(node, Events, 'posted', { ready, missed })
-    .pipe(takeUntil(merge(draining, lost)))
+    .pipe(takeUntil(draining))
     .subscribe({
       next: ({ pid, msg }) => {
         response.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
         if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
       },
-      complete: () => response.end(),
+      // By default, a browser waits 3 s to reconnect. The random part spreads the load.
+      complete: () => response.end(`retry: ${100 + randomInt(400)}\n\n`),
     })
   // A proxy closes a silent response: nginx does after 60 s.
   events.add(interval(15_000).subscribe(() => response.write(':\n\n')))

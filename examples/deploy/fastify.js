@@ -10,12 +10,13 @@
  *     curl localhost:8081/events -H 'content-type: application/json' -d '{"lamps":9}'
  */
 import workers from 'node:cluster'
+import { randomInt } from 'node:crypto'
 import { createServer } from 'node:http'
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
 import Fastify from 'fastify'
-import { Subject, filter, firstValueFrom, interval, merge, takeUntil, tap } from 'rxjs'
+import { ReplaySubject, Subject, firstValueFrom, interval, takeUntil } from 'rxjs'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
@@ -55,7 +56,7 @@ const posted = new Subject()
 posted.pipe(publish(node, Events, 'posted')).subscribe()
 // Where its output fails, as on a full disk, `stream` ends the process; pino alone would block it.
 const app = Fastify({ logger: { level: 'warn', stream: process.stdout } })
-const draining = new Subject()
+const draining = new ReplaySubject()
 logTo(node, app.log)
 
 app.post('/events', (request, reply) => {
@@ -70,21 +71,19 @@ app.get('/events', (request, reply) => {
   raw.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   // A client that has the headers hears every event that is posted afterwards, on any instance.
   const ready = () => raw.flushHeaders()
-  // At a gap, the stream ends, so that a browser reconnects. With a count of 0, events were only late.
-  const missed = new Subject()
-  const lost = missed.pipe(
-    filter(({ count }) => count !== 0),
-    // By default, a browser would miss the events of another 3 s.
-    tap(() => raw.write('retry: 100\n\n')),
-  )
+  // At a gap, a page reloads its state. With a count of 0, events were only late.
+  const missed = ({ count }) => {
+    if (count !== 0) raw.write('event: gap\ndata:\n\n')
+  }
   const events = listen(node, Events, 'posted', { ready, missed })
-    .pipe(takeUntil(merge(draining, lost)))
+    .pipe(takeUntil(draining))
     .subscribe({
       next: ({ pid, msg }) => {
         raw.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
         if (raw.writableLength > UNREAD_BYTES_MAX) raw.destroy()
       },
-      complete: () => raw.end(),
+      // By default, a browser waits 3 s to reconnect. The random part spreads the load.
+      complete: () => raw.end(`retry: ${100 + randomInt(400)}\n\n`),
     })
   // A proxy closes a silent response: nginx does after 60 s.
   events.add(interval(15_000).subscribe(() => raw.write(':\n\n')))

@@ -422,11 +422,18 @@ describe.each(['express.js', 'fastify.js'])('%s', (file) => {
     await expect.poll(() => seen, { timeout: 20_000 }).toEqual(posted)
   })
 
-  it('ends an event stream at a gap', async () => {
+  it('tells an event stream of a gap, keeps it open, and ends it with a short retry', async () => {
     const [sender, receiver] = await startTwo()
-    const response = await fetch(receiver.url('/events'))
+    const [response] = await once(get(receiver.url('/events')), 'response')
+    let text = ''
+    const ended = once((response as IncomingMessage).on('data', (part) => (text += part)), 'end')
+    const textSoFar = () => expect.poll(() => text, { timeout: 20_000 })
     sender.child.kill('SIGKILL')
-    expect(await response.text()).toBe('retry: 100\n\n')
-    expect(await receiver.isOk('/readyz')).toBe(true)
+    await textSoFar().toContain('event: gap\ndata:\n\n')
+    await receiver.post({ index: 0 })
+    await textSoFar().toContain('{"index":0}')
+    await receiver.terminate()
+    await ended
+    expect(text).toMatch(/\nretry: [1-4]\d\d\n\n$/)
   })
 })
