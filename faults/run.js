@@ -38,12 +38,13 @@ const NAMES = [
   'neighbours',
   'deploys',
   'week',
+  'samples',
   'visible',
   'baseline',
 ]
 
 /** They test CURVE keys, NATS or bare ZeroMQ, use no sockets, or choose their transport. */
-const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'nats-clients', 'hosts', 'deploys', 'week', 'visible', 'baseline']
+const WITHOUT_TLS = ['fuzz', 'rotation', 'nats', 'nats-clients', 'hosts', 'deploys', 'week', 'samples', 'visible', 'baseline']
 /** No scenario has a higher one. */
 const LAST_PID = 20
 

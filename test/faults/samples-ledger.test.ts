@@ -1,0 +1,112 @@
+/** The ledger of `faults -- samples` finds what it is meant to find. */
+import { expect, it } from 'vitest'
+import { Client, Ledger, type Life, type Promises } from '../../faults/samples/ledger.js'
+
+const life = (more: Partial<Life> = {}): Life => ({
+  name: 'one',
+  endMs: Infinity,
+  isKilled: false,
+  ...more,
+})
+const upTo = (from: number, to: number) =>
+  Array.from({ length: to - from }, (_, index) => from + index)
+const hear = (client: Client, ids: number[]) => ids.forEach((id) => client.heard(id))
+
+/** A sender accepts event n at second n, for 30 s. Returns the symptoms of a tab that leaves at 40 s. */
+function symptomsOf(promises: Promises, play: (tab: Client) => void, sender = life()) {
+  const ledger = new Ledger(promises)
+  const tab = new Client('tab')
+  ledger.clients.push(tab)
+  for (const id of upTo(0, 30)) {
+    const sentMs = 1_000 * id + 1
+    if (sentMs < sender.endMs) ledger.postings.push({ id, sender, sentMs, acceptedMs: sentMs + 1 })
+  }
+  play(tab)
+  tab.leftMs = Math.min(tab.leftMs, 40_000)
+  return ledger.audit().problems.map((line) => /: (.* \(\d+\))/.exec(line)?.[1])
+}
+
+/** Has one stream, at a healthy instance unless another is given. */
+const hearing =
+  (ids: number[], instance = life()) =>
+  (tab: Client) => {
+    tab.opened(instance, 0)
+    hear(tab, ids)
+  }
+
+/** Its instance ends at 10 s, and its next stream is ready at 12.5 s. */
+const moving =
+  (ids: number[], retryMs = 100, old = life({ endMs: 10_000 })) =>
+  (tab: Client) => {
+    hearing(upTo(0, 10), old)(tab)
+    tab.closed(10_000, retryMs)
+    tab.opened(life(), 12_500)
+    hear(tab, ids)
+  }
+
+it('passes a stream that has every event once', () => {
+  expect(symptomsOf({}, hearing(upTo(0, 30)))).toEqual([])
+})
+
+it('finds a hole, a missing end and a repeat', () => {
+  expect(symptomsOf({}, hearing([0, ...upTo(2, 30)]))).toEqual(['lost (1)'])
+  expect(symptomsOf({}, hearing(upTo(0, 27)))).toEqual(['lost (3)'])
+  expect(symptomsOf({}, hearing([...upTo(0, 30), 7]))).toEqual(['repeated (1)'])
+})
+
+it('lets a client leave before the last events, but not with a hole', () => {
+  const leaving = (ids: number[]) => (tab: Client) => {
+    hearing(ids)(tab)
+    tab.leftMs = 4_500
+  }
+  expect(symptomsOf({}, leaving([0, 1]))).toEqual([])
+  expect(symptomsOf({}, leaving([0, 2]))).toEqual(['lost (1)'])
+})
+
+it('blames a healthy instance for a closed stream, and for what its client then misses', () => {
+  const symptoms = symptomsOf({ tellsGaps: true }, moving(upTo(13, 30), 100, life()))
+  expect(symptoms).toEqual(['disconnected (1)', 'lost (3)'])
+})
+
+it('wants a short retry in a deploy, and a client that comes back', () => {
+  expect(symptomsOf({ tellsGaps: true }, moving(upTo(13, 30)))).toEqual([])
+  expect(symptomsOf({ tellsGaps: true }, moving(upTo(13, 30), 3_000))).toEqual(['blind (1)'])
+  const givingUp = (tab: Client) => {
+    hearing(upTo(0, 10), life({ endMs: 10_000 }))(tab)
+    tab.closed(10_000)
+  }
+  expect(symptomsOf({}, givingUp)).toEqual(['blind (1)'])
+})
+
+it('wants a gap soon after what a killed instance has not sent', () => {
+  const killed = life({ endMs: 9_500, isKilled: true })
+  const toldAt = (atMs: number) => (tab: Client) => {
+    hearing(upTo(0, 9))(tab)
+    tab.toldOfGap(atMs)
+  }
+  expect(symptomsOf({ tellsGaps: true }, toldAt(15_000), killed)).toEqual([])
+  expect(symptomsOf({ tellsGaps: true }, toldAt(8_000), killed)).toEqual(['untold (1)'])
+  expect(symptomsOf({ tellsGaps: true }, toldAt(30_000), killed)).toEqual(['untold (1)'])
+  expect(symptomsOf({ retains: 100 }, hearing(upTo(0, 8)), killed)).toEqual(['lost (1)'])
+})
+
+it('wants the replay of what is still retained, without repeats in a page', () => {
+  expect(symptomsOf({ retains: 100 }, moving(upTo(10, 30)))).toEqual([])
+  expect(symptomsOf({ retains: 100 }, moving(upTo(8, 30)))).toEqual(['repeated (2)'])
+  expect(symptomsOf({ retains: 100 }, moving(upTo(13, 30)))).toEqual(['not replayed (3)'])
+  expect(symptomsOf({ retains: 3 }, moving(upTo(13, 30)))).toEqual(['not replayed (1)'])
+})
+
+it('lets a paused instance lose only what a retained topic no longer has', () => {
+  const paused = life({ pause: { fromMs: 5_000, toMs: 20_000 } })
+  const play = hearing([...upTo(0, 5), ...upTo(8, 30)], paused)
+  expect(symptomsOf({ retains: 10 }, play)).toEqual([])
+  expect(symptomsOf({ retains: 100 }, play)).toEqual(['lost (3)'])
+  expect(symptomsOf({}, play)).toEqual(['lost (3)'])
+})
+
+it('fails a period in which nothing has arrived', () => {
+  const ledger = new Ledger({})
+  ledger.periods.push({ name: 'pause', fromMs: 0 })
+  expect(ledger.audit().problems).toEqual(['pause: no event has arrived'])
+})
