@@ -77,6 +77,20 @@ it.skipIf(executablePath === '')(`the board survives a late joiner, a closed tab
   await users(bob).toEqual(['ann', 'bob', 'dee'])
   await feedGoesOn(bob)
   await feedGoesOn(bob)
+
+  // New lines follow a reader at the end, and leave one who has scrolled up alone.
+  const lines = "document.querySelector('#lines')"
+  const below = (page: Page) => page.evaluate(`${lines}.scrollHeight - ${lines}.scrollTop - ${lines}.clientHeight`)
+  for (let count = 0; count < 20; count++) await say(ann, `filler ${count}`)
+  await expect.poll(() => confirmed(bob), PATIENCE).toContain('filler 19')
+  expect(await below(bob)).toBeLessThan(2)
+  await bob.evaluate(`${lines}.scrollTop = 0`)
+  await say(ann, 'while bob reads')
+  await expect.poll(() => confirmed(bob), PATIENCE).toContain('while bob reads')
+  expect(await bob.evaluate(`${lines}.scrollTop`)).toBe(0)
+  await say(bob, 'his own line')
+  expect(await below(bob)).toBeLessThan(2)
+
   await ann.getByRole('button', { name: '#help' }).click()
   await users(bob).toEqual(['bob', 'dee'])
   expect([await confirmed(ann), complaints]).toEqual([[], []])
