@@ -22,6 +22,7 @@ const TEXT_MAX = 1_000
 const TOTALS = new Set<TallyType>([
   'published',
   'heard',
+  'missed',
   'rejected',
   'job-started',
   'job-ended',

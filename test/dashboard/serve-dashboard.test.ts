@@ -1,5 +1,5 @@
 /** The node's side, in a simulation. Node 3 is the dashboard, and watches node 1. */
-import { ignoreElements, interval, merge, mergeMap, of, tap } from 'rxjs'
+import { ignoreElements, interval, map, merge, mergeMap, of, take, tap } from 'rxjs'
 import { expect, it } from 'vitest'
 import { watchNode } from '../../src/dashboard/server/watch-node.ts'
 import { marblesOf } from '../../src/dashboard/server/marbles.ts'
@@ -8,7 +8,7 @@ import { serveDashboard } from '../../src/dashboard.ts'
 import { ENVELOPES, RECORDING, STATUS } from '../../src/dashboard/protocol.ts'
 import * as rx from '../../src/index.ts'
 import { type World, replayRecording } from '../../src/testing.ts'
-import { Numbers, Work, cluster, see } from '../services/flow/cluster.ts'
+import { AnyNews, Numbers, Work, cluster, see } from '../services/flow/cluster.ts'
 import { withoutChannels } from '../node/without-channels.ts'
 import { World as MemoryWorld } from '../node/world.ts'
 
@@ -192,4 +192,30 @@ it('shows a call as its service, request and values', () => {
       "call 1: stream numbers\n{ sku: 'lamp' }",
     ])
   })
+})
+
+it.each([
+  ['nothing for messages that a stall has only delayed', 1_000_000, false],
+  ['the drops of a topic once, however many listeners it has', 20_000, true],
+])('tallies %s', { tags: 'slow' }, (_, topicBufBytes, isFull) => {
+  cluster(
+    (on, world) => {
+      world.as(1, (node) => node.deadLetters.subscribe())
+      world.as(2, (node) => node.deadLetters.subscribe())
+      on(1, serveDashboard)
+      const listener = (node: rx.ClusterNode) => rx.listen(node, AnyNews, '>', { missed: () => {} })
+      const heard = [on(1, listener), on(1, listener)]
+      const large = interval(100).pipe(take(200), map(() => 'x'.repeat(1_000)))
+      on(2, (node) => large.pipe(rx.publish(node, AnyNews, 'a')))
+      world.pause(1)
+      world.run(15_000)
+      world.resume(1)
+      world.run(10_000)
+      const missed = 200 - heard[0]!.values.length
+      expect(missed > 0).toBe(isFull)
+      const { tallies } = on(3, status, 1_100).values.at(-1)!
+      expect(tallies).toContainEqual({ type: 'missed', name: 'news', total: missed })
+    },
+    { limits: { maxStallMs: 60_000, topicBufBytes } },
+  )
 })

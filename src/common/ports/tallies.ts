@@ -16,6 +16,7 @@ export type TallyType =
   /** A topic. */
   | 'published'
   | 'heard'
+  | 'missed'
   | 'evicted'
   /** A topic. These two totals are gauges: they also fall. */
   | 'retained-bytes'

@@ -16,6 +16,9 @@ interface Props {
 type Totals = Map<string, Map<number, number>>
 
 const NOTE = 'Since the start of each node'
+const DROPPED =
+  'Dropped counts the messages that listeners were told they had missed. It omits losses ' +
+  'without a count, as in a crash.'
 const badIfAny = (value: number | null | undefined): VNode => (
   <span class={value ? 'bad' : ''}>{amount(value)}</span>
 )
@@ -30,10 +33,23 @@ export function Topics({ nodes }: Props): VNode {
     { title: 'Listeners', value: (name) => pidsOf(`heard ${name}`) },
     measure('Published', (name) => total(totals, `published ${name}`)),
     measure('Delivered', (name) => total(totals, `heard ${name}`)),
+    // Releases before 0.15.0 lack this tally, and their drops must not show as 0.
+    measure(
+      'Dropped',
+      (name) => (totals.has(`missed ${name}`) ? total(totals, `missed ${name}`) : null),
+      badIfAny,
+    ),
     measure('Rejected', (name) => total(totals, `rejected topic ${name}`), badIfAny),
   ]
-  const rows = namesOf(nodes, 'published', 'heard')
-  return <List title="Topics" empty="No node reports a topic." columns={columns} rows={rows} />
+  return (
+    <List title="Topics" empty="No node reports a topic." columns={columns} rows={topicsOf(nodes)}>
+      <p class="muted">{DROPPED}</p>
+    </List>
+  )
+}
+
+export function topicsOf(nodes: readonly NodeView[]): string[] {
+  return namesOf(nodes, 'published', 'heard')
 }
 
 export function Jobs({ nodes }: Props): VNode {
@@ -58,9 +74,11 @@ interface ListProps {
   readonly empty: string
   readonly columns: readonly Column<string>[]
   readonly rows: readonly string[]
+  /** Shown below the rows, if there are any. */
+  readonly children?: VNode
 }
 
-function List({ title, empty, columns, rows }: ListProps): VNode {
+function List({ title, empty, columns, rows, children }: ListProps): VNode {
   const name = title.toLowerCase()
   return (
     <Panel title={title} note={NOTE} tools={<Filter name={name} />}>
@@ -71,6 +89,7 @@ function List({ title, empty, columns, rows }: ListProps): VNode {
           <Table name={name} columns={columns} rows={rows} keyOf={(row) => row} />
         </Scroll>
       )}
+      {rows.length > 0 && children}
     </Panel>
   )
 }

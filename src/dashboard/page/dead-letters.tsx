@@ -4,10 +4,15 @@ import { useState } from 'preact/hooks'
 import type { ClusterView, DeadLetterView } from '../server/view.ts'
 import { amount, clock, sum } from '../../problems/format.ts'
 import { groupBy } from '../../problems/evidence.ts'
+import type { DeadReason } from '../../common/model/dead-letter.ts'
+import { FLOW_CHANNEL } from '../../common/model/channel.ts'
+import { topicsOf } from './activity.tsx'
 import { useChoice } from './choices.tsx'
 import { useNames } from './hosts.tsx'
 import { Badge, Panel, Scroll } from './parts.tsx'
 import { Filter, matches } from './table.tsx'
+
+const REASONS_OF_A_STALL: readonly DeadReason[] = ['peer-timeout', 'peer-removed']
 
 export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
   // New dead letters must not push away the one that is being read.
@@ -21,6 +26,7 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
   const onToggle = (): void =>
     setHeld(document.querySelector('.letter[open]') ? letters : undefined)
   const counts = view.nodes.flatMap(({ status }) => status?.deadCounts ?? [])
+  const stalls = REASONS_OF_A_STALL.filter((one) => counts.some(({ reason }) => reason === one))
   if (counts.length + letters.length === 0) {
     return (
       <Panel title="Dead letters">
@@ -41,6 +47,12 @@ export function DeadLetters({ view }: { readonly view: ClusterView }): VNode {
           </Badge>
         ))}
       </p>
+      {stalls.length > 0 && topicsOf(view.nodes).length > 0 && (
+        <p>
+          With maxStallMs, the topic messages of {FLOW_CHANNEL} rows with {stalls.join(' or ')} may
+          still arrive when their node is back. Topics shows the known drops.
+        </p>
+      )}
       <Scroll>
         {shown.map(({ id, atMs, from, to, reason, outcome, channel, detail, content }) => (
           <details key={id} class="letter" onToggle={onToggle}>

@@ -98,6 +98,7 @@ export class Listeners implements Feature, Emitter {
     }
     record.listeners++
     this.#topics.set(name, topic)
+    this.#mesh.tallies.of('missed', name)
     topic.patterns.set(pattern, record)
     const { ownPosition } = this.#publishers
     const member = { listener, ref: record.ref, ownPosition, told: new Set<Pid>() }
@@ -282,6 +283,7 @@ export class Listeners implements Feature, Emitter {
     const topic = this.#topics.get(name as string)
     if (isCount(subject)) {
       this.#counters.missed += subject
+      if (topic !== undefined) this.#mesh.tallies.of('missed', name as string).total += subject
       const gap = { pid, reason: subject === 0 ? 'lost' : 'dropped', count: subject } as const
       return eachInTurn(pace, reportsOf([...(topic?.listeners ?? [])], gap), (report) => report())
     }
