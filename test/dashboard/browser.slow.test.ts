@@ -165,6 +165,28 @@ describe.skipIf(executablePath === '')(`the dashboard${SKIP_NOTE}`, () => {
     expect(await other.evaluate(lines)).toBe(1)
   })
 
+  it('tells delayed messages from dropped ones, and shows topics in place of no services', async () => {
+    const tallies = [
+      { type: 'heard', name: 'events', total: 7 },
+      { type: 'missed', name: 'events', total: 2 },
+      { type: 'heard', name: 'on-old-nodes', total: 1 },
+    ]
+    const deadCounts = ['peer-timeout', 'queue-full'].map((reason) => ({ reason, count: 1 }))
+    const status = { links: [], replicas: [], deadCounts, tallies }
+    const nodes = [7200, 7201].map((pid) => ({ pid, status }))
+    const lists = { services: [], problems: [], pastProblems: [], deadLetters: [], history: [] }
+    const body = `event: cluster\ndata: ${JSON.stringify({ nodes, ...lists, chosenHistory: [] })}\n\n`
+    await using other = await browser.newPage()
+    await other.route('**/events', (one) => one.fulfill({ contentType: 'text/event-stream', body }))
+    await other.goto(url)
+    const topics = await other.locator('.overview').getByRole('region', { name: 'Topics' }).innerText()
+    expect(topics).toMatch(/events\s+–\s+nodes 7200–7201\s+0\s+14\s+4\s+0/)
+    expect(topics).toMatch(/on-old-nodes\s+–\s+nodes 7200–7201\s+0\s+2\s+–\s+0/)
+    expect(topics).toContain('omits losses without a count')
+    const letters = await other.getByRole('region', { name: 'Dead letters' }).innerText()
+    expect(letters).toContain('rx/flow rows with peer-timeout may still arrive')
+  })
+
   it('says so while its connection passes nothing, and recovers', async () => {
     let isSilent = false
     const sockets: Socket[] = []

@@ -1,7 +1,7 @@
 /** The names of nodes. An instance is shown by its host, because its pid is only a hash. */
 import { type VNode, createContext } from 'preact'
 import { useContext } from 'preact/hooks'
-import { labelOf, plural, ranges, some } from '../../problems/format.ts'
+import { labelOf, namingBy, plural, ranges, some } from '../../problems/format.ts'
 
 export const HostNames = createContext<ReadonlyMap<number, string>>(new Map())
 
@@ -19,7 +19,10 @@ export function useNames(): Names {
     label: (pid) => labelOf(pid, hosts.get(pid)),
     brief: (pids) => (hosts.size === 0 ? ranges(pids) : plural(pids.length, 'node')),
     list: (pids) =>
-      hosts.size === 0 ? ranges(pids) : some(pids.map((pid) => hosts.get(pid) ?? `${pid}`).sort()),
+      // Without the noun, the pids of one machine's instances look like a range of ports.
+      hosts.size === 0 && pids.length > 0
+        ? namingBy()(...pids)
+        : some(pids.map((pid) => hosts.get(pid) ?? `${pid}`).sort()),
   }
 }
 

@@ -1,9 +1,9 @@
 /** The dashboard's page. Everything that comes from the cluster is rendered as text. */
 import { type VNode, render } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import type { ClusterView } from '../server/view.ts'
 import { isPid } from '../../common/model/pid.ts'
-import { Jobs, Topics } from './activity.tsx'
+import { Jobs, Topics, topicsOf } from './activity.tsx'
 import { useChoice } from './choices.tsx'
 import { DeadLetters } from './dead-letters.tsx'
 import { plural } from '../../problems/format.ts'
@@ -37,6 +37,8 @@ function Page(): VNode {
   )
   const [isLost, setIsLost] = useState(false)
   const [attempt, setAttempt] = useState(0)
+  // An idle caller leaves the view, which must not make the panels change places again.
+  const hasHadServices = useRef(false)
   useEffect(() => {
     const query = new URLSearchParams({
       ...(chosen !== undefined && { node: pid }),
@@ -69,6 +71,10 @@ function Page(): VNode {
   const node = nodes.find((one) => one.pid === view.chosen)
   const hosts = new Map(nodes.flatMap(({ pid: one, host }) => (host ? [[one, host]] : [])))
   const longest = Math.max(0, ...[...hosts.values()].map(({ length }) => length))
+  hasHadServices.current ||= view.services.length > 0
+  const panels = [<Services view={view} />, <Topics nodes={nodes} />]
+  const hasOnlyTopics = !hasHadServices.current && topicsOf(nodes).length > 0
+  const [upper, lower] = hasOnlyTopics ? panels.toReversed() : panels
   return (
     <HostNames.Provider value={hosts}>
       <header>
@@ -94,13 +100,13 @@ function Page(): VNode {
         {groups.length > 0 && <Groups groups={groups} />}
         <div class="overview">
           <Links nodes={nodes} matrix={matrixOf(view)} />
-          <Services view={view} />
+          {upper}
         </div>
         {view.service && (
           <Calls service={view.service} times={view.history.map(({ atMs }) => atMs)} />
         )}
         <div class="halves">
-          <Topics nodes={nodes} />
+          {lower}
           <Jobs nodes={nodes} />
         </div>
         {node && <Messages key={node.pid} node={node} source={source} />}
