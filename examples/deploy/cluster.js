@@ -17,6 +17,8 @@ let isStopping = false
 /** @returns {Promise<boolean>} whether the new worker has joined and listens */
 function start() {
   const worker = cluster.fork()
+  // A message to a worker that has just died fails with EPIPE.
+  worker.on('error', console.error)
   const started = new Promise((resolve) => {
     worker.once('exit', () => resolve(false))
     worker.once('message', () => {
