@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 // @ts-ignore The harness is JavaScript without declarations.
 import { freePortRange } from '../../harness/port-range.js'
+import { startNode } from '../processes.ts'
 import { absolute, textOf } from './documents.ts'
 import { fencesOf } from './fences.ts'
 import { createPackedProject } from './packed-project.ts'
@@ -110,3 +111,17 @@ it('the program of "Coming from Redis" prints what it says', { timeout: 90_000 }
   const stated = body.match(/(?<=console\.log.* \/\/ ).*/g) ?? []
   expect(run.output.trim().split('\n').toSorted()).toEqual(stated.toSorted())
 })
+
+it("the README's service outlives a provider that dies in its call", async () => {
+  const { body } = fencesOf(readme).find((fence) => fence.body.includes('joinCluster('))!
+  const program = body.replace("'shop',", `'shop', port: ${await freePortRange(64)},`)
+  const run = (code: string) => startNode(['--input-type=module', '-e', code], { cwd: project })
+  const dying =
+    "({ msg, pid }) => (pid === node.pid ? msg.length : process.kill(process.pid, 'SIGKILL'))"
+  await run(program.replace('async ({ msg }) => msg.length', dying)).nextLine()
+  // Without an offer of its own, the call goes to the other instance.
+  const caller = run(`${program.replace('offer: true', 'offer: false')}
+    process.on('SIGUSR2', () => process.exit())`)
+  await caller.until(() => caller.err.match(/PEER_DOWN/)?.[0])
+  expect(await caller.kill('SIGUSR2')).toMatchObject({ code: 0 })
+}, 90_000)
