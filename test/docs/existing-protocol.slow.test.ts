@@ -33,3 +33,14 @@ it('finds two leaders after a restart, and names the messages', { tags: 'simulat
   expect(code).toBe(0)
   for (const text of ['are both leaders in term', 'restart', 'voted']) expect(out).toContain(text)
 })
+
+it('outlives a message that is not a packet', async () => {
+  const peers = [1, 2].map((pid) => ({ pid, endpoint: `inproc://elect-${pid}` }))
+  const program = `import { createNode } from 'rx-cluster'
+    import { elect } from './elect.mjs'
+    const [node, other] = await Promise.all([1, 2].map((pid) => createNode(${JSON.stringify({ peers })}, pid)))
+    elect(node).subscribe()
+    other.inbox.subscribe(({ msg }) => msg.type === 'error' && setImmediate(process.exit))
+    other.outbox.next({ pid: 1, msg: null })`
+  expect(await run('--input-type=module', '-e', program)).toMatchObject({ code: 0, err: '' })
+})
