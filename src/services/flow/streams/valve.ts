@@ -50,7 +50,7 @@ export class OpenValve implements Valve {
  *     const valve = createValve()
  *     observe(node, 2, Rows, 'users', { valve })
  *       .pipe(boundedMergeMap(save, { bufSize: 100, overflow: { pause: valve } }))
- *       .subscribe()
+ *       .subscribe({ error: console.error })
  */
 export function createValve(): Valve {
   return new OpenValve()
