@@ -65,8 +65,9 @@ export interface BoundedMergeMapOptions<T> {
  * Maps each value to an inner Observable, and holds waiting values in a bounded queue.
  *
  * ```ts usage
+ * const options = { bufSize: 100, overflow: { pause: node } }
  * node.inbox
- *   .pipe(boundedMergeMap(save, { bufSize: 100, overflow: { pause: node } }))
+ *   .pipe(boundedMergeMap(({ msg }) => save(msg).catch(console.error), options))
  *   .subscribe()
  * ```
  *

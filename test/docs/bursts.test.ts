@@ -16,6 +16,7 @@ const FAILING = 500
 it.each([
   'README.md',
   'docs/reference/node.md',
+  'docs/reference/operators.md',
   'docs/reference/essentials.md',
   'docs/reference/topics.md',
   'docs/how-to/troubleshooting.md',
