@@ -62,3 +62,18 @@ it("the reference's sample sees its write, and exits with 0", async () => {
   expect(`${execFileSync(process.execPath, get.split(' '), { cwd: project })}`).toBe('9\n')
   expect(await Promise.all(apps.map((app) => app.stop()))).toEqual([0, 0, 0])
 })
+
+it(
+  'the tutorial outlives a full store, and tries its job again',
+  { timeout: 120_000 },
+  async () => {
+    const { text } = documentsWith(/^js$/).find(({ path }) => path.endsWith('first-store.md'))!
+    const blocks = fencesOf(text).filter(({ info }) => info === 'js')
+    const program = blocks.map(({ body }) => body).join('\n')
+    const apps = await startAll(program.replace('storage })', 'storage, maxStoreBytes: 1 })'))
+    // One error is that of the start, and two are those of the job.
+    const thirdError = (app: (typeof apps)[number]) => app.err.match(/the store is full/g)?.[2]
+    await Promise.all(apps.map((app) => app.until(() => thirdError(app))))
+    expect(await Promise.all(apps.map((app) => app.stop()))).toEqual([0, 0, 0])
+  },
+)
