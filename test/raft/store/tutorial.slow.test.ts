@@ -77,3 +77,23 @@ it(
     expect(await Promise.all(apps.map((app) => app.stop()))).toEqual([0, 0, 0])
   },
 )
+
+it("the reference's sample watches on after it has missed the history", async () => {
+  const fences = fencesOf(readFileSync(absolute('docs/reference/store.md'), 'utf8'))
+  const sample = fences.find(({ body }) => body.includes('openStore('))!.body
+  const apps = await startAll(`${sample.replace('storage:', 'snapshotBytes: 65_536, storage:')}
+    import { firstValueFrom } from 'rxjs'
+    process.on('SIGUSR2', async () => {
+      for (let count = 0; count < 220; count++) await firstValueFrom(store.put('big', new Uint8Array(1e6)))
+      await firstValueFrom(store.put('last', true))
+      console.log('written')
+    })`)
+  await Promise.all(apps.map((app) => printing([app], 'lamps')))
+  const [writer, absent] = [apps[0]!, apps[2]!]
+  absent.child.kill('SIGSTOP')
+  writer.child.kill('SIGUSR2')
+  await writer.line((line) => line === 'written')
+  absent.child.kill('SIGCONT')
+  await absent.line((line) => line.includes("'last'"))
+  expect(await Promise.all(apps.map((app) => app.stop()))).toEqual([0, 0, 0])
+}, 120_000)
