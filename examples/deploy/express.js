@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
-import { ReplaySubject, Subject, firstValueFrom, interval, takeUntil } from 'rxjs'
+import { ReplaySubject, Subject, firstValueFrom, interval, map, takeUntil } from 'rxjs'
 import express from 'express'
 
 /** A client that reads slower is disconnected, and can connect again. */
@@ -70,11 +70,18 @@ app.get('/events', (request, response) => {
     if (count !== 0) response.write('event: gap\ndata:\n\n')
   }
   const events = listen(node, Events, 'posted', { ready, missed })
-    .pipe(takeUntil(draining))
+    .pipe(
+      map(({ pid, msg }) => `data: ${JSON.stringify({ pid, msg })}\n\n`),
+      takeUntil(draining),
+    )
     .subscribe({
-      next: ({ pid, msg }) => {
-        response.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
+      next: (text) => {
+        response.write(text)
         if (response.writableLength > UNREAD_BYTES_MAX) response.destroy()
+      },
+      error: (error) => {
+        console.error(error)
+        response.end()
       },
       // By default, a browser waits 3 s to reconnect. The random part spreads the load.
       complete: () => response.end(`retry: ${100 + randomInt(400)}\n\n`),
@@ -93,7 +100,8 @@ if (STORE_MEMBERS) {
   })
   app.get('/values/:key', (request, response, next) => {
     const read = firstValueFrom(store.get(request.params.key))
-    read.then((entry) => (entry ? response.json(entry.value) : response.sendStatus(404)), next)
+    const answer = (entry) => (entry ? response.json(entry.value) : response.sendStatus(404))
+    read.then(answer).catch(next)
   })
 }
 

@@ -16,7 +16,7 @@ import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish }
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
 import Fastify from 'fastify'
-import { ReplaySubject, Subject, firstValueFrom, interval, takeUntil } from 'rxjs'
+import { ReplaySubject, Subject, firstValueFrom, interval, map, takeUntil } from 'rxjs'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
@@ -76,11 +76,18 @@ app.get('/events', (request, reply) => {
     if (count !== 0) raw.write('event: gap\ndata:\n\n')
   }
   const events = listen(node, Events, 'posted', { ready, missed })
-    .pipe(takeUntil(draining))
+    .pipe(
+      map(({ pid, msg }) => `data: ${JSON.stringify({ pid, msg })}\n\n`),
+      takeUntil(draining),
+    )
     .subscribe({
-      next: ({ pid, msg }) => {
-        raw.write(`data: ${JSON.stringify({ pid, msg })}\n\n`)
+      next: (text) => {
+        raw.write(text)
         if (raw.writableLength > UNREAD_BYTES_MAX) raw.destroy()
+      },
+      error: (error) => {
+        console.error(error)
+        raw.end()
       },
       // By default, a browser waits 3 s to reconnect. The random part spreads the load.
       complete: () => raw.end(`retry: ${100 + randomInt(400)}\n\n`),

@@ -3,7 +3,8 @@ import { type Ended, Instance, USER } from './instance.ts'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { chmod, chown, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { Agent, type IncomingMessage, get, request } from 'node:http'
-import { BROADCAST, createNode, health, joinCluster } from '../../src/index.ts'
+import { BROADCAST, createNode, defineTopic, health, joinCluster, publishOne } from '../../src/index.ts'
+import { fileStorage, openStore } from '../../src/raft.ts'
 import { DEFAULT_LIMITS } from '../../src/common/model/limits.ts'
 import { NameServer } from '../../harness/name-server.js'
 import { command } from '../cli/command.ts'
@@ -420,6 +421,24 @@ describe.each(['express.js', 'fastify.js'])('%s', (file) => {
     await traffic.stop()
     const posted = Array.from({ length: traffic.to(sender) }, (_, index) => index)
     await expect.poll(() => seen, { timeout: 20_000 }).toEqual(posted)
+  })
+
+  it('outlives an event and a stored value that JSON cannot hold', async () => {
+    const host = `${network}.212`
+    const address = { host, port: Number(joining.CLUSTER_PORT) }
+    await using other = await joinCluster({ cluster: 'orders', ...address, pid: 1 })
+    const storage = fileStorage(join(folder, 'store'))
+    const store = openStore(other, { group: 'store', members: [1], storage })
+    const one = start(['node', file], host, { ...joining, CLUSTER_HOST: host, STORE_MEMBERS: '1' })
+    await one.ready()
+    const response = await fetch(one.url('/events'))
+    const Events = defineTopic({ name: 'events', value: (value): value is bigint => value !== undefined })
+    publishOne(other, Events, 'posted', 2n ** 60n)
+    await response.text()
+    await firstValueFrom(store.put('large', 2n ** 60n))
+    expect((await fetch(one.url('/values/large'))).status).toBe(500)
+    expect(await one.terminate()).toMatchObject({ code: 0 })
+    expect(one.output).toContain('BigInt')
   })
 
   it('tells an event stream of a gap, keeps it open, and ends it with a short retry', async () => {
