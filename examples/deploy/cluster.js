@@ -34,7 +34,7 @@ function start() {
 async function add() {
   if (isStopping) return
   const isReady = await start()
-  if (!isReady) setTimeout(add, RESTART_MS).unref()
+  if (!isReady) setTimeout(add, RESTART_MS)
 }
 
 async function reload() {
@@ -49,7 +49,8 @@ async function reload() {
     if (!wasServing) continue
     // Not worker.kill(), which disconnects first.
     worker.process.kill('SIGTERM')
-    await once(worker, 'exit')
+    // Not once(), which rejects at an error of the worker.
+    await new Promise((resolve) => worker.once('exit', resolve))
   }
 }
 

@@ -17,20 +17,35 @@ if (isFirst) {
   setTimeout(() => process.kill(process.pid, 'SIGKILL'), 100)
 }`
 
-it('replaces a worker that dies while it begins to listen', { timeout: 60_000 }, async () => {
+function startPrimary(count: number, worker: string) {
   const cwd = tempFolder()
   copyFileSync(
     new URL('../../examples/deploy/cluster.js', import.meta.url),
     join(cwd, 'cluster.js'),
   )
-  writeFileSync(join(cwd, 'express.js'), WORKER)
+  writeFileSync(join(cwd, 'express.js'), worker)
   writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }')
-  const primary = startNode(['cluster.js'], { cwd, env: { ...process.env, WORKERS: '2' } })
+  return startNode(['cluster.js'], { cwd, env: { ...process.env, WORKERS: `${count}` } })
+}
+
+it('replaces a worker that dies while it begins to listen', { timeout: 60_000 }, async () => {
+  const primary = startPrimary(2, WORKER)
   const pid = await primary.line((line) => /^\d+$/.test(line))
   // Only the last thread's end closes the worker's channel.
   const status = () => readFileSync(`/proc/${pid}/status`, 'utf8')
   await expect.poll(status, { timeout: 20_000 }).toMatch(/zombie[^]*Threads:\s+1\n/)
   primary.child.kill('SIGCONT')
   await primary.until(() => primary.out.match(/serving/g)?.[1])
+  expect(await primary.kill('SIGTERM')).toMatchObject({ code: 0 })
+})
+
+it('starts its only worker again until that is ready', { timeout: 60_000 }, async () => {
+  const primary = startPrimary(
+    1,
+    `import cluster from 'node:cluster'
+    if (cluster.worker.id === 1) process.exit(1)
+    process.send('ready', () => console.log('serving'))`,
+  )
+  await primary.line((line) => line === 'serving')
   expect(await primary.kill('SIGTERM')).toMatchObject({ code: 0 })
 })
