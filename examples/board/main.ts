@@ -1,6 +1,5 @@
 /** Board: three instances behind one address, with a live feed, chat and presence. */
 import cluster, { type Worker } from 'node:cluster'
-import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 
 const INSTANCES = 3
@@ -9,10 +8,16 @@ function running(): Worker[] {
   return Object.values(cluster.workers ?? {}).filter((worker) => worker !== undefined)
 }
 
+function when(worker: Worker, event: 'listening' | 'exit'): Promise<unknown> {
+  return new Promise((resolve) => worker.once(event, resolve))
+}
+
 async function start(): Promise<void> {
   const worker = cluster.fork()
-  const listening = once(worker, 'listening').then(() => true)
-  const exited = once(worker, 'exit').then(() => false)
+  // A message to a worker that has just died fails with EPIPE.
+  worker.on('error', console.error)
+  const listening = when(worker, 'listening').then(() => true)
+  const exited = when(worker, 'exit').then(() => false)
   const hasStarted = await Promise.race([listening, exited])
   if (hasStarted) return
   console.error('An instance could not start. If a port is taken, set PORT or CLUSTER_PORT.')
@@ -21,7 +26,7 @@ async function start(): Promise<void> {
 
 async function stop(worker: Worker, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
   worker.process.kill(signal)
-  await once(worker, 'exit')
+  await when(worker, 'exit')
 }
 
 async function restartAll(): Promise<void> {
