@@ -3,7 +3,7 @@ import { isLibraryChannel } from '../../common/model/channel.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { MsgId } from '../../common/model/envelope.ts'
 import type { Pid } from '../../common/model/pid.ts'
-import type { ReceivedEvent, TraceEvent } from '../../node/recording/trace-event.ts'
+import type { ReceivedEvent, TraceEvent, TraceEventOf } from '../../node/recording/trace-event.ts'
 import { fateOf, isLostToIsolation, messageName } from '../simulation/envelopes/message-name.ts'
 import { parseCallFault } from '../simulation/faults/call-syntax.ts'
 import { renderFault } from '../simulation/faults/fault-syntax.ts'
@@ -127,6 +127,8 @@ export class RunCoverage {
 
   #world: SimWorld | undefined
   #traceCounts: TraceCounts | undefined
+  /** Whether a partition has separated nodes that were connected. */
+  #isInterrupted = false
 
   observe(world: SimWorld, plan: Plan): void {
     this.#world = world
@@ -144,6 +146,8 @@ export class RunCoverage {
     if (this.#world === undefined) return NO_COUNTS
     const { census, happened, envelopes, calls, seed, nowMs } = this.#world
     census.readMeters()
+    if (this.#isInterrupted) census.count('run', 'seeds', 'partition')
+    if (this.#situations.has('pause')) census.count('run', 'seeds', 'pause')
     if (this.#traceCounts?.end(nowMs) === true) this.#situations.add('peer lost')
     return {
       census: census.counts,
@@ -172,7 +176,7 @@ export class RunCoverage {
       const [, , name] = event.fault.split(' ')
       if (!isLostToIsolation(event)) this.#situations.add(`${name} ${fateOf(event.fault)}`)
     } else if (event.type === 'fault') {
-      if (SEPARATES.test(event.fault)) this.#situations.add('partition')
+      if (SEPARATES.test(event.fault)) this.#separated(event)
       if (DRIFTS.test(event.fault)) this.#situations.add('skew')
       const { action = '', name } = parseCallFault(event.fault) ?? {}
       if (action in CALL_FATES) this.#situations.add(`${name} ${CALL_FATES[action]}`)
@@ -181,6 +185,12 @@ export class RunCoverage {
       const causes = this.#causes.get(pid) ?? new Map<MsgId, Cause>()
       this.#causes.set(pid, causes.set(msgId, { origin: this.#origins.get(pid) ?? pid, sentMs }))
     } else if (event.type === 'received' && !isLibraryChannel(event.channel)) this.#received(event)
+  }
+
+  #separated({ atMs, fault }: TraceEventOf<'fault'>): void {
+    this.#situations.add('partition')
+    // The late links of `processFaults` are cuts at the start, which interrupt nothing.
+    this.#isInterrupted ||= atMs > 0 || !fault.startsWith('cut')
   }
 
   #received(event: ReceivedEvent): void {

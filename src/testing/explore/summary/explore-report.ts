@@ -7,6 +7,7 @@ import { allowedBy } from '../run-plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../try-seeds.ts'
 import { type Outcomes, absencesIn, outcomesText, rowsOf, uncalledHandlers } from './absences.ts'
+import { notTriedLines } from './not-tried.ts'
 import { OUTAGE_ROOM_MS } from '../lasting-faults.ts'
 
 /** What a search has exercised. The numbers are sums over all seeds. */
@@ -54,18 +55,13 @@ const HOW_TO_LOSE_A_PEER = [
   `set untilMs: 30_000 (faults need ${OUTAGE_ROOM_MS / 1_000} s), allow partitions, and set no faults.durationMs.`,
 ].map((line) => ' '.repeat(LABEL_COLUMNS) + line)
 
-const HOW_TO_TRY_MORE =
-  '  not tried crashes in mid-send, messages before overdue timers, late links: set processFaults: true'
-
-const HOW_TO_TRY_RECOVERIES =
-  '  not tried messages that outlast a recovery: set recoveryFaults: true, with envelopeFaults'
-
 /** Creates the report of a search. @param hint one that no single run has given */
 export function reportOf(
   scenario: Scenario,
-  { seeds, failedSeed, coverage }: SeedResults,
+  results: SeedResults,
   hint?: ExploreWarning,
 ): ExploreReport {
+  const { seeds, failedSeed, coverage } = results
   const { census, mistakes, situations } = coverage
   const table = <T>(subject: Subject, project: (outcomes: Outcomes) => T): Record<string, T> =>
     Object.fromEntries(rowsOf(census, subject).map(([name, outcomes]) => [name, project(outcomes)]))
@@ -130,10 +126,7 @@ export function reportOf(
     census.get('run')?.has('presence')
       ? HOW_TO_LOSE_A_PEER
       : []),
-    ...(scenario.processFaults || scenario.envelopeFaults ? [] : [HOW_TO_TRY_MORE]),
-    ...(failedSeed === undefined && scenario.isRecovered && !scenario.recoveryFaults
-      ? [HOW_TO_TRY_RECOVERIES]
-      : []),
+    ...notTriedLines(scenario, results),
     ...warningLines(report.warnings, scenario),
     ...hintLines(report.hints),
   ]

@@ -35,6 +35,7 @@ export class TraceCounts {
       this.#census.count('output', outputKindOf(event.value), 'all')
       this.#usesPresence ||= this.#census.usesPresence
     } else if (event.type === 'fault') {
+      if (event.envelope !== undefined) this.#census.count('run', 'envelopes', 'hit')
       if (!isLostToIsolation(event) && !RECOVERY.test(event.fault))
         this.#census.count('fault', faultKindOf(event.fault), 'all')
     } else if (event.type === 'link') {
