@@ -1,6 +1,12 @@
 /** The operator `byType`. */
 import { type OperatorFunction, filter } from 'rxjs'
 import { A_STRING, checkArgument } from '../common/model/check-arguments.ts'
+import { warnOnce } from './internal/warn-once.ts'
+
+type Fields = Readonly<Record<string, unknown>>
+
+/** The other usual names for the tag of a union. */
+const OTHER_TAGS = ['kind', 'tag', '_tag']
 
 /**
  * Keeps the envelopes whose message has one of the given values in its field `type`, and narrows
@@ -44,7 +50,20 @@ export function byType<
   for (let index = 0; index < Math.max(1, types.length); index++)
     checkArgument('byType', `types[${index}]`, types[index], A_STRING)
   const kept = new Set<unknown>(types)
-  const isKept = ({ msg }: E): boolean =>
-    kept.has((msg as { readonly type?: unknown } | null | undefined)?.type)
+  const isKept = ({ msg }: E): boolean => {
+    const fields = msg as Fields | null | undefined
+    const type = fields?.['type']
+    if (type === undefined && typeof fields === 'object') warnOfOtherTag(fields, kept)
+    return kept.has(type)
+  }
   return filter(isKept) as OperatorFunction<E, never>
+}
+
+function warnOfOtherTag(fields: Fields | null, kept: ReadonlySet<unknown>): void {
+  const tag = OTHER_TAGS.find((one) => kept.has(fields?.[one]))
+  if (tag === undefined) return
+  warnOnce(
+    `byType has dropped a message that has its name in "${tag}", and not in "type": ` +
+      `rename that field, or use filter(({ msg }) => msg.${tag} === name)`,
+  )
 }

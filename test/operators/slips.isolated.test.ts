@@ -1,9 +1,9 @@
 /** Slips in a protocol lead to their fix. Some of these warnings come once per process. */
-import { concatMap, firstValueFrom, of } from 'rxjs'
+import { concatMap, firstValueFrom, from, of, toArray } from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { BROADCAST, broadcast, majority, quorum, request, typed } from '../../src/index.ts'
+import { BROADCAST, broadcast, byType, majority, quorum, request, typed } from '../../src/index.ts'
 import { simulate, testNodes } from '../../src/testing.ts'
 import { collectWarnings } from '../habits/kit.ts'
 
@@ -24,6 +24,16 @@ it('broadcast warns once of an argument, and still sends to all', async () => {
   expect(warnings).toEqual([])
   for (const to of [[2], 3]) expect(await send(to)).toEqual({ pid: BROADCAST, msg: 'hi' })
   expect(warnings).toEqual([expect.stringMatching(/ignores its argument.*toPeer/)])
+})
+
+it.each(['kind', 'tag', '_tag'])('byType warns once of a wanted name in %s, and still drops it', async (tag) => {
+  const warnings = collectWarnings()
+  const kept = (...messages: unknown[]) => firstValueFrom(from(messages.map((msg) => ({ msg }))).pipe(byType('ask', 'vote'), toArray()))
+  const others = [null, undefined, 'vote', ['vote'], {}, { [tag]: 'other' }, { type: 'other', [tag]: 'vote' }]
+  expect(await kept(...others, { type: 'ask', [tag]: 'vote' })).toHaveLength(1)
+  expect(warnings).toEqual([])
+  for (const name of ['vote', 'ask']) expect(await kept({ [tag]: name })).toEqual([])
+  expect(warnings).toEqual([expect.stringContaining(`its name in "${tag}", and not in "type"`)])
 })
 
 it('typed and request name the field that a spread node lacks', () => {
