@@ -22,6 +22,7 @@ import { servicesOf } from '../../common/ports/node-services.ts'
 import { FOLDERS_OF_NODE } from '../../common/ports/stand-ins.ts'
 import { instantFolders } from './instant-folders.ts'
 import { NodeTime } from './node-time.ts'
+import { ignoringSpareTurn } from './spare-turns.ts'
 import type { HandlerObserver } from '../../common/ports/handler-observer.ts'
 import { isObservable } from 'rxjs'
 import { replicasOfNode } from '../../raft/replication/admin/node-replicas.ts'
@@ -198,9 +199,9 @@ function aroundFlush(
     }
   }
   scheduler.flush = ownFlush
-  scheduler.schedule = (...args) => {
+  scheduler.schedule = (work, ...args) => {
     if (!hasEnded) onSchedule()
-    return Reflect.apply(schedule, scheduler, args)
+    return Reflect.apply(schedule, scheduler, [ignoringSpareTurn(work), ...args])
   }
   endWithRun()
 }
