@@ -16,6 +16,7 @@ import type {
   LocatedMarbleTest,
   MarbleTest,
 } from './marble-test.ts'
+import { ignoringSpareTurn } from './spare-turns.ts'
 import { errorTextOf } from './values.ts'
 import type { MarbleRunner, MarbleCommand } from './command.ts'
 
@@ -65,6 +66,8 @@ function outputOf(
 
 function runOnTestScheduler(test: MarbleTest, command: MarbleCommand): MarblePart {
   const scheduler = new TestScheduler(() => undefined)
+  const schedule = scheduler.schedule.bind(scheduler)
+  scheduler.schedule = (work, ...args) => schedule(ignoringSpareTurn(work), ...args)
   let context: TrackedContext | undefined
   let logs: readonly NamedLog[] = []
   scheduler.run(() => {

@@ -3,7 +3,7 @@ import * as rx from 'rxjs'
 import { TestScheduler } from 'rxjs/testing'
 import { expect, it } from 'vitest'
 import { broadcast, sendTo } from '../../../src/index.ts'
-import { testNodes } from '../../../src/testing.ts'
+import { runMarbleTests, testNodes } from '../../../src/testing.ts'
 
 /** Node 1 beats every 100 ms, but misses some after the second. Node 2 suspects it after 300 ms. */
 function expectSuspicions(missed: number, marbles: string, also?: (on: TestScheduler) => void) {
@@ -49,4 +49,15 @@ it.each([new Error('broken'), 'broken'])('other errors of that frame fail the te
   const inProtocol = () => rx.timer(500).subscribe(fail)
   expect(() => expectSuspicions(2, '', inProtocol)).toThrow('broken')
   expect(() => expectSuspicions(2, '', (on) => on.schedule(fail, 500))).toThrow('broken')
+})
+
+it('a marble file runs such a detector too', () => {
+  const beats = rx.interval(2).pipe(rx.filter((beat) => beat !== 1))
+  const result = beats.pipe(
+    rx.switchMap(() => rx.timer(4)),
+    rx.takeUntil(rx.timer(9)),
+  )
+  const command = { name: 'detector', usage: 'detector', build: () => ({ result }) }
+  const text = '# no suspicion\ndetector\n----\nresult ---------|\n'
+  expect(runMarbleTests(text, 'a.txt', [command], { throwOnFailure: true })).toHaveLength(1)
 })
