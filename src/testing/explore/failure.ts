@@ -7,6 +7,7 @@ import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { SimulationError, violationText } from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
+import { EVERY_CALL_ANSWERED } from '../log-checks/answers-every-call.ts'
 import { commandsAdvice } from './check-repeatable.ts'
 import { renderFailure } from './render-failure.ts'
 import { NodeStates } from './report/node-states.ts'
@@ -103,7 +104,7 @@ export function* failureAt(
   const whole = fullSize(run, violation)
   const size = sizeOf(plan, history)
   const replayCall = formatReplayCall(plan, scenario)
-  const marbles = renderFailure(withDelay(plan, scenario), violation, history, run.trace)
+  const marbles = marblesOf(scenario, shrunk)
   // Without a crash or a cut, more can happen before the same violation.
   const change =
     whole.events > found.events
@@ -152,6 +153,21 @@ function budgetAdvice(budget: string): string {
   return `Shrinking has used up shrink: { ${budget} }. Raise it, or save failure.toHtml() and step through it in a browser.`
 }
 
+function marblesOf(scenario: Scenario, { plan, violation, history, run }: ShrinkResult): string {
+  return renderFailure(
+    withDelay(plan, scenario),
+    violation,
+    history,
+    run.trace,
+    awaitedSinceMsOf(run),
+  )
+}
+
+/** Returns when a failed check began to wait. `answersEveryCall` fails just before its `eventually`. */
+function awaitedSinceMsOf({ plan, violation, awaitedSinceMs }: PlanOutcome): number | undefined {
+  return violation?.check === EVERY_CALL_ANSWERED ? (plan.healedMs ?? 0) : awaitedSinceMs
+}
+
 /** Runs a failure once more to see the states of its nodes, which would slow a search down. */
 function* pageOf(
   scenario: Scenario,
@@ -169,7 +185,8 @@ function* pageOf(
   const replay = formatReplayCall(plan, scenario)
   return () => {
     const story = storyOf(withDelay(plan, scenario), history.events, run.trace, violation.atMs)
-    return renderPage({ plan, violation, story, changes, summary, replay })
+    const awaitedSinceMs = awaitedSinceMsOf(run)
+    return renderPage({ plan, violation, story, awaitedSinceMs, changes, summary, replay })
   }
 }
 
@@ -210,7 +227,7 @@ export function* missedFailure(
     shrunk: size,
     whole: size,
     runs: 0,
-    marbles: renderFailure(withDelay(plan, scenario), violation, example.history, trace),
+    marbles: marblesOf(scenario, example),
     replay: formatReplayCall(plan, scenario),
     toString: () => text,
     toHtml: yield* pageOf(scenario, example, `seed ${seed}, as an example`),
@@ -218,7 +235,7 @@ export function* missedFailure(
 }
 
 /** The failure as found: its history is the whole trace up to the violation. */
-function unshrunk(run: PlanRun, violation: Violation, keepsRecovery = false): ShrinkResult {
+function unshrunk(run: PlanOutcome, violation: Violation, keepsRecovery = false): ShrinkResult {
   const history = causalHistoryOf(annotate(run.trace), () => false)
   return {
     plan: truncateAtViolation(run.plan, violation, keepsRecovery),
@@ -246,7 +263,7 @@ export function* drawingsOf(
   const page = (): Runs<() => string> =>
     pageOf(scenario, whole, `seed ${run.plan.seed}, replayed`, run.hasStates)
   return {
-    marbles: renderFailure(withDelay(whole.plan, scenario), violation, whole.history, run.trace),
+    marbles: marblesOf(scenario, whole),
     toHtml: scenario.async === true ? yield* page() : () => finishNow(page())(),
   }
 }

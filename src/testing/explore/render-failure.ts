@@ -8,15 +8,14 @@ import type { Violation } from '../simulation/world.ts'
 import type { CausalHistory } from './causal-history.ts'
 import type { Plan } from './plan.ts'
 import { lossNotes } from './report/losses.ts'
-import { type Message, type Step, isCause, oneLine, storyOf } from './report/story.ts'
+import { shortened } from './report/shorten.ts'
+import { type Message, type Step, oneLine, storyOf } from './report/story.ts'
 import { hasEnvelopeFaults } from './smaller-plans.ts'
 import { keyOf } from '../values.ts'
 
 const NETWORK = 'network'
 /** A diagram has at most this many moments, besides its faults and commands. */
 const MOMENTS_MAX = 200
-/** This many moments after a fault or a command are drawn with it. */
-const EFFECT_MOMENTS = 3
 const COLUMNS = 100
 /** Letters for when the plain letters and digits are used up. Numbers follow these. */
 const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇÈÉÊËÑÒÓÔÖÙÚÛÜ'
@@ -33,18 +32,20 @@ const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇ
  * - `*` is a timer, and `#` the violation.
  *
  * @param trace the whole run
+ * @param awaitedSinceMs if the failed check has waited for something, when it began
  */
 export function renderFailure(
   plan: Plan,
   violation: Violation,
   history: CausalHistory,
   trace: readonly TraceEvent[] = history.events,
+  awaitedSinceMs?: number,
 ): string {
   const story = storyOf(plan, history.events, trace, violation.atMs)
   // A service's final state is checked long after the cause, which comes early in a shrunk plan.
   const isFinal =
     violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
-  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal)
+  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal, awaitedSinceMs)
   const marks = marksOf(steps, hasEnvelopeFaults(plan)).toSorted((a, b) => a.atMs - b.atMs)
   const lanes = [NETWORK, ...Array.from({ length: plan.peers }, (_, index) => laneName(index + 1))]
   // The violation is drawn after its causes, even if they are in the same millisecond.
@@ -70,41 +71,6 @@ export function renderFailure(
   ]
     .map(escapeText)
     .join('\n')
-}
-
-/**
- * Keeps the faults and commands, what follows each at once, and the last moments or else the first.
- *
- * @returns the steps, and a sentence if some are left out
- */
-export function shortened(
-  all: readonly Step[],
-  momentsMax: number,
-  keepsFirst: boolean,
-): { readonly steps: readonly Step[]; readonly omitted?: string } {
-  const momentOf = ({ atMs }: Step): number => Math.floor(atMs)
-  const moments = [...new Set(all.map(momentOf))]
-  // Changes of peers need not be related to the failure, so they must not displace other steps.
-  const isChange = ({ kind }: Step): boolean => kind === 'peers'
-  const changes = [...new Set(all.filter(isChange).map(momentOf))]
-  const others = [...new Set(all.filter((step) => !isChange(step)).map(momentOf))]
-  const limited = (list: readonly number[]): readonly number[] =>
-    keepsFirst ? list.slice(0, momentsMax) : list.slice(-momentsMax)
-  const causes = new Set(all.filter(isCause).map(momentOf))
-  const kept = new Set([
-    ...limited(changes),
-    ...limited(others),
-    ...others.flatMap((atMs, at) =>
-      causes.has(atMs) ? others.slice(at, at + 1 + EFFECT_MOMENTS) : [],
-    ),
-  ])
-  const left = moments.filter((atMs) => !kept.has(atMs))
-  if (left.length === 0) return { steps: all }
-  const omitted =
-    left.length === 1
-      ? `the moment at ${left[0]} ms is not drawn`
-      : `${left.length} moments from ${left[0]} to ${left.at(-1)} ms are not drawn`
-  return { steps: all.filter((step) => kept.has(momentOf(step))), omitted }
 }
 
 function laneName(pid: Pid): string {

@@ -70,7 +70,7 @@ export interface ShrinkProgress {
 export interface ShrinkResult {
   readonly plan: Plan
   readonly violation: Violation
-  readonly run: PlanRun
+  readonly run: PlanOutcome
   readonly history: CausalHistory
   /** Number of runs that shrinking took. */
   readonly runs: number

@@ -12,7 +12,8 @@ import type { World } from '../simulation/world.ts'
 import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
-const NAME = 'every call is answered'
+/** The name of the check. */
+export const EVERY_CALL_ANSWERED = 'every call is answered'
 const A_WORLD = withMethods('the world of a simulation', 'check', 'eventually')
 const OPTIONS = { optional: { withinMs: numberFrom({ min: 0, max: 2 ** 40 }) } }
 
@@ -49,10 +50,10 @@ export function answersEveryCall(
     const problem = `${describeCall(call)} has no answer after ${withinMs} ms ${calm}`
     at(world.nowMs + withinMs, () => calls.isAwaited(call) && problems.next(problem))
     // Keeps the run going. It is due later, because its failure would not name the call.
-    world.eventually(NAME, withinMs + 1, () => !calls.isAwaited(call))
+    world.eventually(EVERY_CALL_ANSWERED, withinMs + 1, () => !calls.isAwaited(call))
   }
   let isAnswered = false
-  world.check(NAME, (trace) => {
+  world.check(EVERY_CALL_ANSWERED, (trace) => {
     trace.subscribe((event) => {
       const call = calls.note(event)
       if (call === undefined) return

@@ -4,12 +4,12 @@ import { escapeXml } from '../../marbles/svg/text.ts'
 import { nodeClass } from '../../marbles/svg/theme.ts'
 import type { Violation } from '../../simulation/world.ts'
 import type { Plan } from '../plan.ts'
-import { shortened } from '../render-failure.ts'
 import type { StateChange } from './node-states.ts'
 import { type Row, rowsOf, timeText } from './page-rows.ts'
 import { PAGE_SCRIPT } from './page-script.ts'
 import { PAGE_STYLE } from './page-style.ts'
 import { conditionsOf, renderSequence } from './sequence-diagram.ts'
+import { shortened } from './shorten.ts'
 import type { Story } from './story.ts'
 
 /** A browser is slow with many more. */
@@ -21,6 +21,8 @@ export interface PageContent {
   readonly plan: Plan
   readonly violation: Violation
   readonly story: Story
+  /** If the failed check has waited for something, when it began. */
+  readonly awaitedSinceMs?: number | undefined
   readonly changes: readonly StateChange[]
   /** The seed and the size. */
   readonly summary: string
@@ -31,11 +33,12 @@ export function renderPage({
   plan,
   violation,
   story,
+  awaitedSinceMs,
   changes,
   summary,
   replay,
 }: PageContent): string {
-  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, false)
+  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, false, awaitedSinceMs)
   const rows = rowsOf(steps, changes, violation)
   const { heads, body, width } = renderSequence(rows, plan.peers)
   const pids = Array.from({ length: plan.peers }, (_, index) => index + 1)

@@ -1,0 +1,97 @@
+/** Chooses the moments of a long failure that its text and its page draw. */
+import { type Step, isCause } from './story.ts'
+
+/** This many moments after a fault or a command are drawn with it. */
+const EFFECT_MOMENTS = 3
+/** The moments in one drawn stretch of a wait: a few rounds of gossip among four nodes, or one page of text. */
+const STRETCH = 25
+
+/** The time in which a check has waited in vain, and those of its moments that are drawn. */
+interface Wait {
+  readonly afterMs: number
+  readonly kept: readonly number[]
+}
+
+const NO_WAIT: Wait = { afterMs: Infinity, kept: [] }
+
+/**
+ * Keeps the faults and commands, what follows each at once, and the last moments or else the first.
+ *
+ * @param awaitedSinceMs if the failed check has waited for something, when it began
+ * @returns the steps, and a sentence if some are left out
+ */
+export function shortened(
+  all: readonly Step[],
+  momentsMax: number,
+  keepsFirst: boolean,
+  awaitedSinceMs?: number,
+): { readonly steps: readonly Step[]; readonly omitted?: string } {
+  const wait = awaitedSinceMs === undefined ? NO_WAIT : waitIn(all, awaitedSinceMs)
+  const isEarly = (atMs: number): boolean => atMs <= wait.afterMs
+  // Changes of peers need not be related to the failure, so they must not displace other steps.
+  const isChange = ({ kind }: Step): boolean => kind === 'peers'
+  const changes = momentsOf(all.filter(isChange))
+  const others = momentsOf(all.filter((step) => !isChange(step)))
+  const limited = (list: readonly number[]): readonly number[] =>
+    keepsFirst ? list.slice(0, momentsMax) : list.slice(-momentsMax)
+  const causes = new Set(momentsOf(all.filter(isCause)))
+  const kept = new Set([
+    ...limited(changes.filter(isEarly)),
+    ...limited(others.filter(isEarly)),
+    ...others.flatMap((atMs, at) =>
+      causes.has(atMs) ? others.slice(at, at + 1 + EFFECT_MOMENTS) : [],
+    ),
+    ...wait.kept,
+  ])
+  const left = momentsOf(all).filter((atMs) => !kept.has(atMs))
+  if (left.length === 0) return { steps: all }
+  const late = left.filter((atMs) => !isEarly(atMs))
+  const omitted = [...notDrawn(left.filter(isEarly), ''), ...notDrawn(late, ' of the wait')]
+  return { steps: all.filter((step) => kept.has(momentOf(step))), omitted: omitted.join('; ') }
+}
+
+/**
+ * Finds the wait: it begins with the check, but not before the last fault, and earlier if nothing new
+ * happens any more. It keeps a stretch at its start, one on each side of the last news, and the last
+ * output of each node.
+ */
+function waitIn(all: readonly Step[], awaitedSinceMs: number): Wait {
+  const newsMs = lastNewsMs(all)
+  const causeMs = momentsOf(all.filter(isCause)).at(-1) ?? 0
+  const afterMs = Math.min(newsMs, Math.max(awaitedSinceMs, causeMs))
+  const moments = momentsOf(all).filter((atMs) => atMs > afterMs)
+  const outputs = all.filter(({ kind }) => kind === 'output')
+  const lastOutputs = new Map(outputs.map((step) => [step.pids[0], momentOf(step)]))
+  const kept = [
+    ...moments.slice(0, STRETCH),
+    ...moments.filter((atMs) => atMs <= newsMs).slice(-STRETCH),
+    ...moments.filter((atMs) => atMs > newsMs).slice(0, STRETCH),
+    ...lastOutputs.values(),
+  ]
+  return { afterMs, kept }
+}
+
+/** Returns the last moment with more than timers, and messages of a name that their sender has used before. */
+function lastNewsMs(all: readonly Step[]): number {
+  const used = new Set<string>()
+  const news = all.filter((step) => {
+    if (step.kind !== 'send') return isCause(step) || !('message' in step || step.kind === 'timer')
+    return used.size < used.add(`${step.pids[0]} ${step.message.envelopes[0].name}`).size
+  })
+  return momentsOf(news).at(-1) ?? 0
+}
+
+function notDrawn(moments: readonly number[], whose: string): readonly string[] {
+  if (moments.length === 0) return []
+  if (moments.length === 1) return [`the moment${whose} at ${moments[0]} ms is not drawn`]
+  const span = `from ${moments[0]} to ${moments.at(-1)} ms`
+  return [`${moments.length} moments${whose} ${span} are not drawn`]
+}
+
+function momentsOf(steps: readonly Step[]): readonly number[] {
+  return [...new Set(steps.map(momentOf))]
+}
+
+function momentOf({ atMs }: Step): number {
+  return Math.floor(atMs)
+}
