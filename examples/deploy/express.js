@@ -5,11 +5,24 @@ import { createServer } from 'node:http'
 import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish } from 'rx-cluster'
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
-import { ReplaySubject, Subject, firstValueFrom, interval, map, takeUntil } from 'rxjs'
+import {
+  ReplaySubject,
+  Subject,
+  auditTime,
+  filter,
+  firstValueFrom,
+  interval,
+  map,
+  share,
+  switchMap,
+  takeUntil,
+} from 'rxjs'
 import express from 'express'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
+/** Every listener reports a gap. The reports of this time become one event. */
+const GAP_REPORTS_MS = 100
 /** How long requests may take to finish after SIGTERM. */
 const HTTP_DRAIN_MS = 3_000
 
@@ -55,6 +68,17 @@ app.use((request, response, next) => {
   next()
 })
 
+// At a gap, a page reloads its state. With a count of 0, events were only late.
+const missed = new Subject()
+const gaps = missed.pipe(
+  filter(({ count }) => count !== 0),
+  auditTime(GAP_REPORTS_MS),
+  share(),
+)
+// A listener is told of a lost instance only once. A new one is told if that returns with a gap.
+const listenAnew = () => listen(node, Events, 'posted', { missed })
+gaps.pipe(switchMap(listenAnew), takeUntil(draining)).subscribe()
+
 app.post('/events', express.json(), (request, response) => {
   posted.next(request.body ?? null)
   response.sendStatus(202)
@@ -65,10 +89,6 @@ app.get('/events', (request, response) => {
   response.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   // A client that has the headers hears every event that is posted afterwards, on any instance.
   const ready = () => response.flushHeaders()
-  // At a gap, a page reloads its state. With a count of 0, events were only late.
-  const missed = ({ count }) => {
-    if (count !== 0) response.write('event: gap\ndata:\n\n')
-  }
   const events = listen(node, Events, 'posted', { ready, missed })
     .pipe(
       map(({ pid, msg }) => `data: ${JSON.stringify({ pid, msg })}\n\n`),
@@ -86,6 +106,7 @@ app.get('/events', (request, response) => {
       // By default, a browser waits 3 s to reconnect. The random part spreads the load.
       complete: () => response.end(`retry: ${100 + randomInt(400)}\n\n`),
     })
+  events.add(gaps.subscribe(() => response.write('event: gap\ndata:\n\n')))
   // A proxy closes a silent response: nginx does after 60 s.
   events.add(interval(15_000).subscribe(() => response.write(':\n\n')))
   response.on('close', () => events.unsubscribe())

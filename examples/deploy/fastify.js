@@ -16,10 +16,23 @@ import { defineTopic, health, joinCluster, listen, logTo, metricsText, publish }
 import { serveDashboard } from 'rx-cluster/dashboard'
 import { connectStore } from 'rx-cluster/raft'
 import Fastify from 'fastify'
-import { ReplaySubject, Subject, firstValueFrom, interval, map, takeUntil } from 'rxjs'
+import {
+  ReplaySubject,
+  Subject,
+  auditTime,
+  filter,
+  firstValueFrom,
+  interval,
+  map,
+  share,
+  switchMap,
+  takeUntil,
+} from 'rxjs'
 
 /** A client that reads slower is disconnected, and can connect again. */
 const UNREAD_BYTES_MAX = 1_000_000
+/** Every listener reports a gap. The reports of this time become one event. */
+const GAP_REPORTS_MS = 100
 /** How long requests may take to finish after SIGTERM. */
 const HTTP_DRAIN_MS = 3_000
 
@@ -59,6 +72,17 @@ const app = Fastify({ logger: { level: 'warn', stream: process.stdout } })
 const draining = new ReplaySubject()
 logTo(node, app.log)
 
+// At a gap, a page reloads its state. With a count of 0, events were only late.
+const missed = new Subject()
+const gaps = missed.pipe(
+  filter(({ count }) => count !== 0),
+  auditTime(GAP_REPORTS_MS),
+  share(),
+)
+// A listener is told of a lost instance only once. A new one is told if that returns with a gap.
+const listenAnew = () => listen(node, Events, 'posted', { missed })
+gaps.pipe(switchMap(listenAnew), takeUntil(draining)).subscribe()
+
 app.post('/events', (request, reply) => {
   posted.next(request.body ?? null)
   return reply.code(202).send()
@@ -71,10 +95,6 @@ app.get('/events', (request, reply) => {
   raw.writeHead(200, { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' })
   // A client that has the headers hears every event that is posted afterwards, on any instance.
   const ready = () => raw.flushHeaders()
-  // At a gap, a page reloads its state. With a count of 0, events were only late.
-  const missed = ({ count }) => {
-    if (count !== 0) raw.write('event: gap\ndata:\n\n')
-  }
   const events = listen(node, Events, 'posted', { ready, missed })
     .pipe(
       map(({ pid, msg }) => `data: ${JSON.stringify({ pid, msg })}\n\n`),
@@ -92,6 +112,7 @@ app.get('/events', (request, reply) => {
       // By default, a browser waits 3 s to reconnect. The random part spreads the load.
       complete: () => raw.end(`retry: ${100 + randomInt(400)}\n\n`),
     })
+  events.add(gaps.subscribe(() => raw.write('event: gap\ndata:\n\n')))
   // A proxy closes a silent response: nginx does after 60 s.
   events.add(interval(15_000).subscribe(() => raw.write(':\n\n')))
   raw.on('close', () => events.unsubscribe())

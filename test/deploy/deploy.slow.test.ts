@@ -455,4 +455,25 @@ describe.each(['express.js', 'fastify.js'])('%s', (file) => {
     await ended
     expect(text).toMatch(/\nretry: [1-4]\d\d\n\n$/)
   })
+
+  it('tells an event stream of a gap again when a lost instance returns with one', async () => {
+    const host = `${network}.213`
+    const receiver = start(['node', file], host, { ...joining, CLUSTER_HOST: host })
+    await receiver.ready()
+    // Without maxStallMs, its pause loses messages, as a split of the network does.
+    const publisher = `import { defineTopic, joinCluster, publishOne } from 'rx-cluster'
+      const node = await joinCluster({ cluster: 'orders', host: '${host}', port: ${joining.CLUSTER_PORT} })
+      const Events = defineTopic({ name: 'events', value: () => true })
+      setInterval(() => publishOne(node, Events, 'posted', 'news'), 100)`
+    const sender = start(['node', '--input-type=module', '-e', publisher], host, {})
+    const [response] = await once(get(receiver.url('/events')), 'response')
+    let text = ''
+    ;(response as IncomingMessage).on('data', (part) => (text += part)).on('error', () => {})
+    const gaps = () => expect.poll(() => text.split('event: gap').length - 1, { timeout: 20_000 })
+    await expect.poll(() => text, { timeout: 20_000 }).toContain('news')
+    sender.child.kill('SIGSTOP')
+    await gaps().toBe(1)
+    sender.child.kill('SIGCONT')
+    await gaps().toBe(2)
+  })
 })
