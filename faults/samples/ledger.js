@@ -1,7 +1,7 @@
 // @ts-check
 /** The account of what the clients of a sample have heard, and the verdict on it. */
 
-/** A killed instance may not have sent what it has accepted in this time. */
+/** A killed or paused instance may not have sent what it has accepted in this time. */
 const UNSENT_MS = 1_000
 /** How long an event may take on a busy machine, from its acceptance or from the end of a pause. */
 const LATE_MS = 5_000
@@ -11,6 +11,8 @@ const REPLAY_MS = 2_000
 const NOTICE_MS = 10_000
 /** The longest wait of the samples' own pages. A browser that was sent no `retry` waits 3 s. */
 const DEPLOY_RETRY_MS_MAX = 1_000
+/** How long SIGSTOP may take. */
+const STOP_MS = 100
 /** A client that has no stream for this long has given up. */
 const BLIND_MS_MAX = 15_000
 
@@ -46,7 +48,7 @@ const BLIND_MS_MAX = 15_000
  * @property {number} [retains] its next stream begins with this many events
  */
 
-/** @typedef {'disconnected' | 'blind' | 'repeated' | 'lost' | 'untold' | 'not replayed'} Symptom */
+/** @typedef {'refused' | 'disconnected' | 'blind' | 'repeated' | 'lost' | 'untold' | 'not replayed'} Symptom */
 /** @typedef {{ symptom: Symptom, atMs: number, detail: string }} Finding */
 
 /** The record of one light client, or of one tab. */
@@ -55,9 +57,10 @@ export class Client {
   streams = []
   leftMs = Infinity
 
-  /** @param {'client' | 'tab'} kind */
-  constructor(kind) {
+  /** @param {'client' | 'tab'} kind @param {number} [cameMs] when it first asks for a stream */
+  constructor(kind, cameMs = Date.now()) {
     this.kind = kind
+    this.cameMs = cameMs
   }
 
   /** @param {Life} instance @param {number} atMs */
@@ -115,6 +118,7 @@ export class Ledger {
       ...this.#judgeRepeats(client),
       ...this.#judgeMissing(client),
     ])
+    findings.push(...this.#judgePostings(), ...this.#judgeFirstStreams())
     /** @param {Symptom[]} symptoms */
     const count = (...symptoms) => findings.filter((one) => symptoms.includes(one.symptom)).length
     const streams = this.clients.flatMap((client) => client.streams)
@@ -166,13 +170,33 @@ export class Ledger {
     return this.periods.findLast(({ fromMs }) => fromMs <= atMs)?.name ?? 'start'
   }
 
+  /** @returns {Iterable<Finding>} */
+  *#judgePostings() {
+    for (const { id, sender, sentMs: atMs, acceptedMs } of this.postings) {
+      if (acceptedMs === Infinity && atMs + LATE_MS < sender.endMs)
+        yield { symptom: 'refused', atMs, detail: `${id} by ${sender.name}` }
+    }
+  }
+
+  /** The proxy may send a client to the paused instance, where it waits. @returns {Iterable<Finding>} */
+  *#judgeFirstStreams() {
+    const streams = this.clients.flatMap((client) => client.streams)
+    const wokenMs = streams.find(({ instance }) => instance.pause)?.instance.pause?.toMs ?? 0
+    for (const { kind, cameMs: atMs, streams: own, leftMs } of this.clients) {
+      if ((own[0]?.readyMs ?? leftMs) > Math.max(atMs, wokenMs) + BLIND_MS_MAX)
+        yield { symptom: 'blind', atMs, detail: `a ${kind} that waits for its first stream` }
+    }
+  }
+
   /** @param {Client} client @returns {Iterable<Finding>} */
   *#judgeStreams(client) {
     for (const stream of client.streams) {
       const { instance, closedMs: atMs, retryMs = 0 } = stream
       const detail = `a ${client.kind} of ${instance.name}`
-      if (atMs === Infinity) continue
-      if (atMs < instance.endMs) {
+      if (atMs === Infinity) {
+        if (instance.endMs + BLIND_MS_MAX < client.leftMs)
+          yield { symptom: 'blind', atMs: instance.endMs, detail: `${detail}, which hangs` }
+      } else if (atMs < instance.endMs) {
         yield { symptom: 'disconnected', atMs, detail }
       } else if (!instance.isKilled && retryMs > DEPLOY_RETRY_MS_MAX) {
         yield { symptom: 'blind', atMs, detail: `${detail}, which waits ${retryMs} ms` }
@@ -231,7 +255,9 @@ export class Ledger {
     const mayBeUnsent = sender.isKilled && sender.endMs < acceptedMs + UNSENT_MS
     // `maxStallMs` keeps nothing of a retained topic: a woken instance fetches what is left.
     const wokenMs = Math.max(...[sender, stream.instance].map((one) => wokenMsOf(one, posting)))
-    const hasExpired = wokenMs > 0 && !this.#isRetained(posting, wokenMs)
+    const isHeldUp =
+      wokenMsOf(stream.instance, posting) > 0 || wokenMsOf(sender, posting, UNSENT_MS) > 0
+    const hasExpired = isHeldUp && !this.#isRetained(posting, wokenMs)
     if (!mayBeUnsent && !hasExpired && this.#isOverdue(posting, client, stream)) return 'lost'
     if (tellsGaps && !wasTold(posting, client, Math.max(acceptedMs, wokenMs))) return 'untold'
     if (retains === undefined || mayBeUnsent) return undefined
@@ -263,9 +289,12 @@ export class Ledger {
    *
    * @param {Posting} posting @param {number} atMs
    */
-  #isRetained({ sentMs }, atMs) {
+  #isRetained({ sender: { pause }, sentMs }, atMs) {
+    // What is posted to a paused instance is published when that wakes.
+    const isLate = pause !== undefined && pause.fromMs + STOP_MS < sentMs
+    const publishedMs = isLate ? Math.max(sentMs, pause.toMs - STOP_MS) : sentMs
     const rivals = this.postings.filter(
-      (other) => other.acceptedMs >= sentMs && other.sentMs < atMs + REPLAY_MS,
+      (other) => other.acceptedMs >= publishedMs && other.sentMs < atMs + REPLAY_MS,
     )
     return rivals.length <= (this.#promises.retains ?? Infinity)
   }
@@ -274,10 +303,10 @@ export class Ledger {
 /**
  * Returns the end of a pause that may have held an event up, or 0.
  *
- * @param {Life} instance @param {Posting} posting
+ * @param {Life} instance @param {Posting} posting @param {number} [takesMs] from its acceptance
  */
-function wokenMsOf({ pause }, { sentMs, acceptedMs }) {
-  const overlaps = pause !== undefined && pause.fromMs < acceptedMs + LATE_MS && sentMs < pause.toMs
+function wokenMsOf({ pause }, { sentMs, acceptedMs }, takesMs = LATE_MS) {
+  const overlaps = pause !== undefined && pause.fromMs < acceptedMs + takesMs && sentMs < pause.toMs
   return overlaps ? pause.toMs : 0
 }
 

@@ -13,15 +13,19 @@ const upTo = (from: number, to: number) =>
 const hear = (client: Client, ids: number[]) => ids.forEach((id) => client.heard(id))
 
 /** A sender accepts event n at second n, for 30 s. Returns the symptoms of a tab that leaves at 40 s. */
-function symptomsOf(promises: Promises, play: (tab: Client) => void, sender = life()) {
+function symptomsOf(
+  promises: Promises,
+  play: (tab: Client, ledger: Ledger) => void,
+  sender = life(),
+) {
   const ledger = new Ledger(promises)
-  const tab = new Client('tab')
+  const tab = new Client('tab', 0)
   ledger.clients.push(tab)
   for (const id of upTo(0, 30)) {
     const sentMs = 1_000 * id + 1
     if (sentMs < sender.endMs) ledger.postings.push({ id, sender, sentMs, acceptedMs: sentMs + 1 })
   }
-  play(tab)
+  play(tab, ledger)
   tab.leftMs = Math.min(tab.leftMs, 40_000)
   return ledger.audit().problems.map((line) => /: (.* \(\d+\))/.exec(line)?.[1])
 }
@@ -103,6 +107,32 @@ it('lets a paused instance lose only what a retained topic no longer has', () =>
   expect(symptomsOf({ retains: 10 }, play)).toEqual([])
   expect(symptomsOf({ retains: 100 }, play)).toEqual(['lost (3)'])
   expect(symptomsOf({}, play)).toEqual(['lost (3)'])
+})
+
+it('lets a healthy instance lose only what a paused sender had not sent, and is no longer retained', () => {
+  const paused = life({ pause: { fromMs: 5_000, toMs: 20_000 } })
+  const lacking =
+    (id: number) =>
+    (tab: Client, { postings }: Ledger) => {
+      for (const posting of postings.slice(5, 20)) posting.acceptedMs = 20_001
+      hearing(upTo(0, 30).filter((one) => one !== id))(tab)
+    }
+  expect(symptomsOf({ retains: 17 }, lacking(4), paused)).toEqual([])
+  expect(symptomsOf({ retains: 17 }, lacking(3), paused)).toEqual(['lost (1)'])
+  expect(symptomsOf({ retains: 17 }, lacking(6), paused)).toEqual(['lost (1)'])
+})
+
+it('finds a refused event', () => {
+  const refusing = (tab: Client, { postings }: Ledger) => {
+    postings[0]!.acceptedMs = Infinity
+    hearing(upTo(1, 30))(tab)
+  }
+  expect(symptomsOf({}, refusing)).toEqual(['refused (1)'])
+})
+
+it('finds a client that gets no stream, and one that hangs on an ended instance', () => {
+  expect(symptomsOf({}, () => {})).toEqual(['blind (1)'])
+  expect(symptomsOf({}, hearing(upTo(0, 10), life({ endMs: 10_000 })))).toEqual(['blind (1)'])
 })
 
 it('fails a period in which nothing has arrived', () => {
