@@ -18,7 +18,7 @@ type Totals = Map<string, Map<number, number>>
 const NOTE = 'Since the start of each node'
 const DROPPED =
   'Dropped counts the messages that listeners were told they had missed. It omits losses ' +
-  'without a count, as in a crash.'
+  'without a count, as in a crash or on a retained topic.'
 const badIfAny = (value: number | null | undefined): VNode => (
   <span class={value ? 'bad' : ''}>{amount(value)}</span>
 )
@@ -33,12 +33,7 @@ export function Topics({ nodes }: Props): VNode {
     { title: 'Listeners', value: (name) => pidsOf(`heard ${name}`) },
     measure('Published', (name) => total(totals, `published ${name}`)),
     measure('Delivered', (name) => total(totals, `heard ${name}`)),
-    // Releases before 0.15.0 lack this tally, and their drops must not show as 0.
-    measure(
-      'Dropped',
-      (name) => (totals.has(`missed ${name}`) ? total(totals, `missed ${name}`) : null),
-      badIfAny,
-    ),
+    measure('Dropped', (name) => droppedOf(totals, name), badIfAny),
     measure('Rejected', (name) => total(totals, `rejected topic ${name}`), badIfAny),
   ]
   return (
@@ -46,6 +41,13 @@ export function Topics({ nodes }: Props): VNode {
       <p class="muted">{DROPPED}</p>
     </List>
   )
+}
+
+/** Releases before 0.15.0 lack this tally, and their drops must not show as 0. */
+function droppedOf(totals: Totals, name: string): number | null {
+  const listeners = [...(totals.get(`heard ${name}`)?.keys() ?? [])]
+  const isKnown = listeners.every((pid) => totals.get(`missed ${name}`)?.has(pid))
+  return total(totals, `missed ${name}`) || (isKnown ? 0 : null)
 }
 
 export function topicsOf(nodes: readonly NodeView[]): string[] {
