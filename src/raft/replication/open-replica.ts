@@ -19,8 +19,8 @@ import { mailboxOfGroup, servicesOf } from '../../common/ports/node-services.ts'
  *   storage: fileStorage('data/1'),
  *   machine: { initial: () => ({ value: 0 }), apply: (state, by: number) => (state.value += by) },
  * })
- * counter.propose(5).subscribe(({ result }) => console.log(result))
- * counter.read(({ value }) => value).subscribe(console.log)
+ * counter.propose(5).subscribe({ next: ({ result }) => console.log(result), error: console.error })
+ * counter.read(({ value }) => value).subscribe({ next: console.log, error: console.error })
  * ```
  *
  * The group is founded once, when all `members` are running for the first time. Until then,

@@ -43,7 +43,7 @@ export interface LeadershipTerm {
  *
  * ```ts usage
  * whileLeader(replica, ({ token }) => timer(0, 60_000).pipe(concatMap(() => cleanUp(token))))
- *   .subscribe()
+ *   .subscribe({ error: console.error })
  * ```
  *
  * The job starts once this replica has applied every command from earlier leaders, which takes one
