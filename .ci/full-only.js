@@ -19,6 +19,7 @@ export const FULL_ONLY = [
   'docs/lasting-cuts',
   'docs/quick-start',
   'docs/shared-state',
+  'docs/short-searches',
   'docs/slips',
   'docs/state-recipes',
   'docs/stronger-searches',

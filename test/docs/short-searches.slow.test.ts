@@ -1,0 +1,56 @@
+/** The manual's short searches try partitions and pauses, and tell a right protocol from a broken one. */
+// @module-tag simulation
+// As the page on protocol libraries says, this import comes before that of a library.
+import { type Scenario, explore } from 'rx-cluster/testing'
+import { expect, it } from 'vitest'
+import { type Edit, importSample, joined, sampleOf } from './samples.ts'
+
+const SOURCES = {
+  election: joined(
+    sampleOf('README.md', '// election.ts'),
+    sampleOf('docs/how-to/break-the-election.md', 'explore('),
+  ),
+  rounds: sampleOf('docs/how-to/leases-and-rounds.md', 'function byRounds'),
+  liferaft: sampleOf('docs/how-to/existing-protocol.md', '// elect.mjs', '// search.mjs'),
+  paxos: sampleOf('docs/tutorial/first-consensus.md', 'function paxos', 'function randomWishes'),
+  vote: sampleOf('docs/how-to/stronger-searches.md', '// vote.js', '// scenario.js').replace(
+    'export default',
+    'const scenario =',
+  ),
+}
+type Name = keyof typeof SOURCES
+
+/** Searches with the page's scenario, and leaves out the page's own call of `explore`. */
+async function search(name: Name, seeds: number, ...edits: readonly Edit[]) {
+  const source = `${SOURCES[name].split('const { failure')[0]}\nexport { scenario }`
+  const { scenario } = await importSample<{ scenario: Scenario }>(source, ...edits)
+  return explore({ scenario, seeds, shrink: false, progress: () => {} })
+}
+
+const SAVED_VOTE: readonly Edit[] = [
+  ['import { broadcast,', "import * as rx from 'rxjs'\nimport { durableState, broadcast,"],
+  ['campaign: Observable<unknown>', 'campaign, disk'],
+  [
+    "inbox.pipe(byType('ask'), take(1))",
+    `durableState(node, disk, 0).pipe(rx.switchMap((vote) => inbox.pipe(
+      byType('ask'),
+      rx.filter(({ pid }) => vote.value === 0 || vote.value === pid),
+      rx.mergeMap((ask) => vote.save(ask.pid).pipe(map(() => ask))),
+    )))`,
+  ],
+  ['protocol: (node)', 'protocol: (node, { disk })'],
+  [': NEVER)', ': NEVER, disk)'],
+]
+
+it.each<[Name, readonly Edit[]]>([
+  ['election', SAVED_VOTE],
+  ['rounds', []],
+  ['liferaft', [['peers: 3,', 'peers: 3, maxDown: 0,']]],
+  ['paxos', []],
+  ['vote', []],
+])('the right %s passes, with pauses in a sixth of the seeds', async (name, edits) => {
+  const { failure, report, coverage } = await search(name, 100, ...edits)
+  expect(failure?.toString()).toBeUndefined()
+  expect(report.text).not.toMatch(/not tried (partitions|pauses|envelopeFaults)/)
+  expect(coverage['pause']).toBeGreaterThan(100 / 6)
+})
