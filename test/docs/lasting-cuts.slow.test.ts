@@ -18,6 +18,7 @@ const recipe = fencesOf(page).find(({ body }) => body.startsWith('// cuts.js'))!
 
 /** Ten pairs of nodes, each with seven links to keep. */
 const PASSED = { status: 0, stdout: '70 runs\n', stderr: '' }
+const STALLED = { status: 1, stderr: expect.stringContaining('a commit without') }
 
 /** Runs the recipe on a module that exports `commits`. */
 function checkProgressOf(module: string) {
@@ -53,6 +54,32 @@ it('Raft with PreVote alone stalls when its leader reaches only one follower', (
     status: 1,
     stderr: expect.stringContaining('a commit without 1-2,1-3,1-4,1-5,3-5,4-5: did not become'),
   })
+})
+
+it('the empty entry of a leader from before the cuts does not count as progress', () => {
+  const noOp = ['rx.startWith([]),', "rx.startWith([{ term, command: 'no-op' }]),"] as const
+  expect(checkProgressOfExample(raftWith([...PRE_VOTE, noOp]))).toMatchObject(STALLED)
+})
+
+it.each([
+  ['before the cuts', 0],
+  ['just after the cuts', 2_500],
+])('a protocol that needs all five nodes fails, although it emits a commit %s', (_when, atMs) => {
+  const result = checkProgressOf(
+    `import { BROADCAST, byType, quorum, reply, sendTo } from 'rx-cluster'
+    import * as rx from 'rxjs'
+    export function commits({ pid, inbox, outbox }, _local, commands) {
+      const acks = inbox.pipe(byType('append'), rx.map((append) => reply(append, { type: 'ack' })))
+      function commit(entry) {
+        outbox.next({ pid: BROADCAST, msg: { type: 'append' } })
+        return inbox.pipe(byType('ack'), quorum(4), rx.map(() => entry))
+      }
+      const first = rx.defer(() => commit('empty')).pipe(rx.delay(${atMs}))
+      const entries = rx.merge(first, commands.pipe(rx.concatMap(commit)))
+      return rx.merge(acks.pipe(sendTo(outbox)), pid === 1 ? entries : rx.EMPTY)
+    }`,
+  )
+  expect(result).toMatchObject(STALLED)
 })
 
 it('Raft with PreVote and CheckQuorum commits under every cut', () => {
