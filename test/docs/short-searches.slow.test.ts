@@ -54,3 +54,13 @@ it.each<[Name, readonly Edit[]]>([
   expect(report.text).not.toMatch(/not tried (partitions|pauses|envelopeFaults)/)
   expect(coverage['pause']).toBeGreaterThan(100 / 6)
 })
+
+it('the search of rounds fails if the messages of later rounds are not kept', async () => {
+  const { failure } = await search('rounds', 20, ['[...kept]', '[]'])
+  expect(failure?.violation.check).toBe('all finish')
+})
+
+it('the search of a library fails if its glue never reports a leader', async () => {
+  const { failure } = await search('liferaft', 3, ["raft.on('leader'", "raft.on('elected'"])
+  expect(failure?.violation.check).toBe('one leader checked nothing')
+})
