@@ -14,6 +14,7 @@ export const FULL_ONLY = [
   'deploy/deploy',
   'deploy/how-to',
   'docs/async-code',
+  'docs/broken-protocols',
   'docs/broker-recipes',
   'docs/existing-protocol',
   'docs/lasting-cuts',
