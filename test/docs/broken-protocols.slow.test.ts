@@ -200,6 +200,21 @@ it('the search of a replicated log fails if a leader commits what a minority has
   await expect(run(source, oneSeed, minority)).rejects.toThrow('agreement: at index')
 })
 
+it("the page's operator lets deepStrictEqual compare peers", async () => {
+  const [operator] = /(?<=`)map\(\(peers\).*?(?=`)/.exec(read(MARBLES))!
+  const source = `import { deepStrictEqual } from 'node:assert'
+    import { testNodes } from 'rx-cluster/testing'
+    import { map } from 'rxjs'
+    import { TestScheduler } from 'rxjs/testing'
+    const scheduler = new TestScheduler(deepStrictEqual)
+    scheduler.run(({ expectObservable }) => {
+      const [one] = testNodes(scheduler, 3)
+      expectObservable(one.peers.pipe(${operator})).toBe('a', { a: [2, 3] })
+    })`
+  await run(source)
+  await expect(run(source, ['scheduler, 3', 'scheduler, 2'])).rejects.toThrow('deep-equal')
+})
+
 it('Figure 8 is not as drawn without the commit rule', async () => {
   const source = joined(
     read('examples/raft.ts'),
