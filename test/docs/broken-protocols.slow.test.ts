@@ -167,8 +167,9 @@ const SAMPLES: readonly Sample[] = [
     bugs: {
       'nothing is sent': ["world.sends(1, 'abc')", '', /a delivery/],
       'a message goes to a stranger': [
-        "'abc')",
-        "'ab', { a: { pid: 2, msg: 'a' }, b: { pid: 3, msg: 'b' } })",
+        "world.sends(1, 'abc')",
+        `world.node(1).deadLetters.subscribe()
+        world.sends(1, 'ab', { a: { pid: 2, msg: 'a' }, b: { pid: 3, msg: 'b' } })`,
         /no dead letters/,
       ],
     },

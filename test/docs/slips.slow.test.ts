@@ -55,6 +55,7 @@ it.each<[Name, string, string, string]>([
   ['payments', 'keys.add(idempotencyKey)', 'assert(keys.size < 2); keys.add(idempotencyKey)', 'AssertionError in bank.charge'],
   ['payments', "name === 'bank.charge'", "name === 'bank.chrage'", 'a charge'],
   ['raft', "'leader' in output", "'leeder' in output", 'one leader checked nothing'],
+  ['raft', 'leader: mailbox.pid, term }', 'leader: mailbox.pid, term: 1 }', 'one leader'],
   ['raft', 'granted: t.boolean', 'granted: t.string', 'rejected by mailbox inbox'],
   ['raft', 'index: output.index,', 'index: 1,', 'agreement'],
 ])('in the %s, `%s` as `%s` fails with "%s"', async (name, find, replacement, check) => {
