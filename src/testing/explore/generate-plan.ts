@@ -63,9 +63,9 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
   // Faults on envelopes bring their own delays, and are aimed best on a steady network.
   const hasRounds = isInRounds(scenario, seed)
-  const hasStragglers = recoveryStyleOf(scenario, seed) === 'stragglers'
+  const isOnlyAimed = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
   const isSteady =
-    hasRounds || hasStragglers || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
+    hasRounds || isOnlyAimed || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
   const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
   const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
   const generated =
@@ -85,7 +85,7 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     commands: [],
   })
   const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
-  if (hasStragglers) return { ...commanded, faults: [] }
+  if (isOnlyAimed) return { ...commanded, faults: [] }
   if (hasRounds) return withProcessFaults(scenario, arrangeRounds(scenario, commanded))
   let arranged: Plan = commanded
   if (scenario.envelopeFaults)

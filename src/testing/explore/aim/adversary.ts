@@ -17,6 +17,7 @@ import { isInRounds } from './rounds.ts'
 import { aimAtSaves } from './saves.ts'
 import { type Send, Sends } from './sends.ts'
 import { aimStragglers } from './stragglers.ts'
+import { aimAtSuccessors } from './successors.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
 /** A longer plan takes too long to shrink. */
@@ -69,8 +70,9 @@ export function aimAt(
   outages: Outages,
 ): void {
   const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
-  if (recoveryStyleOf(scenario, plan.seed) === 'stragglers')
-    return aimStragglers(world, scenario, plan, aimed, outages)
+  const recoveryStyle = recoveryStyleOf(scenario, plan.seed)
+  if (recoveryStyle === 'stragglers') return aimStragglers(world, scenario, plan, aimed, outages)
+  if (recoveryStyle === 'successors') return aimAtSuccessors(world, scenario, plan, aimed)
   aimAtSaves(world, scenario, aimed)
   // Rounds have their own faults on envelopes.
   if (isInRounds(scenario, plan.seed)) return

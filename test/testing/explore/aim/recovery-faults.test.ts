@@ -122,6 +122,55 @@ describe('a former leader', () => {
   })
 })
 
+describe('a leader whose followers pull', () => {
+  // Node 1 leads. Node 2 takes over once it has had no answer for 50 ms.
+  const pulling: Scenario = {
+    ...scenario,
+    commands: undefined,
+    protocol({ pid, inbox, outbox }) {
+      let length = 0
+      const pulls = inbox.pipe(rx.filter(({ msg }) => msg === 'pull'))
+      if (pid === 1)
+        pulls.subscribe((pull) => outbox.next({ pid: pull.pid, msg: { log: [++length] } }))
+      else rx.interval(10).subscribe(() => outbox.next({ pid: 1, msg: 'pull' }))
+      const silence = inbox.pipe(
+        rx.debounceTime(50),
+        rx.filter(() => pid === 2),
+      )
+      return silence.pipe(rx.tap(() => outbox.next({ pid: 3, msg: `lead-${++length}` })))
+    },
+  }
+  const runsOf = (of: Scenario) => seedsOf('successors', of).map((seed) => aimed(of, seed))
+
+  it(
+    'is isolated while one lacks its entry, and then so is its successor',
+    { tags: 'slow' },
+    () => {
+      expect(runsOf(pulling).map(({ plan }) => renderPlan(plan))).toContainEqual(
+        expect.stringMatching(
+          /drop next log 1>\d; .*isolate 1; [\d.]+ isolate 2; [\d.]+ isolate none/,
+        ),
+      )
+    },
+  )
+
+  it('is left alone if it is spared', { tags: 'slow' }, () => {
+    expect(runsOf({ ...pulling, spared: [1] }).flatMap(({ plan }) => plan.faults)).toEqual([])
+  })
+
+  it('is not attacked without drop', () => {
+    expect(seedsOf('successors', { ...pulling, envelopeFaults: ['delay'] })).toEqual([])
+  })
+
+  it('meets the same faults in a replay', { tags: 'slow' }, () => {
+    const isEffect = ({ type }: TraceEvent) => type !== 'fault'
+    for (const { plan, trace } of runsOf(pulling)) {
+      const replayed = runPlan(pulling, parsePlan(renderPlan(plan)), { keepTrace: true })
+      expect(replayed.trace.filter(isEffect)).toEqual(trace.filter(isEffect))
+    }
+  })
+})
+
 describe('a scenario', () => {
   it.each([
     [{ recoveryFaults: ['delay'] }, /recoveryFaults.*expected/],

@@ -1,0 +1,61 @@
+/**
+ * Isolates a node while only some have its news, and then a node that sends a kind of message that is
+ * new to it, as a successor does. It suits logs whose followers pull, where a leader has no broadcast to cut.
+ */
+import { seededRandom } from '../../../common/base/seeded-random.ts'
+import { isLibraryChannel } from '../../../common/model/channel.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import type { Plan } from '../plan.ts'
+import type { Scenario } from '../scenario.ts'
+import type { AimedFaults } from './aimed-faults.ts'
+import { stepMsOf } from './arrange-plan.ts'
+import { Said } from './news.ts'
+
+const SEED_OFFSET = 79 * 2 ** 40
+/** An isolation or a calm takes this share of the time with faults, which leaves room for a few episodes. */
+const WHILE_SHARE = 1 / 6
+/** The first isolation begins after so many network delays, so that only the first answers leave. */
+const LEAD_STEPS = 1.5
+/** Not every new kind ends an episode, because followers also send new kinds. */
+const SUCCESSOR_CHANCE = 0.4
+
+/** Aims the faults of a seed in which one leader after another is lost with its work half done. */
+export function aimAtSuccessors(
+  world: SimWorld,
+  scenario: Scenario,
+  plan: Plan,
+  aimed: AimedFaults,
+): void {
+  const random = seededRandom(plan.seed + SEED_OFFSET)
+  const said = new Said()
+  const kinds = new Set<string>()
+  const aWhileMs = (): number => (0.5 + random()) * aimed.endMs * WHILE_SHARE
+  const isolate = (pids: readonly Pid[], inMs: number): number =>
+    aimed.inject([{ type: 'isolate', pids }], inMs)
+  /** The node that is isolated first in this episode, from `fromMs` on. */
+  let leader: Pid | undefined
+  let fromMs = aWhileMs() / 2
+  world.trace.subscribe((event) => {
+    if (event.type !== 'sent' || event.to === event.pid || isLibraryChannel(event.channel)) return
+    const { pid, msg, atMs } = event
+    const news = said.note(pid, msg)
+    if (news === undefined) return
+    const isNewKind = kinds.size < kinds.add(`${pid} ${news.kind}`).size
+    if (atMs < fromMs || pid === leader || scenario.spared?.includes(pid)) return
+    if (leader === undefined && news.hasCargo) {
+      leader = pid
+      fromMs = isolate([pid], LEAD_STEPS * stepMsOf(scenario, plan))
+    } else if (leader !== undefined && isNewKind && random() < SUCCESSOR_CHANCE) {
+      leader = undefined
+      isolate([pid], 0)
+      fromMs = isolate([], aWhileMs()) + aWhileMs() / 2
+      kinds.clear()
+    }
+  })
+  world.envelopes.aim = (route) => {
+    const add = aimed.arrived(route)
+    const isLost = route.from === leader && world.nowMs < fromMs && random() < 0.5
+    return isLost ? [add('drop').fault] : []
+  }
+}
