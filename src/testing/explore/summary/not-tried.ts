@@ -21,7 +21,7 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
   if (outages !== '')
     yield `  not tried ${outages}, in nearly all seeds: set faults.everyMs to a tenth of untilMs`
   if (envelopeFaults && results.coverage.census.get('run')?.has('envelopes') !== true)
-    yield '  not tried envelopeFaults, which hit no message: they spare topics, services, Raft and the store'
+    yield '  not tried envelopeFaults, which hit no message: they spare topics, streams, Raft and the store'
 }
 
 /** Names the partitions and pauses that a scenario turns on, unless one of the two was common. */
