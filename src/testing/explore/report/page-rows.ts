@@ -34,12 +34,22 @@ const WHOLE_MAX = 32
 /** The characters of a text that are shown before its first difference. */
 const CONTEXT = 8
 
-/** Merges the steps with the saves of the nodes. */
+/**
+ * Merges the steps with the saves of the nodes.
+ *
+ * @param all the steps before shortening. A save that follows an omitted one has no row
+ */
 export function rowsOf(
   steps: readonly Step[],
   changes: readonly StateChange[],
   violation: Violation,
+  all: readonly Step[] = steps,
 ): readonly Row[] {
+  const drawn = new Set(steps)
+  const isOmitted = (atMs: number): boolean => {
+    const latest = all.findLast((step) => step.atMs <= atMs)
+    return latest !== undefined && !drawn.has(latest)
+  }
   const rows: Row[] = []
   const sends = new Map<Message, number>()
   const values = new Map<string, unknown>()
@@ -56,6 +66,7 @@ export function rowsOf(
         if (last?.atMs === atMs) last.changes = count
         continue
       }
+      if (isOmitted(atMs)) continue
       const title =
         value === undefined ? `Node ${pid} loses ${part}` : `Node ${pid} has saved ${part}`
       const label =

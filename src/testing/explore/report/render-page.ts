@@ -39,7 +39,7 @@ export function renderPage({
   replay,
 }: PageContent): string {
   const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, false, awaitedSinceMs)
-  const rows = rowsOf(steps, changes, violation)
+  const rows = rowsOf(steps, changes, violation, story.steps)
   const { heads, body, width } = renderSequence(rows, plan.peers)
   const pids = Array.from({ length: plan.peers }, (_, index) => index + 1)
   const conditions = conditionsOf(rows)

@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { broadcast, sendTo } from '../../../../src/index.ts'
 import type { TraceEvent } from '../../../../src/node/recording/trace-event.ts'
 import { type Scenario, answersEveryCall, explore, replay } from '../../../../src/testing.ts'
+import { rowsOf } from '../../../../src/testing/explore/report/page-rows.ts'
 import { shortened } from '../../../../src/testing/explore/report/shorten.ts'
 import { storyOf } from '../../../../src/testing/explore/report/story.ts'
 import { fault, output, planOf, rounds, sent } from '../events.ts'
@@ -50,6 +51,26 @@ describe('the moments', () => {
   it('are the last ones for any other check', () => {
     expect(shorten(undefined, output(25, 1, 'a')).spans).toEqual(['1850-2000'])
   })
+})
+
+it('the page has no row for a save of an omitted moment, but counts it for the states', () => {
+  const events = rounds(3, (atMs) => output(atMs, 1, wordOf(atMs)))
+  const all = storyOf(planOf(), events, events).steps
+  const saves = all.map(({ atMs, position }) => ({
+    atMs: atMs + 1,
+    position: position + 1,
+    pid: 1,
+    part: 'state',
+    value: atMs,
+  }))
+  const rows = rowsOf(all.toSpliced(1, 1), saves, { atMs: 40, check: 'c', detail: 'd' }, all)
+  expect(rows.map(({ kind, atMs, changes }) => `${kind} ${atMs} ${changes}`)).toEqual([
+    'output 10 0',
+    'save 11 1',
+    'output 30 2',
+    'save 31 3',
+    'violation 40 3',
+  ])
 })
 
 describe.each<[string, Scenario['checks']]>([
