@@ -36,14 +36,17 @@ export function aimAtSuccessors(
   /** The node that is isolated first in this episode, from `fromMs` on. */
   let leader: Pid | undefined
   let fromMs = aWhileMs() / 2
+  /** Until a message has cargo, entries may be in flat fields, so any news counts. */
+  let isFlat = true
   world.trace.subscribe((event) => {
     if (event.type !== 'sent' || event.to === event.pid || isLibraryChannel(event.channel)) return
     const { pid, msg, atMs } = event
     const news = said.note(pid, msg)
-    if (news === undefined) return
+    if (news === undefined || scenario.spared?.includes(pid)) return
+    isFlat &&= !news.hasCargo
     const isNewKind = kinds.size < kinds.add(`${pid} ${news.kind}`).size
-    if (atMs < fromMs || pid === leader || scenario.spared?.includes(pid)) return
-    if (leader === undefined && news.hasCargo) {
+    if (atMs < fromMs || pid === leader) return
+    if (leader === undefined && (news.hasCargo || isFlat)) {
       leader = pid
       fromMs = isolate([pid], LEAD_STEPS * stepMsOf(scenario, plan))
     } else if (leader !== undefined && isNewKind && random() < SUCCESSOR_CHANCE) {
@@ -55,7 +58,8 @@ export function aimAtSuccessors(
   })
   world.envelopes.aim = (route) => {
     const add = aimed.arrived(route)
-    const isLost = route.from === leader && world.nowMs < fromMs && random() < 0.5
+    const isFromLeader = route.from === leader && route.to !== leader
+    const isLost = isFromLeader && world.nowMs < fromMs && random() < 0.5
     return isLost ? [add('drop').fault] : []
   }
 }

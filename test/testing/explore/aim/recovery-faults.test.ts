@@ -158,6 +158,18 @@ describe('a leader whose followers pull', () => {
     expect(runsOf({ ...pulling, spared: [1] }).flatMap(({ plan }) => plan.faults)).toEqual([])
   })
 
+  it('is also found by flat messages, and keeps those to itself', { tags: 'slow' }, () => {
+    const protocol: Scenario['protocol'] = ({ pid, inbox, outbox }) => {
+      rx.interval(1).subscribe((op) => outbox.next({ pid, msg: { type: 'own', op } }))
+      rx.interval(20).subscribe((op) => outbox.next({ pid: BROADCAST, msg: { type: 'add', op } }))
+      return inbox
+    }
+    for (const { plan } of runsOf({ ...pulling, untilMs: 300, protocol })) {
+      expect(renderPlan(plan)).toContain('isolate')
+      expect(renderPlan(plan)).not.toContain('own')
+    }
+  })
+
   it('is not attacked without drop', () => {
     expect(seedsOf('successors', { ...pulling, envelopeFaults: ['delay'] })).toEqual([])
   })
