@@ -174,7 +174,8 @@ export class RunCoverage {
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {
       const [, , name] = event.fault.split(' ')
-      if (!isLostToIsolation(event)) this.#situations.add(`${name} ${fateOf(event.fault)}`)
+      if (isLostToIsolation(event)) this.#isInterrupted = true
+      else this.#situations.add(`${name} ${fateOf(event.fault)}`)
     } else if (event.type === 'fault') {
       if (SEPARATES.test(event.fault)) this.#separated(event)
       if (DRIFTS.test(event.fault)) this.#situations.add('skew')
@@ -189,8 +190,9 @@ export class RunCoverage {
 
   #separated({ atMs, fault }: TraceEventOf<'fault'>): void {
     this.#situations.add('partition')
-    // The late links of `processFaults` are cuts at the start, which interrupt nothing.
-    this.#isInterrupted ||= atMs > 0 || !fault.startsWith('cut')
+    // The late links of `processFaults` are cuts at the start, which interrupt nothing. An isolation
+    // counts once it has hit an envelope.
+    this.#isInterrupted ||= fault.startsWith('partition') || (fault.startsWith('cut') && atMs > 0)
   }
 
   #received(event: ReceivedEvent): void {

@@ -69,6 +69,11 @@ describe('envelopeFaults', { tags: 'slow' }, () => {
     ])
   })
 
+  it('make no partition there with their isolations', async () => {
+    const lines = await notTried({ envelopeFaults: true, protocol: onTopic })
+    expect(lines).toContainEqual(expect.stringContaining('not tried partitions and pauses'))
+  })
+
   it('are not named once the protocol also sends envelopes', async () => {
     const protocol: Scenario['protocol'] = (...args) =>
       rx.merge(onTopic(...args), SHORT.protocol(...args))
