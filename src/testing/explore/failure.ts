@@ -12,6 +12,7 @@ import { commandsAdvice } from './check-repeatable.ts'
 import { renderFailure } from './render-failure.ts'
 import { NodeStates } from './report/node-states.ts'
 import { renderPage } from './report/render-page.ts'
+import type { WaitingTime } from './report/shorten.ts'
 import { storyOf } from './report/story.ts'
 import { generatePlan, isAimed } from './generate-plan.ts'
 import { type Plan, renderPlan } from './plan.ts'
@@ -154,18 +155,13 @@ function budgetAdvice(budget: string): string {
 }
 
 function marblesOf(scenario: Scenario, { plan, violation, history, run }: ShrinkResult): string {
-  return renderFailure(
-    withDelay(plan, scenario),
-    violation,
-    history,
-    run.trace,
-    awaitedSinceMsOf(run),
-  )
+  return renderFailure(withDelay(plan, scenario), violation, history, run.trace, waitingOf(run))
 }
 
-/** Returns when a failed check began to wait. `answersEveryCall` fails just before its `eventually`. */
-function awaitedSinceMsOf({ plan, violation, awaitedSinceMs }: PlanOutcome): number | undefined {
-  return violation?.check === EVERY_CALL_ANSWERED ? (plan.healedMs ?? 0) : awaitedSinceMs
+/** Returns when a failed check has waited, if it has. `answersEveryCall` fails just before its `eventually`. */
+function waitingOf({ plan, violation, awaitedSinceMs }: PlanOutcome): WaitingTime | undefined {
+  const fromMs = violation?.check === EVERY_CALL_ANSWERED ? (plan.healedMs ?? 0) : awaitedSinceMs
+  return violation && fromMs !== undefined ? { fromMs, toMs: violation.atMs } : undefined
 }
 
 /** Runs a failure once more to see the states of its nodes, which would slow a search down. */
@@ -185,8 +181,8 @@ function* pageOf(
   const replay = formatReplayCall(plan, scenario)
   return () => {
     const story = storyOf(withDelay(plan, scenario), history.events, run.trace, violation.atMs)
-    const awaitedSinceMs = awaitedSinceMsOf(run)
-    return renderPage({ plan, violation, story, awaitedSinceMs, changes, summary, replay })
+    const waiting = waitingOf(run)
+    return renderPage({ plan, violation, story, waiting, changes, summary, replay })
   }
 }
 

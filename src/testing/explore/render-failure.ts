@@ -8,7 +8,7 @@ import type { Violation } from '../simulation/world.ts'
 import type { CausalHistory } from './causal-history.ts'
 import type { Plan } from './plan.ts'
 import { lossNotes } from './report/losses.ts'
-import { shortened } from './report/shorten.ts'
+import { type WaitingTime, shortened } from './report/shorten.ts'
 import { type Message, type Step, oneLine, storyOf } from './report/story.ts'
 import { hasEnvelopeFaults } from './smaller-plans.ts'
 import { keyOf } from '../values.ts'
@@ -32,20 +32,20 @@ const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇ
  * - `*` is a timer, and `#` the violation.
  *
  * @param trace the whole run
- * @param awaitedSinceMs if the failed check has waited for something, when it began
+ * @param waiting set if the failed check has waited for something
  */
 export function renderFailure(
   plan: Plan,
   violation: Violation,
   history: CausalHistory,
   trace: readonly TraceEvent[] = history.events,
-  awaitedSinceMs?: number,
+  waiting?: WaitingTime,
 ): string {
   const story = storyOf(plan, history.events, trace, violation.atMs)
   // A service's final state is checked long after the cause, which comes early in a shrunk plan.
   const isFinal =
     violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
-  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal, awaitedSinceMs)
+  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal, waiting)
   const marks = marksOf(steps, hasEnvelopeFaults(plan)).toSorted((a, b) => a.atMs - b.atMs)
   const lanes = [NETWORK, ...Array.from({ length: plan.peers }, (_, index) => laneName(index + 1))]
   // The violation is drawn after its causes, even if they are in the same millisecond.

@@ -9,7 +9,7 @@ import { type Row, rowsOf, timeText } from './page-rows.ts'
 import { PAGE_SCRIPT } from './page-script.ts'
 import { PAGE_STYLE } from './page-style.ts'
 import { conditionsOf, renderSequence } from './sequence-diagram.ts'
-import { shortened } from './shorten.ts'
+import { type WaitingTime, shortened } from './shorten.ts'
 import type { Story } from './story.ts'
 
 /** A browser is slow with many more. */
@@ -21,8 +21,8 @@ export interface PageContent {
   readonly plan: Plan
   readonly violation: Violation
   readonly story: Story
-  /** If the failed check has waited for something, when it began. */
-  readonly awaitedSinceMs?: number | undefined
+  /** Set if the failed check has waited for something. */
+  readonly waiting?: WaitingTime | undefined
   readonly changes: readonly StateChange[]
   /** The seed and the size. */
   readonly summary: string
@@ -33,12 +33,12 @@ export function renderPage({
   plan,
   violation,
   story,
-  awaitedSinceMs,
+  waiting,
   changes,
   summary,
   replay,
 }: PageContent): string {
-  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, false, awaitedSinceMs)
+  const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, false, waiting)
   const rows = rowsOf(steps, changes, violation, story.steps)
   const { heads, body, width } = renderSequence(rows, plan.peers)
   const pids = Array.from({ length: plan.peers }, (_, index) => index + 1)

@@ -6,7 +6,13 @@ const EFFECT_MOMENTS = 3
 /** The moments in one drawn stretch of a wait: a few rounds of gossip among four nodes, or one page of text. */
 const STRETCH = 25
 
-/** The time in which a check has waited in vain, and those of its moments that are drawn. */
+/** The time in which a check has waited in vain. */
+export interface WaitingTime {
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+/** When the wait of a story begins, and those of its moments that are drawn. */
 interface Wait {
   readonly afterMs: number
   readonly kept: readonly number[]
@@ -17,16 +23,15 @@ const NO_WAIT: Wait = { afterMs: Infinity, kept: [] }
 /**
  * Keeps the faults and commands, what follows each at once, and the last moments or else the first.
  *
- * @param awaitedSinceMs if the failed check has waited for something, when it began
  * @returns the steps, and a sentence if some are left out
  */
 export function shortened(
   all: readonly Step[],
   momentsMax: number,
   keepsFirst: boolean,
-  awaitedSinceMs?: number,
+  waiting?: WaitingTime,
 ): { readonly steps: readonly Step[]; readonly omitted?: string } {
-  const wait = awaitedSinceMs === undefined ? NO_WAIT : waitIn(all, awaitedSinceMs)
+  const wait = waiting === undefined ? NO_WAIT : waitIn(all, waiting)
   const isEarly = (atMs: number): boolean => atMs <= wait.afterMs
   // Changes of peers need not be related to the failure, so they must not displace other steps.
   const isChange = ({ kind }: Step): boolean => kind === 'peers'
@@ -53,13 +58,14 @@ export function shortened(
 /**
  * Finds the wait: it begins with the check, but not before the last fault, and earlier if nothing new
  * happens any more. It keeps a stretch at its start, one on each side of the last news, and the last
- * output of each node.
+ * output of each node. A wait that is no longer than these stretches is kept whole.
  */
-function waitIn(all: readonly Step[], awaitedSinceMs: number): Wait {
-  const newsMs = lastNewsMs(all)
+function waitIn(all: readonly Step[], { fromMs, toMs }: WaitingTime): Wait {
+  const newsMs = lastNewsMs(all, (fromMs + toMs) / 2)
   const causeMs = momentsOf(all.filter(isCause)).at(-1) ?? 0
-  const afterMs = Math.min(newsMs, Math.max(awaitedSinceMs, causeMs))
+  const afterMs = Math.min(newsMs, Math.max(fromMs, causeMs))
   const moments = momentsOf(all).filter((atMs) => atMs > afterMs)
+  if (moments.length <= 3 * STRETCH) return { afterMs, kept: moments }
   const outputs = all.filter(({ kind }) => kind === 'output')
   const lastOutputs = new Map(outputs.map((step) => [step.pids[0], momentOf(step)]))
   const kept = [
@@ -71,14 +77,21 @@ function waitIn(all: readonly Step[], awaitedSinceMs: number): Wait {
   return { afterMs, kept }
 }
 
-/** Returns the last moment with more than timers, and messages of a name that their sender has used before. */
-function lastNewsMs(all: readonly Step[]): number {
-  const used = new Set<string>()
-  const news = all.filter((step) => {
-    if (step.kind !== 'send') return isCause(step) || !('message' in step || step.kind === 'timer')
-    return used.size < used.add(`${step.pids[0]} ${step.message.envelopes[0].name}`).size
-  })
-  return momentsOf(news).at(-1) ?? 0
+/**
+ * Returns the last moment with news. Timers are none. A message is news only if it is its sender's
+ * first of that name, or the last before a silence that lasts from `silentMs` on.
+ */
+function lastNewsMs(all: readonly Step[], silentMs: number): number {
+  const sends = all.filter((step) => step.kind === 'send')
+  const keyed = sends.map(
+    (step) => [`${step.pids[0]} ${step.message.envelopes[0].name}`, step] as const,
+  )
+  const firsts = [...new Map(keyed.toReversed()).values()]
+  const lasts = [...new Map(keyed).values()].filter(({ atMs }) => atMs < silentMs)
+  const others = all.filter(
+    (step) => isCause(step) || !('message' in step || step.kind === 'timer'),
+  )
+  return [...firsts, ...lasts, ...others].reduce((ms, step) => Math.max(ms, momentOf(step)), 0)
 }
 
 function notDrawn(moments: readonly number[], whose: string): readonly string[] {

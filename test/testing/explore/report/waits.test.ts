@@ -13,11 +13,12 @@ import { fault, output, planOf, rounds, sent } from '../events.ts'
 const wordOf = (round: number) => `${round}`.replaceAll(/\d/g, (digit) => 'abcdefghij'[+digit]!)
 
 /** Shortens 2 s of gossip with further events. Returns the spans of time that are drawn whole. */
-function shorten(awaitedSinceMs: number | undefined, ...others: TraceEvent[]) {
+function shorten(fromMs: number | undefined, ...others: TraceEvent[]) {
   const gossip = rounds(200, (atMs) => sent(atMs, 1, 2, { type: 'gossip', word: wordOf(atMs) }))
   const events = [...gossip, ...others].sort((a, b) => a.atMs - b.atMs)
   const all = storyOf(planOf(), events, events).steps
-  const { steps, omitted } = shortened(all, 16, false, awaitedSinceMs)
+  const waiting = fromMs === undefined ? undefined : { fromMs, toMs: 2_010 }
+  const { steps, omitted } = shortened(all, 16, false, waiting)
   const marks = all.map((step) => (steps.includes(step) ? step.atMs : '|'))
   const spans = marks.join(' ').match(/\d[^|]*\d/g) ?? []
   return { spans: spans.map((span) => span.replace(/ (.* )?/, '-')), omitted }
@@ -33,6 +34,16 @@ describe('the moments', () => {
 
   it('include the first message of each name', () => {
     expect(shorten(0, sent(1_005, 2, 1, 'refusal')).spans).toEqual(['10-250', '770-1250'])
+  })
+
+  it('include the last message of a name that falls silent', () => {
+    const tokens = rounds(90, (atMs) => sent(atMs, 2, 1, { type: 'token', word: wordOf(atMs) }))
+    expect(shorten(0, ...tokens).spans).toEqual(['10-250', '660-1150'])
+  })
+
+  it('include all of a short wait', () => {
+    const { spans } = shorten(1_500, output(1_505, 1, 'a'))
+    expect(spans).toEqual(['1350-2000'])
   })
 
   it("include the last fault and each node's last output, while outputs go on", () => {
@@ -74,7 +85,10 @@ it('the page has no row for a save of an omitted moment, but counts it for the s
 })
 
 describe.each<[string, Scenario['checks']]>([
-  ['eventually', (world) => world.at(600, () => world.eventually('never', 3_000, () => false))],
+  [
+    'eventually',
+    (world, { untilMs }) => world.at(untilMs, () => world.eventually('never', 3_000, () => false)),
+  ],
   ['answersEveryCall', (world, plan) => answersEveryCall(world, plan, { withinMs: 3_000 })],
 ])('a failure of %s', (_, checks) => {
   const scenario: Scenario = {
