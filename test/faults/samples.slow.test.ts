@@ -17,6 +17,7 @@ describe.skipIf(absence())(
       'ends no process or stream of %s, and loses no event',
       async ([sample, seconds], { expect }) => {
         const result = await runFaults('samples', '--sample', sample, '--pause', seconds, ...SMALL)
+        expect(result['problems']).toBeUndefined()
         expect(result).toMatchObject({ ok: true, runs: [{ sample, lost: 0, disconnected: 0 }] })
       },
     )
