@@ -158,7 +158,10 @@ function marblesOf(scenario: Scenario, { plan, violation, history, run }: Shrink
   return renderFailure(withDelay(plan, scenario), violation, history, run.trace, waitingOf(run))
 }
 
-/** Returns when a failed check has waited, if it has. `answersEveryCall` fails just before its `eventually`. */
+/**
+ * Returns the time in which the failed check has waited, or undefined if it is no check that waits.
+ * `answersEveryCall` has no `awaitedSinceMs`, because it fails just before its own `eventually`.
+ */
 function waitingOf({ plan, violation, awaitedSinceMs }: PlanOutcome): WaitingTime | undefined {
   const fromMs = violation?.check === EVERY_CALL_ANSWERED ? (plan.healedMs ?? 0) : awaitedSinceMs
   return violation && fromMs !== undefined ? { fromMs, toMs: violation.atMs } : undefined
