@@ -52,6 +52,8 @@ export class Call {
   readonly context: Context
   /** Dropped with the first value. */
   request: EncodedMessage | undefined
+  /** Its place among the calls of this node, from 1. Only the router sets it. */
+  serial = 0
   /** The provider that has it now, and its id there. */
   association: Association | undefined
   id = 0
