@@ -31,6 +31,8 @@ import { type Note, endpointOf, parseNote, subjectOfNotes } from './notes.ts'
 const DELAY_MS = 500
 /** Changes within this time share a heartbeat. It is half of what a search for records waits. */
 const SHARE_MS = 100
+/** How long the roster stays unsettled: as long as a search for records waits for a further answer. */
+const SETTLE_MS = 2 * SHARE_MS
 /** So many members name the others to a newcomer. All would make a join quadratic. */
 const NAMERS = 8
 /** When a silent member is first asked: its heartbeat is overdue, and two questions fit before its loss. */
@@ -74,6 +76,8 @@ export class BusRoster implements BusMembers {
   #node!: ClusterNode
   /** When this node was last without the server, without any member, or frozen. */
   #aloneMs = -Infinity
+  /** When a member last started, returned or added a definition, or this node could not hear of that. */
+  #unsettledMs = -Infinity
   #beatMs = 0
   /** Whether a note for all has come back. Permissions may deny those, and still allow the echo. */
   #isAudible = false
@@ -120,6 +124,10 @@ export class BusRoster implements BusMembers {
       const wait = timer(this.reception.outage === undefined ? DELAY_MS : 0, scheduler)
       wait.pipe(takeUntil(this.#byeEchoed)).subscribe({ complete: () => life.unsubscribe() })
     })
+  }
+
+  get isSettled(): boolean {
+    return this.hasJoined && this.#environment.monotonicMs() - this.#unsettledMs >= SETTLE_MS
   }
 
   beatSoon(): void {
@@ -170,7 +178,7 @@ export class BusRoster implements BusMembers {
   /** The others may reconnect later than this node, so each gets its whole time again. */
   #onOutage(): void {
     this.reception.noteOutage()
-    this.#aloneMs = this.#environment.monotonicMs()
+    this.#aloneMs = this.#unsettledMs = this.#environment.monotonicMs()
     for (const member of this.#members.values()) member.silentMs = member.downMs = 0
   }
 
@@ -241,9 +249,10 @@ export class BusRoster implements BusMembers {
     this.#lost.delete(pid)
     if (type === 'beat') member.bareAnswers = 0
     else if (type === 'welcome' && member.silentMs >= ASK_MS) this.#onBareAnswer(pid, member)
+    member.heardMs = this.#environment.monotonicMs()
+    if (wasGivenUp || isUnsettling(note, member.note)) this.#unsettledMs = member.heardMs
     member.note = note
     member.silentMs = member.downMs = 0
-    member.heardMs = this.#environment.monotonicMs()
     if (type === 'hello') member.helloMs = member.heardMs
     if (wasGivenUp || note.wasGivenUp === true) {
       member.reunitedMs = member.heardMs
@@ -362,4 +371,13 @@ export class BusRoster implements BusMembers {
   #warn(problem: string, key: string = problem): void {
     internalsOf(this.#node).errors.warnOnce(key, `node ${this.#node.pid} ${problem}`)
   }
+}
+
+/** Returns whether a note shows that its sender is starting, has returned, or has added a definition. */
+function isUnsettling({ type, digest, members }: Note, former: Note | undefined): boolean {
+  const hashes = Object.keys(digest)
+  if (former !== undefined)
+    return type !== 'beat' || hashes.some((hash) => !(hash in former.digest))
+  // The welcome of a running member is no news. A member that is still joining names and owns nothing.
+  return type !== 'welcome' || (members === undefined && hashes.length === 0)
 }

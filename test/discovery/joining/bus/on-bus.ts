@@ -27,7 +27,7 @@ export class BusDeployment extends Deployment {
   frames = 0
   /** While it is set, a link ends at its next frame, as after a server's "no responders". */
   refusesFrames = false
-  drops = (_subject: string) => false
+  drops = (_subject: string, _host: number) => false
   readonly #subscriptions = new Set<{ replica: Replica; subject: string; handler: BusHandler }>()
   readonly #away = new Map<Replica, 'hanging' | 'down'>()
   readonly #hosts = new Map<string, number>()
@@ -124,7 +124,7 @@ export class BusDeployment extends Deployment {
       },
       publish: (subject, bytes) => {
         if (bytes.length > MAX_BYTES) return 'max_payload exceeded'
-        if (this.#away.has(replica) || this.drops(subject)) return outage()
+        if (this.#away.has(replica) || this.drops(subject, replica.host)) return outage()
         this.published.push({ host: replica.host, subject })
         const copy = Buffer.from(bytes)
         for (const one of this.#subscriptions) {
