@@ -33,6 +33,7 @@ const NAMES = [
   'busy/busy',
   'dashboard/dashboard',
   'resources/start',
+  'resources/first-order',
   'resources/scale',
   'instances/instances',
   'resources/memory',

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { natsAbsence } from '../../harness/nats.js'
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const RUN = fileURLToPath(new URL('../../bench/run.js', import.meta.url))
@@ -123,6 +124,17 @@ describe('npm run bench', () => {
     expect(importCpuMs).toBeGreaterThan(0)
     expect(firstNodeCpuMs).toBeGreaterThan(importCpuMs as number)
   })
+
+  it('first-order: times two orders of each new instance, or says why it cannot', async () => {
+    const { contenders, absent } = await bench('first-order', '--runs', '1')
+    const orders = { firstMs: aNumber, secondMs: aNumber }
+    const row = natsAbsence() ?? orders
+    expect({ ...(contenders as object), ...(absent as object) }).toEqual({
+      'rx-cluster': row,
+      'with a topic': row,
+      'nats.js request': row,
+    })
+  }, 60_000)
 
   it('scale: ten nodes broadcast twice, and each receives every envelope once', async ({
     expect: own,
