@@ -34,6 +34,7 @@ import {
   timer,
 } from 'rxjs'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { LeaseId, StoreCommand, StoreResult, StoreWrite } from '../state/store-command.ts'
 import { type TransactResult, keysOf } from '../state/store-command.ts'
 import { type StoreAccess, retryAfter } from './store-access.ts'
@@ -55,6 +56,13 @@ interface Granted {
   readonly askedMs: number
 }
 
+/** The latest refusal of a lease that was too long. It holds only under that leader. */
+interface Refusal {
+  readonly maxLeaseMs: number
+  readonly atMs: number
+  readonly leader: Pid | undefined
+}
+
 /** The expiring writes of one store handle. */
 export class ExpiringWrites {
   readonly #access: StoreAccess
@@ -69,8 +77,7 @@ export class ExpiringWrites {
   readonly #latest = new Map<string, WriteCommand>()
   /** The renewals of the leases whose writes have no answer. */
   readonly #renewals = new Map<LeaseId, Observable<never>>()
-  /** The latest refusal of a lease that was too long. */
-  #refusal = { maxLeaseMs: Infinity, atMs: -Infinity }
+  #refusal: Refusal | undefined
 
   constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike) {
     this.#access = access
@@ -123,6 +130,8 @@ export class ExpiringWrites {
 
   /** @throws ClusterError `INVALID_ARGUMENT` if the store has just refused such a `ttlMs` */
   checkTtl(call: string, ttlMs: number): void {
+    this.#dropFormerRefusal()
+    if (this.#refusal === undefined) return
     const { maxLeaseMs, atMs } = this.#refusal
     if (ttlMs > maxLeaseMs && this.#scheduler.now() - atMs < REFUSAL_MS)
       throw tooLongError(call, ttlMs, maxLeaseMs)
@@ -136,6 +145,13 @@ export class ExpiringWrites {
     else
       for (const key of this.#latest.keys())
         if (key.startsWith(command.prefix)) this.#latest.delete(key)
+  }
+
+  #dropFormerRefusal(): void {
+    if (this.#refusal === undefined || this.#refusal.leader === this.#access.leader) return
+    this.#refusal = undefined
+    // The refused grant is still among the shared ones.
+    this.#sinceMs = -Infinity
   }
 
   /** Renews the leases while it is subscribed to: their write may wait behind many others. */
@@ -167,6 +183,7 @@ export class ExpiringWrites {
   }
 
   #grant(call: string, { then, else: otherwise }: WriteCommand): Observable<Granted> {
+    this.#dropFormerRefusal()
     if (this.#scheduler.now() - this.#sinceMs >= FRESH_MS) {
       this.#sinceMs = this.#scheduler.now()
       this.#grants.clear()
@@ -179,7 +196,7 @@ export class ExpiringWrites {
         map(({ result }) => {
           if (typeof result === 'number') return [ttlMs, result] as const
           const { maxLeaseMs } = result as { readonly maxLeaseMs: number }
-          this.#refusal = { maxLeaseMs, atMs: this.#scheduler.now() }
+          this.#refusal = { maxLeaseMs, atMs: this.#scheduler.now(), leader: this.#access.leader }
           throw tooLongError(call, ttlMs, maxLeaseMs)
         }),
       ),

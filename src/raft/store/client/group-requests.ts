@@ -150,6 +150,11 @@ export class GroupRequests {
     this.outOfContact = merge(lost, neverServed)
   }
 
+  /** See `StoreAccess.leader`. */
+  get leader(): Pid | undefined {
+    return this.#members.leader
+  }
+
   /**
    * Asks one member after another until one serves the request. A late reply counts too: on a slow
    * link or disk, every reply may be late.

@@ -31,6 +31,11 @@ export class MemberList {
     return [...new Set([...this.#voters, ...this.#configured])]
   }
 
+  /** The leader that the latest answer has named, unless it has failed since. */
+  get leader(): Pid | undefined {
+    return this.#leader ?? undefined
+  }
+
   isUp(pid: Pid): boolean {
     return isUsable(this.#mailbox.links.value.get(pid)?.state)
   }

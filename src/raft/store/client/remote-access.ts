@@ -95,6 +95,10 @@ export class RemoteAccess implements StoreAccess {
     return this.#proposer.commandBytesMax
   }
 
+  get leader(): Pid | undefined {
+    return this.#requests.leader
+  }
+
   get version(): number {
     return this.#requests.version
   }

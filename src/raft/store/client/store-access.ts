@@ -8,6 +8,7 @@ import {
 import { type MonoTypeOperatorFunction, type Observable, of, retry, throwError } from 'rxjs'
 import type { Revision, StoreCommand, StoreResult } from '../state/store-command.ts'
 import type { ReadOptions } from '../../replication/replica.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import { servicesOf } from '../../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../../common/runtime/system.ts'
@@ -30,6 +31,8 @@ export interface StoreAccess {
   readonly warn: Warn
   /** The group's store version, as far as it is known. */
   readonly version: number
+  /** The group's leader, as far as it is known. */
+  readonly leader: Pid | undefined
   /** False while no command can have reached the group. */
   readonly hasContact: boolean
   /** Emits when no majority of the group is known to be within reach, or at once if that is so. */

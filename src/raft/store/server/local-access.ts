@@ -38,6 +38,7 @@ import {
 } from '../state/store-command.ts'
 import type { ChangeSource } from './change-source.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../common/model/pid.ts'
 import { ReplyRoom } from './reply-room.ts'
 import type { SortedEntries } from '../state/entry-list.ts'
 import type { StoreRecord } from '../state/store-record.ts'
@@ -88,6 +89,10 @@ export class LocalAccess implements StoreAccess {
 
   get version(): number {
     return this.#replica.version
+  }
+
+  get leader(): Pid | undefined {
+    return this.#replica.status.value.leader
   }
 
   get hasContact(): boolean {
