@@ -121,6 +121,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   isLive = true
   /** Set if the state machine is a store. */
   store: ManagedStore | undefined
+  /** See `ReplicaHandler.onElected`. */
+  openingCommand: ((isStateCurrent: boolean) => Command | undefined) | undefined
   readonly #tuning: RaftTuning
   readonly #scheduler: SchedulerLike
   readonly #options: ReplicaOptions<State, Command, Result>
@@ -408,6 +410,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       onAdvanced: () => this.#monitor?.onAdvanced(),
       onReceiving: () => this.#monitor?.repair.stop(),
       onStatus: (status) => this.#onStatus(status),
+      onElected: (isStateCurrent) => this.openingCommand?.(isStateCurrent),
       onReadable: (read) => (read as Read).serve(),
       onIgnored: (pid, reason) => this.#condition.onIgnored(pid, reason),
       onMembership: () => this.#updatePeers(),

@@ -36,6 +36,7 @@ import { createRaft } from '../consensus/raft/raft-state.ts'
 import { syncBeganMs } from '../consensus/raft/writes.ts'
 import { slackMs } from '../consensus/raft/pace.ts'
 import { observation } from './replica-observer.ts'
+import { openingBlock } from './commands/opening-command.ts'
 
 /** What a replica runs on. */
 export interface ReplicaSetup {
@@ -79,6 +80,13 @@ export interface ReplicaHandler {
   /** The leader's snapshot takes the place of any other that is being written. */
   onReceiving(): void
   onStatus(status: ReplicaStatus): void
+  /**
+   * The replica has become the leader.
+   *
+   * @param isStateCurrent whether the state has the effect of every command in the log
+   * @returns a command that precedes all others of the term, or undefined
+   */
+  onElected(isStateCurrent: boolean): unknown
   /** The read may run now. */
   onReadable(ticket: unknown): void
   onIgnored(from: Pid, reason: MessageProblem): void
@@ -363,6 +371,7 @@ export class ReplicaDriver {
     if (raft === undefined || this.#isClosed) return
     const context = this.#context
     const { membership } = raft.log
+    const inheritedIndex = raft.role === 'leader' ? undefined : raft.log.last.index
     let effects: readonly RaftEffect[]
     try {
       effects = stepRaft(raft, event, context)
@@ -383,6 +392,17 @@ export class ReplicaDriver {
     if (raft.log.membership !== membership) this.#handler.onMembership()
     for (const effect of effects) this.#perform(effect)
     if (!this.#isClosed) this.#armTimer(raft, context.nowMs)
+    if (inheritedIndex !== undefined && raft.role === 'leader') this.#openTerm(raft, inheritedIndex)
+  }
+
+  /** @param inheritedIndex the last entry of the earlier terms */
+  #openTerm({ log }: Raft, inheritedIndex: Index): void {
+    // The first entry of a log is the founding, and no command.
+    const isNew = inheritedIndex === 1 && log.base.index === 0
+    const command = this.#handler.onElected(isNew || this.appliedIndex >= inheritedIndex)
+    // Not through the queue of steps, where a proposal may be waiting.
+    if (command !== undefined)
+      this.#step({ type: 'propose', proposals: [openingBlock(log, command)] })
   }
 
   #perform(effect: RaftEffect): void {

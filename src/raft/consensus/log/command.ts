@@ -10,6 +10,7 @@
  * all below `settled`. Numbers are big-endian.
  */
 import { getUint64, setUint64 } from './uint64.ts'
+import type { Membership } from '../raft/membership.ts'
 import type { Index } from '../raft/raft-log.ts'
 
 /** Where the command itself begins in its payload. */
@@ -50,6 +51,12 @@ export function decodeCommand(
   const settled = getUint64(view, start + 16)
   if (session === undefined || number === undefined || settled === undefined) return undefined
   return { session, number, settled }
+}
+
+/** Returns the name of the session that the entry at `index` begins. */
+export function sessionAt(index: Index, { founding = 0 }: Pick<Membership, 'founding'>): Index {
+  // A client that has outlived its group must not find its session in the next one.
+  return index + founding
 }
 
 /** Returns the payload of the entry that begins a session. Its client knows it by the nonce. */

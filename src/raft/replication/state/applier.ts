@@ -15,6 +15,7 @@ import {
   type CommandHeader,
   decodeCommand,
   decodeSession,
+  sessionAt,
 } from '../../consensus/log/command.ts'
 import { ENTRY_KIND, visitEntries } from '../../consensus/log/entries.ts'
 import type { EntryBlock, Index } from '../../consensus/raft/raft-log.ts'
@@ -225,8 +226,7 @@ export class Applier<State, Command, Result> {
   #beginSession(view: DataView, start: number, end: number, index: Index): void {
     const nonce = decodeSession(view, start, end)
     if (nonce === undefined) return
-    // A client that has outlived its group must not find its session in the next one.
-    const name = index + (this.#membership.founding ?? 0)
+    const name = sessionAt(index, this.#membership)
     this.#sessions.begin(index, name)
     this.#handler.onSession(nonce, name)
   }

@@ -58,11 +58,15 @@ export function storeUpkeep(
   }
   const write = (command: StoreCommand): Observable<unknown> =>
     replica.upkeep(command).pipe(catchError(report))
-  const writeLimits = defer(() => {
+  const ownLimits: StoreCommand = { type: 'limits', ...limits }
+  const hasOwnLimits = (): boolean => {
     const { maxBytes, maxLeaseMs } = replica.state.limits
-    const areSame = maxBytes === limits.maxBytes && maxLeaseMs === limits.maxLeaseMs
-    return areSame ? EMPTY : write({ type: 'limits', ...limits })
-  })
+    return maxBytes === limits.maxBytes && maxLeaseMs === limits.maxLeaseMs
+  }
+  // Entries that have yet to be applied may set other limits.
+  replica.openingCommand = (isCurrent) => (isCurrent && hasOwnLimits() ? undefined : ownLimits)
+  // A former leader may send its limits again, to this one.
+  const restoreLimits = defer(() => (hasOwnLimits() ? EMPTY : write(ownLimits)))
   const lead = ({ token: leader }: { readonly token: number }): Observable<unknown> => {
     let atMs = 0
     let before = scheduler.now()
@@ -74,7 +78,10 @@ export function storeUpkeep(
       return replica.state.hasLeases ? write({ type: 'time', leader, atMs }) : EMPTY
     })
     const ticks = interval(CLOCK_MS, scheduler).pipe(startWith(0))
-    return ticks.pipe(exhaustMap(() => merge(writeLimits, writeTime)))
+    // At the first tick, the opening command may still be under way.
+    const onTick = (_: unknown, count: number): Observable<unknown> =>
+      count === 0 ? writeTime : merge(restoreLimits, writeTime)
+    return ticks.pipe(exhaustMap(onTick))
   }
   // Every replica does this, because the closing holder may have been the leader.
   const revokeAfter = (pid: Mailbox['pid'], lease: LeaseId): Observable<unknown> => {
