@@ -66,6 +66,8 @@ export interface RunningReplica {
   readonly scheduler: SchedulerLike
   /** Whether the last run has saved its commit index, as one does that closes. */
   readonly wasClosed: boolean
+  /** See `SavedState.missingFile`. */
+  readonly missingFile: string | undefined
   run(event: RaftEvent): void
 }
 
@@ -261,7 +263,7 @@ export class ReplicaDriver {
     if (!this.#checkVersion(raft)) return
     this.#raft = raft
     observation.observer?.started(raft, group)
-    this.#openState(raft, saved.wasClosed === true)
+    this.#openState(raft, saved)
     this.#subscriptions.add(mailbox.links.subscribe((links) => this.#onLinks(links)))
     this.#subscriptions.add(
       mailbox.inbox.subscribe({
@@ -281,7 +283,7 @@ export class ReplicaDriver {
     this.#updater?.applyCommitted()
   }
 
-  #openState(raft: Raft, wasClosed: boolean): void {
+  #openState(raft: Raft, { wasClosed = false, missingFile }: SavedState): void {
     const { storage, scheduler, state } = this.#setup
     const onHeard = (pid: Pid): void => this.#run({ type: 'heard', pid })
     const link = new GroupLink({ ...this.#setup, onHeard }, raft)
@@ -309,7 +311,7 @@ export class ReplicaDriver {
     this.#snapshots = snapshots
     this.#compaction = compaction
     const parts = { raft, link, storage, updater, snapshots, compaction, scheduler }
-    this.#handler.onOpened({ ...parts, wasClosed, run })
+    this.#handler.onOpened({ ...parts, wasClosed, missingFile, run })
   }
 
   #onEnvelope(raft: Raft, { pid: from, msg }: Envelope): void {

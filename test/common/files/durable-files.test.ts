@@ -192,6 +192,22 @@ describe('a durable log', () => {
     expect(disk.crash().log().end).toBe('STORAGE_CORRUPT')
   })
 
+  it.each(['log', 'state'] as const)('changes no file beside a damaged %s', (kind) => {
+    const disk = new Disk()
+    const name = `protocol.${kind}`
+    for (const value of [1, 2]) {
+      if (kind === 'log') disk.crash().log().value.append([value])
+      else disk.crash().state().value.save(value)
+      disk.run()
+    }
+    const bytes = disk.folder.bytesOf(name)
+    disk.folder.contents.set(`${name}.new`, { bytes: bytes.slice() })
+    disk.folder.contents.set(name, { bytes: bytes.slice(0, kind === 'log' ? 8_194 : 20) })
+    const before = structuredClone(disk.folder.contents)
+    expect(disk.crash()[kind]().end).toBe('STORAGE_CORRUPT')
+    expect(disk.folder.contents).toEqual(before)
+  })
+
   it.each([0, 4_096])('still notices lost writes with the head at %i torn', (head) => {
     const disk = new Disk()
     const { value: log } = disk.log()

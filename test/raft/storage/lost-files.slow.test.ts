@@ -56,6 +56,23 @@ it('a folder without its last segment is recovering at every start, as inspect s
   }
 })
 
+it('a lone store names a missing middle segment, and is whole once that is put back', async () => {
+  const printed = warnings()
+  const { store, path } = await localGroup()
+  const filled = store('a')
+  for (let key = 0; key < 40; key++) await first(filled.put(`${key}`, 'x'.repeat(100_000)))
+  await filled.close()
+  renameSync(path('a/1/log-00000002'), path('aside'))
+
+  const damaged = store('a')
+  await reaches(damaged, 'recovering')
+  await damaged.close()
+  expect(printed()).toContain('its folder lacks the file "log-00000002"')
+
+  renameSync(path('aside'), path('a/1/log-00000002'))
+  expect(await first(store('a').list(''))).toHaveLength(40)
+})
+
 it('a folder whose log is older than its identity is in the term of its last commit', async () => {
   const { store, path } = await localGroup()
   const writeOnce = async () => {

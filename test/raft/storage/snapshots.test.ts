@@ -179,3 +179,72 @@ describe('a snapshot', () => {
     expect(start().saved?.recovering).toEqual({ index: 40, term: 1 })
   })
 })
+
+describe('a start with a gap between the segments', () => {
+  /** Takes a file out of the folder. @returns puts it back */
+  function takeOut(name: string) {
+    const content = folder.contents.get(name)!
+    folder.contents.delete(name)
+    return () => folder.contents.set(name, content)
+  }
+
+  it.each([
+    ['without a snapshot', 0],
+    ['behind a snapshot', 10],
+  ])('keeps them all %s, so the lost one can be put back', (_, snapshotIndex) => {
+    const log = start()
+    append(log, 1, 60)
+    if (snapshotIndex > 0) save(log, snapshotIndex)
+    folder.kill()
+    const all = segments()
+    const whole = structuredClone(folder.contents)
+    for (const name of all.slice(2, -1)) {
+      folder.contents.clear()
+      for (const [one, content] of structuredClone(whole)) folder.contents.set(one, content)
+      const putBack = takeOut(name)
+      for (const _ of [1, 2]) expect(start().run(1_000).saved?.missingFile).toBe(name)
+      expect(segments()).toEqual(expect.arrayContaining(all.filter((one) => one !== name)))
+      putBack()
+      const { saved } = start()
+      expect([saved?.log.last.index, saved?.recovering]).toEqual([60, undefined])
+    }
+  })
+
+  it('keeps those behind the snapshot if only a spare follows, although the log looks whole', () => {
+    const log = start()
+    append(log, 1, 60)
+    save(log, 10)
+    const all = segments()
+    const last = all.at(-1)!
+    const spare = `log-${`${all.length + 1}`.padStart(8, '0')}`
+    folder.contents.set(spare, { bytes: new Uint8Array(SEGMENT.segmentBytes) })
+    const putBack = takeOut(last)
+    expect(start().saved).toMatchObject({ recovering: undefined, missingFile: last })
+    putBack()
+    expect(start().saved?.log.last.index).toBe(60)
+  })
+
+  it('keeps those that a snapshot covers while the log is damaged', () => {
+    const log = start()
+    append(log, 1, 60)
+    save(log, 40)
+    const [oldest, second] = segments()
+    takeOut(second!)
+    folder.bytesOf(segments().at(-3)!).fill(1, 0, 8)
+    expect(start().saved?.recovering).toBeDefined()
+    expect(segments()).toContain(oldest)
+  })
+
+  it('removes those that a compaction has left, whose removals a power failure has reordered', () => {
+    const log = start()
+    append(log, 1, 60)
+    save(log, 40)
+    const [oldest, second, ...rest] = segments()
+    takeOut(second!)
+    const { saved } = start()
+    expect(saved).toMatchObject({ recovering: undefined, missingFile: undefined })
+    expect(saved?.log.last.index).toBe(60)
+    expect(segments()).not.toContain(oldest)
+    expect(segments()).toEqual(expect.arrayContaining(rest))
+  })
+})

@@ -43,4 +43,6 @@ export interface SavedState {
   readonly isDisputed?: boolean
   readonly snapshot?: SavedSnapshot | undefined
   readonly recovering: LogPosition | undefined
+  /** A file that the folder lacks, and that may have the lost entries. */
+  readonly missingFile?: string | undefined
 }
