@@ -150,11 +150,23 @@ describe('names with only IPv6 addresses', () => {
   it.each([
     ['own.test', '[::]'],
     ['old.test', '*'],
-    ['unknown.test', '*'],
+    ['unknown.test', '[::]'],
+    ['192.0.2.9', '*'],
     ['[2001:db8::9]', '[::]'],
   ])('a node with an endpoint at %s listens on %s', async (host, expected) => {
     dualStack()
     expect(await everyAddressFor(members(host)[0]!)).toBe(expected)
+  })
+
+  it('an insecure node listens on IPv6 only if its endpoint leads there', async () => {
+    dualStack()
+    const hosts = members('unknown.test', 'own.test').map((one) => everyAddressFor(one, true))
+    expect(await Promise.all(hosts)).toEqual(['*', '[::]'])
+  })
+
+  it('a node on a machine without IPv6 stays on IPv4 while its endpoint leads nowhere', async () => {
+    machine(['192.0.2.1', 'fe80::1'])
+    expect(await everyAddressFor(members('unknown.test')[0]!)).toBe('*')
   })
 
   it.each<[string, string[], boolean, string]>([
