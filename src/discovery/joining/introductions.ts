@@ -135,9 +135,9 @@ export class Introductions implements Greeter {
     const profile = parseProfile(text)
     if (this.#isApart(asker, profile)) return undefined
     if (asker.pid === pid) {
-      if (asker.endpoint === this.endpoint) this.#ownQuestions++
+      if (this.#place.has(asker.endpoint)) this.#ownQuestions++
       // Only the twin that would give way asks back, or the two would never stop.
-      if (asker.endpoint < this.endpoint) this.#follow([asker])
+      if (asker.endpoint < this.#place.endpointFor(asker.endpoint)) this.#follow([asker])
     } else if (this.#roster.isPermanent(pid) && !this.hasJoined) {
       // A session would supersede any running process with this pid, so ask for one first.
       this.#follow([asker])
@@ -184,7 +184,7 @@ export class Introductions implements Greeter {
   /** Returns whether an endpoint is that of this node or of a member. */
   isKnown(endpoint: string): boolean {
     return (
-      endpoint === this.endpoint || this.#roster.members.some((one) => one.endpoint === endpoint)
+      this.#place.has(endpoint) || this.#roster.members.some((one) => one.endpoint === endpoint)
     )
   }
 
@@ -205,7 +205,8 @@ export class Introductions implements Greeter {
     const ownQuestions = this.#ownQuestions
     const delay = (error: ClusterError): Observable<unknown> =>
       isRefusal(error) ? timer(REFUSAL_RETRY_MS, scheduler) : throwError(() => error)
-    const greeting = { endpoint: this.endpoint, profile: this.#ownProfile(lead ?? {}) }
+    const profile = this.#ownProfile(lead ?? {})
+    const greeting = { endpoint: this.#place.endpointFor(endpoint), profile }
     this.asked.next(endpoint)
     return internalsOf(this.#node)
       .ask(endpoint, greeting, peer)
@@ -238,7 +239,10 @@ export class Introductions implements Greeter {
 
   /** @returns why the process cannot be a peer, if so */
   #add(peer: Peer, profile: Profile | undefined): string | undefined {
-    const problem = this.#roster.add(peer)
+    const known = this.#roster.peers.get(peer.pid)?.endpoint
+    // Its link is still up at the former address, which other machines may not reach.
+    const hasMoved = known !== undefined && this.#place.hasMovedAlike(known, peer.endpoint)
+    const problem = this.#roster.add(peer, hasMoved)
     if (problem !== undefined || isClient(peer.pid)) return problem
     this.hosts.add(peer, profile?.host)
     this.hasMetCluster ||= profile?.hasJoined !== false
@@ -260,13 +264,13 @@ export class Introductions implements Greeter {
     if (listener.pid === pid) {
       const isSameProcess =
         incarnation === undefined ? wasAsked : incarnation === this.#node.incarnation
-      if (isSameProcess && listener.endpoint === this.endpoint) {
+      if (isSameProcess && this.#place.has(listener.endpoint)) {
         return { type: 'answered', endpoint, pid }
       }
       this.twins.next({ endpoint: listener.endpoint, incarnation })
       return { type: 'contested', endpoint, reason: `it also has pid ${pid}` }
     }
-    const rival = others.find((one) => one.pid === pid && one.endpoint !== this.endpoint)
+    const rival = others.find((one) => one.pid === pid && !this.#place.has(one.endpoint))
     if (rival !== undefined) {
       this.#follow([rival])
       const reason = `it reports that pid ${pid} is already in use at ${rival.endpoint}`
@@ -292,7 +296,7 @@ export class Introductions implements Greeter {
 
   #isNews({ pid, endpoint }: Peer): boolean {
     if (this.#roster.isPresent(pid) || internalsOf(this.#node).peers.wasRemoved(pid)) return false
-    return endpoint !== this.endpoint && endpointError(endpoint, 'connect') === undefined
+    return !this.#place.has(endpoint) && endpointError(endpoint, 'connect') === undefined
   }
 }
 

@@ -86,7 +86,7 @@ export function joinMembers(
     if (isNew) twin = { endpoint, incarnation, sinceMs: monotonicMs() }
     if (!introductions.hasJoined) return
     if (isNew) notices.pidTaken(endpoint)
-    if (`${introductions.endpoint} ${node.incarnation}` < `${endpoint} ${incarnation}`) return
+    if (`${place.endpointFor(endpoint)} ${node.incarnation}` < `${endpoint} ${incarnation}`) return
     search.lost.keepAsking(endpoint)
     if (monotonicMs() - (twin?.sinceMs ?? Infinity) < TWIN_MS) return
     const problem = `node ${pid} is closing because the process at ${endpoint} has the same pid`

@@ -86,14 +86,15 @@ export class Roster {
    * Adds a process, unless a present peer has its pid. The process then finds that peer among the
    * members, and gives way.
    *
+   * @param hasMoved whether the process is known to be that peer, at another endpoint
    * @returns why it cannot be a peer, if so
    */
-  add({ pid, endpoint }: Peer): string | undefined {
+  add({ pid, endpoint }: Peer, hasMoved = false): string | undefined {
     const peers = this.#peers
     if (peers.wasRemoved(pid)) return `node ${pid} was removed from the peers`
     this.#departedMs.delete(endpoint)
     if (peers.current.get(pid)?.endpoint === endpoint) return void this.#absentTicks.delete(pid)
-    if (this.isPresent(pid)) return undefined
+    if (this.isPresent(pid) && !hasMoved) return undefined
     const former = [...peers.current.values()].find((peer) => peer.endpoint === endpoint)
     if (former !== undefined && !this.isPresent(former.pid)) this.#forget(former.pid)
     try {

@@ -15,6 +15,7 @@ import { formatKey } from '../../common/keys/key-text.ts'
 import { invalidArgument, oneOf } from '../../common/model/check-arguments.ts'
 import { publicKeysOf } from '../../common/keys/peer-keys.ts'
 import { toText } from '../../common/base/thrown-text.ts'
+import type { ConnectionId } from '../../common/ports/transport.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { currentContext } from '../../common/runtime/subscriber-context.ts'
 
@@ -41,6 +42,8 @@ export interface AdmissionParts {
   /** The option of the application; without it only peers are answered. */
   readonly admit: Admit | undefined
   readonly greeter?: (() => Greeter) | undefined
+  /** Returns the endpoint that a connection has called, if the node has several. */
+  readonly endpointOf?: (connection: ConnectionId) => string | undefined
   readonly peers: PeersSubject
   readonly links: { readonly value: Links }
   readonly events: Pick<Subject<NodeEvent>, 'next'>
@@ -70,11 +73,15 @@ export class Admissions {
    * A refusal does not count: non-members, which can claim any pid, would use up the answers to
    * those that may join.
    */
-  answer(asker: WireMember, profile?: string): readonly WireMember[] | string | undefined {
+  answer(
+    asker: WireMember,
+    profile?: string,
+    connection: ConnectionId = '',
+  ): readonly WireMember[] | string | undefined {
     if (!this.#limit.allows(this.#countedAs(asker))) return undefined
     // A node that joins then waits until this one has closed, and does not overlap with its jobs.
     if (this.#parts.greeter !== undefined && this.#parts.isClosing()) return undefined
-    const answer = this.#decide(asker, profile)
+    const answer = this.#decide(asker, profile, connection)
     if (typeof answer !== 'string') this.#limit.count(this.#countedAs(asker))
     return answer
   }
@@ -93,11 +100,18 @@ export class Admissions {
    * A peer always gets the members. Where it has another address now, the application decides
    * whether its link moves there, as about a node that is no peer.
    */
-  #decide(asker: WireMember, profile: string | undefined): readonly WireMember[] | string {
+  #decide(
+    asker: WireMember,
+    profile: string | undefined,
+    connection: ConnectionId,
+  ): readonly WireMember[] | string {
     const { pid, endpoint } = asker
-    const { config, greeter } = this.#parts
+    const { config, greeter, endpointOf } = this.#parts
+    // The asker may have no way to another endpoint than the one that it has called.
     if (greeter !== undefined)
-      return greeter().onAsker({ pid, endpoint }, profile) ?? this.#members()
+      return (
+        greeter().onAsker({ pid, endpoint }, profile) ?? this.#members(endpointOf?.(connection))
+      )
     // A name of this node is in its list of seeds.
     if (pid === config.pid && endpoint === config.members.get(pid)?.endpoint) return this.#members()
     const present = this.#parts.peers.current.get(pid)
@@ -150,7 +164,7 @@ export class Admissions {
   }
 
   /** This node first, then its peers, but for those that are gone. */
-  #members(): readonly WireMember[] {
+  #members(ownEndpoint?: string): readonly WireMember[] {
     const { config, peers, links, monotonicMs, greeter } = this.#parts
     const isGone = ({ pid }: Peer): boolean => {
       const link = links.value.get(pid)
@@ -162,7 +176,7 @@ export class Admissions {
     }
     const { pid } = config
     const self: Peer | undefined = greeter
-      ? { pid, endpoint: greeter().endpoint }
+      ? { pid, endpoint: ownEndpoint ?? greeter().endpoint }
       : config.members.get(pid)
     const members: WireMember[] = []
     for (const peer of [...(self === undefined ? [] : [self]), ...peers.current.values()]) {

@@ -80,7 +80,11 @@ export interface BatchConsumer {
 export interface AskerConsumer {
   /** Returns whether a pid that is no peer could be admitted. */
   mayAdmit(pid: Pid): boolean
-  answer(asker: WireMember, profile?: string): readonly WireMember[] | string | undefined
+  answer(
+    asker: WireMember,
+    profile?: string,
+    connection?: ConnectionId,
+  ): readonly WireMember[] | string | undefined
   /** Returns the profile for an asker that has given its own, and has just been answered. */
   profileFor?(asker: WireMember, profile: string): string | undefined
 }
@@ -423,7 +427,7 @@ export class ReceiverDriver {
     } else if (effect.type === 'asked') {
       const { question } = effect
       const { asker, profile: theirs } = question
-      const answer = this.#askers?.answer(asker, theirs)
+      const answer = this.#askers?.answer(asker, theirs, question.connection)
       if (answer === undefined) return
       const profile = theirs === undefined ? undefined : this.#askers?.profileFor?.(asker, theirs)
       this.#queue.run({ type: 'answer', question, answer, profile })

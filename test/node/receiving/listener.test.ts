@@ -1,5 +1,5 @@
 /** A listener that binds and moves, over a hand-made transport. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { BindingHandler } from '../../../src/common/ports/transport.ts'
 import { clusterText } from '../../../src/node/protocol/wire/channel-text.ts'
 import { encodeFrame } from '../../../src/node/protocol/wire/encode-frame.ts'
@@ -106,6 +106,63 @@ describe('a move', () => {
     expect([moved.end.split(' ')[0], take()]).toEqual([
       end,
       ['bind new', 'close new 0', 'send at old'],
+    ])
+  })
+})
+
+describe('a further binding', () => {
+  function withTwo() {
+    const parts = setUp()
+    const added = see(parts.listener.add('new'))
+    parts.at('new').bound('new')
+    expect([added.values, parts.take()]).toEqual([['new'], ['bind new', 'bound new']])
+    return parts
+  }
+
+  it('keeps its connections apart from those of the first, although their ids are the same', () => {
+    const { listener, at, take } = withTwo()
+    for (const endpoint of ['old', 'new']) at(endpoint).frame('one', [Buffer.alloc(1)])
+    const connections = take().map((line) => line.replace('main reads ', ''))
+    expect(connections.map((one) => listener.endpointOf(one))).toEqual(['old', 'new'])
+    for (const connection of connections) listener.send(connection, [])
+    at('new').disconnected('one')
+    expect(take().slice(0, 3)).toEqual([
+      'send at old',
+      'send at new',
+      `main forgets ${connections[1]}`,
+    ])
+  })
+
+  it.each(['old', 'new'])('is not opened again for %s', (endpoint) => {
+    const { listener, take } = withTwo()
+    expect([see(listener.add(endpoint)).values, take()]).toEqual([[endpoint], [`bound ${endpoint}`]])
+  })
+
+  it.each([
+    ['old', 'new'],
+    ['new', 'old'],
+  ])('is awaited by a close, if %s closes before %s', (earlier, later) => {
+    const { listener, at, take } = withTwo()
+    const onClosed = vi.fn()
+    listener.close(5, onClosed)
+    expect(take()).toEqual(['close old 5', 'close new 5'])
+    at(earlier).closed()
+    expect(onClosed).not.toHaveBeenCalled()
+    at(later).closed()
+    expect(onClosed).toHaveBeenCalledOnce()
+  })
+
+  it('that fails changes nothing, and can be tried again', () => {
+    const { listener, at, take } = setUp()
+    const added = see(listener.add('new'))
+    const failed = at('new')
+    failed.failed(IN_USE)
+    see(listener.add('new'))
+    failed.closed()
+    listener.close(0, () => {})
+    expect([added.end, take()]).toEqual([
+      'ADDRESS_IN_USE EADDRINUSE',
+      ['bind new', 'bind new', 'close old 0', 'close new 0'],
     ])
   })
 })
