@@ -7,17 +7,21 @@ import { firstValueFrom } from 'rxjs'
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { freePortRange } from '../../../harness/port-range.js'
 import { systemEnvironment } from '../../../src/common/runtime/system.ts'
+import { Introductions } from '../../../src/discovery/joining/introductions.ts'
 import { joinSettings } from '../../../src/discovery/joining/join-options.ts'
 import { memberConfig, openMember } from '../../../src/discovery/joining/open-member.ts'
+import { OwnPlace } from '../../../src/discovery/joining/own-place.ts'
+import { Roster } from '../../../src/discovery/joining/roster.ts'
 import * as rx from '../../../src/index.ts'
 import { loadTransport } from '../../../src/node/create-node.ts'
+import { anything } from './bus/shop.ts'
 import { secretOf } from './deployment.ts'
 
 const PATIENT = { timeout: 30_000 }
 /** A member asks its seeds again within this time. */
 const ROUND_MS = 6_000
 const [GUESS, OTHER, IPV6] = ['127.0.0.1', '127.0.0.7', '[::1]']
-const Ping = rx.defineRequest({ name: 'ping', request: () => true, reply: () => true })
+const Ping = rx.defineRequest({ name: 'ping', request: anything, reply: anything })
 const hasIpv6 = Object.values(networkInterfaces())
   .flat()
   .some((one) => one?.address === '::1')
@@ -86,6 +90,28 @@ describe.runIf(hasIpv6).each(['tcp', 'tls'] as const)(
       await openMoved('localhost')
       await sleep(ROUND_MS)
       expect(warnings.filter((text) => !text.includes('alone'))).toEqual([])
+    }, 60_000)
+
+    /** Moves a node by hand, so that a test can use the parts that follow from it. */
+    async function partsAfterMove(node: rx.ClusterNode, isUnreached: boolean) {
+      const settings = joinSettings({ cluster: 'chat', seeds: [at(GUESS)], port, portCount: 4 })
+      const place = new OwnPlace(node, { scheme, host: GUESS, port }, settings, async () => IPV6)
+      await firstValueFrom(place.follow([], isUnreached))
+      const environment = systemEnvironment
+      return { node, place, settings, environment, roster: new Roster(node, settings, environment) }
+    }
+
+    it('sees no rival in an answer that lists it at its guess', async () => {
+      const node = await open(GUESS, GUESS)
+      const { pid } = await open(OTHER, GUESS)
+      const introductions = new Introductions(await partsAfterMove(node, false))
+      const outcome = await firstValueFrom(introductions.ask(at(OTHER)))
+      expect(outcome).toMatchObject({ type: 'answered', pid })
+    }, 60_000)
+
+    it('names only IPv6 once its members have failed to call its guess', async () => {
+      const { place } = await partsAfterMove(await open(GUESS, GUESS), true)
+      expect(place.endpointFor(at(OTHER))).toBe(at(IPV6))
     }, 60_000)
 
     it('returns to its guess, and still answers in IPv6', async () => {

@@ -8,6 +8,7 @@ import {
   openStore,
   updateOnce,
 } from '../../../../src/raft.ts'
+import type { StoreReplica } from '../../../../src/raft/store/server/store-machine.ts'
 import { type World, raftSafety, simStorage, simulate } from '../../../../src/testing.ts'
 import { type Seen, see } from '../../../services/flow/cluster.ts'
 
@@ -16,6 +17,7 @@ const CLIENT = 4
 type Call = (store: ReplicatedStore) => Observable<unknown>
 type Limits = Pick<StoreOptions, 'maxLeaseMs' | 'maxStoreBytes'>
 
+const replicaOf = ({ replica }: ReplicatedStore) => replica as StoreReplica
 const put = (ttlMs: number) => (store: ReplicatedStore) => store.put('session', 1, { ttlMs })
 const once = (markerTtlMs: number) => (store: ReplicatedStore) =>
   updateOnce(store, { key: 'count', requestId: 'order', markerTtlMs }, () => 1)
@@ -159,7 +161,7 @@ it.each([
 ])('a new store writes its limits %i times with %j, whoever leads later', (count, limits) =>
   withMembers([1, 2, 3], (group) => {
     for (const pid of group.members) group.open(pid, limits)
-    const applied = group.begin(3, (store) => store.replica.applied)
+    const applied = group.begin(3, (store) => replicaOf(store).applied)
     for (const pid of group.members) {
       group.leadAt(pid)
       group.world.run(2_000)
@@ -172,7 +174,7 @@ it.each([
 it('a lone member writes its limits once', () =>
   withMembers([1], (group) => {
     group.open(1, { maxLeaseMs: DAY_MS })
-    const applied = group.begin(1, (store) => store.replica.applied)
+    const applied = group.begin(1, (store) => replicaOf(store).applied)
     group.world.run(2_000)
     expect(applied.values).toMatchObject([{ command: { type: 'limits', maxLeaseMs: DAY_MS } }])
   }))
@@ -180,8 +182,8 @@ it('a lone member writes its limits once', () =>
 it('restores its limits if a former leader’s reach the log later', () =>
   withMembers([1], (group) => {
     group.open(1, { maxLeaseMs: DAY_MS })
-    const former = { type: 'limits', maxBytes: 1_000, maxLeaseMs: 1_000 }
-    expect(group.call(1, (store) => store.replica.propose(former as never))).toBe('done')
+    const former = { type: 'limits', maxBytes: 1_000, maxLeaseMs: 1_000 } as const
+    expect(group.call(1, (store) => replicaOf(store).propose(former))).toBe('done')
     group.world.run(1_100)
     expect(group.call(1, put(DAY_MS))).toBe('done')
   }))
