@@ -76,7 +76,7 @@ export class BusRoster implements BusMembers {
   #node!: ClusterNode
   /** When this node was last without the server, without any member, or frozen. */
   #aloneMs = -Infinity
-  /** When a member last started, returned or added a definition, or this node could not hear of that. */
+  /** When a member last started, returned or changed its definitions, or this node could not hear of that. */
   #unsettledMs = -Infinity
   #beatMs = 0
   /** Whether a note for all has come back. Permissions may deny those, and still allow the echo. */
@@ -373,11 +373,13 @@ export class BusRoster implements BusMembers {
   }
 }
 
-/** Returns whether a note shows that its sender is starting, has returned, or has added a definition. */
+/** Returns whether a note shows that its sender is starting, has returned, or has other definitions. */
 function isUnsettling({ type, digest, members }: Note, former: Note | undefined): boolean {
   const hashes = Object.keys(digest)
-  if (former !== undefined)
-    return type !== 'beat' || hashes.some((hash) => !(hash in former.digest))
-  // The welcome of a running member is no news. A member that is still joining names and owns nothing.
-  return type !== 'welcome' || (members === undefined && hashes.length === 0)
+  // A welcome is no news, unless its sender names and owns nothing, as one that is still joining does.
+  if (former === undefined)
+    return type !== 'welcome' || (members === undefined && hashes.length === 0)
+  // A removal counts too, because its heartbeat delays that of an addition by up to `SHARE_MS`.
+  const hasSameCount = hashes.length === Object.keys(former.digest).length
+  return type !== 'beat' || !hasSameCount || hashes.some((hash) => !(hash in former.digest))
 }

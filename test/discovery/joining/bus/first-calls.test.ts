@@ -100,6 +100,23 @@ describe('beside running members', () => {
       expect(values[0]).toHaveLength(2)
     }))
 
+  it('a first call by key reaches an owner whose heartbeat has yet to name its offer', () =>
+    besideProviders(1, ([provider], bus, world) => {
+      const [changing, caller] = [bus.join(2), bus.join(9)]
+      const withdrawn = changing.process.runAs(() => offer(changing.node, Order).subscribe())
+      world.run(1_000)
+      // The heartbeat of this change delays that of the next.
+      changing.process.runAs(() => withdrawn.unsubscribe())
+      world.run(2)
+      record(changing, (node) => offer(node, Price))
+      world.run(1)
+      bus.block(changing, 50)
+      const calls = KEYS.map((key) => record(caller, (node) => call(node, Price, 0, key)))
+      world.run(1_000)
+      const pids = [provider!.node.pid, changing.node.pid]
+      expect(calls.map(({ values }) => values[0])).toEqual(KEYS.map((key) => ownerOfKey(key, pids)))
+    }))
+
   it('after an outage, a first burst spreads over the providers that have started meanwhile', () =>
     onBus((bus, world) => {
       const caller = bus.join(9)
