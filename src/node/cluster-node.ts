@@ -144,8 +144,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    */
   channel(name: string, limits?: ChannelLimits): Channel
   /**
-   * Emits the endpoint that the node is listening on, and completes. Errors with a `ClusterError`
-   * if the node cannot listen.
+   * Emits the endpoint that the node is listening on, or the latest of several, and completes.
+   * Errors with a `ClusterError` if the node cannot listen.
    */
   bound(): Observable<string>
   stats(): Stats & FormerStats

@@ -239,16 +239,23 @@ export class Introductions implements Greeter {
 
   /** @returns why the process cannot be a peer, if so */
   #add(peer: Peer, profile: Profile | undefined): string | undefined {
-    const known = this.#roster.peers.get(peer.pid)?.endpoint
-    // Its link is still up at the former address, which other machines may not reach.
-    const hasMoved = known !== undefined && this.#place.hasMovedAlike(known, peer.endpoint)
-    const problem = this.#roster.add(peer, hasMoved)
+    const problem = this.#roster.add(peer, this.#hasMoved(peer))
     if (problem !== undefined || isClient(peer.pid)) return problem
     this.hosts.add(peer, profile?.host)
     this.hasMetCluster ||= profile?.hasJoined !== false
     const { dns } = this.#profile
     if (dns && profile?.dns && profile.dns !== dns) this.otherNames.next(profile.dns)
     return undefined
+  }
+
+  /**
+   * Returns whether a peer on this machine has moved as this node has. Its link stays up at the former
+   * address, which other machines may not reach. With a permanent pid, it could be a twin instead.
+   */
+  #hasMoved({ pid, endpoint }: Peer): boolean {
+    const known = this.#roster.peers.get(pid)?.endpoint
+    if (known === undefined || this.#roster.isPermanent(pid)) return false
+    return this.#place.hasMovedAlike(known, endpoint)
   }
 
   /** @param wasAsked whether the question reached this node: only ZeroMQ keys name an incarnation */

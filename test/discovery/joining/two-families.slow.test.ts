@@ -41,10 +41,10 @@ describe.runIf(hasIpv6).each(['tcp', 'tls'] as const)(
       warnings = []
     })
 
-    async function open(host: string, seed: string, locate?: () => string) {
+    async function open(host: string, seed: string, locate?: () => string, pid?: number) {
       const environment = { ...systemEnvironment, warn: (text: string) => void warnings.push(text) }
       const options = { cluster: 'chat', seeds: [at(seed)], port, portCount: 4, minPeers: 0 }
-      const settings = joinSettings({ ...options, environment })
+      const settings = joinSettings({ ...options, environment, pid })
       const plan = {
         ...{ settings, host, clusterSecret: secretOf(1), isClient: false },
         ...(locate && { locate: async () => locate() }),
@@ -112,6 +112,14 @@ describe.runIf(hasIpv6).each(['tcp', 'tls'] as const)(
     it('names only IPv6 once its members have failed to call its guess', async () => {
       const { place } = await partsAfterMove(await open(GUESS, GUESS), true)
       expect(place.endpointFor(at(OTHER))).toBe(at(IPV6))
+    }, 60_000)
+
+    it('refuses a twin of a permanent process on its machine', async () => {
+      const original = await open(GUESS, GUESS, undefined, 5)
+      const moved = await open(GUESS, GUESS, () => IPV6)
+      await expect.poll(() => boundOf(moved), PATIENT).toBe(at(IPV6))
+      await expect(open(IPV6, IPV6, undefined, 5)).rejects.toThrow('already has pid 5')
+      expect(endpointAt(moved, original)).toBe(at(GUESS))
     }, 60_000)
 
     it('returns to its guess, and still answers in IPv6', async () => {
