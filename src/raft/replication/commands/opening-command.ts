@@ -3,8 +3,8 @@
  *
  * An ordinary proposal would come too late: it first waits for its session, while the commands of
  * others pass. A session is named by the index of its entry, and a leader knows which index comes
- * next. So this block begins a session of its own, and uses it at once. Nothing repeats the block,
- * because it is lost only with the term.
+ * next. So this block begins a session of its own, and uses it at once. Nothing repeats the block:
+ * if it is lost, so is the leadership, and the next leader appends its own.
  */
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import {

@@ -158,7 +158,7 @@ it('refuses a ttlMs that is too long as quickly as it answers a write', () =>
 it.each([
   [0, {}],
   [1, { maxLeaseMs: DAY_MS }],
-])('a new store writes its limits %i times with %j, whoever leads later', (count, limits) =>
+])('a new store writes its limits %i times with %j, and not again after a calm transfer', (count, limits) =>
   withMembers([1, 2, 3], (group) => {
     for (const pid of group.members) group.open(pid, limits)
     const applied = group.begin(3, (store) => replicaOf(store).applied)
