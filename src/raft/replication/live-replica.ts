@@ -463,7 +463,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       this.#condition.warn('is ignoring machine.version: expected an integer of at least 1')
     }
     if (running.missingFile !== undefined) {
-      const problem = `has lost entries, because its folder lacks the file "${running.missingFile}"`
+      const problem = `has lost entries, and its folder lacks the file "${running.missingFile}"`
       this.#condition.warn(`${problem}: if no other member has them, stop it and put the file back`)
     }
     const isImplicit = machine.hash === undefined

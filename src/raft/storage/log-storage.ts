@@ -335,6 +335,7 @@ class LogStorage implements Storage {
   }
 
   *#writeSnapshot(offset: number, parts: readonly Uint8Array[]): Steps<boolean> {
+    this.#supply.giveUpOld()
     try {
       const write = (): Steps<boolean> => this.#snapshotFile.write(offset, parts)
       return yield* withRoom(write, () => this.#supply.makeRoom())

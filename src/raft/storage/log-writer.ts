@@ -10,7 +10,7 @@ import type { BlockedTime } from '../../common/runtime/blocked-time.ts'
 import type { Files, FilesError } from '../../common/ports/files.ts'
 import { type EncodedRecord, type LogFormat, encodeRecord } from './format/record.ts'
 import { RETRY_MS, isShortage, lacksSpace } from '../../common/files/shortage.ts'
-import type { SegmentFile, Segments } from './segments.ts'
+import type { FoundSegments, SegmentFile } from './segments.ts'
 import { SegmentSupply, type SupplyHandler } from './segment-supply.ts'
 import type { SchedulerLike, Subscription } from 'rxjs'
 import type { LogIndex } from './format/log-index.ts'
@@ -34,7 +34,7 @@ export interface OpenLog {
   readonly index: LogIndex
   /** The size of large segments. */
   readonly segmentBytes: number
-  readonly segments: Segments
+  readonly segments: FoundSegments
   /** The segment that the next record goes to, and its place there. */
   readonly segment: SegmentFile
   readonly offset: number
@@ -107,6 +107,7 @@ export class LogWriter {
 
   write(write: LogWrite): void {
     if (this.#hasFailed || this.#closed !== undefined) return
+    if (write.blocks.length > 0) this.supply.giveUpOld()
     this.#waiting.push(write)
     this.#writeNext()
   }

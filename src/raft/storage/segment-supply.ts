@@ -19,7 +19,7 @@ import { RETRY_MS, isShortage, lacksDescriptor, lacksSpace } from '../../common/
 import type { SchedulerLike, Subscription } from 'rxjs'
 import {
   type SegmentFile,
-  type Segments,
+  type FoundSegments,
   createSegment,
   openSegment,
   segmentName,
@@ -39,7 +39,7 @@ export interface SupplySetup {
   readonly scheduler: SchedulerLike
   /** The size of the largest segments. */
   readonly segmentBytes: number
-  readonly segments: Segments
+  readonly segments: FoundSegments
   /** The segment that the log writes to. */
   readonly segment: SegmentFile
 }
@@ -63,6 +63,9 @@ export class SegmentSupply {
   readonly #handler: SupplyHandler
   /** Everything that changes the files runs in this queue. */
   readonly #queue = new StepsQueue()
+  /** The segments before a gap, which a start has kept for a repair. */
+  readonly #old: number[]
+  #isOldNeeded = true
   #first: number
   #neededFrom: number
   #present: number
@@ -90,6 +93,7 @@ export class SegmentSupply {
     this.#scheduler = setup.scheduler
     this.#bytesMin = smallestSegment(setup.segmentBytes)
     this.#bytesMax = setup.segmentBytes
+    this.#old = [...setup.segments.old]
     this.#first = this.#neededFrom = setup.segments.first
     this.#present = setup.segment.segment
     this.#end = setup.segments.end
@@ -110,6 +114,11 @@ export class SegmentSupply {
     const isFirst = this.#plannedBytes === undefined
     this.#plannedBytes = logBytes
     if (isFirst) this.#run(() => this.#review())
+  }
+
+  /** The log goes on without the segments before its gap. A compaction or a full disk may remove them. */
+  giveUpOld(): void {
+    this.#isOldNeeded = false
   }
 
   /** Keeps room for a snapshot, for a moment: one that stops half way must not hold up the log. */
@@ -171,6 +180,7 @@ export class SegmentSupply {
    */
   *removeBefore(first: number): Steps<void> {
     this.#neededFrom = Math.max(this.#neededFrom, first)
+    if (this.#old.length > 0) yield* this.#inTurn(() => this.#removeOld())
     if (this.#first >= first) return
     while (this.#first < first) yield* this.#inTurn(() => this.#removeFirst(true))
     yield* this.#inTurn(() => this.#review())
@@ -299,12 +309,20 @@ export class SegmentSupply {
 
   *#makeRoom(): Steps<boolean> {
     this.#freeBytes = 0
+    if (yield* this.#removeOld()) return true
     const count = this.#end - this.#first
     while (this.#first < this.#neededFrom) yield* this.#removeFirst(false)
     yield* this.#removeSpares(0)
     if (this.#end - this.#first < count) return true
     this.#hasReserve = false
     return yield* removeIfThere(this.#files, RESERVE_FILE)
+  }
+
+  /** @returns whether there were any that may go */
+  *#removeOld(): Steps<boolean> {
+    const old = this.#isOldNeeded ? [] : this.#old.splice(0)
+    for (const segment of old) yield* removeIfThere(this.#files, segmentName(segment))
+    return old.length > 0
   }
 
   *#removeFirst(mayReuse: boolean): Steps<void> {

@@ -210,7 +210,7 @@ describe('a start with a gap between the segments', () => {
     }
   })
 
-  it('keeps those behind the snapshot if only a spare follows, although the log looks whole', () => {
+  it('takes the log for damaged if only a spare follows, even without a note of its end', () => {
     const log = start()
     append(log, 1, 60)
     save(log, 10)
@@ -219,7 +219,7 @@ describe('a start with a gap between the segments', () => {
     const spare = `log-${`${all.length + 1}`.padStart(8, '0')}`
     folder.contents.set(spare, { bytes: new Uint8Array(SEGMENT.segmentBytes) })
     const putBack = takeOut(last)
-    expect(start().saved).toMatchObject({ recovering: undefined, missingFile: last })
+    expect(start().saved).toMatchObject({ recovering: { index: 11 }, missingFile: last })
     putBack()
     expect(start().saved?.log.last.index).toBe(60)
   })
@@ -233,6 +233,49 @@ describe('a start with a gap between the segments', () => {
     folder.bytesOf(segments().at(-3)!).fill(1, 0, 8)
     expect(start().saved?.recovering).toBeDefined()
     expect(segments()).toContain(oldest)
+  })
+
+  it('keeps those that the identity does not know as needless, although the log is whole', () => {
+    const log = start()
+    append(log, 1, 60)
+    const identity = structuredClone(folder.contents.get('identity')!)
+    save(log, 40)
+    folder.contents.set('identity', identity)
+    const [oldest, second] = segments()
+    takeOut(second!)
+    expect(start().saved).toMatchObject({ recovering: undefined, missingFile: undefined })
+    expect(segments()).toContain(oldest)
+  })
+
+  it.each(['a compaction', 'a full disk'])('lets %s remove them once the log goes on', (cause) => {
+    append(start(), 1, 60)
+    const [oldest, second] = segments()
+    takeOut(second!)
+    const log = start()
+    log.storage.compact(0)
+    log.run(10)
+    append(log, 1, 1)
+    expect(segments()).toContain(oldest)
+    if (cause === 'a full disk')
+      folder.fault = (call) =>
+        call === 'write segment.new' && folder.contents.has(oldest!) ? 'ENOSPC' : undefined
+    append(log, 2, 60)
+    if (cause === 'a compaction') {
+      save(log, 40)
+      log.storage.compact(40)
+      log.run(10)
+    }
+    expect([segments().includes(oldest!), log.written.length]).toEqual([false, 60])
+  })
+
+  it('gives their room to the snapshot of a leader', () => {
+    append(start(), 1, 60)
+    const [oldest, second] = segments()
+    takeOut(second!)
+    const log = start()
+    folder.fault = (call) =>
+      call === 'write snapshot.new' && folder.contents.has(oldest!) ? 'ENOSPC' : undefined
+    expect(save(log, 60)?.last.index).toBe(60)
   })
 
   it('removes those that a compaction has left, whose removals a power failure has reordered', () => {
