@@ -21,10 +21,10 @@ import { FETCH, type Fetched, type Question, differing, entriesOfAll, sumsIn } f
 import { Handover } from './handover.ts'
 import type { Retention } from './history.ts'
 import { RetainedTopic } from './retained-topic.ts'
-import { Reunion } from './reunion.ts'
+import { Reunion } from '../catch-up/reunion.ts'
 import type { Shared } from './shared.ts'
 import { queuedSince } from './under-way.ts'
-import { WakeUp } from './wake-up.ts'
+import { WakeUp } from '../catch-up/wake-up.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20
 const RETAIN_MS = 24 * 3_600_000

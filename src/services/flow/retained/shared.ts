@@ -5,7 +5,7 @@ import type { Flow } from '../flow.ts'
 import type { Backlog } from '../topics/backlog.ts'
 import type { Bypass } from './bypass.ts'
 import type { Handover } from './handover.ts'
-import type { WakeUp } from './wake-up.ts'
+import type { WakeUp } from '../catch-up/wake-up.ts'
 
 /** The node, its clocks, and the queue of what waits for subscribers. */
 export interface Shared {

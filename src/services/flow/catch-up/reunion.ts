@@ -33,7 +33,7 @@ import type { FlowPeer } from '../association/flow-peer.ts'
 import { SubjectTrie, includesPattern } from '../topics/subjects.ts'
 import { CATCH_UP_MS, HIDE_MS, LOSS_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
 import { serveEarly } from './early-calls.ts'
-import type { Shared } from './shared.ts'
+import type { Shared } from '../retained/shared.ts'
 import type { Topic } from './wake-up.ts'
 
 /** Takes back the peers that a node had lost. */
