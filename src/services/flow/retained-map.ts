@@ -15,10 +15,10 @@ import type { AnySchema, OutputOf } from '../../common/ports/schema.ts'
 import type { RejectedMessage } from '../../operators/decode-message.ts'
 import { type TopicDefinition, checkDefinition, decoderOf } from './definitions.ts'
 import { flowOf } from './flow.ts'
-import type { RetainedUpdate } from './retained/map-update.ts'
-import { MapView } from './retained/map-view.ts'
+import type { RetainedUpdate } from './retained/maps/map-update.ts'
+import { MapView } from './retained/maps/map-view.ts'
 import { retainedTopicOf } from './retained/retained-topics.ts'
-import { type WhenCompleteOptions, whenComplete } from './retained/when-complete.ts'
+import { type WhenCompleteOptions, whenComplete } from './retained/maps/when-complete.ts'
 import { A_PATTERN } from './topics/subjects.ts'
 
 /** Options for `retainedMap`. */

@@ -15,7 +15,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Loss } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
 import { CATCH_UP_MS } from '../tuning.ts'
-import type { Entry } from '../retained/entry.ts'
+import type { Entry } from '../retained/history/entry.ts'
 
 /** See `RetainedTopic`. */
 export interface Topic {

@@ -16,14 +16,21 @@ import { DEMAND } from '../stream-call.ts'
 import { serviceId } from '../streams/service-id.ts'
 import { Backlog } from '../topics/backlog.ts'
 import type { TopicCarrier } from '../topics/topic-carrier.ts'
-import { Bypass } from './bypass.ts'
-import { FETCH, type Fetched, type Question, differing, entriesOfAll, sumsIn } from './fetch.ts'
-import { Handover } from './handover.ts'
-import type { Retention } from './history.ts'
+import { Bypass } from './feeds/bypass.ts'
+import {
+  FETCH,
+  type Fetched,
+  type Question,
+  differing,
+  entriesOfAll,
+  sumsIn,
+} from './rounds/fetch.ts'
+import { Handover } from './closing/handover.ts'
+import type { Retention } from './history/history.ts'
 import { RetainedTopic } from './retained-topic.ts'
 import { Reunion } from '../catch-up/reunion.ts'
 import type { Shared } from './shared.ts'
-import { queuedSince } from './under-way.ts'
+import { queuedSince } from './rounds/under-way.ts'
 import { WakeUp } from '../catch-up/wake-up.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20

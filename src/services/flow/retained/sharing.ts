@@ -10,9 +10,9 @@ import { Observable, type Subscriber, onErrorResumeNext } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import { RESET_MS } from '../tuning.ts'
-import { type Entry, type Origin, type Stamped, compareEntries } from './entry.ts'
-import { Exchange, type ExchangeHost } from './exchange.ts'
-import type { Keepers } from './keepers.ts'
+import { type Entry, type Origin, type Stamped, compareEntries } from './history/entry.ts'
+import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
+import type { Keepers } from './rounds/keepers.ts'
 import type { UpkeepHost } from './upkeep.ts'
 
 /** The pause before a follower is asked again doubles up to this, which a person hardly notices. */

@@ -1,12 +1,12 @@
 /** Removes expired entries and unfollowed subjects, confirms clearings, and releases an idle topic. */
 import { EMPTY, Subscription, catchError, from, mergeMap } from 'rxjs'
-import { type Entry, compareEntries } from './entry.ts'
-import { Exchange, type ExchangeHost } from './exchange.ts'
-import type { Feed } from './feed.ts'
-import type { History, Retention } from './history.ts'
-import type { Keepers } from './keepers.ts'
-import type { Losses } from './losses.ts'
-import type { Rechecks } from './rechecks.ts'
+import { type Entry, compareEntries } from './history/entry.ts'
+import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
+import type { Feed } from './feeds/feed.ts'
+import type { History, Retention } from './history/history.ts'
+import type { Keepers } from './rounds/keepers.ts'
+import type { Losses } from './history/losses.ts'
+import type { Rechecks } from './rounds/rechecks.ts'
 import type { Shared } from './shared.ts'
 
 const SWEEP_MS = 10_000

@@ -1,8 +1,8 @@
 /** Hand-made entries, and a host that notes what its feeds do. */
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
-import type { Entry } from '../../../../src/services/flow/retained/entry.ts'
-import type { FeedHost } from '../../../../src/services/flow/retained/feed.ts'
-import { History, type Retention } from '../../../../src/services/flow/retained/history.ts'
+import type { Entry } from '../../../../src/services/flow/retained/history/entry.ts'
+import type { FeedHost } from '../../../../src/services/flow/retained/feeds/feed.ts'
+import { History, type Retention } from '../../../../src/services/flow/retained/history/history.ts'
 import type { Listener, TopicMessage } from '../../../../src/services/flow/topics/topic-carrier.ts'
 
 export const processOf = (pid: number) => `process ${pid}` as Incarnation

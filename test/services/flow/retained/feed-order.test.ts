@@ -1,10 +1,10 @@
 /** How a feed joins fetched and live entries. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
-import type { Entry } from '../../../../src/services/flow/retained/entry.ts'
-import { Feed } from '../../../../src/services/flow/retained/feed.ts'
-import type { Retention } from '../../../../src/services/flow/retained/history.ts'
-import { Marks } from '../../../../src/services/flow/retained/marks.ts'
+import type { Entry } from '../../../../src/services/flow/retained/history/entry.ts'
+import { Feed } from '../../../../src/services/flow/retained/feeds/feed.ts'
+import type { Retention } from '../../../../src/services/flow/retained/history/history.ts'
+import { Marks } from '../../../../src/services/flow/retained/feeds/marks.ts'
 import { upTo } from '../manual-time.ts'
 import { entry, hostOf, listenerOf, processOf } from './entries.ts'
 

@@ -1,9 +1,9 @@
 /** The order in which a feed learns of a restart must not keep it fetching. */
 import { expect, it } from 'vitest'
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
-import { Feed } from '../../../../src/services/flow/retained/feed.ts'
-import type { Round } from '../../../../src/services/flow/retained/progress.ts'
-import { History } from '../../../../src/services/flow/retained/history.ts'
+import { Feed } from '../../../../src/services/flow/retained/feeds/feed.ts'
+import type { Round } from '../../../../src/services/flow/retained/feeds/progress.ts'
+import { History } from '../../../../src/services/flow/retained/history/history.ts'
 
 const [OWN, FORMER, NEXT] = ['own', 'former', 'next'] as [Incarnation, Incarnation, Incarnation]
 

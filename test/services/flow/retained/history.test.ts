@@ -1,11 +1,11 @@
 /** What a node retains, against plain lists. */
 import { describe, expect, it } from 'vitest'
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
-import { compareEntries, entryOf } from '../../../../src/services/flow/retained/entry.ts'
-import type { Entry } from '../../../../src/services/flow/retained/entry.ts'
-import { FETCH, differing, entriesOfAll, sumsOf } from '../../../../src/services/flow/retained/fetch.ts'
-import { History } from '../../../../src/services/flow/retained/history.ts'
-import { Marks } from '../../../../src/services/flow/retained/marks.ts'
+import { compareEntries, entryOf } from '../../../../src/services/flow/retained/history/entry.ts'
+import type { Entry } from '../../../../src/services/flow/retained/history/entry.ts'
+import { FETCH, differing, entriesOfAll, sumsOf } from '../../../../src/services/flow/retained/rounds/fetch.ts'
+import { History } from '../../../../src/services/flow/retained/history/history.ts'
+import { Marks } from '../../../../src/services/flow/retained/feeds/marks.ts'
 import { diceOf, upTo } from '../manual-time.ts'
 
 const cellOf = (bytes: number) => ({ memory: new Uint8Array(bytes + 2), start: 2, end: bytes + 2 })

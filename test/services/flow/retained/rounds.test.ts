@@ -5,15 +5,15 @@ import { ClusterError } from '../../../../src/common/model/cluster-error.ts'
 import type { Bytes } from '../../../../src/services/flow/association/cells.ts'
 import type { Mesh } from '../../../../src/services/flow/association/mesh.ts'
 import { Pace } from '../../../../src/services/flow/pace.ts'
-import { Feed } from '../../../../src/services/flow/retained/feed.ts'
+import { Feed } from '../../../../src/services/flow/retained/feeds/feed.ts'
 import {
   type Fetched,
   type Question,
   differing,
   sumsOf,
-} from '../../../../src/services/flow/retained/fetch.ts'
-import { Marks } from '../../../../src/services/flow/retained/marks.ts'
-import { Rounds } from '../../../../src/services/flow/retained/rounds.ts'
+} from '../../../../src/services/flow/retained/rounds/fetch.ts'
+import { Marks } from '../../../../src/services/flow/retained/feeds/marks.ts'
+import { Rounds } from '../../../../src/services/flow/retained/rounds/rounds.ts'
 import { manualTime, upTo } from '../manual-time.ts'
 import { entry, hostOf, listenerOf, processOf } from './entries.ts'
 

@@ -1,14 +1,14 @@
 /** Tracks which nodes keep a topic, which do not, and which are unknown. */
 import { BehaviorSubject, ReplaySubject, type Subscription, count, merge, take } from 'rxjs'
-import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import { observe } from '../observe.ts'
-import { type PresenceUpdate, presence, track } from '../track.ts'
-import { ABSENCE_MS } from '../tuning.ts'
-import type { Origin } from './entry.ts'
+import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import { observe } from '../../observe.ts'
+import { type PresenceUpdate, presence, track } from '../../track.ts'
+import { ABSENCE_MS } from '../../tuning.ts'
+import type { Origin } from '../history/entry.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
-import type { Shared } from './shared.ts'
+import type { Shared } from '../shared.ts'
 
 /** Changes within this time are announced together. */
 const ANNOUNCE_MS = 500

@@ -8,14 +8,14 @@
  * While a publisher is out of reach, its order holds only within each subject. With `retain: 1`, a
  * message older than an emitted one is skipped.
  */
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import { covers } from '../topics/subjects.ts'
-import type { Listener, Missed } from '../topics/topic-carrier.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import { covers } from '../../topics/subjects.ts'
+import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import { Backfill } from './backfill.ts'
 import { EntriesAhead, FETCHED_AHEAD } from './entries-ahead.ts'
-import { type Entry, type Origin, sizeOf } from './entry.ts'
-import type { History, Retention } from './history.ts'
+import { type Entry, type Origin, sizeOf } from '../history/entry.ts'
+import type { History, Retention } from '../history/history.ts'
 import { Marks } from './marks.ts'
 import { Progress, type Round, isOutOfReach } from './progress.ts'
 

@@ -1,13 +1,13 @@
 /** The decoded values behind `retainedMap`, and the updates that its subscribers get. */
 import type { Subscriber } from 'rxjs'
-import type { Decode } from '../../../common/handlers/decode-with.ts'
-import { type Sink, emitOrFail } from '../../../common/handlers/sink.ts'
-import { type Context, currentContext } from '../../../common/runtime/subscriber-context.ts'
-import type { RejectedMessage } from '../../../operators/decode-message.ts'
-import type { Entry } from './entry.ts'
-import type { Cause } from './history.ts'
+import type { Decode } from '../../../../common/handlers/decode-with.ts'
+import { type Sink, emitOrFail } from '../../../../common/handlers/sink.ts'
+import { type Context, currentContext } from '../../../../common/runtime/subscriber-context.ts'
+import type { RejectedMessage } from '../../../../operators/decode-message.ts'
+import type { Entry } from '../history/entry.ts'
+import type { Cause } from '../history/history.ts'
 import type { RetainedChange, RetainedUpdate } from './map-update.ts'
-import type { RetainedTopic, Watcher } from './retained-topic.ts'
+import type { RetainedTopic, Watcher } from '../retained-topic.ts'
 
 interface Reader {
   readonly subscriber: Subscriber<RetainedUpdate>

@@ -1,5 +1,5 @@
 /** Finds the subjects that match a pattern. Unlike a trie, it is as quick for `*.x` as for `x.*`. */
-import { covers } from '../topics/subjects.ts'
+import { covers } from '../../topics/subjects.ts'
 
 /** Most tokens are ids that belong to one subject, and a `Set` for each would take much memory. */
 type Subjects = string | Set<string>

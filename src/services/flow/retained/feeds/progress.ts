@@ -1,7 +1,7 @@
 /** How far the fetches of one feed have come with each publisher. */
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Entry, Origin } from './entry.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Entry, Origin } from '../history/entry.ts'
 
 /** What one round of fetches has brought. */
 export interface Round {

@@ -1,16 +1,16 @@
 /** The stream by which a node fetches retained entries, and the presence of the nodes that have any. */
-import { isBytes } from '../../../common/base/built-ins.ts'
-import { isCount } from '../../../common/base/fields.ts'
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import { type Pid, isPid } from '../../../common/model/pid.ts'
-import type { EncodedMessage } from '../../../common/ports/codec.ts'
-import type { TypeGuard } from '../../../common/ports/schema.ts'
-import { type Unsendable, excessOf } from '../association/cells.ts'
-import type { Mesh } from '../association/mesh.ts'
-import type { PresenceDefinition, StreamDefinition } from '../definitions.ts'
-import { fnv1a } from '../streams/key-owner.ts'
-import { A_PATTERN } from '../topics/subjects.ts'
-import type { Entry } from './entry.ts'
+import { isBytes } from '../../../../common/base/built-ins.ts'
+import { isCount } from '../../../../common/base/fields.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import { type Pid, isPid } from '../../../../common/model/pid.ts'
+import type { EncodedMessage } from '../../../../common/ports/codec.ts'
+import type { TypeGuard } from '../../../../common/ports/schema.ts'
+import { type Unsendable, excessOf } from '../../association/cells.ts'
+import type { Mesh } from '../../association/mesh.ts'
+import type { PresenceDefinition, StreamDefinition } from '../../definitions.ts'
+import { fnv1a } from '../../streams/key-owner.ts'
+import { A_PATTERN } from '../../topics/subjects.ts'
+import type { Entry } from '../history/entry.ts'
 
 const BUCKETS_MAX = 64
 /**

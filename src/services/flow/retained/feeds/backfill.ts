@@ -1,6 +1,6 @@
 /** Places the entries that a round has fetched around the live entries that were held meanwhile. */
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Entry } from './entry.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Entry } from '../history/entry.ts'
 
 /** With 3 and 6 held and 1 to 7 fetched, 1 and 2 are `earlier`, and the others fill in or remain. */
 export class Backfill {

@@ -1,10 +1,10 @@
 /** One message of a retained topic, or the clearing of a subject. */
-import { isCount } from '../../../common/base/fields.ts'
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import { type Bytes, copyOf } from '../association/cells.ts'
-import { isHeaders } from '../association/packet.ts'
-import { A_SUBJECT } from '../topics/subjects.ts'
+import { isCount } from '../../../../common/base/fields.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import { type Bytes, copyOf } from '../../association/cells.ts'
+import { isHeaders } from '../../association/packet.ts'
+import { A_SUBJECT } from '../../topics/subjects.ts'
 
 /** The bytes that an entry counts as, in addition to its cell. */
 const ENTRY_BYTES = 512

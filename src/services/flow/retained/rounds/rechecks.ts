@@ -1,11 +1,11 @@
 /** Finds out whether the entries that were fetched ahead are still on their way. */
 import { type Subscription, first } from 'rxjs'
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Entry, Origin } from './entry.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Entry, Origin } from '../history/entry.ts'
 import type { ExchangeHost } from './exchange.ts'
-import type { Feed, FeedHost } from './feed.ts'
-import type { Shared } from './shared.ts'
+import type { Feed, FeedHost } from '../feeds/feed.ts'
+import type { Shared } from '../shared.ts'
 import { mayBeSending } from './under-way.ts'
 
 /** What the rechecks need of their topic. */

@@ -14,12 +14,12 @@ import {
   timeout,
   toArray,
 } from 'rxjs'
-import { ClusterError } from '../../../common/model/cluster-error.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Mesh } from '../association/mesh.ts'
-import { GRACE_MS } from '../tuning.ts'
-import { tryDecode } from '../association/packet.ts'
-import { type Entry, entryOf } from './entry.ts'
+import { ClusterError } from '../../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Mesh } from '../../association/mesh.ts'
+import { GRACE_MS } from '../../tuning.ts'
+import { tryDecode } from '../../association/packet.ts'
+import { type Entry, entryOf } from '../history/entry.ts'
 import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 
 /** A node that sends nothing for this long is asked again later, and no longer holds up listeners. */

@@ -1,5 +1,5 @@
 /** The updates of `retainedMap`. */
-import type { Pid } from '../../../common/model/pid.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
 
 /** A change of one subject in a `retainedMap`. */
 export type RetainedChange<T = unknown> =

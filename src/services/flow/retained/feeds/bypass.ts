@@ -7,10 +7,10 @@
  * up has one order for everything. Once a step has waited too long, the waiting steps also run in a
  * queue of their own, which takes turns with the backlog. Whichever reaches a step first runs it.
  */
-import { RingQueue } from '../../../common/base/ring-queue.ts'
-import { WAIT_MS_MAX } from '../association/arrivals.ts'
-import { type Pace, PacedQueue, eachInTurn } from '../pace.ts'
-import { CELL_BYTES } from '../topics/backlog.ts'
+import { RingQueue } from '../../../../common/base/ring-queue.ts'
+import { WAIT_MS_MAX } from '../../association/arrivals.ts'
+import { type Pace, PacedQueue, eachInTurn } from '../../pace.ts'
+import { CELL_BYTES } from '../../topics/backlog.ts'
 
 /** Steps that have passed still count in the backlog, which blocks the thread at four times this size. */
 const PASSED_BYTES_MAX = 8 * 2 ** 20

@@ -1,5 +1,5 @@
 /** The last entries of each subject. Within their limits, histories of the same entries are equal. */
-import { remember } from '../../../common/base/remember.ts'
+import { remember } from '../../../../common/base/remember.ts'
 import { Chain, Link } from './chain.ts'
 import { type Entry, compareEntries, sizeOf } from './entry.ts'
 import { SubjectIndex } from './subject-index.ts'

@@ -8,8 +8,8 @@
  *
  * A mark takes about 70 bytes, outside `retainBytes`.
  */
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import { type Entry, compareEntries } from './entry.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import { type Entry, compareEntries } from '../history/entry.ts'
 
 /** The bounds by publisher take about 70 kB at this limit. Beyond it, the oldest are forgotten. */
 const PUBLISHERS_MAX = 1_024

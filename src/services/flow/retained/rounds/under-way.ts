@@ -4,13 +4,13 @@
  * A fetch is a stream, and so passes the messages that wait at either end. If a feed passed what such
  * a fetch brings, it would have to skip those messages.
  */
-import { isCount } from '../../../common/base/fields.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Association } from '../association/association.ts'
-import { type Bytes, LENGTH_BYTES } from '../association/cells.ts'
-import { FEATURE, tryDecode } from '../association/packet.ts'
-import type { Flow } from '../flow.ts'
-import type { Origin } from './entry.ts'
+import { isCount } from '../../../../common/base/fields.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Association } from '../../association/association.ts'
+import { type Bytes, LENGTH_BYTES } from '../../association/cells.ts'
+import { FEATURE, tryDecode } from '../../association/packet.ts'
+import type { Flow } from '../../flow.ts'
+import type { Origin } from '../history/entry.ts'
 
 /** At the publisher: returns the first stamp of a topic that has yet to leave for a peer. */
 export function queuedSince(flow: Flow, topic: string, to: Association): number | undefined {

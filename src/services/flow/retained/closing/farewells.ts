@@ -6,12 +6,12 @@
  * the repair waits briefly for the farewell.
  */
 import { type Subscription, noop } from 'rxjs'
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Origin } from './entry.ts'
-import type { Feed } from './feed.ts'
-import type { Keepers, Leave } from './keepers.ts'
-import type { UpkeepHost } from './upkeep.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Origin } from '../history/entry.ts'
+import type { Feed } from '../feeds/feed.ts'
+import type { Keepers, Leave } from '../rounds/keepers.ts'
+import type { UpkeepHost } from '../upkeep.ts'
 
 /** Twice what a closing node waits for confirmations. After that, another keeper is the faster source. */
 const FAREWELL_MS = 1_000

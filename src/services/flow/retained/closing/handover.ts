@@ -7,13 +7,13 @@
  * of the peer. A peer that closes withdraws its listeners and its presence, and so is owed nothing.
  */
 import { Subscription, filter, first, interval, race, take, timer } from 'rxjs'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Association, Loss } from '../association/association.ts'
-import { FEATURE, MESSAGE } from '../association/packet.ts'
-import type { Flow } from '../flow.ts'
-import type { Origin } from './entry.ts'
-import type { FeedHost } from './feed.ts'
-import { KEEPERS } from './fetch.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Association, Loss } from '../../association/association.ts'
+import { FEATURE, MESSAGE } from '../../association/packet.ts'
+import type { Flow } from '../../flow.ts'
+import type { Origin } from '../history/entry.ts'
+import type { FeedHost } from '../feeds/feed.ts'
+import { KEEPERS } from '../rounds/fetch.ts'
 
 /** Small beside any `closeTimeoutMs`. Only a node that owes something polls. */
 const POLL_MS = 10

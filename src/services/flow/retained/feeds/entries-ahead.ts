@@ -1,8 +1,8 @@
 /** The entries that a fetch has brought to the history while they are still on their way live. */
-import type { Incarnation } from '../../../common/model/envelope.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Listener } from '../topics/topic-carrier.ts'
-import type { Entry } from './entry.ts'
+import type { Incarnation } from '../../../../common/model/envelope.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Listener } from '../../topics/topic-carrier.ts'
+import type { Entry } from '../history/entry.ts'
 import { Marks } from './marks.ts'
 
 /** The entries that any feed has fetched ahead. The other feeds of its topic meet them in the history. */

@@ -1,11 +1,11 @@
 /** Waits, up to a limit, until a map has heard from everyone. */
 import { type Observable, defaultIfEmpty, defer, filter, map, take, takeUntil, tap } from 'rxjs'
-import { A_SIGNAL, untilAborted } from '../../../common/handlers/call-signal.ts'
-import { checkOptions, numberFrom } from '../../../common/model/check-arguments.ts'
-import { marked } from '../../../common/runtime/awaited-calls.ts'
-import { delayOf } from '../../../common/ports/long-timer.ts'
-import { inSubscriberContext } from '../../../common/runtime/subscriber-context.ts'
-import type { Mesh } from '../association/mesh.ts'
+import { A_SIGNAL, untilAborted } from '../../../../common/handlers/call-signal.ts'
+import { checkOptions, numberFrom } from '../../../../common/model/check-arguments.ts'
+import { marked } from '../../../../common/runtime/awaited-calls.ts'
+import { delayOf } from '../../../../common/ports/long-timer.ts'
+import { inSubscriberContext } from '../../../../common/runtime/subscriber-context.ts'
+import type { Mesh } from '../../association/mesh.ts'
 import type { RetainedUpdate } from './map-update.ts'
 
 /** `joinCluster` forgets a crashed instance after about 22 s, and CoreDNS caches for 30 s. */

@@ -8,7 +8,7 @@
 import { EMPTY, type Observable, type SchedulerLike, TimeoutError, catchError } from 'rxjs'
 import { concat, concatMap, delay, filter, from, map, merge, mergeMap } from 'rxjs'
 import { of, shareReplay, take, takeUntil, tap, toArray } from 'rxjs'
-import type { Pid } from '../../../common/model/pid.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
 import type { Exchange } from './exchange.ts'
 import type { Fetched } from './fetch.ts'
 
