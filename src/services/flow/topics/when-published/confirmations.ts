@@ -6,16 +6,16 @@
  * listener that leaves before it has confirmed still counts, until its node says that it stays.
  */
 import { Observable, type Subscriber, type Subscription } from 'rxjs'
-import { RingQueue } from '../../../common/base/ring-queue.ts'
-import { runTask } from '../../../common/ports/environment.ts'
-import type { Association } from '../association/association.ts'
-import type { Mesh } from '../association/mesh.ts'
-import { FEATURE, SAYS_IF_CLOSING } from '../association/packet.ts'
-import type { Directory } from '../directory/directory.ts'
+import { RingQueue } from '../../../../common/base/ring-queue.ts'
+import { runTask } from '../../../../common/ports/environment.ts'
+import type { Association } from '../../association/association.ts'
+import type { Mesh } from '../../association/mesh.ts'
+import { FEATURE, SAYS_IF_CLOSING } from '../../association/packet.ts'
+import type { Directory } from '../../directory/directory.ts'
 import { AbsentListeners } from './absent-listeners.ts'
 import { Doubts } from './doubts.ts'
-import type { Rendezvous } from './rendezvous.ts'
-import type { TopicQueue } from './topic-queue.ts'
+import type { Rendezvous } from '../rendezvous.ts'
+import type { TopicQueue } from '../topic-queue.ts'
 
 /** A peer that cannot say that it closes normally says goodbye within milliseconds of its listeners' end. */
 const GOODBYE_MS = 1_000

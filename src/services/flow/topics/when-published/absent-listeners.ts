@@ -2,12 +2,12 @@
  * Decides whether a lost listener still counts for `whenPublished`. A loss proves no crash, so a true
  * may be wrong. But if a dead process counted for ever, it would fail the calls of all live ones.
  */
-import { remember } from '../../../common/base/remember.ts'
-import type { Pid } from '../../../common/model/pid.ts'
-import type { Absence } from '../association/absences.ts'
-import type { Association } from '../association/association.ts'
-import type { Mesh } from '../association/mesh.ts'
-import { peerRecordsMaxOf } from '../directory/record.ts'
+import { remember } from '../../../../common/base/remember.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Absence } from '../../association/absences.ts'
+import type { Association } from '../../association/association.ts'
+import type { Mesh } from '../../association/mesh.ts'
+import { peerRecordsMaxOf } from '../../directory/record.ts'
 
 /**
  * - `new`: it has not put the topic in doubt yet.

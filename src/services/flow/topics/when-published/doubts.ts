@@ -1,7 +1,7 @@
 /** Remembers which topics may have lost a message, until a call has reported that. */
-import { remember } from '../../../common/base/remember.ts'
-import type { Mesh } from '../association/mesh.ts'
-import { peerRecordsMaxOf } from '../directory/record.ts'
+import { remember } from '../../../../common/base/remember.ts'
+import type { Mesh } from '../../association/mesh.ts'
+import { peerRecordsMaxOf } from '../../directory/record.ts'
 
 /** Topics may be made from data, so it remembers only as many as a node can listen to. */
 export class Doubts {

@@ -1,6 +1,6 @@
 /** The receipts that callers wait for from one peer. */
-import { RingQueue } from '../../../common/base/ring-queue.ts'
-import { PACKET_BYTES } from '../association/packet.ts'
+import { RingQueue } from '../../../../common/base/ring-queue.ts'
+import { PACKET_BYTES } from '../../association/packet.ts'
 
 /** A call's wish for a question behind the last message of its topic. */
 export interface Wish {
