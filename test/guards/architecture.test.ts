@@ -1,4 +1,5 @@
 /** Architecture: layers, packages, circles, and no native addon before `createNode` needs it. */
+import { posix } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { closureOf, cyclesOf } from './graph.ts'
 import { sourceOf, sourcesIn } from './imports.ts'
@@ -22,6 +23,22 @@ describe('the layers of src', () => {
 
   it('have no circle of files that import each other, types included', () => {
     expect(cyclesOf(SOURCES)).toEqual([])
+  })
+
+  it.each(['retained', 'topics'])('have no circle of values between the folders of %s', (name) => {
+    const inside = SOURCES.filter(({ path }) => path.startsWith(`src/services/flow/${name}/`))
+    const folders = [...new Set(inside.map(({ path }) => posix.dirname(path)))].map((path) => ({
+      path,
+      globals: [],
+      hasOnlyReExports: false,
+      imports: inside
+        .filter((source) => posix.dirname(source.path) === path)
+        .flatMap(({ imports }) => imports.filter(({ kind }) => kind === 'static'))
+        .map((one) => ({ ...one, file: one.file && posix.dirname(one.file) }))
+        .filter(({ file }) => file !== path),
+    }))
+    expect(folders.length).toBeGreaterThan(1)
+    expect(cyclesOf(folders)).toEqual([])
   })
 
   it('are those of the table in src/README.md', () => {
