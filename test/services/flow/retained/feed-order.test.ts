@@ -24,7 +24,7 @@ function loading(limits?: Partial<Retention>, clock = 0) {
     failed: number[] = [],
   ) => {
     const pids = Object.keys(answers).map(Number)
-    feed.wanted.clear()
+    feed.targets.wanted.clear()
     const clocks = new Map(pids.map((pid) => [processOf(pid), answers[pid]!]))
     return feed.finish({
       entries,
@@ -48,7 +48,7 @@ describe('the first round', () => {
   it('is replayed, followed by ready and by what has come live meanwhile, once', () => {
     const { feed, listener, finish, receive } = loading()
     receive(entry(2, 3, 2), entry(2, 0), entry(2, 5, 4))
-    expect([listener.take(), feed.needsRound, feed.wanted.size]).toEqual(['', true, 0])
+    expect([listener.take(), feed.needsRound, feed.targets.wanted.size]).toEqual(['', true, 0])
     const fetched = [1, 2, 3, 4, 5, 6, 7].map((stamp) => entry(2, stamp, stamp - 1))
     expect(finish(fetched, { 2: 7 })).toBe(false)
     expect(listener.take()).toBe('(1) (2) ready 3 0 4 5 6 7')
@@ -114,8 +114,8 @@ describe('a live entry', () => {
   it('behind a gap holds up its publisher only, until a round has filled the gap', () => {
     const { feed, state, listener, finish, receive } = loaded()
     receive(entry(2, 3, 2), entry(2, 0), entry(3, 4), entry(2, 5, 0, { subject: 'b' }))
-    expect([listener.take(), [...feed.wanted], state.scheduled]).toEqual(['4', [2], 1])
-    feed.wanted.clear()
+    expect([listener.take(), [...feed.targets.wanted], state.scheduled]).toEqual(['4', [2], 1])
+    feed.targets.wanted.clear()
     expect(feed.needsRound).toBe(true)
     const fetched = [entry(2, 2), entry(2, 3, 2), entry(2, 4, 3), entry(2, 6, 4), entry(2, 7, 6)]
     expect(finish(fetched, { 2: 7 })).toBe(true)
@@ -132,7 +132,7 @@ describe('a live entry', () => {
     const { feed, listener, finish, receive } = loaded()
     receive(entry(2, 3, 2))
     finish([], { 3: 3 })
-    expect([listener.take(), [...feed.wanted]]).toEqual(['', [2]])
+    expect([listener.take(), [...feed.targets.wanted]]).toEqual(['', [2]])
   })
 
   it('of a silent publisher counts as replayed, and others may lack it', () => {
@@ -238,7 +238,7 @@ describe('an interruption', () => {
       feed.interrupted({ pid, reason })
       receive(entry(pid, 1))
       feed.interrupted({ pid, reason })
-      expect([listener.take(), [...feed.wanted], state.scheduled > 0]).toEqual([
+      expect([listener.take(), [...feed.targets.wanted], state.scheduled > 0]).toEqual([
         `${reason}:${pid}`,
         wanted,
         true,
@@ -251,7 +251,7 @@ describe('an interruption', () => {
   it('is reported once for all that exceeds retainBytes while it is held', () => {
     const { feed, listener, finish, receive } = loading({ bytes: 2 * 513 })
     receive(...[1, 2, 3, 4, 5].map((stamp) => entry(2, stamp, stamp - 1)))
-    expect([...feed.wanted]).toEqual([2])
+    expect([...feed.targets.wanted]).toEqual([2])
     finish([], { 2: 0 })
     expect(listener.take()).toBe('ready 1 2 dropped:2')
     receive(entry(2, 6, 5))

@@ -31,8 +31,8 @@ it.each<[string, [number, Incarnation][]]>([
   feed.finish(nothing)
   const cell = { memory: new Uint8Array(1), start: 0, end: 1 }
   feed.receive({ pid: 2, incarnation: FORMER, subject: 'a', stamp: 9, previous: 8, isClearing: false, bornMs: 0, cell })
-  expect([[...feed.wanted], emitted]).toEqual([[2], []])
-  feed.wanted.clear()
+  expect([[...feed.targets.wanted], emitted]).toEqual([[2], []])
+  feed.targets.wanted.clear()
   feed.finish({ ...nothing, asked: new Set([2]), clocks: new Map([[NEXT, 20]]) })
   expect([feed.needsRound, emitted]).toEqual([false, [9]])
 })

@@ -75,7 +75,7 @@ it('the first round asks all keepers for a count, then one and then the others f
   const own = entry(5, 2)
   host.history.add(own)
   const { feed, listener } = follow('a')
-  for (const pid of [1, 4]) feed.want(pid)
+  for (const pid of [1, 4]) feed.targets.want(pid)
   const counts = take()
   expect(counts.map(({ pid, question }) => [pid, question])).toEqual(
     [2, 3, 4].map((pid) => [pid, ['lines', 'a', sumsOf([own]), undefined, undefined, true]]),
@@ -104,7 +104,7 @@ it('a later round waits for the running one, asks only who is wanted, and announ
   const { events, follow, take, answer } = setUp([2, 3])
   const { feed, listener } = follow()
   const first = take()
-  feed.want(3)
+  feed.targets.want(3)
   expect(take()).toEqual([])
   for (const fetch of first) answer(fetch)
   const second = take()
@@ -143,7 +143,7 @@ it('a keeper that fails is asked again after 1 to 8 s, and after 1 s once it has
   }
   expect(upTo(5).map(fail)).toEqual([1_000, 2_000, 4_000, 8_000, 8_000])
   answer(fetch)
-  feed.want(2)
+  feed.targets.want(2)
   ;[fetch] = take()
   expect([fail(), events]).toEqual([1_000, []])
 })
@@ -190,7 +190,7 @@ it('32 rounds run at a time, first ones before others, and none of a feed that h
   answer(take()[0])
   const feeds = upTo(32).map((index) => (time.run(), follow(`${index}`)))
   time.run()
-  old.feed.want(3)
+  old.feed.targets.want(3)
   follow('ended').life.unsubscribe()
   follow('new')
   const running = take()
@@ -236,7 +236,7 @@ it('rounds begin over several turns if they take time', () => {
   const { fetch } = host
   let begun = 0
   host.fetch = (pid, question) => (time.block(20), begun++, fetch(pid, question))
-  for (const index of upTo(20)) follow(`${index}`).feed.want(2 + index)
+  for (const index of upTo(20)) follow(`${index}`).feed.targets.want(2 + index)
   time.runMicrotasks()
   expect(begun).toBeLessThan(10)
   expect(take()).toHaveLength(20)

@@ -52,7 +52,7 @@ export class Farewells {
     const { shared, life, feeds } = this.#host
     const { pid, incarnation, isWithdrawn } = leave
     const current = new Set(feeds.filter((feed) => feed.hasAllOf(pid)))
-    for (const feed of feeds) feed.bypassed.delete(pid)
+    for (const feed of feeds) feed.targets.repairsOnLeave.delete(pid)
     const isBehind = (feed: Feed): boolean => !current.has(feed) || !feed.hasAllOf(pid)
     const wait = shared.after(life, FAREWELL_MS, noop)
     this.#awaited.set(incarnation, { pid, wait })
@@ -83,7 +83,8 @@ export class Farewells {
   /** A feed asks its own node too, where an entry may have reached only other feeds. */
   #repair(isDue: (feed: Feed) => boolean): void {
     const pids = [this.#host.shared.flow.mesh.pid, ...this.#keepers.present.keys()]
-    for (const feed of this.#host.feeds.filter(isDue)) for (const pid of pids) feed.want(pid)
+    for (const feed of this.#host.feeds.filter(isDue))
+      for (const pid of pids) feed.targets.want(pid)
     this.#host.refreshAll()
   }
 }

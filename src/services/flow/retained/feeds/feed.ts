@@ -14,8 +14,9 @@ import { covers } from '../../topics/subjects.ts'
 import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import { Backfill } from './backfill.ts'
 import { EntriesAhead, FETCHED_AHEAD } from './entries-ahead.ts'
-import { type Entry, type Origin, sizeOf } from '../history/entry.ts'
+import { type Entry, sizeOf } from '../history/entry.ts'
 import type { History, Retention } from '../history/history.ts'
+import { FetchTargets, type RoundState, type TargetsHost } from './fetch-targets.ts'
 import { Marks } from './marks.ts'
 import { Progress, type Round, isOutOfReach } from './progress.ts'
 
@@ -28,12 +29,9 @@ import { Progress, type Round, isOutOfReach } from './progress.ts'
 export type Turn = 'joining' | 'overtaken'
 
 /** What a feed needs of its topic. */
-export interface FeedHost {
-  readonly self: Origin
+export interface FeedHost extends TargetsHost {
   readonly retention: Retention
   readonly history: History
-  /** The processes that retain the topic, without this one. */
-  readonly keepers: ReadonlyMap<Pid, Incarnation>
   /** Returns the retained entries that match, in their order. */
   entriesOf(pattern: string): readonly Entry[]
   /** Starts a round soon, unless one is running. */
@@ -63,14 +61,7 @@ type Held = Entry | (() => void)
  */
 export class Feed {
   readonly pattern: string
-  /** The nodes that the next round asks. While `needsRound`, a round is due or running. */
-  readonly wanted = new Set<Pid>()
-  /** The keepers of which the history has got an entry ahead of this feed. */
-  readonly bypassed = new Set<Pid>()
-  /** The nodes that were last wanted only for the entries ahead, for which no map waits. */
-  readonly #rechecked = new Set<Pid>()
-  /** The nodes that the running round asks. It is defined exactly while the feed is in a round. */
-  #asking: ReadonlySet<Pid> | undefined
+  readonly targets: FetchTargets
   /** It never turns false again. Until it is true, the feed has no listener and no mark. */
   #isLoaded = false
   readonly #host: FeedHost
@@ -98,20 +89,16 @@ export class Feed {
     this.#host = host
     this.pattern = pattern
     this.#progress = new Progress(host.self, host.keepers, clock)
+    this.targets = new FetchTargets(host, this.#progress, () => host.schedule(this))
   }
 
   get state(): FeedState {
     if (!this.#isLoaded) return 'loading'
-    return this.needsRound || this.#asking !== undefined ? 'catching-up' : 'live'
+    return this.needsRound || this.targets.isInRound ? 'catching-up' : 'live'
   }
 
   get needsRound(): boolean {
-    return !this.#isLoaded || this.wanted.size + this.#gaps.size > 0
-  }
-
-  /** The keepers whose answer is outstanding. */
-  get unanswered(): Pid[] {
-    return [...this.#host.keepers.keys()].filter((pid) => this.#awaits(pid))
+    return !this.#isLoaded || this.targets.wanted.size + this.#gaps.size > 0
   }
 
   /** The retained entries that have come live, and wait for a round. */
@@ -125,7 +112,7 @@ export class Feed {
 
   /** Returns whether whatever it lacks of a keeper will come live. */
   hasAllOf(pid: Pid): boolean {
-    return !this.#holds(pid) && !this.#awaits(pid) && !this.bypassed.has(pid)
+    return !this.#holds(pid) && !this.targets.awaits(pid) && !this.targets.repairsOnLeave.has(pid)
   }
 
   /** Loads without a round, by copying the matching part of a loaded feed that covers this one. */
@@ -139,8 +126,7 @@ export class Feed {
     this.#heldBytes = held.reduce((sum, entry) => sum + sizeOf(entry), 0)
     this.#ahead.copyFrom(wider.#ahead, ({ subject }) => covers(tokens, subject))
     for (const pid of wider.#gaps) this.#gaps.add(pid)
-    for (const pid of [...wider.wanted, ...(wider.#asking ?? []), ...wider.unanswered])
-      this.wanted.add(pid)
+    this.targets.copyFrom(wider.targets)
   }
 
   /**
@@ -191,7 +177,7 @@ export class Feed {
     const known = Math.max(this.#marks.of(entry), fetched.get(incarnation) ?? 0)
     if (previous > known && this.#isLoaded) {
       this.#gaps.add(pid)
-      this.want(pid)
+      this.targets.want(pid)
     }
     if (!this.#holds(pid)) this.#pass(entry, false)
     else if (this.#heldBytes < this.#host.retention.bytes) {
@@ -205,19 +191,11 @@ export class Feed {
     const { pid } = gap
     const report = (): void => this.#report(gap)
     // One report stands for a whole overflow, whose reports would fill memory as its entries did.
-    const isRepeated = this.#heldBytes >= this.#host.retention.bytes && this.wanted.has(pid)
+    const isRepeated = this.#heldBytes >= this.#host.retention.bytes && this.targets.wanted.has(pid)
     if (!this.#holds(pid)) report()
     else if (!isRepeated) this.#held.push(report)
-    if (this.#host.keepers.has(pid) || gap.reason === 'dropped') this.wanted.add(pid)
-    this.#rechecked.delete(pid)
     this.#gaps.add(pid)
-    this.#host.schedule(this)
-  }
-
-  want(pid: Pid): void {
-    this.#rechecked.delete(pid)
-    this.wanted.add(pid)
-    this.#host.schedule(this)
+    this.targets.interrupted(gap)
   }
 
   /** Returns one entry of each publisher whose entries ahead may never come live. */
@@ -230,28 +208,9 @@ export class Feed {
     return [...publishers.values()]
   }
 
-  /** Asks a node only for the sake of the entries ahead. */
-  recheck(pid: Pid): void {
-    if (this.#awaits(pid)) return
-    this.want(pid)
-    this.#rechecked.add(pid)
-  }
-
   forgetSubject(subject: string): void {
     this.#marks.forget(subject)
     this.#ahead.kept?.forget(subject)
-  }
-
-  /** Returns the other nodes that a round would ask now, ascending. */
-  toAsk(): Pid[] {
-    const { keepers, self } = this.#host
-    const pids = this.#isLoaded ? this.wanted : new Set([...keepers.keys(), ...this.wanted])
-    return [...pids].filter((pid) => pid !== self.pid).sort((one, other) => one - other)
-  }
-
-  begin(asked: ReadonlySet<Pid>): void {
-    this.#asking = asked
-    this.wanted.clear()
   }
 
   /** Passes what a round has brought, and what was held. @returns whether others may lack some of it */
@@ -283,12 +242,12 @@ export class Feed {
   }
 
   /** For tests: names each invariant of the fields that does not hold. */
-  *violations(round: 'none' | 'due' | 'running'): Iterable<string> {
+  *violations(round: RoundState): Iterable<string> {
     const { history, retention } = this.#host
     const [held, marked] = [entriesAmong(this.#held), this.#marks.subjects]
     const sizes = held.map(sizeOf)
     const stamps = new Map<Incarnation, number>()
-    if ((round === 'running') !== (this.#asking !== undefined)) yield 'it asks outside a round'
+    yield* this.targets.violations(round)
     if (round === 'none' && this.#isLoaded && this.needsRound) yield 'its round is not due'
     if (!this.#isLoaded && this.#listeners.size + marked.length > 0) yield 'it passes while loading'
     if (!marked.every((subject) => history.has(subject))) yield 'a mark has no subject'
@@ -305,11 +264,6 @@ export class Feed {
     }
   }
 
-  #awaits(pid: Pid): boolean {
-    const isAsked = this.wanted.has(pid) || this.#asking?.has(pid) === true
-    return (isAsked && !this.#rechecked.has(pid)) || this.#progress.silent.has(pid)
-  }
-
   #holds(pid: Pid): boolean {
     return !this.#isLoaded || this.#gaps.has(pid)
   }
@@ -317,7 +271,7 @@ export class Feed {
   /** Stops holding. @returns what was held */
   #release(): Held[] {
     this.#isLoaded = true
-    this.#asking = undefined
+    this.targets.end()
     this.#gaps.clear()
     this.#heldBytes = 0
     return this.#held.splice(0)

@@ -43,8 +43,8 @@ export class Rechecks {
     const { feeds, keepers, self, shared } = this.#host
     for (const feed of feeds) {
       for (const entry of feed.doubtfulEntries()) {
-        if (!mayBeSending(shared.flow, entry)) feed.recheck(self.pid)
-        else if (keepers.has(entry.pid)) feed.recheck(entry.pid)
+        if (!mayBeSending(shared.flow, entry)) feed.targets.recheck(self.pid)
+        else if (keepers.has(entry.pid)) feed.targets.recheck(entry.pid)
         else this.#probe(entry)
       }
     }
@@ -62,7 +62,7 @@ export class Rechecks {
       this.#probing.delete(pid)
       for (const feed of host.feeds.filter(({ hasEntriesAhead }) => hasEntriesAhead)) {
         this.#sendsFrom.set(incarnation, stamp)
-        feed.recheck(host.self.pid)
+        feed.targets.recheck(host.self.pid)
       }
     }
     const head = host.fetch(pid, [host.name, subject, [], undefined, undefined, true]).pipe(first())

@@ -7,6 +7,7 @@ import type { Mesh } from '../../association/mesh.ts'
 import type { Entry, Origin } from '../history/entry.ts'
 import { Exchange, type ExchangeHost } from './exchange.ts'
 import type { Feed, FeedHost } from '../feeds/feed.ts'
+import type { RoundState } from '../feeds/fetch-targets.ts'
 import { type Fetched, entriesOfAll } from './fetch.ts'
 import { History } from '../history/history.ts'
 import type { Losses } from '../history/losses.ts'
@@ -80,7 +81,7 @@ export class Rounds {
     return incarnation === this.#host.keepers.get(pid) && fetched >= version
   }
 
-  stateOf(feed: Feed): 'none' | 'due' | 'running' {
+  stateOf(feed: Feed): RoundState {
     const member = this.#members.get(feed)
     if (member?.isInRound === true) return 'running'
     return member !== undefined && this.#due.has(member) ? 'due' : 'none'
@@ -98,10 +99,11 @@ export class Rounds {
     this.#isScheduled = false
     const due = [...this.#due]
     // Listeners wait for a first round, so it has precedence.
-    const pids = (due.find(({ feed }) => feed.state === 'loading') ?? due[0])?.feed.toAsk()
-    if (pids === undefined) return
+    const first = due.find(({ feed }) => feed.state === 'loading') ?? due[0]
+    if (first === undefined) return
+    const pids = pidsToAsk(first)
     this.#start(
-      due.filter(({ feed }) => `${feed.toAsk()}` === `${pids}`),
+      due.filter((member) => `${pidsToAsk(member)}` === `${pids}`),
       new Set(pids),
     )
     this.#wake()
@@ -113,7 +115,7 @@ export class Rounds {
     for (const member of members) {
       this.#due.delete(member)
       member.isInRound = true
-      member.feed.begin(asked)
+      member.feed.targets.begin(asked)
     }
     const patterns = this.#widestPatterns(members)
     const found = new History(host.retention, {
@@ -219,7 +221,7 @@ export class Rounds {
     for (const member of members) member.retryMs = Math.min(2 * delayMs, RETRY_MS_MAX)
     const retry = (): void => {
       for (const pid of failed)
-        if (this.#host.keepers.has(pid)) for (const { feed } of members) feed.want(pid)
+        if (this.#host.keepers.has(pid)) for (const { feed } of members) feed.targets.want(pid)
     }
     endWithLast(members, timer(delayMs, this.#mesh.environment.scheduler).subscribe(retry))
   }
@@ -236,6 +238,10 @@ export class Rounds {
         messageOf(error),
     )
   }
+}
+
+function pidsToAsk({ feed }: Member): Pid[] {
+  return feed.targets.toAsk(feed.state === 'loading')
 }
 
 /** Ends work that feeds share when the last of them has ended. */
