@@ -18,7 +18,7 @@ const CONFIRM_SOON_MS = 20
 /** As long as a subject outlives its last listener, so that a reader that returns finds the topic. */
 const RELEASE_MS = 2 * SWEEP_MS
 /** Most backlogs are gone by then, so their publishers are not asked again. */
-const AHEAD_MS = 1_000
+const RECHECK_MS = 1_000
 
 /** What the upkeep needs of its topic. */
 export interface UpkeepHost extends ExchangeHost {
@@ -72,7 +72,7 @@ export class Upkeep {
   readonly #sweep: Chore
   readonly #confirmation: Chore
   readonly #release: Chore
-  readonly #aheadCheck: Chore
+  readonly #recheck: Chore
   /** The next expiry and the next confirmation do not begin before these times. */
   #expireFromMs = 0
   #confirmFromMs = 0
@@ -86,7 +86,7 @@ export class Upkeep {
     this.#sweep = new Chore(host, () => this.#forgetUnwanted())
     this.#confirmation = new Chore(host, () => this.#confirmClearings())
     this.#release = new Chore(host, () => host.life.unsubscribe())
-    this.#aheadCheck = new Chore(host, () => host.rechecks.run() && this.checkAheadSoon())
+    this.#recheck = new Chore(host, () => host.rechecks.run() && this.recheckSoon())
   }
 
   afterWrite(): void {
@@ -109,8 +109,8 @@ export class Upkeep {
     else this.#release.runBy(this.#nowMs + RELEASE_MS)
   }
 
-  checkAheadSoon(): void {
-    this.#aheadCheck.runBy(this.#nowMs + AHEAD_MS)
+  recheckSoon(): void {
+    this.#recheck.runBy(this.#nowMs + RECHECK_MS)
   }
 
   sweepSoon(): void {

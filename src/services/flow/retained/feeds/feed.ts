@@ -13,7 +13,7 @@ import type { Pid } from '../../../../common/model/pid.ts'
 import { covers } from '../../topics/subjects.ts'
 import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import { Backfill } from './backfill.ts'
-import { EntriesAhead, FETCHED_AHEAD } from './entries-ahead.ts'
+import { PrefetchedEntries, FETCHED_AHEAD } from './prefetched-entries.ts'
 import { type Entry, sizeOf } from '../history/entry.ts'
 import type { History, Retention } from '../history/history.ts'
 import { FetchTargets, type RoundState, type TargetsHost } from './fetch-targets.ts'
@@ -68,7 +68,7 @@ export class Feed {
   /** Only subjects of the history have marks, so `retainBytes` bounds them. */
   readonly #marks = new Marks()
   readonly #progress: Progress
-  readonly #ahead = new EntriesAhead()
+  readonly #prefetched = new PrefetchedEntries()
   /** Live entries up to this stamp were sent for an earlier feed of the node. */
   readonly #openedAt: number
   readonly #listeners = new Set<Listener>()
@@ -106,8 +106,8 @@ export class Feed {
     return entriesAmong(this.#held).filter(({ stamp }) => stamp > 0)
   }
 
-  get hasEntriesAhead(): boolean {
-    return this.#ahead.entries.size > 0
+  get hasPrefetched(): boolean {
+    return this.#prefetched.entries.size > 0
   }
 
   /** Returns whether whatever it lacks of a keeper will come live. */
@@ -124,7 +124,7 @@ export class Feed {
     const held = entriesAmong(wider.#held).filter(({ subject }) => covers(tokens, subject))
     this.#held = held
     this.#heldBytes = held.reduce((sum, entry) => sum + sizeOf(entry), 0)
-    this.#ahead.copyFrom(wider.#ahead, ({ subject }) => covers(tokens, subject))
+    this.#prefetched.copyFrom(wider.#prefetched, ({ subject }) => covers(tokens, subject))
     for (const pid of wider.#gaps) this.#gaps.add(pid)
     this.targets.copyFrom(wider.targets)
   }
@@ -144,8 +144,8 @@ export class Feed {
     const entries = host.entriesOf(this.pattern)
     for (const entry of entries)
       if (!wasHeld && FETCHED_AHEAD.has(entry) && entry.stamp > this.#marks.of(entry))
-        this.#ahead.add(entry, false)
-    const ahead = this.#ahead.marks
+        this.#prefetched.add(entry, false)
+    const ahead = this.#prefetched.marks
     for (const entry of entries) {
       if (entry.stamp > Math.max(this.#marks.of(entry), ahead.of(entry))) continue
       const mark = replayed.of(entry)
@@ -159,12 +159,12 @@ export class Feed {
     // A listener may leave during its replay, as with `take(1)`.
     if (!isActive()) return
     this.#listeners.add(listener)
-    if (this.hasEntriesAhead) this.#ahead.skips.set(listener, ahead)
+    if (this.hasPrefetched) this.#prefetched.skips.set(listener, ahead)
     this.#listed = undefined
   }
 
   leave(listener: Listener): void {
-    this.#ahead.skips.delete(listener)
+    this.#prefetched.skips.delete(listener)
     if (this.#listeners.delete(listener)) this.#listed = undefined
   }
 
@@ -172,7 +172,7 @@ export class Feed {
   receive(entry: Entry): void {
     const { pid, incarnation, previous, stamp } = entry
     const { fetched } = this.#progress
-    this.#ahead.noteLive(entry)
+    this.#prefetched.noteLive(entry)
     if (pid === this.#host.self.pid) fetched.set(incarnation, stamp)
     const known = Math.max(this.#marks.of(entry), fetched.get(incarnation) ?? 0)
     if (previous > known && this.#isLoaded) {
@@ -199,18 +199,18 @@ export class Feed {
   }
 
   /** Returns one entry of each publisher whose entries ahead may never come live. */
-  doubtfulEntries(): Entry[] {
+  possiblyLostEntries(): Entry[] {
     const { keepers } = this.#host
-    this.#ahead.keepOnly((entry) => entry.stamp > this.#marks.of(entry))
+    this.#prefetched.keepOnly((entry) => entry.stamp > this.#marks.of(entry))
     const publishers = new Map<Incarnation, Entry>()
-    for (const [entry, isSent] of this.#ahead.entries)
+    for (const [entry, isSent] of this.#prefetched.entries)
       if (!isSent || !keepers.has(entry.pid)) publishers.set(entry.incarnation, entry)
     return [...publishers.values()]
   }
 
   forgetSubject(subject: string): void {
     this.#marks.forget(subject)
-    this.#ahead.kept?.forget(subject)
+    this.#prefetched.kept?.forget(subject)
   }
 
   /** Passes what a round has brought, and what was held. @returns whether others may lack some of it */
@@ -220,21 +220,21 @@ export class Feed {
     const held = this.#release()
     const progress = this.#progress
     const informed = new Set(progress.fetched.keys())
-    const limits = progress.limitsOf(round, heldEntries, this.#ahead.entries.keys())
-    const isAhead = ({ incarnation, stamp }: Entry): boolean =>
+    const limits = progress.limitsOf(round, heldEntries, this.#prefetched.entries.keys())
+    const isPrefetched = ({ incarnation, stamp }: Entry): boolean =>
       stamp > (limits.get(incarnation) ?? stamp)
-    for (const entry of round.entries) if (isAhead(entry)) FETCHED_AHEAD.add(entry)
+    for (const entry of round.entries) if (isPrefetched(entry)) FETCHED_AHEAD.add(entry)
     const live = isFirst ? this.#skipBacklogs(heldEntries, limits) : heldEntries
     progress.advance(round, heldEntries)
     const fetched = round.entries.filter((entry) => !progress.comesLive(entry))
     progress.limitTo(limits)
-    const due = fetched.filter((entry) => !isAhead(entry))
+    const due = fetched.filter((entry) => !isPrefetched(entry))
     const hasPassed = this.#passInOrder(round, new Backfill(due, live), held, isFirst)
-    const hasNews = this.#keepAhead(fetched.filter(isAhead), informed) || hasPassed
-    const isUnderWay = (entry: Entry): boolean => isAhead(entry) || progress.comesLive(entry)
-    for (const pid of this.#ahead.lostPublishers(round.entries, isUnderWay))
+    const hasNews = this.#keepPrefetched(fetched.filter(isPrefetched), informed) || hasPassed
+    const isUnderWay = (entry: Entry): boolean => isPrefetched(entry) || progress.comesLive(entry)
+    for (const pid of this.#prefetched.lostPublishers(round.entries, isUnderWay))
       this.#report({ pid, reason: 'lost' })
-    this.#ahead.keepOnly(isUnderWay)
+    this.#prefetched.keepOnly(isUnderWay)
     // Others can get the news of a first round from the same keepers, if those are still there.
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true
@@ -302,7 +302,7 @@ export class Feed {
    * @param informed the publishers that have answered in an earlier round, and so knew the pattern
    * @returns whether a subject has a new last entry
    */
-  #keepAhead(entries: readonly Entry[], informed: ReadonlySet<Incarnation>): boolean {
+  #keepPrefetched(entries: readonly Entry[], informed: ReadonlySet<Incarnation>): boolean {
     const { history } = this.#host
     let hasNews = false
     for (const entry of entries) {
@@ -310,7 +310,7 @@ export class Feed {
       const last = history.last(entry.subject)
       if (!this.#isOutdated(entry)) history.add(entry)
       hasNews ||= history.last(entry.subject) !== last
-      this.#ahead.add(entry, informed.has(entry.incarnation))
+      this.#prefetched.add(entry, informed.has(entry.incarnation))
     }
     return hasNews
   }
@@ -322,7 +322,7 @@ export class Feed {
 
   /** Returns whether a fetch has brought this entry ahead, or a later one of its subject. */
   #isOvertaken(entry: Entry): boolean {
-    return entry.stamp <= (this.#ahead.kept?.of(entry) ?? 0)
+    return entry.stamp <= (this.#prefetched.kept?.of(entry) ?? 0)
   }
 
   /** @returns whether the round has brought an entry that had not passed before */
@@ -386,9 +386,9 @@ export class Feed {
   }
 
   #listenersOf(entry: Entry): readonly Listener[] {
-    if (this.#ahead.skips.size === 0) return this.#all()
+    if (this.#prefetched.skips.size === 0) return this.#all()
     const isOnlyLatest = this.#host.retention.count === 1
-    return this.#all().filter((one) => !this.#ahead.isStale(entry, one, isOnlyLatest))
+    return this.#all().filter((one) => !this.#prefetched.isStale(entry, one, isOnlyLatest))
   }
 
   #all(): readonly Listener[] {

@@ -53,9 +53,14 @@ export class Progress {
   }
 
   /** Returns for each publisher with entries on their way the stamp up to which a round may pass. */
-  limitsOf(round: Round, held: readonly Entry[], ahead: Iterable<Entry>): Map<Incarnation, number> {
+  limitsOf(
+    round: Round,
+    held: readonly Entry[],
+    prefetched: Iterable<Entry>,
+  ): Map<Incarnation, number> {
     const origins = new Map([...this.#keepers].map(([pid, incarnation]) => [incarnation, pid]))
-    for (const { pid, incarnation } of [...round.entries, ...ahead]) origins.set(incarnation, pid)
+    for (const { pid, incarnation } of [...round.entries, ...prefetched])
+      origins.set(incarnation, pid)
     origins.delete(this.#self.incarnation)
     const arrived = new Map(held.map(({ incarnation, stamp }) => [incarnation, stamp]))
     const limits = new Map<Incarnation, number>()

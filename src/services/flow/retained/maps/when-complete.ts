@@ -33,7 +33,7 @@ export function whenComplete(
     let last: RetainedUpdate | undefined
     const warn = (): void =>
       environment.warn?.(
-        `the map of topic "${topic}" on node ${pid} may lack values, because ${doubtOf(last)} ` +
+        `the map of topic "${topic}" on node ${pid} may lack values, because ${causeOf(last)} ` +
           `after ${timeoutMs} ms: check that the other nodes are running and reachable`,
       )
     return updates.pipe(
@@ -48,7 +48,7 @@ export function whenComplete(
   return marked('whenComplete', untilAborted(result, signal).pipe(inSubscriberContext))
 }
 
-function doubtOf(update: RetainedUpdate | undefined): string {
+function causeOf(update: RetainedUpdate | undefined): string {
   if (update === undefined) return 'it is still loading'
   const silent = [...update.waitingFor.map((pid) => `node ${pid}`), ...update.unreached]
   return `it is still waiting for ${silent.join(', ')}`

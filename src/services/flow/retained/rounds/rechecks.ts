@@ -42,15 +42,15 @@ export class Rechecks {
   run(): boolean {
     const { feeds, keepers, self, shared } = this.#host
     for (const feed of feeds) {
-      for (const entry of feed.doubtfulEntries()) {
+      for (const entry of feed.possiblyLostEntries()) {
         if (!mayBeSending(shared.flow, entry)) feed.targets.recheck(self.pid)
         else if (keepers.has(entry.pid)) feed.targets.recheck(entry.pid)
         else this.#probe(entry)
       }
     }
-    const isAhead = feeds.some((feed) => feed.hasEntriesAhead)
-    if (!isAhead) this.#sendsFrom.clear()
-    return isAhead
+    const hasPrefetched = feeds.some((feed) => feed.hasPrefetched)
+    if (!hasPrefetched) this.#sendsFrom.clear()
+    return hasPrefetched
   }
 
   /** Asks for a head alone. A publisher that cannot answer is no longer waited for, as in a round. */
@@ -60,7 +60,7 @@ export class Rechecks {
     this.#probing.add(pid)
     const end = (stamp: number): void => {
       this.#probing.delete(pid)
-      for (const feed of host.feeds.filter(({ hasEntriesAhead }) => hasEntriesAhead)) {
+      for (const feed of host.feeds.filter(({ hasPrefetched }) => hasPrefetched)) {
         this.#sendsFrom.set(incarnation, stamp)
         feed.targets.recheck(host.self.pid)
       }

@@ -9,7 +9,7 @@ import { Marks } from './marks.ts'
 export const FETCHED_AHEAD = new WeakSet<Entry>()
 
 /** Running listeners wait for these entries. A new listener has them replayed, and skips up to them. */
-export class EntriesAhead {
+export class PrefetchedEntries {
   /** With each, whether its publisher surely knew the feed's pattern, and so has sent it. */
   readonly entries = new Map<Entry, boolean>()
   /** By listener, the entries that were ahead when it joined. Empty without entries. */
@@ -25,7 +25,7 @@ export class EntriesAhead {
     this.kept.set(entry)
   }
 
-  copyFrom(wider: EntriesAhead, isCovered: (entry: Entry) => boolean): void {
+  copyFrom(wider: PrefetchedEntries, isCovered: (entry: Entry) => boolean): void {
     for (const [entry, isSent] of wider.entries) if (isCovered(entry)) this.add(entry, isSent)
     if (this.entries.size > 0) this.#arrived = new Map(wider.#arrived)
   }
@@ -66,8 +66,8 @@ export class EntriesAhead {
     return entry.stamp <= marks.of(entry) || (isOnlyLatest && !marks.isLatest(entry))
   }
 
-  keepOnly(isAhead: (entry: Entry) => boolean): void {
-    for (const entry of this.entries.keys()) if (!isAhead(entry)) this.entries.delete(entry)
+  keepOnly(isUnderWay: (entry: Entry) => boolean): void {
+    for (const entry of this.entries.keys()) if (!isUnderWay(entry)) this.entries.delete(entry)
     if (this.entries.size > 0) return
     this.skips.clear()
     this.#arrived.clear()
