@@ -31,6 +31,7 @@ export function hostOf(limits: Partial<Retention> = {}) {
     self: { pid: 1, incarnation: processOf(1) },
     retention,
     history,
+    everPrefetched: new WeakSet(),
     keepers: new Map([2, 3].map((pid) => [pid, processOf(pid)])),
     entriesOf: () => [...history.subjects()].flatMap((subject) => history.of(subject, 0)),
     schedule: () => {},

@@ -18,6 +18,7 @@ it.each<[string, [number, Incarnation][]]>([
       self: { pid: 1, incarnation: OWN },
       retention,
       history: new History(retention),
+      everPrefetched: new WeakSet(),
       keepers: new Map(keepers),
       entriesOf: () => [],
       schedule: () => {},

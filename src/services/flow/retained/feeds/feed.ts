@@ -13,7 +13,7 @@ import type { Pid } from '../../../../common/model/pid.ts'
 import { covers } from '../../topics/subjects.ts'
 import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import { Backfill } from './backfill.ts'
-import { PrefetchedEntries, FETCHED_AHEAD } from './prefetched-entries.ts'
+import { PrefetchedEntries } from './prefetched-entries.ts'
 import { type Entry, sizeOf } from '../history/entry.ts'
 import type { History, Retention } from '../history/history.ts'
 import { FetchTargets, type RoundState, type TargetsHost } from './fetch-targets.ts'
@@ -32,6 +32,8 @@ export type Turn = 'joining' | 'overtaken'
 export interface FeedHost extends TargetsHost {
   readonly retention: Retention
   readonly history: History
+  /** The entries that any feed of the topic has prefetched. Its other feeds meet them in the history. */
+  readonly everPrefetched: WeakSet<Entry>
   /** Returns the retained entries that match, in their order. */
   entriesOf(pattern: string): readonly Entry[]
   /** Starts a round soon, unless one is running. */
@@ -143,7 +145,7 @@ export class Feed {
     const replayed = new Marks()
     const entries = host.entriesOf(this.pattern)
     for (const entry of entries)
-      if (!wasHeld && FETCHED_AHEAD.has(entry) && entry.stamp > this.#marks.of(entry))
+      if (!wasHeld && host.everPrefetched.has(entry) && entry.stamp > this.#marks.of(entry))
         this.#prefetched.add(entry, false)
     const ahead = this.#prefetched.marks
     for (const entry of entries) {
@@ -223,7 +225,7 @@ export class Feed {
     const limits = progress.limitsOf(round, heldEntries, this.#prefetched.entries.keys())
     const isPrefetched = ({ incarnation, stamp }: Entry): boolean =>
       stamp > (limits.get(incarnation) ?? stamp)
-    for (const entry of round.entries) if (isPrefetched(entry)) FETCHED_AHEAD.add(entry)
+    for (const entry of round.entries) if (isPrefetched(entry)) this.#host.everPrefetched.add(entry)
     const live = isFirst ? this.#skipBacklogs(heldEntries, limits) : heldEntries
     progress.advance(round, heldEntries)
     const fetched = round.entries.filter((entry) => !progress.comesLive(entry))

@@ -5,9 +5,6 @@ import type { Listener } from '../../topics/topic-carrier.ts'
 import type { Entry } from '../history/entry.ts'
 import { Marks } from './marks.ts'
 
-/** The entries that any feed has fetched ahead. The other feeds of its topic meet them in the history. */
-export const FETCHED_AHEAD = new WeakSet<Entry>()
-
 /** Running listeners wait for these entries. A new listener has them replayed, and skips up to them. */
 export class PrefetchedEntries {
   /** With each, whether its publisher surely knew the feed's pattern, and so has sent it. */
