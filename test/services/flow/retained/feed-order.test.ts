@@ -88,7 +88,7 @@ describe('a late listener', () => {
     host.history.add(entry(2, 10, 5))
     const late = join()
     receive(entry(2, 10, 5))
-    feed.leave(late)
+    feed.listeners.remove(late)
     receive(entry(2, 11, 10))
     expect(late.take()).toBe('(2) (3) lost:2 (5) ready 10')
     expect(listener.take()).toMatch(/ready 10 11$/)

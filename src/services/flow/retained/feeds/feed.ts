@@ -15,22 +15,14 @@ import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import { Backfill } from './backfill.ts'
 import { PrefetchedEntries } from './prefetched-entries.ts'
 import { type Entry, sizeOf } from '../history/entry.ts'
-import type { History, Retention } from '../history/history.ts'
+import type { History } from '../history/history.ts'
+import { FeedListeners, type ListenersHost } from './feed-listeners.ts'
 import { FetchTargets, type RoundState, type TargetsHost } from './fetch-targets.ts'
 import { Marks } from './marks.ts'
 import { Progress, type Round, isOutOfReach } from './progress.ts'
 
-/**
- * How a message differs from the others in the backlog.
- *
- * - `joining`: it is for one new listener, and may pass overtaken messages.
- * - `overtaken`: a fetch has brought it, or a later one, to the maps already.
- */
-export type Turn = 'joining' | 'overtaken'
-
 /** What a feed needs of its topic. */
-export interface FeedHost extends TargetsHost {
-  readonly retention: Retention
+export interface FeedHost extends ListenersHost, TargetsHost {
   readonly history: History
   /** The entries that any feed of the topic has prefetched. Its other feeds meet them in the history. */
   readonly everPrefetched: WeakSet<Entry>
@@ -38,13 +30,6 @@ export interface FeedHost extends TargetsHost {
   entriesOf(pattern: string): readonly Entry[]
   /** Starts a round soon, unless one is running. */
   schedule(feed: Feed): void
-  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, turn?: Turn): void
-  /** Calls back for each listener, behind what was emitted. */
-  tell(
-    listeners: readonly Listener[],
-    visit: (listener: Listener) => void,
-    isJoining?: boolean,
-  ): void
 }
 
 /**
@@ -64,6 +49,7 @@ type Held = Entry | (() => void)
 export class Feed {
   readonly pattern: string
   readonly targets: FetchTargets
+  readonly listeners: FeedListeners
   /** It never turns false again. Until it is true, the feed has no listener and no mark. */
   #isLoaded = false
   readonly #host: FeedHost
@@ -73,9 +59,6 @@ export class Feed {
   readonly #prefetched = new PrefetchedEntries()
   /** Live entries up to this stamp were sent for an earlier feed of the node. */
   readonly #openedAt: number
-  readonly #listeners = new Set<Listener>()
-  /** Undefined, or the same as `#listeners`. Queued emissions share it, so it never changes. */
-  #listed: readonly Listener[] | undefined
   /** The publishers whose entries are held, because an earlier one is missing. A round clears it. */
   readonly #gaps = new Set<Pid>()
   /**
@@ -92,6 +75,7 @@ export class Feed {
     this.pattern = pattern
     this.#progress = new Progress(host.self, host.keepers, clock)
     this.targets = new FetchTargets(host, this.#progress, () => host.schedule(this))
+    this.listeners = new FeedListeners(host, this.#marks, this.#prefetched)
   }
 
   get state(): FeedState {
@@ -109,7 +93,7 @@ export class Feed {
   }
 
   get hasPrefetched(): boolean {
-    return this.#prefetched.entries.size > 0
+    return !this.#prefetched.isEmpty
   }
 
   /** Returns whether whatever it lacks of a keeper will come live. */
@@ -141,33 +125,12 @@ export class Feed {
   join(listener: Listener, isActive: () => boolean, wasHeld = false): void {
     if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive, true))
     if (!isActive()) return
-    const [host, only] = [this.#host, [listener]]
-    const replayed = new Marks()
-    const entries = host.entriesOf(this.pattern)
+    const { everPrefetched } = this.#host
+    const entries = this.#host.entriesOf(this.pattern)
     for (const entry of entries)
-      if (!wasHeld && host.everPrefetched.has(entry) && entry.stamp > this.#marks.of(entry))
+      if (!wasHeld && everPrefetched.has(entry) && entry.stamp > this.#marks.of(entry))
         this.#prefetched.add(entry, false)
-    const ahead = this.#prefetched.marks
-    for (const entry of entries) {
-      if (entry.stamp > Math.max(this.#marks.of(entry), ahead.of(entry))) continue
-      const mark = replayed.of(entry)
-      if (mark > 0 && entry.previous > mark)
-        host.tell(only, (one) => one.missed({ pid: entry.pid, reason: 'lost' }), true)
-      replayed.set(entry)
-      if (!entry.isClearing) host.emit(only, entry, true, 'joining')
-    }
-    // `ready` passes no backlog, because the messages that it promises cannot.
-    if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
-    // A listener may leave during its replay, as with `take(1)`.
-    if (!isActive()) return
-    this.#listeners.add(listener)
-    if (this.hasPrefetched) this.#prefetched.skips.set(listener, ahead)
-    this.#listed = undefined
-  }
-
-  leave(listener: Listener): void {
-    this.#prefetched.skips.delete(listener)
-    if (this.#listeners.delete(listener)) this.#listed = undefined
+    this.listeners.add(listener, entries, isActive)
   }
 
   /** Takes an entry that its publisher has sent. */
@@ -191,7 +154,7 @@ export class Feed {
   /** Notes that some of a publisher's entries may not have come. */
   interrupted(gap: Missed): void {
     const { pid } = gap
-    const report = (): void => this.#report(gap)
+    const report = (): void => this.listeners.report(gap)
     // One report stands for a whole overflow, whose reports would fill memory as its entries did.
     const isRepeated = this.#heldBytes >= this.#host.retention.bytes && this.targets.wanted.has(pid)
     if (!this.#holds(pid)) report()
@@ -203,7 +166,7 @@ export class Feed {
   /** Returns one entry of each publisher whose entries ahead may never come live. */
   possiblyLostEntries(): Entry[] {
     const { keepers } = this.#host
-    this.#prefetched.keepOnly((entry) => entry.stamp > this.#marks.of(entry))
+    this.#prunePrefetched((entry) => entry.stamp > this.#marks.of(entry))
     const publishers = new Map<Incarnation, Entry>()
     for (const [entry, isSent] of this.#prefetched.entries)
       if (!isSent || !keepers.has(entry.pid)) publishers.set(entry.incarnation, entry)
@@ -235,8 +198,8 @@ export class Feed {
     const hasNews = this.#keepPrefetched(fetched.filter(isPrefetched), informed) || hasPassed
     const isUnderWay = (entry: Entry): boolean => isPrefetched(entry) || progress.comesLive(entry)
     for (const pid of this.#prefetched.lostPublishers(round.entries, isUnderWay))
-      this.#report({ pid, reason: 'lost' })
-    this.#prefetched.keepOnly(isUnderWay)
+      this.listeners.report({ pid, reason: 'lost' })
+    this.#prunePrefetched(isUnderWay)
     // Others can get the news of a first round from the same keepers, if those are still there.
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true
@@ -250,12 +213,10 @@ export class Feed {
     const sizes = held.map(sizeOf)
     const stamps = new Map<Incarnation, number>()
     yield* this.targets.violations(round)
+    yield* this.listeners.violations(this.#isLoaded)
     if (round === 'none' && this.#isLoaded && this.needsRound) yield 'its round is not due'
-    if (!this.#isLoaded && this.#listeners.size + marked.length > 0) yield 'it passes while loading'
+    if (!this.#isLoaded && marked.length > 0) yield 'it passes while loading'
     if (!marked.every((subject) => history.has(subject))) yield 'a mark has no subject'
-    const listed = this.#listed ?? [...this.#listeners]
-    if (listed.some((one) => !this.#listeners.has(one))) yield 'a listener has not left'
-    if (listed.length !== this.#listeners.size) yield 'a listener is left out'
     if (this.#isLoaded && this.#gaps.size === 0 && this.#held.length > 0) yield 'it holds a step'
     if (sizes.reduce((sum, size) => sum + size, 0) !== this.#heldBytes) yield 'it miscounts bytes'
     if (this.#heldBytes - (sizes.at(-1) ?? 0) >= retention.bytes) yield 'it holds too much'
@@ -317,6 +278,12 @@ export class Feed {
     return hasNews
   }
 
+  /** Forgets the prefetched entries that are no longer under way. The skips end with the last of them. */
+  #prunePrefetched(isUnderWay: (entry: Entry) => boolean): void {
+    this.#prefetched.keepOnly(isUnderWay)
+    if (this.#prefetched.isEmpty) this.listeners.endSkips()
+  }
+
   /** Returns whether an entry would bring back a subject that has gone since a fetch passed it. */
   #isOutdated(entry: Entry): boolean {
     return this.#isOvertaken(entry) && !this.#host.history.has(entry.subject)
@@ -360,7 +327,7 @@ export class Feed {
     const host = this.#host
     const { pid, incarnation, subject, stamp, previous } = entry
     if (stamp === 0) {
-      host.emit(this.#all(), entry, isReplayed)
+      this.listeners.emit(entry, isReplayed)
       return true
     }
     const mark = this.#marks.of(entry)
@@ -377,24 +344,10 @@ export class Feed {
     if (oldest === undefined) this.#marks.forget(subject)
     else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)
     const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
-    if (isGap) this.#report({ pid, reason: 'lost' })
+    if (isGap) this.listeners.report({ pid, reason: 'lost' })
     const turn = this.#isOvertaken(entry) ? 'overtaken' : undefined
-    if (isCurrent && !entry.isClearing) host.emit(this.#listenersOf(entry), entry, isReplayed, turn)
+    if (isCurrent && !entry.isClearing) this.listeners.emit(entry, isReplayed, turn)
     return true
-  }
-
-  #report(gap: Missed): void {
-    this.#host.tell(this.#all(), (one) => one.missed({ ...gap }))
-  }
-
-  #listenersOf(entry: Entry): readonly Listener[] {
-    if (this.#prefetched.skips.size === 0) return this.#all()
-    const isOnlyLatest = this.#host.retention.count === 1
-    return this.#all().filter((one) => !this.#prefetched.isStale(entry, one, isOnlyLatest))
-  }
-
-  #all(): readonly Listener[] {
-    return (this.#listed ??= [...this.#listeners])
   }
 }
 

@@ -1,7 +1,6 @@
 /** The entries that a fetch has brought to the history while they are still on their way live. */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
-import type { Listener } from '../../topics/topic-carrier.ts'
 import type { Entry } from '../history/entry.ts'
 import { Marks } from './marks.ts'
 
@@ -9,12 +8,14 @@ import { Marks } from './marks.ts'
 export class PrefetchedEntries {
   /** With each, whether its publisher surely knew the feed's pattern, and so has sent it. */
   readonly entries = new Map<Entry, boolean>()
-  /** By listener, the entries that were ahead when it joined. Empty without entries. */
-  readonly skips = new Map<Listener, Marks>()
   /** How far the history has come by these entries, even if it has dropped them since. */
   kept: Marks | undefined
   /** By publisher, the last stamp that has come live since there are entries. */
   #arrived = new Map<Incarnation, number>()
+
+  get isEmpty(): boolean {
+    return this.entries.size === 0
+  }
 
   add(entry: Entry, isSent: boolean): void {
     if (!this.entries.has(entry)) this.entries.set(entry, isSent)
@@ -24,11 +25,11 @@ export class PrefetchedEntries {
 
   copyFrom(wider: PrefetchedEntries, isCovered: (entry: Entry) => boolean): void {
     for (const [entry, isSent] of wider.entries) if (isCovered(entry)) this.add(entry, isSent)
-    if (this.entries.size > 0) this.#arrived = new Map(wider.#arrived)
+    if (!this.isEmpty) this.#arrived = new Map(wider.#arrived)
   }
 
   noteLive({ incarnation, stamp }: Entry): void {
-    if (this.entries.size > 0 && stamp > 0) this.#arrived.set(incarnation, stamp)
+    if (!this.isEmpty && stamp > 0) this.#arrived.set(incarnation, stamp)
   }
 
   /**
@@ -56,17 +57,9 @@ export class PrefetchedEntries {
     return marks
   }
 
-  /** Returns whether an entry would take a listener back behind its replay. */
-  isStale(entry: Entry, listener: Listener, isOnlyLatest: boolean): boolean {
-    const marks = this.skips.get(listener)
-    if (marks === undefined) return false
-    return entry.stamp <= marks.of(entry) || (isOnlyLatest && !marks.isLatest(entry))
-  }
-
   keepOnly(isUnderWay: (entry: Entry) => boolean): void {
     for (const entry of this.entries.keys()) if (!isUnderWay(entry)) this.entries.delete(entry)
-    if (this.entries.size > 0) return
-    this.skips.clear()
+    if (!this.isEmpty) return
     this.#arrived.clear()
     this.kept = undefined
   }

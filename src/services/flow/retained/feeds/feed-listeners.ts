@@ -1,0 +1,124 @@
+/**
+ * The listeners of one feed. Each begins with a replay of the history, and then gets the feed's entries.
+ *
+ * The history may already have prefetched entries, for which the running listeners still wait. Making a
+ * new listener wait for them too would delay its current values by the publisher's whole backlog. So its
+ * replay includes them, and it then *skips* the live entries that would take it back behind that replay.
+ */
+import type { Listener, Missed } from '../../topics/topic-carrier.ts'
+import type { Entry } from '../history/entry.ts'
+import type { Retention } from '../history/history.ts'
+import { Marks } from './marks.ts'
+import type { PrefetchedEntries } from './prefetched-entries.ts'
+
+/**
+ * How a message differs from the others in the backlog.
+ *
+ * - `joining`: it is part of a new listener's replay, and may pass overtaken messages.
+ * - `overtaken`: a fetch has already brought it, or a later one of its subject, to the maps.
+ */
+export type Turn = 'joining' | 'overtaken'
+
+/** What the listeners of a feed need of their topic. */
+export interface ListenersHost {
+  readonly retention: Retention
+  /** Adds an entry to the backlog, from which these listeners get it. */
+  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, turn?: Turn): void
+  /** Calls back for each listener, once the entries that were emitted before have been delivered. */
+  tell(
+    listeners: readonly Listener[],
+    visit: (listener: Listener) => void,
+    isJoining?: boolean,
+  ): void
+}
+
+/** Decides which listeners get an entry. It only reads the feed's marks and prefetched entries. */
+export class FeedListeners {
+  readonly #host: ListenersHost
+  readonly #passed: Pick<Marks, 'of'>
+  readonly #prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'marks'>
+  readonly #listeners = new Set<Listener>()
+  /** The listeners as an array, or undefined after a change. Queued entries share it, so it is never edited. */
+  #listed: readonly Listener[] | undefined
+  /** By listener, the marks up to which it skips live entries. Empty while nothing is prefetched. */
+  readonly #skips = new Map<Listener, Marks>()
+
+  constructor(
+    host: ListenersHost,
+    passed: Pick<Marks, 'of'>,
+    prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'marks'>,
+  ) {
+    this.#host = host
+    this.#passed = passed
+    this.#prefetched = prefetched
+  }
+
+  /**
+   * Replays to a listener those retained entries that have passed or are prefetched, and then adds it.
+   *
+   * @param isActive returns false once the listener has left
+   */
+  add(listener: Listener, retained: readonly Entry[], isActive: () => boolean): void {
+    const [host, only] = [this.#host, [listener]]
+    const replayed = new Marks()
+    const prefetched = this.#prefetched.marks
+    for (const entry of retained) {
+      if (entry.stamp > Math.max(this.#passed.of(entry), prefetched.of(entry))) continue
+      const mark = replayed.of(entry)
+      if (mark > 0 && entry.previous > mark)
+        host.tell(only, (one) => one.missed({ pid: entry.pid, reason: 'lost' }), true)
+      replayed.set(entry)
+      if (!entry.isClearing) host.emit(only, entry, true, 'joining')
+    }
+    // Unlike the replay, `ready` waits for the whole backlog, as the live messages that it promises do.
+    if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
+    // A listener may leave during its replay, as with `take(1)`.
+    if (!isActive()) return
+    this.#listeners.add(listener)
+    if (!this.#prefetched.isEmpty) this.#skips.set(listener, prefetched)
+    this.#listed = undefined
+  }
+
+  remove(listener: Listener): void {
+    this.#skips.delete(listener)
+    if (this.#listeners.delete(listener)) this.#listed = undefined
+  }
+
+  /** Gives an entry to all listeners but those that skip it. None skips a message that is not retained. */
+  emit(entry: Entry, isReplayed: boolean, turn?: Turn): void {
+    const isForAll = this.#skips.size === 0 || entry.stamp === 0
+    const listeners = isForAll ? this.#all : this.#all.filter((one) => !this.#isStale(entry, one))
+    this.#host.emit(listeners, entry, isReplayed, turn)
+  }
+
+  /** Tells all listeners of a gap, behind the entries that were emitted before. */
+  report(gap: Missed): void {
+    this.#host.tell(this.#all, (one) => one.missed({ ...gap }))
+  }
+
+  /** Lets all listeners get all entries again, when the last prefetched one has come or is given up. */
+  endSkips(): void {
+    this.#skips.clear()
+  }
+
+  /** For tests: names each invariant of the fields that does not hold. */
+  *violations(isLoaded: boolean): Iterable<string> {
+    const listed = this.#listed ?? [...this.#listeners]
+    if (!isLoaded && this.#listeners.size > 0) yield 'it has a listener while loading'
+    if (listed.some((one) => !this.#listeners.has(one))) yield 'a listener has not left'
+    if (listed.length !== this.#listeners.size) yield 'a listener is left out'
+    if (this.#prefetched.isEmpty && this.#skips.size > 0) yield 'a listener skips without a reason'
+  }
+
+  get #all(): readonly Listener[] {
+    return (this.#listed ??= [...this.#listeners])
+  }
+
+  /** Returns whether an entry would take a listener back behind its replay. */
+  #isStale(entry: Entry, listener: Listener): boolean {
+    const marks = this.#skips.get(listener)
+    if (marks === undefined) return false
+    const isOnlyLatest = this.#host.retention.count === 1
+    return entry.stamp <= marks.of(entry) || (isOnlyLatest && !marks.isLatest(entry))
+  }
+}
