@@ -128,8 +128,8 @@ export class FirstMessages implements Rendezvous {
   }
 
   #forget(): void {
-    const isDoubtful = [...this.#mesh.peers.values()].some((peer) => this.#mayListen(peer))
-    this.#sender.searched(isDoubtful ? [...this.keptCounts.keys()] : [])
+    const mayHaveMissed = [...this.#mesh.peers.values()].some((peer) => this.#mayListen(peer))
+    this.#sender.searched(mayHaveMissed ? [...this.keptCounts.keys()] : [])
     this.#counters.unheard += this.#kept.splice(0).filter(({ isHeard }) => !isHeard).length
     this.#unkept.clear()
     this.#loaded.clear()

@@ -144,8 +144,8 @@ export class Publishers implements Feature, TopicSender {
     }
   }
 
-  searched(doubtful: readonly string[]): void {
-    for (const topic of doubtful) this.confirmations.fail(topic)
+  searched(possiblyLost: readonly string[]): void {
+    for (const topic of possiblyLost) this.confirmations.fail(topic)
     this.confirmations.found()
   }
 

@@ -27,8 +27,8 @@ export interface TopicSender {
   send(message: Published, only?: Association | 'peers'): boolean
   /** Tells one node, or all, that it has missed messages, if it listens to the topic. */
   reportDropped(topic: string, count: number, to?: Association): void
-  /** A search has ended. @param doubtful the topics whose messages a listener may never get */
-  searched(doubtful: readonly string[]): void
+  /** A search has ended. @param possiblyLost the topics whose messages a listener may never get */
+  searched(possiblyLost: readonly string[]): void
 }
 
 /** A new publisher knows no listener, so its first messages are kept until it does. */

@@ -6,7 +6,7 @@ import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import type { FlowChannel } from '../../../common/ports/flow-port.ts'
 
 /** The microtasks of one task that may report at once. */
-const ROUNDS_MAX = 4
+const MICROTASKS_MAX = 4
 /** Further dead letters of such a task are only counted. */
 const DEFERRED_MAX = 100_000
 /** Topics may be made from data, and must not fill a terminal. */
@@ -24,8 +24,8 @@ export class TopicLosses {
   readonly #reports: ErrorReports
   readonly #channel: () => FlowChannel
   readonly #deferred: Report[] = []
-  #rounds = 0
-  #isInRound = false
+  #microtasks = 0
+  #isCounted = false
 
   constructor(pid: Pid, environment: Environment, channel: () => FlowChannel) {
     this.#pid = pid
@@ -40,12 +40,12 @@ export class TopicLosses {
     to?: Pid,
     isKept?: boolean,
   ): void {
-    if (!this.#isInRound) {
-      this.#isInRound = true
-      this.#environment.microtask(() => (this.#isInRound = false))
-      if (this.#rounds++ === 0) runTask(this.#environment, () => this.flush())
+    if (!this.#isCounted) {
+      this.#isCounted = true
+      this.#environment.microtask(() => (this.#isCounted = false))
+      if (this.#microtasks++ === 0) runTask(this.#environment, () => this.flush())
     }
-    if (this.#rounds <= ROUNDS_MAX) this.#channel().deadLetter(fate, envelope, to, isKept)
+    if (this.#microtasks <= MICROTASKS_MAX) this.#channel().deadLetter(fate, envelope, to, isKept)
     else if (this.#deferred.length < DEFERRED_MAX) this.#deferred.push([fate, envelope, to, isKept])
     else this.#channel().deadLetter(fate, undefined, to, isKept)
   }
@@ -96,7 +96,7 @@ export class TopicLosses {
 
   /** Reports what has been deferred. */
   flush(): void {
-    this.#rounds = 0
+    this.#microtasks = 0
     for (const report of this.#deferred.splice(0)) this.#channel().deadLetter(...report)
   }
 }

@@ -57,7 +57,7 @@ export class TopicQueue implements OrderedWriter {
   /** The cells that had left before a loss, and go again before all others. Invariant: only beside a queued one. */
   readonly #repeats = new CellQueue()
   /** The topics that were in flight at a loss or are being replayed, until the peer confirms. */
-  readonly #topicsInDoubt = new Set<string>()
+  readonly #possiblyLost = new Set<string>()
   /** One order for all topics, but a limit for each. */
   readonly #shares = new Map<string, Share>()
   readonly #runs = new RingQueue<Run>()
@@ -212,7 +212,7 @@ export class TopicQueue implements OrderedWriter {
     const report = (cell: Bytes, hasLeft: boolean): void => {
       const fields = this.#mesh.codec.decode(cell) as string[]
       const isKept = keeps(topicIn(fields))
-      if (isKept && hasLeft) this.#topicsInDoubt.add(topicIn(fields))
+      if (isKept && hasLeft) this.#possiblyLost.add(topicIn(fields))
       const outcome = hasLeft || isKept ? 'unknown' : 'not-delivered'
       if (fields.length > 2) this.#deadLetter({ reason, outcome, detail }, cell, isKept)
     }
@@ -247,16 +247,16 @@ export class TopicQueue implements OrderedWriter {
   resume(association: Association, heard: number, onReplayed: () => void): void {
     const lacking = this.sent.rewind(heard)
     while (this.#repeats.length > 0) lacking.push(this.#repeats.shift())
-    this.#topicsInDoubt.clear()
+    this.#possiblyLost.clear()
     for (const cell of lacking) {
       const topic = this.#topicOf(cell)
       if (this.#retained.has(topic)) continue
-      this.#topicsInDoubt.add(topic)
+      this.#possiblyLost.add(topic)
       this.#repeats.share(cell)
     }
     // Late messages may undo newer ones of other publishers, so `missed` follows, with a count of 0.
     for (const topic of this.#owedTopics) {
-      this.#topicsInDoubt.add(topic)
+      this.#possiblyLost.add(topic)
       this.#dropped.set(topic, this.#dropped.get(topic) ?? 0)
       this.#queueDropped(topic)
     }
@@ -274,7 +274,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   get #owedTopics(): string[] {
-    return [...new Set([...this.#topicsInDoubt, ...this.#shares.keys()])]
+    return [...new Set([...this.#possiblyLost, ...this.#shares.keys()])]
   }
 
   /** A woken node serves a key once its peers have confirmed, so their writes must not lag behind. */
@@ -284,7 +284,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   #endReplay(): void {
-    this.#topicsInDoubt.clear()
+    this.#possiblyLost.clear()
     if (!this.#hasGap) this.#onReplayed?.()
     this.#onReplayed = undefined
   }

@@ -13,7 +13,7 @@ import type { Mesh } from '../../association/mesh.ts'
 import { FEATURE, SAYS_IF_CLOSING } from '../../association/packet.ts'
 import type { Directory } from '../../directory/directory.ts'
 import { AbsentListeners } from './absent-listeners.ts'
-import { Doubts } from './doubts.ts'
+import { PossibleLosses } from './possible-losses.ts'
 import type { Rendezvous } from '../rendezvous.ts'
 import type { TopicQueue } from '../topic-queue.ts'
 
@@ -55,7 +55,7 @@ export class Confirmations {
   readonly #receivers = new Map<string, Map<Association, Receiver>>()
   /** The receivers without a pattern, each with its timer if it needs one. */
   readonly #leaving = new Map<Receiver, Subscription | undefined>()
-  readonly #doubts: Doubts
+  readonly #possibleLosses: PossibleLosses
   readonly #absent: AbsentListeners
   /** By topic, the oldest first. */
   readonly #waiters = new Map<string, Set<Waiter>>()
@@ -68,14 +68,14 @@ export class Confirmations {
     this.#mesh = mesh
     this.#directory = directory
     this.#rendezvous = rendezvous
-    this.#doubts = new Doubts(mesh)
+    this.#possibleLosses = new PossibleLosses(mesh)
     this.#absent = new AbsentListeners(mesh)
   }
 
   /** Emits in a later task, so that a loop of calls cannot starve timers and sockets. */
   wait(topic: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
-      const hasFailed = this.#doubts.has(topic)
+      const hasFailed = this.#possibleLosses.has(topic)
       const waiter = { topic, subscriber, turn: this.#turn, last: this.#published, hasFailed }
       const waiters = this.#waiters.get(topic) ?? new Set()
       this.#waiters.set(topic, waiters.add(waiter))
@@ -94,7 +94,7 @@ export class Confirmations {
 
   /** Called before each message of a topic. @returns its number */
   publishing(topic: string): number {
-    this.#doubts.publishing(topic)
+    this.#possibleLosses.publishing(topic)
     if (this.#absent.publishing(topic) || this.#rendezvous.isBlind?.(topic)) this.fail(topic)
     return ++this.#published
   }
@@ -120,7 +120,7 @@ export class Confirmations {
   }
 
   fail(topic: string): void {
-    if (!this.#doubts.add(topic)) return
+    if (!this.#possibleLosses.add(topic)) return
     for (const waiter of this.#waiters.get(topic) ?? []) waiter.hasFailed = true
     this.checkSoon()
   }
@@ -211,7 +211,7 @@ export class Confirmations {
 
   #end(waiters: readonly Waiter[], isInTime: boolean): void {
     const results = waiters.map(({ hasFailed }) => isInTime && !hasFailed)
-    for (const { topic, hasFailed } of waiters) if (hasFailed) this.#doubts.reported(topic)
+    for (const { topic, hasFailed } of waiters) if (hasFailed) this.#possibleLosses.reported(topic)
     // Last, because a subscriber may publish and call again.
     for (const [at, { subscriber }] of waiters.entries()) subscriber.next(results[at] === true)
   }

@@ -4,7 +4,7 @@ import type { Mesh } from '../../association/mesh.ts'
 import { peerRecordsMaxOf } from '../../directory/record.ts'
 
 /** Topics may be made from data, so it remembers only as many as a node can listen to. */
-export class Doubts {
+export class PossibleLosses {
   readonly #mesh: Mesh
   /** The topics in doubt, each with whether a call has reported that. */
   readonly #topics = new Map<string, boolean>()
