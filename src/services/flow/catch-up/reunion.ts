@@ -30,10 +30,10 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
 import type { FlowPeer } from '../association/flow-peer.ts'
+import type { Shared } from '../retained/shared.ts'
 import { SubjectTrie, includesPattern } from '../topics/subjects.ts'
 import { CATCH_UP_MS, HIDE_MS, LOSS_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
 import { serveEarly } from './early-calls.ts'
-import type { Shared } from '../retained/shared.ts'
 import type { Topic } from './wake-up.ts'
 
 /** Takes back the peers that a node had lost. */

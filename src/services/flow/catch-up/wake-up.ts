@@ -14,8 +14,8 @@ import { race, repeat, takeWhile, tap, timer } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association, Loss } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
-import { CATCH_UP_MS } from '../tuning.ts'
 import type { Entry } from '../retained/history/entry.ts'
+import { CATCH_UP_MS } from '../tuning.ts'
 
 /** See `RetainedTopic`. */
 export interface Topic {

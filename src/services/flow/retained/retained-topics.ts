@@ -9,6 +9,8 @@ import { servicesOf } from '../../../common/ports/node-services.ts'
 import { runtime, runtimeScheduler } from '../../../common/runtime/runtime.ts'
 import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
 import { MESSAGE, type Message } from '../association/packet.ts'
+import { Reunion } from '../catch-up/reunion.ts'
+import { WakeUp } from '../catch-up/wake-up.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Flow } from '../flow.ts'
 import { serve } from '../serve.ts'
@@ -16,7 +18,10 @@ import { DEMAND } from '../stream-call.ts'
 import { serviceId } from '../streams/service-id.ts'
 import { Backlog } from '../topics/backlog.ts'
 import type { TopicCarrier } from '../topics/topic-carrier.ts'
+import { Handover } from './closing/handover.ts'
 import { Bypass } from './feeds/bypass.ts'
+import type { Retention } from './history/history.ts'
+import { RetainedTopic } from './retained-topic.ts'
 import {
   FETCH,
   type Fetched,
@@ -25,13 +30,8 @@ import {
   entriesOfAll,
   sumsIn,
 } from './rounds/fetch.ts'
-import { Handover } from './closing/handover.ts'
-import type { Retention } from './history/history.ts'
-import { RetainedTopic } from './retained-topic.ts'
-import { Reunion } from '../catch-up/reunion.ts'
-import type { Shared } from './shared.ts'
 import { queuedSince } from './rounds/under-way.ts'
-import { WakeUp } from '../catch-up/wake-up.ts'
+import type { Shared } from './shared.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20
 const RETAIN_MS = 24 * 3_600_000

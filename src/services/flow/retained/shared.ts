@@ -1,11 +1,11 @@
 /** What the retained topics of a node share. */
 import type { BehaviorSubject, Subscription } from 'rxjs'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
+import type { WakeUp } from '../catch-up/wake-up.ts'
 import type { Flow } from '../flow.ts'
 import type { Backlog } from '../topics/backlog.ts'
-import type { Bypass } from './feeds/bypass.ts'
 import type { Handover } from './closing/handover.ts'
-import type { WakeUp } from '../catch-up/wake-up.ts'
+import type { Bypass } from './feeds/bypass.ts'
 
 /** The node, its clocks, and the queue of what waits for subscribers. */
 export interface Shared {

@@ -1,11 +1,11 @@
 /** Removes expired entries and unfollowed subjects, confirms clearings, and releases an idle topic. */
 import { EMPTY, Subscription, catchError, from, mergeMap } from 'rxjs'
-import { type Entry, compareEntries } from './history/entry.ts'
-import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
 import type { Feed } from './feeds/feed.ts'
+import { type Entry, compareEntries } from './history/entry.ts'
 import type { History, Retention } from './history/history.ts'
-import type { Keepers } from './rounds/keepers.ts'
 import type { Losses } from './history/losses.ts'
+import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
+import type { Keepers } from './rounds/keepers.ts'
 import type { Rechecks } from './rounds/rechecks.ts'
 import type { Shared } from './shared.ts'
 

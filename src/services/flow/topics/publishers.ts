@@ -9,11 +9,11 @@ import { MESSAGE, type Message } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
-import { Confirmations } from './when-published/confirmations.ts'
 import type { Published, Rendezvous, TopicSender } from './rendezvous.ts'
 import { SubjectTrie } from './subjects.ts'
 import { type Unsent, reportUnsent } from './topic-carrier.ts'
 import { TopicQueue } from './topic-queue.ts'
+import { Confirmations } from './when-published/confirmations.ts'
 
 /** Programs often publish one message per subscription, so a topic stays announced after its last. */
 const IDLE_TOPICS_MAX = 1_000

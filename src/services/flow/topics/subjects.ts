@@ -1,6 +1,6 @@
 /** Subjects and patterns, as in NATS: dotted tokens, `*` for one of them, and `>` for the rest. */
-import type { Rule } from '../../../common/model/check-arguments.ts'
 import { A_TEXT, TEXT_BYTES_MAX } from '../../../common/handlers/service-rules.ts'
+import type { Rule } from '../../../common/model/check-arguments.ts'
 
 const SUBJECT = /^[^\s.*>]+(?:\.[^\s.*>]+){0,15}$/
 const PATTERN = /^(?:(?:[^\s.*>]+|\*)\.){0,15}(?:[^\s.*>]+|[*>])$/

@@ -8,8 +8,8 @@ import { type Bytes, CellQueue, type Room, copyOf, excessOf } from '../associati
 import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
 import { CELL_BYTES, HOLD_BYTES, LAST_BYTES } from './backlog.ts'
-import { Receipts, type Wish } from './when-published/receipts.ts'
 import { SentCells } from './sent-cells.ts'
+import { Receipts, type Wish } from './when-published/receipts.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
 const TOPIC_BYTES_MAX = 8 * 2 ** 20

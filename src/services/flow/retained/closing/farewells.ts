@@ -8,8 +8,8 @@
 import { type Subscription, noop } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
-import type { Origin } from '../history/entry.ts'
 import type { Feed } from '../feeds/feed.ts'
+import type { Origin } from '../history/entry.ts'
 import type { Keepers, Leave } from '../rounds/keepers.ts'
 import type { UpkeepHost } from '../upkeep.ts'
 

@@ -11,8 +11,8 @@ import type { Pid } from '../../../../common/model/pid.ts'
 import type { Association, Loss } from '../../association/association.ts'
 import { FEATURE, MESSAGE } from '../../association/packet.ts'
 import type { Flow } from '../../flow.ts'
-import type { Origin } from '../history/entry.ts'
 import type { FeedHost } from '../feeds/feed.ts'
+import type { Origin } from '../history/entry.ts'
 import { KEEPERS } from '../rounds/fetch.ts'
 
 /** Small beside any `closeTimeoutMs`. Only a node that owes something polls. */

@@ -1,14 +1,14 @@
 /** The warnings and metrics that tell when a retained topic loses a value, or is about to. */
 import { servicesOf } from '../../../../common/ports/node-services.ts'
 import { simulation } from '../../../../common/ports/stand-ins.ts'
-import { systemEnvironment } from '../../../../common/runtime/system.ts'
 import { type Tallies, Tally } from '../../../../common/ports/tallies.ts'
+import { systemEnvironment } from '../../../../common/runtime/system.ts'
 import type { TopicDefinition } from '../../definitions.ts'
+import { LATE_MS } from '../../tuning.ts'
+import type { Keepers } from '../rounds/keepers.ts'
+import type { Shared } from '../shared.ts'
 import type { Entry } from './entry.ts'
 import type { Cause, History, Retention } from './history.ts'
-import type { Keepers } from '../rounds/keepers.ts'
-import { LATE_MS } from '../../tuning.ts'
-import type { Shared } from '../shared.ts'
 
 /** Ages are rounded at each fetch, so two messages that are closer than this count as concurrent. */
 const CONCURRENT_MS = 100

@@ -6,8 +6,8 @@ import { type Context, currentContext } from '../../../../common/runtime/subscri
 import type { RejectedMessage } from '../../../../operators/decode-message.ts'
 import type { Entry } from '../history/entry.ts'
 import type { Cause } from '../history/history.ts'
-import type { RetainedChange, RetainedUpdate } from './map-update.ts'
 import type { RetainedTopic, Watcher } from '../retained-topic.ts'
+import type { RetainedChange, RetainedUpdate } from './map-update.ts'
 
 interface Reader {
   readonly subscriber: Subscriber<RetainedUpdate>

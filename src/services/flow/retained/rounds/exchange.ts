@@ -17,8 +17,8 @@ import {
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Mesh } from '../../association/mesh.ts'
-import { GRACE_MS } from '../../tuning.ts'
 import { tryDecode } from '../../association/packet.ts'
+import { GRACE_MS } from '../../tuning.ts'
 import { type Entry, entryOf } from '../history/entry.ts'
 import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 

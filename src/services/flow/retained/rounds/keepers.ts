@@ -7,8 +7,8 @@ import { observe } from '../../observe.ts'
 import { type PresenceUpdate, presence, track } from '../../track.ts'
 import { ABSENCE_MS } from '../../tuning.ts'
 import type { Origin } from '../history/entry.ts'
-import { FETCH, KEEPERS } from './fetch.ts'
 import type { Shared } from '../shared.ts'
+import { FETCH, KEEPERS } from './fetch.ts'
 
 /** Changes within this time are announced together. */
 const ANNOUNCE_MS = 500

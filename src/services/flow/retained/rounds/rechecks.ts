@@ -2,10 +2,10 @@
 import { type Subscription, first } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
-import type { Entry, Origin } from '../history/entry.ts'
-import type { ExchangeHost } from './exchange.ts'
 import type { Feed, FeedHost } from '../feeds/feed.ts'
+import type { Entry, Origin } from '../history/entry.ts'
 import type { Shared } from '../shared.ts'
+import type { ExchangeHost } from './exchange.ts'
 import { mayBeSending } from './under-way.ts'
 
 /** What the rechecks need of their topic. */

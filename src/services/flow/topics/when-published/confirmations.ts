@@ -12,10 +12,10 @@ import type { Association } from '../../association/association.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import { FEATURE, SAYS_IF_CLOSING } from '../../association/packet.ts'
 import type { Directory } from '../../directory/directory.ts'
-import { AbsentListeners } from './absent-listeners.ts'
-import { PossibleLosses } from './possible-losses.ts'
 import type { Rendezvous } from '../rendezvous.ts'
 import type { TopicQueue } from '../topic-queue.ts'
+import { AbsentListeners } from './absent-listeners.ts'
+import { PossibleLosses } from './possible-losses.ts'
 
 /** A peer that cannot say that it closes normally says goodbye within milliseconds of its listeners' end. */
 const GOODBYE_MS = 1_000
