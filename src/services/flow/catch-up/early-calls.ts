@@ -10,8 +10,10 @@ import type { Association } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
 
 /**
- * Shows the peer the services without a rival, and starts their calls until it is unsubscribed.
+ * Shows the peer this node's offers of the services that are not in `rivalled`, and starts the
+ * peer's calls to them until the result is unsubscribed.
  *
+ * @param rivalled the services that the peer's side offers too
  * @param fetch fetches from the peer at each subscription
  * @param hasWriter returns whether this node or a missing one writes
  */

@@ -36,27 +36,28 @@ import { CATCH_UP_MS, HIDE_MS, LOSS_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '
 import { serveEarly } from './early-calls.ts'
 import type { Topic } from './wake-up.ts'
 
-/** Takes back the peers that a node had lost. */
+/** Takes back the peers that a node had lost: it fetches their retained values before it serves them. */
 export class Reunion {
   readonly #shared: Shared
   readonly #topics: ReadonlyMap<string, Topic>
   /** Emits when a condition of `#when` may have come true. */
   readonly #changes = new Subject<void>()
-  /** Emits for each message of a peer whose calls are held. */
+  /** Emits an association whenever a message arrives on it while its calls are held. */
   readonly heard = new Subject<Association>()
   readonly #fetchesBegun = new Subject<void>()
-  /** The peers from `greeting` until their own answer is in. */
+  /** The returning peers from which this node has yet to fetch, each with its absence. */
   readonly #unfetched = new Map<Association, Absence>()
-  /** Those of them that are being asked. */
+  /** The returning peers from which this node is fetching now. */
   readonly #fetching = new Set<Association>()
-  /** The absence that each association has ended. It names the offers that the peer may still hide. */
+  /** By association, the absence that it has ended, which lists the services that the peer offered before. */
   readonly #returns = new WeakMap<Association, Absence>()
 
   constructor(shared: Shared, topics: ReadonlyMap<string, Topic>) {
     const { directory, providers, mesh } = shared.flow
     this.#shared = shared
     this.#topics = topics
-    // Callers on this side still see the offers. One pause at a time, so that pauses do not add up.
+    // Calls pause briefly during a fetch, because callers on this node's side still see its offers.
+    // Only one pause runs at a time, so that pauses do not add up.
     const pause = providers.pause.pipe(
       takeUntil(this.#when(() => this.#fetching.size === 0)),
       takeUntil(mesh.clock.after(PAUSE_MS)),
@@ -78,7 +79,7 @@ export class Reunion {
     const { mesh, directory } = this.#shared.flow
     const absence = mesh.absences.of(association)
     if (absence === undefined || this.#topics.size === 0) return
-    // On a bus, keys stay with a member until it is given up, even without an association.
+    // A member on a bus that was never given up needs no reunion, because its keys have not moved.
     if (mesh.busRoster?.wasApartFrom(association.pid) === false) return
     association.isReturning = true
     this.#unfetched.set(association, absence)
@@ -98,8 +99,9 @@ export class Reunion {
   }
 
   /**
-   * A silent peer may have lost this node first. Its old calls then arrive before that news, and would
-   * write from old values. So they wait until it confirms, unless it has stalled again.
+   * Holds the calls of a peer that has fallen silent, until it confirms this node's records or
+   * stalls again. The peer may have lost this node first. Its old calls would then arrive before
+   * that news, and their handlers would write from old values.
    */
   changed(pid: Pid): void {
     const { mesh, providers } = this.#shared.flow
@@ -130,16 +132,19 @@ export class Reunion {
   #catchUp(association: Association, { wasAlone }: Absence): Observable<unknown> {
     const { mesh, directory, debts } = this.#shared.flow
     const { reachablePeers: named = [], wasFrozen = false } = association.greeting ?? {}
-    // Only the named nodes: waiting for a dead one would prolong the time with two owners.
+    // This node waits only for the nodes that the peer says it reaches. Waiting for a dead one
+    // would prolong the time in which a key has two owners.
     const reachablePeers = mesh.isOnDemand ? [] : named
     if (wasFrozen) {
       this.#endFetch(association)
       return this.#whenBack(reachablePeers).pipe(takeUntil(this.#limits(association)))
     }
     mesh.absences.noteCatchUp(this.#unfetched.values())
-    // The members on a bus tell a node if it has lost its keys.
+    // A node that had lost every peer catches up as after a stall. On a bus, its roster starts that
+    // instead.
     if (wasAlone && mesh.busRoster === undefined) this.#shared.wakeUp.beginAlone()
-    // A gateway has no values, and the nodes behind it may have restarted, and so have no reunion.
+    // A peer that is no keeper has no values, so this node fetches from the keepers which that peer
+    // reaches. They may have restarted, and then have no reunion of their own.
     const behindGateway = defer(() => [...this.#topics.values()]).pipe(
       filter(({ keepers }) => !keepers.has(association.pid)),
       mergeMap((topic) =>
@@ -163,7 +168,8 @@ export class Reunion {
       this.#when(() => this.#fetching.size === 0),
     )
     const early = answered.pipe(
-      // Live messages wait behind a replay, so it must not wait for a node that is still away.
+      // The peer may now send the replay of its debt, if a node of its side is still absent. Its
+      // live messages queue behind that replay, and must not wait for that node.
       tap(
         () =>
           reachablePeers.some((pid) => mesh.absences.all.has(pid)) &&
@@ -189,7 +195,7 @@ export class Reunion {
     return serveEarly(this.#shared.flow, association, rivalled, fetch, hasWriter)
   }
 
-  /** Returns whether this node has ever written a retained message, or one of these has lately. */
+  /** Returns whether this node has ever written a retained message, or any of `pids` has done so lately. */
   #hasWriter(pids: readonly Pid[]): boolean {
     const { absences, pace } = this.#shared.flow.mesh
     if (absences.writes > 0) return true
@@ -199,7 +205,7 @@ export class Reunion {
     )
   }
 
-  /** Returns those of these nodes that have not answered since their loss. */
+  /** Returns those of `pids` that were lost, and from which this node has not fetched since. */
   #stragglersAmong(pids: readonly Pid[]): readonly Pid[] {
     const { absences } = this.#shared.flow.mesh
     const unfetched = new Set([...this.#unfetched.keys()].map(({ pid }) => pid))
@@ -228,8 +234,9 @@ export class Reunion {
   }
 
   /**
-   * Completes once the reachable peers have confirmed, behind their writes. A peer that is neither asked
-   * nor returning gets only `PAUSE_MS`, because it may be frozen.
+   * Completes once the reachable peers have confirmed this node's records, and so their earlier
+   * writes have arrived. A peer that is neither asked nor returning gets only `PAUSE_MS`, because
+   * it may be frozen.
    */
   #confirmedBy(isAsked: (pid: Pid) => boolean): Observable<unknown> {
     const { mesh, directory } = this.#shared.flow
@@ -243,7 +250,7 @@ export class Reunion {
     return race(byAll, forkJoin([byAsked, mesh.clock.after(PAUSE_MS)]))
   }
 
-  /** Completes once those of these nodes that connect in time have answered. */
+  /** Completes once this node has fetched from the nodes of the other side, except those that stay absent. */
   #whenBack(reachablePeers: readonly Pid[]): Observable<unknown> {
     const { pid: own, absences, clock, environment } = this.#shared.flow.mesh
     const absent = (): Pid[] => reachablePeers.filter((pid) => absences.all.has(pid))
@@ -267,7 +274,8 @@ export class Reunion {
     const { isOnDemand } = this.#shared.flow.mesh
     this.#fetching.add(association)
     this.#fetchesBegun.next()
-    // On a bus, the other keepers of that side may have no association that could return.
+    // On a bus, all keepers are asked, because one without an association has no reunion of its
+    // own.
     return from([...this.#topics.values()]).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => isOnDemand || pid === association.pid)),
       finalize(() => this.#endFetch(association)),
@@ -284,7 +292,10 @@ export class Reunion {
     if (this.#unfetched.delete(association)) this.#changes.next()
   }
 
-  /** First shows the services that the other side lacks, and emits when the others are due too. */
+  /**
+   * The time limits of a reunion. After `CATCH_UP_MS`, the peer gets the services that its side
+   * lacks. After `HIDE_MS`, the result emits, which ends the reunion.
+   */
   #limits(association: Association): Observable<unknown> {
     const { mesh, directory } = this.#shared.flow
     const offerUniqueServices = (): void => {

@@ -17,7 +17,7 @@ import type { Flow } from '../flow.ts'
 import type { Entry } from '../retained/history/entry.ts'
 import { CATCH_UP_MS } from '../tuning.ts'
 
-/** See `RetainedTopic`. */
+/** What the catch-up needs of a retained topic. */
 export interface Topic {
   readonly keepers: ReadonlyMap<Pid, unknown>
   readonly patterns: readonly string[]
@@ -44,7 +44,7 @@ export class WakeUp {
     life.add(flow.mesh.busRoster?.returns.subscribe(() => this.#onGivenUp()))
   }
 
-  /** The peers that step 1 waits for. */
+  /** The peers that have yet to confirm their association since the stall. */
   get awaited(): readonly Pid[] {
     this.#flow.mesh.noticeStall()
     return this.#awaited
@@ -65,30 +65,35 @@ export class WakeUp {
 
   lost(association: Association, { reason, isByPeer }: Loss): void {
     const { directory, providers, mesh } = this.#flow
-    // Members on a bus often replace a new association after an outage, which says nothing of a stall.
+    // A peer that ends a new association on a bus is no sign of a stall: that is common after an
+    // outage.
     const isNewOnBus = mesh.busRoster !== undefined && !directory.hasConfirmed(association, 0)
-    // A short stall is enough if the links take long to return.
+    // A peer that has given this node up starts the catch-up even after a short stall, since slow
+    // links can prolong the absence.
     if (!this.#known && isByPeer && !isNewOnBus && directory.isInDoubt(association))
       this.begin([association])
     if (reason === 'closed') this.#known?.delete(association.pid)
     else if (this.#known?.has(association.pid)) providers.withholdOffers()
   }
 
-  /** No peer depends on a node that had lost them all, so it can afford the steps for its own calls. */
+  /**
+   * Begins the catch-up of a node that had lost all its peers. None of them depends on its services
+   * now, so pausing those harms nobody.
+   */
   beginAlone(): void {
     if (this.#known !== undefined) return
     this.#flow.providers.withholdOffers()
     this.begin()
   }
 
-  /** The members on a bus have dropped the offers of this node, even if its associations stand. */
+  /** Begins the catch-up after the members on a bus have given this node up, and so have dropped its offers. */
   #onGivenUp(): void {
     if (this.#topics.size === 0) return
     this.#flow.providers.withholdOffers()
     this.begin()
   }
 
-  /** Emits when the steps are done, or their time is over. */
+  /** Runs the three steps of the catch-up, and emits when they are done or their time is over. */
   #catchUp(): Observable<unknown> {
     const { mesh, directory, providers } = this.#flow
     const reunion = merge(this.changes, directory.answers).pipe(
@@ -101,10 +106,11 @@ export class WakeUp {
     )
     // On a bus, members that have joined meanwhile are no keepers until their records arrive.
     const newcomers = defer(() => (mesh.busRoster ? concat(directory.synced(), fetches) : EMPTY))
-    // Beside a replay, the write of a call that crossed the offers is slower than the caller's next call.
+    // With `maxStallMs`, the peers confirm twice. A replay slows the link, so the write of a peer's
+    // last handler could otherwise arrive after the next call for its key.
     const confirmed = defer(() => directory.confirmed()).pipe(repeat(mesh.keepsDebts ? 2 : 1))
     const offers = defer(() => (providers.offerAgain() ? confirmed : EMPTY))
-    // A further stall starts the steps again. This timer notices it, unless a message came first.
+    // The time limit also checks for a further stall, which starts the steps again.
     const limit = timer(CATCH_UP_MS, mesh.environment.scheduler).pipe(tap(() => mesh.noticeStall()))
     const steps = concat(reunion, fetches, newcomers, offers).pipe(ignoreElements(), endWith(true))
     return race(steps, limit.pipe(tap(() => this.#warnOfLimit())))
@@ -119,7 +125,10 @@ export class WakeUp {
     )
   }
 
-  /** The links of a woken node are down at first, so a known peer counts although it is away. */
+  /**
+   * Returns whether the catch-up waits for a peer. One that was associated at the stall counts
+   * although it is away, because the links of a woken node are down at first.
+   */
   #counts(pid: Pid): boolean {
     const peer = this.#flow.mesh.peers.get(pid)
     if (peer === undefined) return false
@@ -141,7 +150,8 @@ export class WakeUp {
     this.#known = undefined
     this.#await([])
     providers.offerAgain()
-    // Later, because the stall may have been noticed while a call was about to start.
+    // Calls resume in a microtask, because the stall may have been noticed while a call was about
+    // to start.
     mesh.environment.microtask(() => providers.setBehind(this.#known !== undefined))
   }
 }

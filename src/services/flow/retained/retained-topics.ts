@@ -51,7 +51,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly #reunion: Reunion
   readonly #later: (() => void)[] = []
 
-  /** @throws ClusterError `OVERLOADED` */
+  /** Begins to answer fetches. @throws ClusterError `OVERLOADED` if the node has too many records */
   constructor(node: Mailbox<unknown, never>, flow: Flow) {
     this.node = node
     this.flow = flow
@@ -61,7 +61,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.unreached =
       servicesOf(node)?.instance?.unreached ?? new BehaviorSubject<readonly string[]>([])
     const failures: unknown[] = []
-    // The stream outlasts `life`, for the handover. It completes when the node has closed.
+    // The node goes on answering fetches while it closes, so that it can hand over its entries.
     flow.providers.lasting.add(serviceId('stream', FETCH.name).wire)
     const served = serve(node, FETCH, ({ pid, msg }) => this.#answer(pid, msg))
     served.subscribe({ error: (error: unknown) => failures.push(error) })
@@ -71,7 +71,8 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.#reunion = new Reunion(this, this.#topics)
     flow.whileOpen(() => this.life).subscribe()
     flow.mesh.emitters.push(this)
-    // First, so that the handover can count the queue of a lost peer before that is emptied.
+    // This feature learns of a lost peer first, so that the handover can count its queue before
+    // that is emptied.
     flow.mesh.features.unshift(this)
   }
 
@@ -157,13 +158,17 @@ class RetainedTopics implements Shared, Emitter, Feature {
   #open(definition: TopicDefinition, retention: Retention): RetainedTopic {
     const topic = new RetainedTopic(this, definition, retention)
     this.#topics.set(topic.name, topic)
-    // A closing node still answers from its histories.
+    // A released topic is forgotten. A closing node keeps its topics, because it still answers
+    // fetches.
     topic.life.add(() => this.flow.isEnded || this.#topics.delete(topic.name))
     this.life.add(topic.life)
     return topic
   }
 
-  /** Takes the snapshot and reads the clock at once, and encodes on demand. */
+  /**
+   * Answers a fetch. The snapshot and its clock are taken at once, and the entries are sent as
+   * demand allows.
+   */
   #answer(asker: Pid, question: Question): Iterable<Fetched> {
     const [name, pattern, , more, , isCounting] = question
     const { flow, handover, clock } = this
@@ -180,12 +185,14 @@ class RetainedTopics implements Shared, Emitter, Feature {
     return (function* () {
       if (since !== undefined) yield [...head, undefined, version, count, since]
       else if (isCounting) yield [...head, undefined, version, count]
-      // A version that tells nothing is left out, so that a recording of 0.5.0 replays alike.
+      // The head omits a version of 0 if it can, so that a recording of 0.5.0 replays with the same
+      // bytes.
       else yield more === undefined && version === 0 ? head : [...head, undefined, version]
       if (isCounting && entries.length > 0) return
       for (const [at, { pid, incarnation, bornMs, cell }] of entries.entries()) {
         yield [pid, incarnation, Math.max(0, Math.ceil(mesh.pace.nowMs - bornMs)), cell.memory]
-        // The demand for this entry proves that an earlier one has arrived.
+        // The asker renews its demand as it reads, so the entry `DEMAND` places earlier has
+        // arrived.
         const arrived = at >= DEMAND ? entries[at - DEMAND] : undefined
         if (arrived !== undefined && arrived === topic?.history.last(arrived.subject))
           handover.settle(to, name, arrived.subject, clock)

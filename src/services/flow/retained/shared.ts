@@ -7,7 +7,7 @@ import type { Backlog } from '../topics/backlog.ts'
 import type { Handover } from './closing/handover.ts'
 import type { Bypass } from './feeds/bypass.ts'
 
-/** The node, its clocks, and the queue of what waits for subscribers. */
+/** What all retained topics of a node use: the node, its clocks, and their one backlog. */
 export interface Shared {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
@@ -17,16 +17,16 @@ export interface Shared {
   readonly wakeUp: WakeUp
   /** Ends when the node closes. */
   readonly life: Subscription
-  /** See `InstanceView.unreached`. It stays empty without `joinCluster`. */
+  /** The addresses of the members that `joinCluster` has not reached. On any other node, it stays empty. */
   readonly unreached: BehaviorSubject<readonly string[]>
   /** The highest stamp that this node has given or received. */
   clock: number
   wallMs(): number
-  /** A hybrid logical clock in microseconds: near the wall clock, but above all that was received. */
+  /** Returns a new stamp of the hybrid logical clock: the wall clock in microseconds, or just above `clock`. */
   nextStamp(): number
-  /** Calls back for each item behind the backlog, or earlier if that takes long: see `Bypass`. */
+  /** Calls back for each item behind the backlog, or earlier if the bypass lets it pass. */
   soon<T>(items: readonly T[], visit: (item: T) => void): void
-  /** Runs work in order, after the code of the application that is running. */
+  /** Runs work in a microtask, in the order of the calls, so that it interrupts no code of the application. */
   later(work: () => void): void
   /** Runs work after a delay, unless `life` has ended. */
   after(life: Subscription, delayMs: number, work: () => void): Subscription

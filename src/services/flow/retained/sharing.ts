@@ -1,10 +1,10 @@
 /**
- * Finds out when the followers of a subject have this node's write of it.
+ * Finds out for `whenShared` when the followers of a subject have this node's write of it.
  *
  * A receipt for the message would not do: a follower may hold it behind a gap, or get it by a fetch
- * after a drop. So this node fetches the subject from each follower's history, until that has the write
- * or a later one. This needs nothing new of the follower. All waiting writes share one exchange per
- * follower at a time, so that they do not use up the streams that rounds need.
+ * after a drop. So this node fetches the subject from each follower's history, until that has the
+ * write or a later one. This needs nothing new of the follower. All waiting writes share one
+ * exchange per follower at a time, so that they do not use up the streams that rounds need.
  */
 import { Observable, type Subscriber, onErrorResumeNext } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -15,11 +15,17 @@ import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
 import type { Keepers } from './rounds/keepers.ts'
 import type { UpkeepHost } from './upkeep.ts'
 
-/** The pause before a follower is asked again doubles up to this, which a person hardly notices. */
+/**
+ * The longest pause before a follower is asked again, which a person hardly notices. Pauses double
+ * up to it.
+ */
 const PAUSE_MS_MAX = 100
-/** Several times what a subject costs both nodes, so that a long question leaves time to catch up. */
+/**
+ * What each waiting write adds to the pause. It is several times the work for one subject, so that
+ * a follower with many questions has time left to catch up.
+ */
 const PAUSE_MS_PER_WAITER = 0.1
-/** Small beside the round trips in which a node learns of its followers. */
+/** How often to check again while the followers are unknown or away. Small beside a round trip. */
 const POLL_MS = 10
 
 /** What the waiting writes need of their topic. */
@@ -28,7 +34,7 @@ export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | '
   hold(end: () => void): () => void
   /** Returns the stamp of this node's latest write of a subject; undefined if that is not retained. */
   ownStampOf(subject: string): number | undefined
-  /** Adds an entry that has come outside a round to the history. */
+  /** Adds an entry to the history that was fetched outside a round. */
   keep(entry: Entry): void
 }
 
@@ -38,7 +44,7 @@ interface Waiter extends Stamped {
   readonly subscriber: Subscriber<boolean>
   /** The followers that are known to have the write. */
   readonly confirmed: Set<Pid>
-  /** The pause after the next answer that lacks the write. */
+  /** How long to pause before asking again, if a follower's next answer lacks the write. */
   pauseMs: number
 }
 
@@ -47,7 +53,7 @@ export class Sharing {
   readonly #host: SharingHost
   readonly #keepers: Keepers
   readonly #waiters = new Set<Waiter>()
-  /** The followers that are being asked, or that have a pause. */
+  /** The followers that are being asked, or are in the pause before their next question. */
   readonly #busy = new Set<Pid>()
   #isCheckDue = false
 
@@ -56,7 +62,10 @@ export class Sharing {
     this.#keepers = keepers
   }
 
-  /** Emits true once the reachable followers have the latest write, or false if there is none. */
+  /**
+   * Emits true once the reachable followers have this node's latest write of a subject. Emits false
+   * if there is no such write, or at the timeout.
+   */
   wait(subject: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
       const stamp = this.#host.ownStampOf(subject)
@@ -64,7 +73,7 @@ export class Sharing {
       const { pid, incarnation } = this.#host.self
       const confirmed = new Set<Pid>()
       const waiter = { pid, incarnation, stamp, subject, subscriber, confirmed, pauseMs: 1 }
-      // A short timeout only cuts the wait for a follower that is away.
+      // At the timeout, the result is still true if only followers that are away lack the write.
       const isShared = (): boolean =>
         this.#knowsFollowers() && this.#lacking(waiter).every(({ carrier }) => carrier.isAway)
       subscriber.add(timeout.subscribe(() => subscriber.next(isShared())))
@@ -98,7 +107,7 @@ export class Sharing {
     for (const [pid, waiters] of questions) if (!this.#busy.has(pid)) this.#ask(pid, waiters)
   }
 
-  /** A peer that has just connected, or is back, has yet to tell what it follows. */
+  /** Returns whether the followers are known. A peer that has just connected has yet to send its patterns. */
   #knowsFollowers(): boolean {
     const { mesh, directory, publishers } = this.#host.shared.flow
     if (!this.#keepers.isListed || publishers.rendezvous.isFinding(this.#host.name)) return false
@@ -107,7 +116,7 @@ export class Sharing {
     )
   }
 
-  /** Returns the followers that have yet to confirm, unless they are away for more than a reset. */
+  /** Returns the followers that are not known to have a write, except those away for longer than `RESET_MS`. */
   #lacking({ subject, confirmed }: Waiter): Association[] {
     const { mesh, publishers } = this.#host.shared.flow
     const awayMs = (pid: Pid): number =>
@@ -126,7 +135,8 @@ export class Sharing {
     const latest = new Map<string, Entry>()
     const onEntry = (entry: Entry): void => {
       latest.set(entry.subject, entry)
-      // By its answer, the follower settles what it owes this node, and may then close.
+      // The follower's own entries are kept: it takes this answer for their handover, and may then
+      // close.
       if (entry.pid === pid) host.keep(entry)
     }
     const onEnded = (): void => {
@@ -145,12 +155,13 @@ export class Sharing {
       else host.shared.after(host.life, pauseMs, () => this.#resume(pid))
       this.#checkSoon()
     }
-    // With checksums, an empty answer could mean that the follower has the same entries, or none.
+    // The question has no checksums, or an empty answer could mean either the same entries or none.
     const side = { name: host.name, entriesOf: () => [], fetch: host.fetch.bind(host) }
     const subjects = [...new Set(waiters.map(({ subject }) => subject))]
     const answer = new Exchange(side, host.shared.flow.mesh, subjects, onEntry).ask(pid)
     this.#busy.add(pid)
-    // The answer outlives its waiters, for `keep`. After an error, the follower is asked again.
+    // The fetch runs to its end even if all waiters leave, because its entries are kept. After an
+    // error, the follower is asked again.
     host.life.add(onErrorResumeNext(answer).subscribe({ complete: onEnded }))
   }
 

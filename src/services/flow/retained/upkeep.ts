@@ -1,4 +1,7 @@
-/** Removes expired entries and unfollowed subjects, confirms clearings, and releases an idle topic. */
+/**
+ * The timed chores of a retained topic. They remove expired entries and unfollowed subjects,
+ * confirm clearings, recheck prefetched entries, and release the topic once it is idle.
+ */
 import { EMPTY, Subscription, catchError, from, mergeMap } from 'rxjs'
 import type { Feed } from './feeds/feed.ts'
 import { type Entry, compareEntries } from './history/entry.ts'
@@ -10,22 +13,25 @@ import type { Rechecks } from './rounds/rechecks.ts'
 import type { Shared } from './shared.ts'
 
 const SWEEP_MS = 10_000
-/** Expiry reads the whole history. A pause of 1 ms for each 32 KiB keeps that below 1% of a core. */
+/**
+ * The size of a history that adds 1 ms to the pause between two expiries. Each reads the whole
+ * history, and this keeps them below 1% of a core.
+ */
 const BYTES_PER_PAUSE_MS = 2 ** 15
-/** Clearings are confirmed in batches, and sooner in a history that is more than half full. */
+/** How long clearings wait to be confirmed in one batch. In a history over half full, they wait less. */
 const CONFIRM_MS = 1_000
 const CONFIRM_SOON_MS = 20
-/** As long as a subject outlives its last listener, so that a reader that returns finds the topic. */
+/** How long an unused, empty topic stays. Subjects outlive their listeners for as long, in case one returns. */
 const RELEASE_MS = 2 * SWEEP_MS
-/** Most backlogs are gone by then, so their publishers are not asked again. */
+/** The time until prefetched entries are rechecked. Most have come live by then, and need no question. */
 const RECHECK_MS = 1_000
 
 /** What the upkeep needs of its topic. */
 export interface UpkeepHost extends ExchangeHost {
   readonly shared: Shared
-  /** Ending it releases the topic. */
+  /** The topic's subscription. Unsubscribing it releases the topic. */
   readonly life: Subscription
-  /** The listeners, maps and subscriptions of `publish`. */
+  /** The number of listeners, maps and subscriptions of `publish` that use the topic. */
   readonly users: number
   readonly history: History
   readonly retention: Retention
@@ -64,7 +70,7 @@ class Chore {
   }
 }
 
-/** The upkeep has no timer while nothing is due. */
+/** Schedules the chores of one topic. It has no timer while none is due. */
 export class Upkeep {
   readonly #host: UpkeepHost
   readonly #keepers: Keepers
@@ -128,7 +134,10 @@ export class Upkeep {
     this.afterWrite()
   }
 
-  /** A subject stays until the second sweep: a peer may be about to fetch it, or a listener be back. */
+  /**
+   * Removes the subjects that no feed has matched in two sweeps. One sweep is not enough, because a
+   * peer may be about to fetch them, or a listener may come back.
+   */
   #forgetUnwanted(): void {
     const { history } = this.#host
     const unwanted = history.subjects().filter((one) => this.#host.feedsCovering(one).length === 0)
@@ -138,14 +147,17 @@ export class Upkeep {
     this.afterWrite()
   }
 
-  /** Asking for a spare clearing again is of no use while a lost keeper is awaited. */
+  /**
+   * Returns the clearings to ask the keepers about. Spare ones wait until no keeper is lost, since
+   * only that keeper's answer could confirm them.
+   */
   #dueClearings(): Entry[] {
     const { history } = this.#host
     const spare = this.#keepers.areAllPresent ? history.clearings('spare') : []
     return [...spare, ...history.clearings('unconfirmed')]
   }
 
-  /** Asks all keepers for the cleared subjects, and confirms each clearing that no entry precedes. */
+  /** Fetches the cleared subjects from all keepers, and confirms each clearing if none has an earlier entry. */
   #confirmClearings(): void {
     const host = this.#host
     const { history, shared } = host
@@ -162,7 +174,7 @@ export class Upkeep {
       const clearing = clearings.get(entry.subject)
       if (clearing && compareEntries(entry, clearing) < 0) clearings.delete(entry.subject)
     })
-    // A feed that is not live may hold an earlier entry itself.
+    // A clearing also waits until its feeds are live, because they may hold an earlier entry.
     const isSettled = ({ subject }: Entry): boolean =>
       host.feedsCovering(subject).every(({ state }) => state === 'live')
     const complete = (): void => {

@@ -1,28 +1,37 @@
-/** Shows listeners that fall behind. Publishing never waits for them, so nothing else would. */
+/**
+ * Measures how far the listeners of a node are behind, and warns if the node keeps publishing
+ * meanwhile. Publishing never waits for listeners, so nothing else would show that.
+ */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { Pace } from '../pace.ts'
 import { LATE_MS } from '../tuning.ts'
 import type { Backlog } from './backlog.ts'
 
-/** A delay that the users of a chat notice. A node that publishes more rarely is not its cause. */
+/** The age from which a backlog counts as old: a delay that the users of a chat notice. */
 const OLD_MS = 2_000
-/** Longer than the listeners need for an ordinary burst. */
+/** How long a backlog must stay old for a warning. It is longer than listeners need for an ordinary burst. */
 const LASTING_MS = 5_000
-/** Small beside `OLD_MS`. */
+/** The least time between two looks at the backlogs. Small beside `OLD_MS`. */
 const SAMPLE_MS = 100
 
-/** Has no timer: it looks at the backlogs when the node publishes. */
+/** Looks at the backlogs whenever the node publishes, and so needs no timer. */
 export class BacklogWatch {
   readonly sources: (() => Iterable<Backlog>)[] = []
-  /** The bytes of all messages that this node has queued for itself, and of those that are delivered. */
+  /**
+   * Returns how many bytes of messages this node has queued for its own listeners, and how many
+   * they have got.
+   */
   ownPositions = (): readonly [queued: number, delivered: number] => [0, 0]
   readonly #pace: Pace
   #warn: ((problem: string) => void) | undefined
-  /** When the own messages from a position on were published. Most wait in their queue, behind the backlog. */
+  /**
+   * Samples of when the node published to itself, by position in its own queue. Most of those
+   * messages wait in that queue, where the backlog cannot tell their age.
+   */
   readonly #samples = new RingQueue<{ readonly position: number; readonly atMs: number }>()
   #sampledMs = -Infinity
   #oldSinceMs = Infinity
-  /** A backlog that has begun before this time may be a replay or a catch-up. */
+  /** A backlog that has begun before this time causes no warning, because it may be a replay or a catch-up. */
   #excusedUntilMs = -Infinity
 
   constructor(pace: Pace, warn: (problem: string) => void) {
@@ -43,12 +52,12 @@ export class BacklogWatch {
     return this.sources.flatMap((source) => [...source()])
   }
 
-  /** Notes that old messages are coming in, or may come within `forMs`. */
+  /** Suppresses the warning for a backlog that exists now or begins within `forMs`, as one of a replay does. */
   excuse(forMs: number = LATE_MS): void {
     this.#excusedUntilMs = Math.max(this.#excusedUntilMs, this.#pace.nowMs + forMs)
   }
 
-  /** Called before this node queues a message. */
+  /** Checks the age of the backlogs. It is called before this node queues a message. */
   publishing(): void {
     if (!this.#pace.hasJobs && this.#samples.length === 0) return
     const { nowMs } = this.#pace

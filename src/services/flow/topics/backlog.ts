@@ -1,20 +1,34 @@
-/** The messages of topics that have arrived, and wait for the time of their listeners. */
+/**
+ * The messages of topics that have arrived at a node, and wait until its listeners have time for
+ * them.
+ *
+ * Delivering all messages at once would block timers and sockets for as long as the listeners need.
+ * So a backlog yields after each time slice. But it could then grow without a limit, and so three
+ * sizes bound it: at the first, the publisher is asked to hold; at the second, the hold becomes
+ * firm; at the third, delivery stops yielding.
+ */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Bytes, copyOf } from '../association/cells.ts'
 import { type Pace, PacedQueue, type PacedWork, eachInTurn } from '../pace.ts'
 
-/** What a waiting message is counted as, beside its bytes. */
+/** The bytes that a waiting message is counted as, in addition to its encoded size. */
 export const CELL_BYTES = 64
-/** A publisher is asked to hold back while this much waits here, until half of it is left. */
+/** The size of a backlog above which its publisher is asked to hold, until half of this is left. */
 export const HOLD_BYTES = 2 ** 20
-/** Beyond this, delivering blocks the event loop, which holds back any sender. */
+/**
+ * The size above which a backlog delivers without yielding. That blocks the thread, and so stops
+ * any sender.
+ */
 const BYTES_MAX = 32 * 2 ** 20
-/** What a closing publisher may send despite a hold. */
+/** The most that a closing publisher may still send despite a hold. */
 export const LAST_BYTES = BYTES_MAX / 4
-/** A larger backlog may have no room for those bytes and a send window. */
+/**
+ * The size above which a hold is firm, because the backlog may lack room for `LAST_BYTES` and a
+ * send window.
+ */
 export const FULL_BYTES = BYTES_MAX / 2
 
-/** Delivers in order: at once while there is time, and otherwise in later turns. */
+/** Delivers messages in order: at once while the time slice lasts, and otherwise in later turns. */
 export class Backlog {
   bytes = 0
   /** Called whenever `bytes` has fallen. */
@@ -34,12 +48,12 @@ export class Backlog {
     return this.#queue.isEmpty
   }
 
-  /** Since when it has not been empty; Infinity if it is. */
+  /** Since when the backlog has had something waiting; Infinity if it is empty. */
   get sinceMs(): number {
     return this.isEmpty ? Infinity : this.#sinceMs
   }
 
-  /** When its oldest message has arrived; Infinity if none waits. */
+  /** When the oldest waiting message has arrived; Infinity if none waits. */
   get oldestMs(): number {
     return this.#batches.at(0)?.arrivalMs ?? Infinity
   }
@@ -49,7 +63,11 @@ export class Backlog {
       yield* batch.cells.slice(batch.at)
   }
 
-  /** @param deliver gives a message to one listener, or returns the work of giving it to several */
+  /**
+   * Adds messages behind those that wait.
+   *
+   * @param deliver gives a message to one listener, or returns the work of giving it to several
+   */
   add(cells: readonly Bytes[], deliver: (cell: Bytes) => PacedWork | void): void {
     const [first, last] = [cells[0], cells.at(-1)]
     if (first === undefined || last === undefined) return
@@ -73,7 +91,10 @@ export class Backlog {
     while (this.bytes > BYTES_MAX) this.#queue.force()
   }
 
-  /** Adds a cell for one listener, whose memory is valid only during this call. */
+  /**
+   * Adds a message for a single listener, and copies it if it must wait: its bytes are valid only
+   * during this call.
+   */
   addLent(cell: Bytes, deliver: (cell: Bytes) => PacedWork | void): void {
     if (!this.isEmpty || this.#pace.isOver) return this.add([copyOf(cell)], deliver)
     deliver(cell)?.()

@@ -1,16 +1,19 @@
 /**
- * "Lost" must be a quick verdict, because calls, keys and presence wait for it. But a lost process may
- * only have stalled, and discarding its messages can wait. So with `maxStallMs`, the topic queue and the
- * listeners of a peer outlive its association, as a debt to its incarnation.
+ * Keeps the messages for a lost process, in case it has only stalled.
+ *
+ * "Lost" must be a quick verdict, because calls, keys and presence wait for it. But discarding
+ * messages can wait. So with `maxStallMs`, the topic queue and the listeners of a peer outlive its
+ * association, as a *debt* to its incarnation.
  *
  *     loss ──▶ kept ── association ──▶ offered ── both `resume`s agree ──▶ resumed ── records ──▶ paid
  *               ▲─────────────────────────┴────────── a further loss ─────────┘
  *
- * Both ends count the cells of topics, and begin their next association with `resume`. From these two
- * messages each reaches the same verdict. One of them must have stalled, or have been cut off alone.
- * Groups do not resume, because both serve calls at once, and a replay would delay their retained writes.
- * Members on a bus also resume if neither has given the other up, because no key has moved then.
- * A debt that ends in any other way, or runs out of time or memory, leaves a gap.
+ * Both ends count the cells of topics, and begin their next association with `resume`. From these
+ * two messages each reaches the same verdict. One of them must have stalled, or have been cut off
+ * alone. The two sides of a partition do not resume, because both serve calls at once, and a replay
+ * would delay their retained writes. Members on a bus also resume if neither has given the other
+ * up, because no key has moved then. A debt that ends in any other way, or runs out of time or
+ * memory, leaves a gap.
  *
  * The `maxStallMs` of the node that kept running applies, and stalls without a connection between
  * them count as one. A listener that subscribes just after waking may get replayed messages. On a
@@ -34,40 +37,53 @@ import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts
 const DEBTS_SHARE = 2 * TOPICS_SHARE
 
 /**
+ * Whether a process can be reached, or may come back:
  * - `up`: the process can be called.
- * - `expected`: it should be within seconds, as after a stall of this node.
- * - `silent`: it may have stalled, and what it is owed is kept.
+ * - `expected`: it should be back within seconds, as after a stall of this node.
+ * - `silent`: it may have stalled, and its messages are kept.
  * - `gone`: nothing is kept for it.
  */
 export type Reach = 'up' | 'expected' | 'silent' | 'gone'
 
 interface Debt {
   state: 'kept' | 'offered' | 'resumed'
-  /** The association that has the queue and the counts: a lost one, unless the state is `resumed`. */
+  /**
+   * The association that has the queue and the counts of cells: the lost one, or the new one once
+   * it has resumed.
+   */
   holder: Association
   readonly queue: TopicQueue
   readonly listeners: readonly DirectoryRecord[]
   /** Whether this node has a reason to resume, such as a stall. It does not change while the debt is `offered`. */
   hasStalled: boolean
-  /** Defined while the peer is `expected`: the reports of a gap that wait for its return. */
+  /**
+   * The reports of a gap that are put off, because the peer may yet resume. Undefined unless it is
+   * `expected`.
+   */
   reports: (() => void)[] | undefined
-  /** Runs only while the debt is `kept`, because a `resume` that has left is a promise. */
+  /**
+   * Ends the debt after `maxStallMs`. It runs only in the state `kept`: once `resume` is sent, the
+   * peer relies on it.
+   */
   timer: Subscription
 }
 
-/** What a node owes to lost processes. */
+/** The debts of a node to all lost processes. */
 export class Debts implements Feature {
-  /** Emits when a result of `reachOf` may have changed, possibly in the middle of that change. */
+  /** Emits when a process may have another `Reach`. It may emit in the middle of that change. */
   readonly changes = new Subject<void>()
   readonly replays = new Replays()
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #publishers: Publishers
-  /** The oldest first. */
+  /** The debts by pid, the oldest first. */
   readonly #all = new Map<Pid, Debt>()
-  /** The `StallClock.runningMs` until which this node has reached nobody. Infinity while that lasts. */
+  /**
+   * Until when this node was cut off from all peers, or Infinity while it still is. Stalls do not
+   * count as time.
+   */
   #aloneUntilMs = -Infinity
-  /** The `StallClock.runningMs` at which a peer has last resumed. */
+  /** Emits whenever a peer has resumed, with the time. Stalls do not count as time. */
   readonly #returns = new ReplaySubject<number>(1)
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
@@ -76,19 +92,23 @@ export class Debts implements Feature {
     this.#publishers = publishers
     directory.answers.subscribe(this.changes)
     publishers.onKept = () => this.#limitMemory()
-    // The peer's own records replace those that were kept.
+    // A debt is paid once the peer's new records are in, because they replace the listeners that
+    // were kept.
     publishers.onLoaded = ({ pid, resumedRef }) => {
       this.#end(pid)
       if (resumedRef !== undefined) this.#returns.next(mesh.clock.runningMs)
     }
   }
 
-  /** Whether this node is cut off alone, or just was: it may learn of a loss when other peers are back. */
+  /**
+   * Whether this node is cut off from all peers, or just was. It may notice one loss after other
+   * peers are back.
+   */
   get #wasCutOff(): boolean {
     return this.#mesh.clock.runningMs - this.#aloneUntilMs < LATE_MS
   }
 
-  /** Returns whether a process has `maxStallMs` too, as far as it is still known. */
+  /** Returns whether messages are kept for a process if it stalls, which needs `maxStallMs` on both nodes. */
   covers(owner: RecordOwner): boolean {
     return this.#debtOf(owner) !== undefined || this.#associationOf(owner)?.canResume === true
   }
@@ -106,14 +126,20 @@ export class Debts implements Feature {
     return canResume && expectsPeersBack ? 'expected' : 'gone'
   }
 
-  /** Calls back at once, unless this node has woken: then only if the peer does not resume in time. */
+  /**
+   * Reports the gap of a lost publisher. If this node has just woken, the report waits, and is
+   * dropped if the publisher resumes in time.
+   */
   whenGap(association: Association, report: () => void): void {
     const reports = this.#debtOf(association)?.reports
     if (reports === undefined) report()
     else reports.push(report)
   }
 
-  /** Calls back if this node was just cut off. Until a lost process returns, all may have died instead. */
+  /**
+   * Calls `report` if this node was just cut off. Only a peer that resumes proves that: otherwise,
+   * all others may have died.
+   */
   ifOutage(report: () => void): void {
     if (!this.#wasCutOff) return
     const { clock } = this.#mesh
@@ -121,7 +147,10 @@ export class Debts implements Feature {
     recent.pipe(take(1), takeUntil(clock.after(LATE_MS))).subscribe(report)
   }
 
-  /** Completes at once, unless this node has woken and a peer may yet ask for its last messages. */
+  /**
+   * Lets a node that closes just after a stall wait briefly for the peers to which it still owes
+   * messages. Otherwise it completes at once.
+   */
   whenSettled(): Observable<unknown> {
     const { associations, clock, environment } = this.#mesh
     const isAwaited = (one: Association): boolean =>
@@ -169,16 +198,19 @@ export class Debts implements Feature {
     const { pid, carrier, canResume } = association
     if (reason !== 'peer-timeout' && reason !== 'peer-removed') return this.#end(pid, message)
     const { explainsLoss, expectsPeersBack } = this.#mesh.clock
-    // A connection that has ended without a silence before it means a crash.
+    // A process whose connection has ended without a silence before it has crashed, and gets no
+    // debt.
     const mayReturn = isByPeer === true || carrier.wasSilent || explainsLoss
     const debt = this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)
     if (debt === undefined) return
     debt.state = 'kept'
     this.#noteIfAlone()
     debt.hasStalled ||= explainsLoss || this.#wasCutOff
-    // Unless the peer's own silence has used up its grace period.
+    // A node that has just woken expects the peer back, unless the peer itself was silent for its
+    // whole grace period.
     if (expectsPeersBack && (isByPeer || !carrier.isBusy)) debt.reports ??= []
-    // Counting, unlike a clock, does not blame the peer for a further stall of this node.
+    // The debt's age is counted in ticks, which stop while this node stalls. A clock would blame
+    // the peer for that.
     const ticks = interval(TICK_MS, this.#mesh.environment.scheduler)
     debt.timer = ticks.subscribe((index) => this.#onTick(debt, (index + 1) * TICK_MS))
   }
@@ -188,7 +220,10 @@ export class Debts implements Feature {
     for (const pid of this.#all.keys()) this.#end(pid, 'this node is closing')
   }
 
-  /** After a stall no replay need wait: only the woken node fetches, and it starts no call meanwhile. */
+  /**
+   * Returns whether this node lost the peer through its own stall. Replays need not wait for a
+   * fetch then, because only this node fetches, and it starts no call meanwhile.
+   */
   #wasFrozen(association: Association): boolean {
     return this.#mesh.absences.of(association)?.wokenMs !== undefined
   }
@@ -223,7 +258,11 @@ export class Debts implements Feature {
     return debt
   }
 
-  /** @returns false unless the message is a `resume` with which neither direction has a gap */
+  /**
+   * Resumes a debt with the peer's first message, and starts the replay.
+   *
+   * @returns false unless that message is a `resume`, and neither direction would have a gap
+   */
   #resume(debt: Debt, association: Association, fields: Fields): boolean {
     const [type, series, heard, firstKept, lastRef, hasStalled, defersReplay] = fields
     const { holder, queue, listeners } = debt
@@ -254,7 +293,10 @@ export class Debts implements Feature {
     else if (keptMs === TICK_MS) this.#limitMemory()
   }
 
-  /** The peer that has been silent for longest is the least likely to return. */
+  /**
+   * Ends debts while they take too much memory. The oldest go first, since their peers are the
+   * least likely to return.
+   */
   #limitMemory(): void {
     let excess = -DEBTS_SHARE * topicBufBytesOf(this.#mesh.limits)
     for (const { queue } of this.#all.values()) excess += queue.keptBytes
@@ -273,7 +315,7 @@ export class Debts implements Feature {
     this.changes.next()
   }
 
-  /** @param reason why the debt is not paid; undefined if it is */
+  /** Ends the debt to a process. @param reason why its messages are discarded; undefined if the debt is paid */
   #end(pid: Pid, reason?: string): void {
     const debt = this.#all.get(pid)
     if (debt === undefined) return

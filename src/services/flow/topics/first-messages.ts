@@ -1,4 +1,11 @@
-/** The rendezvous of nodes that are all connected with each other. */
+/**
+ * The search for listeners among nodes with direct connections.
+ *
+ * A node exchanges records only once it uses services or topics. So at its first message it knows
+ * no listener, although some may have been ready for long. It therefore keeps its first messages,
+ * and gives them to each peer whose records arrive. One search serves all topics, and ends when all
+ * reachable peers have sent their records.
+ */
 import { Subscription, noop, of, race, timer } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -9,12 +16,12 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { KEPT_BYTES, type Published, type Rendezvous, type TopicSender } from './rendezvous.ts'
 
-/** Longer than an attempt to connect. */
+/** The longest that the search waits for the records of peers. It is longer than an attempt to connect. */
 const KEEP_MS_MAX = 10_000
 
 /**
- * A node that has not used topics yet knows no listeners, although these were told that it would.
- * Its first messages go to the known listeners at once, and to each further peer when its records come.
+ * Sends a node's first messages to the known listeners at once, and to each further peer when its
+ * records come.
  */
 export class FirstMessages implements Rendezvous {
   readonly #mesh: Mesh
@@ -22,13 +29,16 @@ export class FirstMessages implements Rendezvous {
   readonly #sender: TopicSender
   readonly #counters: FlowCounters
   readonly #kept: { readonly message: Published; isHeard: boolean }[] = []
-  /** By topic, the messages that were sent without being kept. */
+  /**
+   * By topic, the number of messages that had no room to be kept. Later listeners are told that
+   * they missed them.
+   */
   readonly #unkept = new Map<string, number>()
   readonly #loaded = new Set<Pid>()
-  /** The peers for which a call waits. */
+  /** The peers to which a call waits to leave, so that it does not overtake their kept messages. */
   readonly #owed = new Set<Pid>()
   #keptBytes = 0
-  /** Undefined before the first publisher, and closed once the peers are known. */
+  /** The search. It is undefined before the first publisher, and closed once the peers' records are in. */
   #finding: Subscription | undefined
 
   constructor(mesh: Mesh, directory: Directory, sender: TopicSender, counters: FlowCounters) {
@@ -57,7 +67,8 @@ export class FirstMessages implements Rendezvous {
   keep(message: Published): boolean {
     const isKept = this.#keptBytes < this.#mesh.limits.bufBytes
     const entry = { message, isHeard: false }
-    // First: a subscriber of dead letters may publish while this is sent.
+    // The message is kept before it is sent, because a subscriber of dead letters may publish the
+    // next meanwhile.
     if (isKept) this.#kept.push(entry)
     else countIn(this.#unkept, message.topic, 1)
     this.#keptBytes += KEPT_BYTES + message.cell.end - message.cell.start
@@ -93,7 +104,10 @@ export class FirstMessages implements Rendezvous {
     return false
   }
 
-  /** A peer that is loading gets all messages once it has loaded. */
+  /**
+   * Returns whether a peer's records are still missing. It gets no single messages then, but all
+   * kept ones later.
+   */
   isStale(pid: Pid): boolean {
     return this.isFinding() && pid !== this.#mesh.pid && !this.#loaded.has(pid)
   }
@@ -113,7 +127,10 @@ export class FirstMessages implements Rendezvous {
     this.#finding?.unsubscribe()
   }
 
-  /** A node that never publishes would remember every peer that it has had. */
+  /**
+   * Forgets the former peers among those whose records have come. A node that never publishes would
+   * otherwise remember every peer that it has had.
+   */
   #forgetFormerPeers(): void {
     const { peers } = this.#mesh
     if (this.#loaded.size <= 2 * peers.size) return

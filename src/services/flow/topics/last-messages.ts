@@ -1,4 +1,10 @@
-/** What a closing node has yet to hand to its listeners, and the report of what it discards. */
+/**
+ * The messages that a closing node has yet to send, and the report of those that it discards.
+ *
+ * The node's goodbye empties the queues, but what was in flight is known to be lost only when the
+ * links close. So the queues are counted before the goodbye, and the warning follows at the very
+ * end.
+ */
 import { countIn } from '../../../common/base/count-in.ts'
 import type { Association } from '../association/association.ts'
 import type { Mesh } from '../association/mesh.ts'
@@ -6,25 +12,25 @@ import type { Directory } from '../directory/directory.ts'
 import type { Publishers } from './publishers.ts'
 import type { TopicQueue } from './topic-queue.ts'
 
-/** The queue for one peer, at one moment. */
+/** What is left in the queue for one peer, at one moment of the close. */
 interface Rest {
   readonly to: Association
   readonly queue: TopicQueue
   /** The number of queued messages for each topic that the peer still listens to. */
   readonly counts: Map<string, number>
-  /** A close does not wait for the queue of such a peer, however much time it has. */
+  /** Whether the peer is away. A close does not wait for its queue, so a longer timeout would not help. */
   readonly isAway: boolean
 }
 
-/** Covers the peers that are reachable when it is created, and those that connect later. */
+/** Counts the unsent messages for all peers, except those that were already away when the close began. */
 export class LastMessages {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #publishers: Publishers
   readonly #unreachable: ReadonlySet<Association>
-  /** The queues at the node's goodbye, which empties them. */
+  /** What was left in the queues just before the node's goodbye. */
   #rests: Rest[] = []
-  /** Describes the first messages whose search for listeners was cut short. */
+  /** The parts of the warning about kept messages whose search for listeners was cut short. */
   #first: string[] = []
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
@@ -34,30 +40,35 @@ export class LastMessages {
     this.#unreachable = new Set([...mesh.associations].filter(({ carrier }) => carrier.isAway))
   }
 
-  /** Describes the messages that have yet to leave. */
+  /** A description of the messages that have yet to leave, for each peer and topic. */
   get waiting(): string[] {
     return [...describe(this.#measure()), ...this.#describeFirst()]
   }
 
-  /** Ends the search for listeners, which hands the first messages to those that it has found. */
+  /** Ends the search for listeners, which hands the kept messages to the listeners that it has found. */
   endSearch(): void {
     this.#first = this.#describeFirst()
     this.#publishers.rendezvous.close()
   }
 
-  /** Called just before the goodbye. @param reported by peer, the topics that another warning covers */
+  /**
+   * Counts what is still queued. It is called just before the goodbye.
+   *
+   * @param reported by peer, the topics of which the handover has already warned
+   */
   end(reported?: ReadonlyMap<Association, readonly string[]>): void {
     this.#rests = this.#measure()
     for (const { to, counts } of this.#rests)
       for (const topic of reported?.get(to) ?? []) counts.delete(topic)
   }
 
-  /** Called just before the links close, which may lose what is still in flight. */
+  /** Turns what is still in flight into dead letters, and warns. It is called just before the links close. */
   report(): void {
     const { losses } = this.#mesh
     for (const rest of this.#rests) this.#failInFlight(rest)
     losses.flush()
-    // The first messages have no receiver yet, and so become no dead letters.
+    // An application that handles dead letters needs no warning about the queues. The messages of a
+    // search still get one, since they have no receiver and become no dead letters.
     const rests = this.#rests.filter(() => !this.#mesh.listen().handlesDeadLetters())
     const late = describe(rests.filter(({ isAway }) => !isAway))
     const cutOff = describe(rests.filter(({ isAway }) => isAway))

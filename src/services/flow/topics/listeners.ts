@@ -1,4 +1,10 @@
-/** The receiving end of topics: gives each message and each gap to the listeners of a node. */
+/**
+ * The receiving end of topics: gives each message and each gap to the listeners of a node.
+ *
+ * A listener must learn of every gap, in its place among the messages. A full queue reports its own
+ * drops, but a lost publisher cannot. So this file infers those gaps from the peer's loss, return
+ * and records, and adds their reports to the same backlog as that publisher's messages.
+ */
 import { Observable, Subscription, noop, switchMap } from 'rxjs'
 import { isCount } from '../../../common/base/fields.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
@@ -21,11 +27,14 @@ import { topicIn } from './topic-queue.ts'
 
 interface Member {
   readonly listener: Listener
-  /** The ref of its pattern's record. */
+  /** The number of the record that tells publishers of the listener's pattern. */
   readonly ref: number
-  /** The position of this node's own messages at which the listener subscribed. */
+  /**
+   * The position of this node's queue to itself when the listener subscribed. It gets no earlier
+   * own message.
+   */
   readonly ownPosition: number
-  /** The lost publishers that the listener was told of. */
+  /** The lost publishers whose gap this listener has been told of. */
   readonly told: Set<Pid>
 }
 
@@ -34,13 +43,16 @@ type Tap = (from: RecordOwner, fields: readonly unknown[], cell: Bytes) => void
 class Topic {
   readonly matching = new SubjectTrie<Member>()
   readonly listeners = new Set<Member>()
-  /** The listeners with one pattern share its record. */
+  /** By pattern, the one record that all its listeners share, and how many they are. */
   readonly patterns = new Map<string, { readonly ref: number; listeners: number }>()
 }
 
 /** The listeners of a node. */
 export class Listeners implements Feature, Emitter {
-  /** By retained topic, the function that takes its messages before they are matched. */
+  /**
+   * By retained topic, its *tap*: the function that takes each of its messages before listeners are
+   * matched.
+   */
   readonly taps = new Map<string, Tap>()
   readonly #mesh: Mesh
   readonly #directory: Directory
@@ -48,13 +60,19 @@ export class Listeners implements Feature, Emitter {
   readonly #debts: Debts | undefined
   readonly #counters: FlowCounters
   readonly #topics = new Map<string, Topic>()
-  /** The topics that each node publishes to. */
+  /** By node, the topics that it publishes to. */
   readonly #published = new Map<RecordOwner, Set<string>>()
   /** The processes that were lost, and may still be running. */
   readonly #cutOff = new Map<Pid, Incarnation>()
-  /** By pid and not by association, so that messages and gaps keep their order. */
+  /**
+   * The backlog of each publisher. They go by pid, so that messages and gaps keep their order
+   * across associations.
+   */
   readonly #backlogs = new Map<Pid, Backlog>()
-  /** The calls of `ready`, which come for many listeners at once. */
+  /**
+   * The waiting calls of `ready`. They are paced like messages, because many listeners may get
+   * ready at once.
+   */
   readonly #notices: Backlog
   /** The bytes of this node's own messages that were delivered. */
   #ownPosition = 0
@@ -120,7 +138,7 @@ export class Listeners implements Feature, Emitter {
     }
   }
 
-  /** Emits once every reachable publisher of a topic knows the present listeners. */
+  /** Emits once every reachable publisher of a topic has the records of this node's present listeners. */
   whenKnown(name: string): Observable<void> {
     return new Observable((subscriber) => {
       const { found, stop } = this.#publishers.rendezvous.findPublishers(name)
@@ -134,7 +152,7 @@ export class Listeners implements Feature, Emitter {
     return this.#backlogs.get(pid)?.cells() ?? []
   }
 
-  /** Counts a message for the listeners of this node. @returns its `msgId` */
+  /** Counts a message that this node has heard. @returns its `msgId` */
   countHeard(): number {
     return ++this.#counters.heard
   }
@@ -158,7 +176,8 @@ export class Listeners implements Feature, Emitter {
     if (association.carrier.wasSilent) this.#mesh.backlogs.excuse(0)
     const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
     if (!canHold || backlog.bytes <= HOLD_BYTES) return true
-    // Scripts that run one after another can have the same pid, and so fill one backlog.
+    // A hold is firm if the backlog is nearly full. Scripts that run one after another can share a
+    // pid, and so a backlog, and their last messages would otherwise add up.
     association.send([MESSAGE.hold, true, backlog.bytes > FULL_BYTES])
     backlog.onShrunk = () => {
       if (backlog.bytes > HOLD_BYTES / 2) return
@@ -199,7 +218,10 @@ export class Listeners implements Feature, Emitter {
       if (isEmpty) yield [`bytes of messages from ${pid}`, bytes]
   }
 
-  /** A listener or a publisher may have begun while the two nodes were apart. */
+  /**
+   * Reports a gap when a lost publisher returns, to the listeners that were not told at its loss.
+   * They, or its publishing, may have begun while the two nodes were apart.
+   */
   #onBack(owner: Association): void {
     const { pid, incarnation, resumedRef = 0 } = owner
     const wasCutOff = this.#cutOff.get(pid) === incarnation
@@ -215,7 +237,10 @@ export class Listeners implements Feature, Emitter {
     }
   }
 
-  /** A publisher that has started during a stall or an outage of this node did not know its listeners. */
+  /**
+   * Reports a gap for a new publisher, if this node has just had a stall or an outage. That
+   * publisher may have started meanwhile, without knowing these listeners.
+   */
   #onMet(owner: Association): void {
     const members = this.#membersOf(this.#published.get(owner) ?? []).filter((one) => !isFeed(one))
     const report = (): void => this.#reportLost(members, owner.pid)
@@ -224,7 +249,11 @@ export class Listeners implements Feature, Emitter {
     if (members.some(isUnaware)) this.#warnOfStall()
   }
 
-  /** A peer that publishes nothing here, such as a member of a store, needs no `maxStallMs`. */
+  /**
+   * Warns that messages were missed in a stall, because a peer has not resumed. With `maxStallMs`
+   * on this node, it warns only if that peer publishes to its listeners: others need no such
+   * option.
+   */
   #onNotResumed(owner: Association): void {
     const members = this.#membersOf(this.#published.get(owner) ?? [])
     if (this.#debts === undefined || members.some(isUnaware)) this.#warnOfStall()
@@ -241,7 +270,10 @@ export class Listeners implements Feature, Emitter {
     this.#mesh.losses.warnOfStall(unaware, this.#mesh.canKeepDebts && !this.#mesh.keepsDebts)
   }
 
-  /** A retained message reaches its history at once, however long the listeners need for a replay. */
+  /**
+   * Takes a retained message that has passed the replay of a debt. It goes to its history at once,
+   * and not through the backlog, in which that replay may wait.
+   */
   #pass(association: Association, cell: Bytes, backlog: Backlog): void {
     const { pid, incarnation } = association
     const fields = tryDecode(this.#mesh.codec, cell, false)
@@ -263,12 +295,16 @@ export class Listeners implements Feature, Emitter {
     if (backlog.isEmpty) this.#backlogs.delete(pid)
   }
 
-  /** @returns whether only listeners of a retained topic want the message */
+  /**
+   * Gives a message to the tap of its topic, if that is retained. @returns whether no plain
+   * listener wants it
+   */
   #tap(from: RecordOwner, fields: readonly unknown[], cell: Bytes): boolean {
     const name = topicIn(fields)
     const tap = this.taps.get(name)
     if (tap === undefined) return false
-    // This node's own retained messages have reached the topic without a packet.
+    // This node's own retained messages are not tapped, because their topic got them when they were
+    // published.
     if (from.pid !== this.#mesh.pid || fields[4] === undefined) tap(from, fields, cell)
     const members = this.#topics.get(name)?.matching.match(fields[1] as string) ?? []
     return members.every(isFeed)
@@ -310,7 +346,10 @@ export class Listeners implements Feature, Emitter {
   }
 }
 
-/** The feed of a retained topic listens only for gaps, and gets its messages from the tap. */
+/**
+ * Returns whether a listener stands for the feed of a retained topic. It takes only gaps, since the
+ * feed gets its messages from the tap.
+ */
 function isFeed({ listener }: Member): boolean {
   return listener.next === noop
 }

@@ -4,10 +4,10 @@ import { copyOfFlat, isFlat } from '../flat-value.ts'
 import type { TopicMessage } from './topic-carrier.ts'
 
 /**
- * Returns a function that makes one copy. The message itself goes to the last listener, so that no
- * other can have changed it.
+ * Returns a function that makes one copy of a message. The original must go to the last listener,
+ * so that no other can change it before it is copied.
  *
- * @param cell has the value as its third field
+ * @param cell the encoded message, whose third field is the value
  */
 export function copierOf(message: TopicMessage, cell: Bytes, codec: CellCodec): () => TopicMessage {
   const { pid, incarnation, msgId, subject, headers } = message

@@ -15,10 +15,10 @@ import { type Unsent, reportUnsent } from './topic-carrier.ts'
 import { TopicQueue } from './topic-queue.ts'
 import { Confirmations } from './when-published/confirmations.ts'
 
-/** Programs often publish one message per subscription, so a topic stays announced after its last. */
+/** How many topics stay announced without a publisher. Programs often subscribe anew for each message. */
 const IDLE_TOPICS_MAX = 1_000
 
-/** A topic whose listeners were told that they depend on this node. */
+/** A topic for which this node has a publisher's record, so that listeners get `missed` if the node is lost. */
 interface Announced {
   readonly withdraw: () => void
   publishers: number
@@ -28,18 +28,24 @@ interface Announced {
 export class Publishers implements Feature, TopicSender {
   readonly rendezvous: Rendezvous
   readonly confirmations: Confirmations
-  /** By retained topic, the function that notes a dropped message, or several of any subjects. */
+  /**
+   * By retained topic, the function to call when a queue drops a message. Without a subject, any
+   * may be affected.
+   */
   readonly dropTaps = new Map<string, (to: Association, subject?: string) => void>()
-  /** For `Debts`: called when a peer's records are in, and when a kept queue may have grown. */
+  /**
+   * The hooks of `Debts`. `onLoaded` is called when a peer's records are in, and `onKept` when a
+   * debt may have grown.
+   */
   onLoaded: ((association: Association) => void) | undefined
   onKept: (() => void) | undefined
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
-  /** By topic, the nodes that listen. */
+  /** By topic, the nodes that listen, indexed by their patterns. */
   readonly #nodes = new Map<string, SubjectTrie<Association>>()
   readonly #queues = new Map<Association, TopicQueue>()
-  /** The associations whose queues outlive them. */
+  /** The queues that are kept as debts, by their association, which may have ended. */
   readonly #kept = new Map<Association, TopicQueue>()
   readonly #announced = new Map<string, Announced>()
   /** The announced topics without a publisher, the least recently used first. */
@@ -112,13 +118,13 @@ export class Publishers implements Feature, TopicSender {
     this.#keep({ topic, subject, cell, number }, value)
   }
 
-  /** Reports a message that leaves for no listener. */
+  /** Turns a message that cannot be sent to any listener into a dead letter, and notes the possible loss. */
   refuse(problem: Pick<DeadLetter, 'reason' | 'detail'>, message: Unsent): void {
     this.confirmations.fail(message.topic)
     reportUnsent(this.#mesh, problem, message)
   }
 
-  /** Sends a message that is encoded already. */
+  /** Publishes a message that is encoded already, as those of retained topics are. */
   publishCell(message: Published, value: unknown): void {
     this.#counters.published++
     this.#mesh.backlogs.publishing()
@@ -153,7 +159,7 @@ export class Publishers implements Feature, TopicSender {
     return this.#queues.get(to) ?? this.#kept.get(to)
   }
 
-  /** Fills a queue for these listeners whether or not the association stands, until `release`. */
+  /** Goes on queueing messages for a peer's listeners, even if its association has ended, until `release`. */
   keep(owner: Association, queue: TopicQueue, listeners: readonly DirectoryRecord[]): void {
     this.#kept.set(owner, queue)
     this.#queues.set(owner, queue)
@@ -165,7 +171,7 @@ export class Publishers implements Feature, TopicSender {
     for (const one of listeners) this.#count({ ...one, owner }, -1)
   }
 
-  /** See `TopicQueue.sendRest`. */
+  /** Tells all queues that the node is closing, so that their last messages may ignore a hold. */
   sendRest(): void {
     this.#isClosing = true
     for (const to of this.receivers) this.queueOf(to)?.sendRest()

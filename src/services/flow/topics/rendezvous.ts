@@ -4,7 +4,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { EncodedMessage } from '../../../common/ports/codec.ts'
 import type { Association } from '../association/association.ts'
 
-/** What a kept message is counted as, beside its bytes. */
+/** The bytes that a kept message is counted as against `bufBytes`, in addition to its encoded size. */
 export const KEPT_BYTES = 128
 
 /** A published message. */
@@ -12,53 +12,73 @@ export interface Published {
   readonly topic: string
   readonly subject: string
   readonly cell: EncodedMessage
-  /** Tells a kept message of a plain topic from those behind a call of `whenPublished`. */
+  /**
+   * The message's number among those that this node has published on plain topics. `whenPublished`
+   * waits only for those before its call.
+   */
   readonly number?: number
 }
 
-/** Queues messages for the listeners that are known. */
+/** What a rendezvous needs of the publishers: it queues messages for the listeners that are known. */
 export interface TopicSender {
   /**
    * The associations with a queue. A returning peer may appear twice: first with its lost
    * association, which still has its listeners, and then with its new one.
    */
   readonly receivers: readonly Association[]
-  /** @param only the one node that is to get it, or all but this one @returns whether any listens */
+  /**
+   * Queues a message for the nodes that listen to it.
+   *
+   * @param only the one node that is to get it, or `peers` for all but this one
+   * @returns whether any of them listens
+   */
   send(message: Published, only?: Association | 'peers'): boolean
   /** Tells one node, or all, that it has missed messages, if it listens to the topic. */
   reportDropped(topic: string, count: number, to?: Association): void
-  /** A search has ended. @param possiblyLost the topics whose messages a listener may never get */
+  /**
+   * Called when a search has ended. @param possiblyLost the topics whose kept messages may have
+   * missed a listener
+   */
   searched(possiblyLost: readonly string[]): void
 }
 
-/** A new publisher knows no listener, so its first messages are kept until it does. */
+/** The search for listeners. A new publisher knows none, so its first messages are kept until it does. */
 export interface Rendezvous {
-  /** Begins to look for the listeners of a topic. @returns ends that, once nothing is kept */
+  /** Begins the search for a topic's listeners. @returns a function that ends it, once it keeps no message */
   findListeners(topic: string): () => void
-  /** @returns `found` emits once the publishers are known; `stop` ends the search */
+  /** Begins to look for a topic's publishers. `found` emits once they are known, and `stop` ends the search. */
   findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
   isFinding(topic: string): boolean
-  /** A call waits for the kept messages, so their search must hear from every running peer. */
+  /**
+   * Makes a topic's search ask every running peer, because a call of `whenPublished` waits for its
+   * messages.
+   */
   askAll?(topic: string): void
-  /** Returns whether a search has lacked answers, which cannot come while the server is missing. */
+  /**
+   * Returns whether a topic may have unknown listeners: its search lacked answers, and the NATS
+   * server is down.
+   */
   isBlind?(topic: string): boolean
-  /** Takes over a message of a topic that `isFinding`. @returns false if there is no room */
+  /** Keeps a message of a topic whose search is still running. @returns false if there is no room */
   keep(message: Published): boolean
-  /** Returns the kept messages that a peer has yet to get, at least those of one topic. */
+  /**
+   * Returns the kept messages of a topic that a peer has yet to get. Those of other topics may be
+   * among them.
+   */
   keptFor(pid: Pid, topic: string): readonly EncodedMessage[]
   /** By topic, the number of kept messages, if a listener may still lack them. */
   readonly keptCounts: ReadonlyMap<string, number>
-  /** An association has brought a listener, or removed one. */
+  /** Called when a peer's record of a listener has arrived (1), or was removed (-1). */
   countListener(topic: string, pid: Pid, by: 1 | -1): void
-  /** An association has brought its first records. */
+  /** Called when the first batch of a peer's records has arrived. */
   loaded(association: Association): void
-  /** Returns whether the connection to a peer is needed. */
+  /** Returns whether topics need the connection to a peer, which may otherwise be closed as idle. */
   uses(pid: Pid): boolean
-  /** Returns whether the listeners that an association has brought are not to get messages now. */
+  /** Returns whether a peer's records are incomplete or outdated, so that nothing is queued for it now. */
   isStale(pid: Pid): boolean
-  /** See `Feature.owes`. */
+  /** Returns whether messages are kept for a peer, so that a call to it must wait behind them. */
   owes(pid: Pid): boolean
-  /** Calls back once no message is kept. */
+  /** Calls back once the searches have handed over all kept messages. */
   whenFound(onFound: () => void): void
   close(): void
 }

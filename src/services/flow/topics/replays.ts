@@ -1,14 +1,20 @@
-/** When the two replays of an association begin and end, one in each direction. */
+/** Follows the replays of debts after a peer has resumed. There are two, one in each direction. */
 import { Subject } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import { MESSAGE } from '../association/packet.ts'
 
-/** The replays of a node. */
+/** The replays between this node and all its peers. */
 export class Replays {
-  /** Emits a peer once both have arrived without a gap. Until then, a log reads as after a loss. */
+  /**
+   * Emits a peer's pid once both replays have arrived without a gap, so that the log can say that
+   * nothing was lost.
+   */
   readonly complete = new Subject<Pid>()
-  /** How many have not arrived of the two replays and the peer's records, which may show a gap. */
+  /**
+   * By peer, how many of three things have yet to arrive: the two replays, and its records, which
+   * may show a gap.
+   */
   readonly #awaited = new WeakMap<Association, number>()
   readonly #deferred = new WeakSet<Association>()
 
@@ -17,7 +23,7 @@ export class Replays {
     this.#deferred.add(association)
   }
 
-  /** Asks for a replay that was deferred. */
+  /** Lets a peer send the replay that it was asked to hold. */
   admit(association: Association): void {
     if (this.#deferred.delete(association)) association.send([MESSAGE.hold, false])
   }

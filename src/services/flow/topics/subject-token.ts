@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { A_STRING, checkArgument } from '../../../common/model/check-arguments.ts'
 
-/** Two tokens of this size fit in a subject, beside a few short ones. */
+/** The most bytes of a token. Two such tokens fit in a subject, beside a few short ones. */
 const TOKEN_BYTES_MAX = 100
 const ESCAPED = /[\s.*>%]|\p{Surrogate}/gu
 

@@ -7,13 +7,13 @@ const PATTERN = /^(?:(?:[^\s.*>]+|\*)\.){0,15}(?:[^\s.*>]+|[*>])$/
 const CACHE_MAX = 16_384
 const FORM = `1 to 16 dot-separated tokens, at most ${TEXT_BYTES_MAX} bytes, without whitespace`
 
-/** Accepts what can be published to. */
+/** The rule for a subject, to which messages are published. It has no wildcards. */
 export const A_SUBJECT: Rule = {
   expected: `a subject (${FORM} or wildcards)`,
   accepts: (value) => A_TEXT.accepts(value) && SUBJECT.test(value as string),
 }
 
-/** Accepts what can be listened to. */
+/** The rule for a pattern, which listeners use. It may have wildcards. */
 export const A_PATTERN: Rule = {
   expected: `a pattern (${FORM}; a token may be "*", and the last token may be ">")`,
   accepts: (value) => A_TEXT.accepts(value) && PATTERN.test(value as string),
@@ -38,18 +38,18 @@ class TrieNode<T> {
   readonly items = new Map<T, number>()
 }
 
-/** Finds the items whose pattern matches a subject, in a time that does not grow with the rest. */
+/** Finds the items whose pattern matches a subject. Patterns that do not match cost no time. */
 export class SubjectTrie<T> {
   readonly #root = new TrieNode<T>()
   readonly #cache = new Map<string, readonly T[]>()
-  /** The last result that the cache had no room for: one message is often matched several times. */
+  /** The last result that the cache had no room for. One message is often matched several times in a row. */
   #last: readonly [subject: string, items: readonly T[]] | undefined
 
   get isEmpty(): boolean {
     return this.#root.children.size === 0
   }
 
-  /** @param by 1 adds an item, and -1 removes it */
+  /** Adds an item for a pattern if `by` is 1, and removes it if `by` is -1. */
   count(pattern: string, item: T, by: 1 | -1): void {
     this.#cache.clear()
     this.#last = undefined
@@ -66,7 +66,8 @@ export class SubjectTrie<T> {
     const found: T[] = []
     collect(this.#root, subject.split('.'), 0, found)
     const items = found.length > 1 ? [...new Set(found)] : found
-    // A full cache stays as it is: with more subjects, replacing costs more than it saves.
+    // A full cache evicts nothing: with that many subjects, replacing entries costs more than it
+    // saves.
     if (this.#cache.size < CACHE_MAX) this.#cache.set(subject, items)
     else this.#last = [subject, items]
     return items

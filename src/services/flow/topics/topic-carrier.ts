@@ -1,4 +1,7 @@
-/** What `publish` and `listen` need of the means that carries a topic. */
+/**
+ * The interface between `publish` and `listen` and whatever carries a topic: queues, a bus, or a
+ * retained topic.
+ */
 import type { DeadLetter } from '../../../common/model/dead-letter.ts'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
 import { BROADCAST, type Pid } from '../../../common/model/pid.ts'
@@ -49,9 +52,14 @@ export interface Listener {
   readonly ready?: (() => void) | undefined
 }
 
-/** Both ends of topics. */
+/** Carries the messages of topics from publishers to listeners. */
 export interface TopicCarrier {
-  /** Begins to publish to a topic. @returns ends that @throws ClusterError `OVERLOADED` */
+  /**
+   * Declares that this node publishes to a topic.
+   *
+   * @returns a function that withdraws this
+   * @throws ClusterError `OVERLOADED` if the node has too many records
+   */
   announce(topic: string): () => void
   publish(
     topic: string,
@@ -59,7 +67,12 @@ export interface TopicCarrier {
     value: unknown,
     headers: EnvelopeHeaders | undefined,
   ): void
-  /** @returns stops listening @throws ClusterError `OVERLOADED` */
+  /**
+   * Adds a listener for a pattern.
+   *
+   * @returns a function that removes it
+   * @throws ClusterError `OVERLOADED` if the node has too many records
+   */
   listen(topic: string, pattern: string, listener: Listener): () => void
 }
 
@@ -70,7 +83,7 @@ export interface Unsent {
   readonly value: unknown
 }
 
-/** Reports a message that has left for no listener. */
+/** Turns a message that cannot be sent to any listener into a dead letter. */
 export function reportUnsent(
   mesh: Mesh,
   { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,

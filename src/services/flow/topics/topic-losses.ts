@@ -5,18 +5,19 @@ import { type Environment, runTask } from '../../../common/ports/environment.ts'
 import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import type { FlowChannel } from '../../../common/ports/flow-port.ts'
 
-/** The microtasks of one task that may report at once. */
+/** How many microtasks of one task may report dead letters. Those of later ones wait for the next task. */
 const MICROTASKS_MAX = 4
-/** Further dead letters of such a task are only counted. */
+/** The most dead letters that wait for the next task. Further ones are only counted. */
 const DEFERRED_MAX = 100_000
-/** Topics may be made from data, and must not fill a terminal. */
+/** The most topics that a warning names. Names may be made from data, and must not fill a terminal. */
 const NAMES_MAX = 20
 
 type Report = Parameters<FlowChannel['deadLetter']>
 
 /**
- * An async subscriber that publishes each dead letter would loop in microtasks, while the full queue
- * waits for the event loop. So the later losses of a task are reported in the next one.
+ * Reports the dead letters of topics. An async subscriber that publishes each of them again would
+ * loop in microtasks for ever, since the full queue needs the event loop. So the later ones of a
+ * task wait for the next.
  */
 export class TopicLosses {
   readonly #pid: Pid
@@ -60,7 +61,7 @@ export class TopicLosses {
     )
   }
 
-  /** Warns once that the listeners of these topics do not know of a gap. */
+  /** Warns once that a stall has caused a gap, for topics whose listeners have no `missed` sink. */
   warnOfStall(topics: readonly string[], lacksMaxStallMs: boolean): void {
     if (topics.length === 0) return
     const advice = lacksMaxStallMs ? 'set maxStallMs above the longest stall on all nodes, or ' : ''
@@ -70,14 +71,20 @@ export class TopicLosses {
     this.#reports.warnOnce(' stall', warning)
   }
 
-  /** Kept messages have caused no warning about dead letters, so their end needs one. */
+  /**
+   * Warns that a debt was discarded. Its messages caused no warning while they were kept, so this
+   * is the only one.
+   */
   warnOfDiscarded(to: Pid, topics: readonly string[], reason: string): void {
     if (topics.length === 0) return
     const problem = `node ${this.#pid} has discarded the messages of ${quoteTopics(topics)}`
     this.#environment.warn?.(`${problem} that it kept for node ${to}: ${reason}`)
   }
 
-  /** A close expects dead letters, and so warns of none. But these were for running listeners. */
+  /**
+   * Warns that a close has discarded messages for running listeners. Other dead letters of a close
+   * cause no warning.
+   */
   warnOfUnsent(parts: readonly string[], cause: 'timeout' | 'silence'): void {
     if (parts.length === 0) return
     const [problem, advice] =
@@ -94,7 +101,7 @@ export class TopicLosses {
     )
   }
 
-  /** Reports what has been deferred. */
+  /** Reports the dead letters that have waited for the next task. */
   flush(): void {
     this.#microtasks = 0
     for (const report of this.#deferred.splice(0)) this.#channel().deadLetter(...report)

@@ -1,4 +1,14 @@
-/** The published messages that wait for one peer. */
+/**
+ * The published messages that wait for one peer.
+ *
+ * A publisher must never wait for a listener, and memory is limited, so a full queue drops new
+ * messages. All topics share one queue, which keeps their order. But one limit for all would let a
+ * burst crowd out a quiet topic, so each topic has a *share* with a limit of its own. The number of
+ * dropped messages is queued like a message, so that the listener learns of the gap in its place.
+ *
+ * With `maxStallMs`, the queue outlives a lost association as a debt. `resume` then replays it over
+ * the next.
+ */
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { DeadLetter, DeadReason } from '../../../common/model/dead-letter.ts'
@@ -13,9 +23,9 @@ import { Receipts, type Wish } from './when-published/receipts.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
 const TOPIC_BYTES_MAX = 8 * 2 ** 20
-/** All topics together may queue this many times as much. */
+/** The limit for all topics of one queue together, as a multiple of `topicBufBytes`. */
 export const TOPICS_SHARE = 8
-/** The memory of a `Run`, which exceeds that of a small message. */
+/** The bytes that a `Run` takes in memory. They are counted because they exceed the size of a small message. */
 const RUN_BYTES = 48
 
 /** Returns the node's `topicBufBytes`, or its default. */
@@ -23,50 +33,56 @@ export function topicBufBytesOf({ topicBufBytes, bufBytes }: Mesh['limits']): nu
   return topicBufBytes ?? Math.min(TOPIC_BYTES_MAX, bufBytes)
 }
 
-/** The queued messages of one topic. */
+/** The bytes that one topic has in the queue. */
 interface Share {
   readonly topic: string
   bytes: number
 }
 
-/** Consecutive messages of one topic. */
+/** A stretch of the queue whose messages all belong to one topic. */
 interface Run {
   readonly share: Share
   count: number
 }
 
-/** Never slows the publisher: it drops what does not fit, and tells the peer how much. */
+/** Queues the messages for one peer, drops what does not fit, and tells the peer how many that were. */
 export class TopicQueue implements OrderedWriter {
   isQueued = false
   readonly isUrgent = false
-  /** The bytes of all cells that were ever queued. */
+  /** The position of the queue's end: the bytes of all cells that were ever queued. */
   position = 0
   readonly sent = new SentCells()
   readonly receipts = new Receipts()
-  /** It has ended while the queue is kept as a debt. */
+  /** The association with the peer. It has ended while the queue is kept as a debt. */
   #association: Association
-  /** A replay lasts until the peer has got this many cells. Infinity until the queue has run empty. */
+  /** The count of sent cells at which a replay ends. It is Infinity until the replay has emptied the queue. */
   #replayEnd = 0
   #onReplayed: (() => void) | undefined
   /** Whether a message was dropped since the peer has last been up to date. */
   #hasGap = false
-  /** A retained topic repairs its gaps itself, and so is not replayed. */
+  /** The names of the retained topics. They repair their gaps by fetching, and so are left out of a replay. */
   readonly #retained: Pick<ReadonlySet<string>, 'has'>
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
-  /** The cells that had left before a loss, and go again before all others. Invariant: only beside a queued one. */
+  /**
+   * The cells that had left before a loss, and that a replay sends again first. The queue is never
+   * empty beside them.
+   */
   readonly #repeats = new CellQueue()
-  /** The topics that were in flight at a loss or are being replayed, until the peer confirms. */
+  /**
+   * The topics whose messages were in flight at a loss, or are being replayed, until the peer's
+   * receipt covers them.
+   */
   readonly #possiblyLost = new Set<string>()
-  /** One order for all topics, but a limit for each. */
+  /** The share of each topic that has messages in the queue. */
   readonly #shares = new Map<string, Share>()
   readonly #runs = new RingQueue<Run>()
   readonly #topicBufBytes: number
   #isHeld = false
-  /** Whether the hold binds even a closing node. */
+  /** Whether the peer's hold is firm, so that even a closing node obeys it. */
   #isFirm = false
   #isClosing = false
-  /** By topic, the messages that were dropped behind the last queued one. */
+  /** By topic, how many messages were dropped of which the peer has yet to be told. */
   readonly #dropped = new Map<string, number>()
 
   constructor(association: Association, mesh: Mesh, retained: Pick<ReadonlySet<string>, 'has'>) {
@@ -85,7 +101,7 @@ export class TopicQueue implements OrderedWriter {
     return this.#isHeld ? 0 : this.#queue.bytes
   }
 
-  /** For tests: the topics that have a share of the queue although it is empty. */
+  /** For tests: the number of shares that an empty queue still has, which must be 0. */
   get idleShares(): number {
     return this.#queue.length === 0 ? this.#shares.size : 0
   }
@@ -113,7 +129,7 @@ export class TopicQueue implements OrderedWriter {
     return count
   }
 
-  /** @returns why the message has become a dead letter, if it has */
+  /** Queues a message, or drops it. @returns the reason of its dead letter, if it was dropped */
   push(topic: string, cell: EncodedMessage): DeadReason | undefined {
     const association = this.#association
     if (association.isEnded && this.#retained.has(topic)) return undefined
@@ -135,13 +151,16 @@ export class TopicQueue implements OrderedWriter {
     return undefined
   }
 
-  /** Asks for a receipt behind a position. A control message would pass what is still queued. */
+  /**
+   * Asks the peer for a receipt once the messages up to a position have left. A question sent at
+   * once would pass them.
+   */
   askBehind(wish: Wish): void {
     this.receipts.want(wish)
     if (this.#takeQuestion()) this.#association.send([MESSAGE.receipt])
   }
 
-  /** Tells the peer that it misses messages. */
+  /** Notes that messages of a topic were dropped, so that the peer will be told. */
   drop(topic: string, count: number): void {
     countIn(this.#dropped, topic, count)
     this.#hasGap = true
@@ -149,15 +168,16 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Applies the peer's `hold`. A peer before 0.14.0 does not say whether it is firm. It counts as firm
-   * if this node has sent too little to cause it, because a predecessor has then filled the backlog.
+   * Applies the peer's `hold` message. A peer before 0.14.0 does not say whether its hold is firm.
+   * It then counts as firm if this node has sent too little to cause it, because an earlier process
+   * with this pid has filled the backlog.
    */
   obey(isHeld: boolean, isFirm: unknown): void {
     const sentBytes = this.position - this.#queue.bytes + this.sent.count * CELL_BYTES
     this.hold(isHeld, typeof isFirm === 'boolean' ? isFirm : sentBytes <= HOLD_BYTES)
   }
 
-  /** Stops sending while the peer's listeners are behind, or goes on. */
+  /** Stops or resumes sending. A closing node ignores a hold that is not firm, if little is left to send. */
   hold(isHeld: boolean, isFirm = false): void {
     const restBytes = this.#queue.bytes + this.#queue.length * CELL_BYTES
     this.#isHeld = isHeld && (isFirm || !this.#isClosing || restBytes > LAST_BYTES)
@@ -165,20 +185,27 @@ export class TopicQueue implements OrderedWriter {
     this.written()
   }
 
-  /** A closing node cannot wait for slow listeners, so their backlog takes the last messages. */
+  /**
+   * Notes that the node is closing. It cannot wait for slow listeners, so the last messages may
+   * ignore a hold.
+   */
   sendRest(): void {
     this.#isClosing = true
     if (this.#isHeld) this.hold(true, this.#isFirm)
   }
 
-  /** Waits for the peer's word. A replay of one packet delays nothing, and stays ahead of later calls. */
+  /**
+   * Holds a replay until the peer asks for it. One that fits in a packet leaves at once: it delays
+   * nothing, and so stays ahead of later calls.
+   */
   holdReplay(): void {
     if (this.keptBytes > PACKET_BYTES) this.hold(true, true)
   }
 
   write(packet: PacketWriter): void {
     if (this.#isHeld) return
-    // Also beside a busy topic, whose messages keep the queue from running empty.
+    // The counts of dropped messages are queued here, and not once the queue is empty, which a busy
+    // topic may prevent.
     for (const topic of this.#dropped.keys())
       if (!this.#shares.has(topic)) this.#queueDropped(topic)
     this.#write(packet, this.position)
@@ -186,7 +213,8 @@ export class TopicQueue implements OrderedWriter {
 
   writeUpTo(packet: PacketWriter, position: number, isBehind: boolean): boolean {
     if (this.#isHeld || isBehind) return true
-    // A packet is read when all of it has come, so a large message would delay what is in front.
+    // Large messages are not added to a packet that has content: it is read only as a whole, so
+    // that would wait.
     if (packet.count === 0 || this.#bytesUpTo(position) <= PACKET_BYTES)
       this.#write(packet, position)
     return this.#bytesUpTo(position) <= 0
@@ -206,7 +234,11 @@ export class TopicQueue implements OrderedWriter {
     this.#trim()
   }
 
-  /** Turns what is left into dead letters. @param isDebt whether it may still arrive, after `resume` */
+  /**
+   * Turns the queued and in-flight messages into dead letters, when the association is lost.
+   *
+   * @param isDebt whether the queue is kept, so that its messages may still arrive in a replay
+   */
   fail({ reason, message: detail }: Loss, isDebt: boolean): void {
     const keeps = (topic: string): boolean => isDebt && !this.#retained.has(topic)
     const report = (cell: Bytes, hasLeft: boolean): void => {
@@ -217,12 +249,15 @@ export class TopicQueue implements OrderedWriter {
       if (fields.length > 2) this.#deadLetter({ reason, outcome, detail }, cell, isKept)
     }
     this.receipts.clear()
-    // What a replay has left over was reported at the first loss.
+    // A loss during a replay reports nothing, because these messages became dead letters at the
+    // first loss.
     if (isDebt && this.sent.received < this.#replayEnd) return
-    // A debt is queued again before any report, because a subscriber of dead letters may publish.
+    // The kept messages return to the queue before any report, because a subscriber of dead letters
+    // may publish.
     const queued = isDebt ? [...this.#drain()] : this.#drain()
     if (isDebt) for (const [topic, cell] of queued) if (keeps(topic)) this.#enqueue(topic, cell)
-    // At an orderly close the channel still delivers what is in flight.
+    // Messages in flight are no dead letters after an orderly close, because the channel still
+    // delivers them.
     for (const cell of reason === 'closed' ? [] : this.#inFlight()) report(cell, true)
     for (const [, cell] of queued) report(cell, false)
     if (!isDebt && reason !== 'closed') this.sent.rewind(this.sent.count)
@@ -240,7 +275,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Goes on over a new association, with the first cell that the peer has not heard.
+   * Begins a replay over a new association, from the first cell that the peer has not heard.
    *
    * @param onReplayed called once the peer's listeners have got everything, unless there is a gap
    */
@@ -254,7 +289,8 @@ export class TopicQueue implements OrderedWriter {
       this.#possiblyLost.add(topic)
       this.#repeats.share(cell)
     }
-    // Late messages may undo newer ones of other publishers, so `missed` follows, with a count of 0.
+    // Each replayed topic ends with a count of dropped messages, even 0, which listeners get as
+    // `missed`. They need that, because late messages may undo newer ones of other publishers.
     for (const topic of this.#owedTopics) {
       this.#possiblyLost.add(topic)
       this.#dropped.set(topic, this.#dropped.get(topic) ?? 0)
@@ -277,7 +313,10 @@ export class TopicQueue implements OrderedWriter {
     return [...new Set([...this.#possiblyLost, ...this.#shares.keys()])]
   }
 
-  /** A woken node serves a key once its peers have confirmed, so their writes must not lag behind. */
+  /**
+   * Returns whether a message is sent ahead of a running replay, as retained ones are. A woken peer
+   * soon serves its keys again, and must have the latest writes by then.
+   */
   #passesReplay(topic: string): boolean {
     if (this.sent.received >= this.#replayEnd || !this.#retained.has(topic)) return false
     return this.#association.controlBytes < this.#topicBufBytes
@@ -349,7 +388,10 @@ export class TopicQueue implements OrderedWriter {
     return this.sent.needsReceipt() || isReplayed
   }
 
-  /** A topic may not take more than is still free, so a quiet one has room beside any bursts. */
+  /**
+   * Returns why a topic has no room, if so. Its share is limited by `topicBufBytes`, and by the
+   * room that is still free, so that a quiet topic always has room beside any bursts.
+   */
   #shortageOf(topic: string): Pick<DeadLetter, 'reason' | 'detail'> | undefined {
     const topicBufBytes = this.#topicBufBytes
     if (this.#queue.bytes < topicBufBytes) return undefined
@@ -399,7 +441,7 @@ export class TopicQueue implements OrderedWriter {
   }
 }
 
-/** Returns the topic of a cell's fields. A clearing has it last. */
+/** Returns the name of the topic among a cell's fields. It is the first field, but the last of a clearing. */
 export function topicIn(fields: readonly unknown[]): string {
   return (fields[6] ?? fields[0]) as string
 }

@@ -1,9 +1,10 @@
 /**
- * Decides whether a keeper's leave needs a repair.
+ * Decides whether the keepers must repair their histories when one of them leaves.
  *
- * Its last entries may have reached only some nodes, so all the others would compare their histories.
- * A closing node spares them that with a *farewell*. It withdraws its entry before it hands over, so
- * the repair waits briefly for the farewell.
+ * The last entries of that keeper may have reached only some nodes, so all the others would have to
+ * fetch from each other. A closing node spares them that with a *farewell*, which names the keepers
+ * that have all its entries. It withdraws its presence entry before that, so the repair waits
+ * briefly for the farewell.
  */
 import { type Subscription, noop } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
@@ -13,7 +14,10 @@ import type { Origin } from '../history/entry.ts'
 import type { Keepers, Leave } from '../rounds/keepers.ts'
 import type { UpkeepHost } from '../upkeep.ts'
 
-/** Twice what a closing node waits for confirmations. After that, another keeper is the faster source. */
+/**
+ * How long a repair waits for a farewell: twice as long as a closing node waits for its
+ * confirmations. After that, another keeper is the faster source.
+ */
 const FAREWELL_MS = 1_000
 
 /** A closing keeper's last version, and the keepers that have confirmed all that it has sent them. */
@@ -25,11 +29,14 @@ type Host = Pick<UpkeepHost, 'shared' | 'life'> & {
 
 /** The leaving keepers of one topic. */
 export class Farewells {
-  /** The awaited keepers whose late entries are no news, because no peer has fetched without them. */
+  /**
+   * The awaited keepers whose late entries this node need not announce: the farewell will tell who
+   * has them. An answer to a fetch empties the set, because the asker may then lack those entries.
+   */
   readonly covered = new Set<Incarnation>()
-  /** The keepers that have left and may yet say farewell. Ending `wait` decides on the repair. */
+  /** The keepers that have left and may yet say farewell. When `wait` ends, this node decides on the repair. */
   readonly #awaited = new Map<Incarnation, { readonly pid: Pid; readonly wait: Subscription }>()
-  /** Of present and awaited keepers. On a bus, a farewell can pass the withdrawal. */
+  /** The farewells that have come, by keeper. On a bus, one can arrive before its keeper's entry has gone. */
   readonly #said = new Map<Incarnation, Farewell>()
   readonly #host: Host
   readonly #keepers: Keepers
@@ -65,7 +72,8 @@ export class Farewells {
 
   received({ pid, incarnation }: Origin, farewell: Farewell): void {
     const isKnown = this.#awaited.has(incarnation) || this.#keepers.present.get(pid) === incarnation
-    // This node may not have fetched from that keeper, and no other will announce its entries.
+    // The farewell of an unknown keeper causes a repair: this node may never have fetched its
+    // entries, and no other node will announce them.
     if (!isKnown) return this.#repair(() => true)
     this.#said.set(incarnation, farewell)
     this.stopAwaiting(incarnation)
@@ -80,7 +88,10 @@ export class Farewells {
     this.#repair((feed) => !isComplete || isBehind(feed))
   }
 
-  /** A feed asks its own node too, where an entry may have reached only other feeds. */
+  /**
+   * Makes the due feeds fetch from all keepers, and from this node's own history, which may have
+   * got an entry through another feed.
+   */
   #repair(isDue: (feed: Feed) => boolean): void {
     const pids = [this.#host.shared.flow.mesh.pid, ...this.#keepers.present.keys()]
     for (const feed of this.#host.feeds.filter(isDue))

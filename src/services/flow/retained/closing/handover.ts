@@ -15,44 +15,49 @@ import type { FeedHost } from '../feeds/feed.ts'
 import type { Origin } from '../history/entry.ts'
 import { KEEPERS } from '../rounds/fetch.ts'
 
-/** Small beside any `closeTimeoutMs`. Only a node that owes something polls. */
+/** How often a closing node checks whether it still owes anything. Small beside any `closeTimeoutMs`. */
 const POLL_MS = 10
-/** How long one silent keeper holds up the goodbye to the others. Above a round trip between regions. */
+/** How long a closing node waits for the keepers to confirm. Above a round trip between regions. */
 const CONFIRM_MS = 500
 
-/** What the handover needs of a topic. The keepers are those at the beginning of the handover. */
+/** What the handover needs of a topic. Its `keepers` no longer change once the node is closing. */
 type Topic = Pick<FeedHost, 'keepers'> & { versionOfAnswer(): number }
 
-/** The dropped messages of one subject. */
+/** The retained messages of one subject that a peer's queue has dropped. */
 interface Debt {
   count: number
-  /** The node's clock at the last drop. A snapshot at this time or later has the messages. */
+  /** This node's logical clock at the last drop. An answer with this clock or a later one has the messages. */
   clock: number
 }
 
 /** By subject, what one peer is owed of one topic. Only subjects of the history are in it. */
 type Debts = Map<string, Debt>
 
-/** The debts of all retained topics of a node. */
+/** Notes which retained messages each peer has yet to fetch, and lets a close wait for those fetches. */
 export class Handover {
   readonly #flow: Flow
   readonly #topics: ReadonlyMap<string, Topic>
-  /** By peer and topic. No `Debts` is empty. */
+  /** The debts, by peer and topic. A topic without debts is removed. */
   readonly #debts = new Map<Association, Map<string, Debts>>()
-  /** The peers that were reachable when the handover began. No other is waited for. */
+  /** The peers that were reachable when the close began. The handover waits for no other. */
   #reachable: readonly Association[] | undefined
-  /** For each of those, the topics of which it lacked something at the last check. */
+  /** By reachable peer, the topics of which it still lacked messages at the last check. */
   readonly #lacking = new Map<Association, readonly string[]>()
   readonly #life = new Subscription()
 
   constructor(flow: Flow, topics: ReadonlyMap<string, Topic>) {
     this.#flow = flow
     this.#topics = topics
-    // On a bus, this keeps the keepers known after the topics have ended.
+    // On a bus, a node learns of keepers only while it follows their presence. The topics stop
+    // following it before the handover, so the handover follows it too.
     this.#life.add(flow.directory.follow('presence', KEEPERS.name, flow.presences))
   }
 
-  /** @param countMax how many messages of a subject are retained */
+  /**
+   * Notes that a peer's queue has dropped a message of a subject.
+   *
+   * @param countMax how many messages of a subject are retained
+   */
   owe(to: Association, topic: string, subject: string, clock: number, countMax: number): void {
     if (to.pid === this.#flow.mesh.pid) return
     const topics = this.#debts.get(to) ?? new Map<string, Debts>()
@@ -61,12 +66,12 @@ export class Handover {
     this.#debts.set(to, topics.set(topic, debts.set(subject, { count, clock })))
   }
 
-  /** Notes that a subject has left the history. */
+  /** Drops the debts of a subject that has left the history, and so can no longer be fetched. */
   forget(topic: string, subject: string): void {
     for (const to of this.#debts.keys()) this.settle(to, topic, subject, Infinity)
   }
 
-  /** Notes that a peer has a subject as it was at `clock`. */
+  /** Notes that a peer has fetched a subject as it was at `clock`, which settles the drops up to then. */
   settle(to: Association, topic: string, subject: string, clock: number): void {
     const topics = this.#debts.get(to)
     const debts = topics?.get(topic)
@@ -75,7 +80,10 @@ export class Handover {
     if (debts.size === 0) topics?.delete(topic)
   }
 
-  /** Settles the subjects of a whole answer. A closing node first waits until that has arrived. */
+  /**
+   * Settles the debts of all subjects of a finished answer. A closing node first waits until it has
+   * arrived.
+   */
   answered(to: Association, topic: string, subjects: () => string[], clock: number): void {
     if (this.#debts.get(to)?.has(topic) !== true) return
     const settle = (): void => subjects().forEach((one) => this.settle(to, topic, one, clock))
@@ -92,7 +100,10 @@ export class Handover {
     this.#debts.delete(to)
   }
 
-  /** Calls back once no reachable keeper is owed anything that it follows. */
+  /**
+   * Calls back once every reachable keeper has fetched the dropped messages of the subjects that it
+   * follows.
+   */
   whenDone(onDone: () => void): void {
     const isDone = (): boolean =>
       [...this.#check()].every(([to, topics]) => !topics.some((one) => this.#isOwed(to, one)))
@@ -105,7 +116,10 @@ export class Handover {
     return new Set([...this.#topics.values()].flatMap(({ keepers }) => [...keepers.keys()]))
   }
 
-  /** A running node hands no topic over. A farewell that names nobody lets the others repair at once. */
+  /**
+   * Tells the keepers that this node has released an idle topic, and goes on running. The farewell
+   * names nobody, which lets them repair at once.
+   */
   released(name: string, { keepers }: Topic): void {
     for (const [pid, incarnation] of keepers) {
       const to = this.partnerOf({ pid, incarnation })
@@ -120,7 +134,11 @@ export class Handover {
     return to?.incarnation === incarnation && to.features & FEATURE.farewell ? to : undefined
   }
 
-  /** Lets the keepers confirm what was sent, and tells them who has. @param leftMs of `closeTimeoutMs` */
+  /**
+   * Asks the keepers to confirm what was sent, and then sends the farewell to those that have.
+   *
+   * @param leftMs what is left of `closeTimeoutMs`
+   */
   sayFarewell(leftMs: number, onDone: () => void): void {
     const { mesh, directory } = this.#flow
     const topics = [...this.#topics].map(([name, topic]) => {
@@ -150,7 +168,11 @@ export class Handover {
     this.#life.add(confirmed.subscribe(tell))
   }
 
-  /** Stops waiting, and warns of what is still owed or queued. @returns by peer, those topics */
+  /**
+   * Stops waiting, and warns of the retained messages that are still owed or queued.
+   *
+   * @returns by peer, the topics of those warnings
+   */
   end(): ReadonlyMap<Association, readonly string[]> {
     const lacking = new Map(this.#check())
     for (const [to, topics] of lacking) {

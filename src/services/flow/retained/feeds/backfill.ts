@@ -2,11 +2,17 @@
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Entry } from '../history/entry.ts'
 
-/** With 3 and 6 held and 1 to 7 fetched, 1 and 2 are `earlier`, and the others fill in or remain. */
+/**
+ * Sorts fetched entries by where they go. If a publisher's stamps 3 and 6 are held and 1 to 7 were
+ * fetched, then 1 and 2 come `earlier`, 3 to 5 are taken before 6, and 6 and 7 are `remaining`.
+ */
 export class Backfill {
   /** The fetched entries that precede all held entries of their publisher. */
   readonly earlier: Entry[] = []
-  /** By publisher, its first held stamp, and the fetched entries from there on, descending. */
+  /**
+   * By publisher, the stamp of its first held entry, and its fetched entries from there on, the
+   * latest first.
+   */
   readonly #overlaps = new Map<Incarnation, { readonly from: number; readonly entries: Entry[] }>()
 
   constructor(fetched: readonly Entry[], held: readonly Entry[]) {

@@ -1,33 +1,39 @@
 /**
- * Lets the updates of maps and the replays for new listeners pass the messages of slow listeners.
- * They do so only while those get messages that a fetch has overtaken, since the maps are then ahead
- * anyway. Otherwise a program can rely on one order for its listeners and maps.
+ * Lets the updates of maps and the replays for new listeners pass a backlog of slow listeners.
  *
- * Each such *step* has its place in the backlog, and normally runs there, so that a node which keeps
- * up has one order for everything. Once a step has waited too long, the waiting steps also run in a
- * queue of their own, which takes turns with the backlog. Whichever reaches a step first runs it.
+ * All retained topics of a node share one backlog, so that a program sees its listeners and maps in
+ * one order. But a slow listener would then delay every map. So maps and replays may pass it while
+ * it gets messages that a fetch has overtaken, since the maps have newer values then anyway.
+ *
+ * Each update or replayed message is a *step*. It has its place in the backlog, and normally runs
+ * there. Once a step has waited too long, a *pass* runs all waiting steps in a queue of their own,
+ * which takes turns with the backlog. Whichever reaches a step first runs it.
  */
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { WAIT_MS_MAX } from '../../association/arrivals.ts'
 import { type Pace, PacedQueue, eachInTurn } from '../../pace.ts'
 import { CELL_BYTES } from '../../topics/backlog.ts'
 
-/** Steps that have passed still count in the backlog, which blocks the thread at four times this size. */
+/**
+ * The most that passed steps may take up in the backlog, where they count until it reaches their
+ * places. It is a quarter of the size at which a backlog blocks the thread.
+ */
 const PASSED_BYTES_MAX = 8 * 2 ** 20
 /**
- * A pass is followed by a rest of this many times its duration, or once for each second of the backlog's
- * age if that is more. So slow maps leave the thread to a listener that would keep up without them.
+ * After a pass, the bypass rests for this many times the duration of the pass. The factor grows to
+ * the backlog's age in seconds. So slow maps leave the thread to a listener that would keep up
+ * without them.
  */
 const REST_FACTOR_MIN = 4
 
 interface Step {
   readonly run: () => void
-  /** What it counts as, while its place is in the backlog. */
+  /** The bytes that the step takes up in the backlog. */
   readonly bytes: number
   readonly sinceMs: number
 }
 
-/** The steps keep their order, and no later message passes them. */
+/** Runs overdue steps before their place in the backlog is reached. The steps keep their order. */
 export class Bypass {
   readonly #pace: Pace
   readonly #queue: PacedQueue
@@ -35,7 +41,7 @@ export class Bypass {
   readonly #steps = new RingQueue<Step>()
   /** The size of the steps that have run, and whose places the backlog has yet to reach. */
   #passedBytes = 0
-  /** Infinity during a pass. */
+  /** No pass begins before this time. It is Infinity while one runs. */
   #restsUntilMs = -Infinity
 
   constructor(pace: Pace) {
@@ -43,7 +49,7 @@ export class Bypass {
     this.#queue = new PacedQueue(pace)
   }
 
-  /** @returns what the caller must add to the backlog at once, in the place of `run` */
+  /** Adds a step. @returns the function that the caller must add to the backlog at once, in place of `run` */
   add(run: () => void, bytes = 0): () => void {
     const step = { run, bytes: bytes + CELL_BYTES, sinceMs: this.#pace.nowMs }
     this.#steps.push(step)
@@ -53,7 +59,12 @@ export class Bypass {
     }
   }
 
-  /** Called before the backlog delivers a message that steps may pass. @param oldestMs of the backlog */
+  /**
+   * Begins a pass if a step is overdue. The backlog calls this before it delivers an overtaken
+   * message.
+   *
+   * @param oldestMs when the oldest message of the backlog has arrived
+   */
   check(oldestMs: number): void {
     const [steps, pace] = [this.#steps, this.#pace]
     const dueMs = Math.max((steps.at(0)?.sinceMs ?? Infinity) + WAIT_MS_MAX, this.#restsUntilMs)

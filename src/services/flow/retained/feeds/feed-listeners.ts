@@ -32,7 +32,7 @@ export interface ListenersHost {
   ): void
 }
 
-/** Decides which listeners get an entry. It only reads the feed's marks and prefetched entries. */
+/** Decides which listeners get an entry, and what a new one has replayed. */
 export class FeedListeners {
   readonly #host: ListenersHost
   readonly #passed: Pick<Marks, 'of'>
@@ -96,7 +96,7 @@ export class FeedListeners {
     this.#host.tell(this.#all, (one) => one.missed({ ...gap }))
   }
 
-  /** Lets all listeners get all entries again, when the last prefetched one has come or is given up. */
+  /** Ends the skipping of all listeners. The feed calls this once it has no prefetched entry left. */
   endSkips(): void {
     this.#skips.clear()
   }
@@ -114,7 +114,7 @@ export class FeedListeners {
     return (this.#listed ??= [...this.#listeners])
   }
 
-  /** Returns whether an entry would take a listener back behind its replay. */
+  /** Returns whether a listener has already had this entry replayed, or a later one that replaces it. */
   #isStale(entry: Entry, listener: Listener): boolean {
     const marks = this.#skips.get(listener)
     if (marks === undefined) return false

@@ -1,6 +1,12 @@
 /**
  * Joins the fetched and the live entries of one pattern into one sequence, for all its listeners.
- * src/services/README.md describes the protocol.
+ *
+ * Live entries can have gaps: a publisher's queue may overflow, and a new feed has missed all
+ * earlier ones. A fetch fills a gap, but it takes time, and its answer overlaps with what has come
+ * live meanwhile. Emitting both as they arrive would repeat and reorder entries. So the feed
+ * *holds* a publisher's live entries from a gap on, and a round sorts the fetched ones in between.
+ * To *pass* an entry is to add it to the history and emit it, unless the feed's marks show that it
+ * has passed before.
  *
  *     loading ── first round, or copy of a wider feed ──▶ live ── gap, or news ──▶ catching-up
  *                                                          ▲────────── round ──────────┘
@@ -24,11 +30,11 @@ import { Progress, type Round, isOutOfReach } from './progress.ts'
 /** What a feed needs of its topic. */
 export interface FeedHost extends ListenersHost, TargetsHost {
   readonly history: History
-  /** The entries that any feed of the topic has prefetched. Its other feeds meet them in the history. */
+  /** The entries that any feed of the topic has prefetched, which its other feeds find in the history. */
   readonly everPrefetched: WeakSet<Entry>
   /** Returns the retained entries that match, in their order. */
   entriesOf(pattern: string): readonly Entry[]
-  /** Starts a round soon, unless one is running. */
+  /** Starts a round for the feed soon, unless the feed is in one. */
   schedule(feed: Feed): void
 }
 
@@ -39,34 +45,37 @@ export interface FeedHost extends ListenersHost, TargetsHost {
  */
 type FeedState = 'loading' | 'live' | 'catching-up'
 
-/** A live entry, or a step that keeps its place among them: a join, or the report of a gap. */
+/** What a feed holds: a live entry, or an action that keeps its place among them, such as a listener's join. */
 type Held = Entry | (() => void)
 
-/**
- * To pass an entry is to keep and emit it, if it is above the mark of its publisher and subject.
- * Each field states what holds between two calls, and `violations` checks that.
- */
+/** The order of one pattern's entries. `violations` checks what the comments of the fields promise. */
 export class Feed {
   readonly pattern: string
   readonly targets: FetchTargets
   readonly listeners: FeedListeners
-  /** It never turns false again. Until it is true, the feed has no listener and no mark. */
+  /** Whether the feed has had its first round, or was copied. Until then, it has no listener and no mark. */
   #isLoaded = false
   readonly #host: FeedHost
-  /** Only subjects of the history have marks, so `retainBytes` bounds them. */
+  /** How far the feed has come. Only subjects of the history have marks, so `retainBytes` bounds them. */
   readonly #marks = new Marks()
   readonly #progress: Progress
   readonly #prefetched = new PrefetchedEntries()
-  /** Live entries up to this stamp were sent for an earlier feed of the node. */
+  /**
+   * The time at which the feed opened, as a stamp, or 0 if no feed of the topic had loaded before.
+   * A live entry up to this stamp was sent for an earlier feed of the node.
+   */
   readonly #openedAt: number
-  /** The publishers whose entries are held, because an earlier one is missing. A round clears it. */
+  /**
+   * The publishers whose live entries are held, because an earlier one is missing. Each round
+   * empties the set.
+   */
   readonly #gaps = new Set<Pid>()
   /**
-   * In the order of arrival, and so by stamp for each publisher. In a loaded feed, it has only
-   * entries of the publishers in `#gaps`, and is empty without a gap.
+   * What is held, in the order of arrival, and so by stamp for each publisher. A loaded feed holds
+   * only entries of the publishers in `#gaps`, and nothing at all without a gap.
    */
   #held: Held[] = []
-  /** The size of the held entries. Without the last of them, it is below `retainBytes`. */
+  /** The size of the held entries. It exceeds `retainBytes` by less than the last of them. */
   #heldBytes = 0
 
   constructor(host: FeedHost, pattern: string, clock: number, openedAt = 0) {
@@ -96,7 +105,7 @@ export class Feed {
     return !this.#prefetched.isEmpty
   }
 
-  /** Returns whether whatever it lacks of a keeper will come live. */
+  /** Returns whether the feed needs no fetch from a keeper, because all that it lacks will come live. */
   hasAllOf(pid: Pid): boolean {
     return !this.#holds(pid) && !this.targets.awaits(pid) && !this.targets.repairsOnLeave.has(pid)
   }
@@ -116,11 +125,12 @@ export class Feed {
   }
 
   /**
-   * Replays what has passed or is ahead to a listener, and then adds it.
+   * Adds a listener, which begins with a replay. While the feed is loading, the join is held among
+   * the live entries, so that the listener gets the later ones live.
    *
-   * @param isActive false once it has left
-   * @param wasHeld whether it has waited for the first round. The entries since then follow it live,
-   *   so it must not skip to what other feeds have fetched ahead
+   * @param isActive returns false once the listener has left
+   * @param wasHeld whether the join was held. Its replay then leaves out what other feeds have
+   *   prefetched, which the listener would otherwise skip when it comes live
    */
   join(listener: Listener, isActive: () => boolean, wasHeld = false): void {
     if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive, true))
@@ -133,7 +143,7 @@ export class Feed {
     this.listeners.add(listener, entries, isActive)
   }
 
-  /** Takes an entry that its publisher has sent. */
+  /** Passes a live entry, or holds it if an earlier one of its publisher is missing. */
   receive(entry: Entry): void {
     const { pid, incarnation, previous, stamp } = entry
     const { fetched } = this.#progress
@@ -151,11 +161,12 @@ export class Feed {
     } else this.interrupted({ pid, reason: 'dropped', count: 1 })
   }
 
-  /** Notes that some of a publisher's entries may not have come. */
+  /** Reports a gap in a publisher's live entries to the listeners, and holds its later ones for a round. */
   interrupted(gap: Missed): void {
     const { pid } = gap
     const report = (): void => this.listeners.report(gap)
-    // One report stands for a whole overflow, whose reports would fill memory as its entries did.
+    // An overflow of the held entries is reported only once, or its reports would fill memory
+    // instead.
     const isRepeated = this.#heldBytes >= this.#host.retention.bytes && this.targets.wanted.has(pid)
     if (!this.#holds(pid)) report()
     else if (!isRepeated) this.#held.push(report)
@@ -163,7 +174,7 @@ export class Feed {
     this.targets.interrupted(gap)
   }
 
-  /** Returns one entry of each publisher whose entries ahead may never come live. */
+  /** Returns one entry of each publisher whose prefetched entries may never come live, for a recheck. */
   possiblyLostEntries(): Entry[] {
     const { keepers } = this.#host
     this.#prunePrefetched((entry) => entry.stamp > this.#marks.of(entry))
@@ -178,7 +189,13 @@ export class Feed {
     this.#prefetched.kept?.forget(subject)
   }
 
-  /** Passes what a round has brought, and what was held. @returns whether others may lack some of it */
+  /**
+   * Ends a round: passes the fetched and the held entries in order, and prefetches those that are
+   * under way.
+   *
+   * @returns whether other keepers may lack some of these entries, so that this node must announce
+   *   them
+   */
   finish(round: Round): boolean {
     const isFirst = !this.#isLoaded
     const { heldEntries } = this
@@ -200,7 +217,8 @@ export class Feed {
     for (const pid of this.#prefetched.lostPublishers(round.entries, isUnderWay))
       this.listeners.report({ pid, reason: 'lost' })
     this.#prunePrefetched(isUnderWay)
-    // Others can get the news of a first round from the same keepers, if those are still there.
+    // What a first round brings needs no announcement, because others can fetch it from the same
+    // keepers, unless one of those has left.
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true
     return heldEntries.some((entry) => this.#isOrphan(round, entry))
@@ -241,8 +259,10 @@ export class Feed {
   }
 
   /**
-   * Lifts the limits of a first round, so that its replay waits for no backlog. Only a publisher whose
-   * live entries have begun after the feed keeps its limit.
+   * Lets a first round pass the entries that are still under way, so that the first replay does not
+   * wait for a publisher's queue. It does so by deleting their `limits`. A publisher keeps its
+   * limit only if its first held entry is later than the feed's opening, since the listeners then
+   * get all the rest live.
    *
    * @returns the held entries, without those that the replay supersedes
    */
@@ -252,7 +272,8 @@ export class Feed {
     for (const incarnation of limits.keys()) {
       const first = firsts.get(incarnation)
       if (first === undefined || first.stamp <= this.#openedAt) limits.delete(incarnation)
-      // Clocks may differ, but no earlier feed has asked for a subject that the history lacks.
+      // Held entries are superseded only if an earlier feed has asked for them. Stamps cannot prove
+      // that, since clocks differ, so the history must also have their subject.
       if (first && !limits.has(incarnation) && this.#host.history.has(first.subject))
         superseded.add(incarnation)
     }
@@ -260,7 +281,8 @@ export class Feed {
   }
 
   /**
-   * Gives entries to the history, and so to maps, but not to the listeners.
+   * Adds prefetched entries to the history, and so to maps, while the running listeners go on
+   * waiting for them.
    *
    * @param informed the publishers that have answered in an earlier round, and so knew the pattern
    * @returns whether a subject has a new last entry
@@ -284,17 +306,21 @@ export class Feed {
     if (this.#prefetched.isEmpty) this.listeners.endSkips()
   }
 
-  /** Returns whether an entry would bring back a subject that has gone since a fetch passed it. */
+  /** Returns whether an entry was prefetched and its subject has gone since, which adding it would undo. */
   #isOutdated(entry: Entry): boolean {
     return this.#isOvertaken(entry) && !this.#host.history.has(entry.subject)
   }
 
-  /** Returns whether a fetch has brought this entry ahead, or a later one of its subject. */
+  /** Returns whether this entry was prefetched, or a later one of its publisher and subject. */
   #isOvertaken(entry: Entry): boolean {
     return entry.stamp <= (this.#prefetched.kept?.of(entry) ?? 0)
   }
 
-  /** @returns whether the round has brought an entry that had not passed before */
+  /**
+   * Passes the fetched entries and what was held, each in its place.
+   *
+   * @returns whether the round has brought an entry that had not passed before
+   */
   #passInOrder(round: Round, backfill: Backfill, held: Held[], isFirst: boolean): boolean {
     let hasNews = false
     const pass = (entries: Iterable<Entry>, isReplayed: boolean): void => {
@@ -304,9 +330,11 @@ export class Feed {
     for (const step of held) {
       if (typeof step === 'function') step()
       else {
-        // In the first round, these were published after the listeners had subscribed.
+        // The fetched entries between held ones count as replayed, except in the first round. There
+        // they were published after the listeners had subscribed.
         pass(backfill.takeBefore(step), !isFirst)
-        // Other nodes may have supplied the successors of an entry whose publisher is out of reach.
+        // An entry of a publisher that is out of reach passes at once, as replayed, because other
+        // nodes may already have supplied later ones.
         if (step.stamp > 0 && isOutOfReach(round, step)) pass([step], true)
         else this.receive(step)
       }
@@ -322,7 +350,7 @@ export class Feed {
     return isOutOfReach(round, entry) || keepers.get(entry.pid) !== entry.incarnation
   }
 
-  /** @returns whether the entry had not passed before */
+  /** Adds an entry to the history and emits it, unless it has passed before. @returns whether it was new */
   #pass(entry: Entry, isReplayed: boolean): boolean {
     const host = this.#host
     const { pid, incarnation, subject, stamp, previous } = entry
@@ -332,13 +360,14 @@ export class Feed {
     }
     const mark = this.#marks.of(entry)
     if (stamp <= mark) {
-      // An old entry may complete a subject, but must not bring back one that was evicted.
+      // The history still takes an old entry, which it may lack, unless its subject was evicted.
       if (host.history.has(subject)) host.history.add(entry)
       return false
     }
     const isNewPublisher = this.#marks.set(entry)
     const isCurrent = host.retention.count > 1 || this.#marks.setLatest(entry)
-    // The history has had this node's own entry since it was published, and may have evicted it.
+    // An entry of this node is not added again: the history got it when it was published, and may
+    // have evicted it since.
     if (incarnation !== host.self.incarnation && !this.#isOutdated(entry)) host.history.add(entry)
     const oldest = host.history.first(subject)
     if (oldest === undefined) this.#marks.forget(subject)

@@ -26,8 +26,9 @@ export class FetchTargets {
   /** The nodes that the next round asks. While there are any, a round is due or running. */
   readonly wanted = new Set<Pid>()
   /**
-   * The keepers of which `whenShared` has added an entry to the history, but not to this feed. If one
-   * of them leaves, the feed needs a round even after a complete farewell.
+   * The keepers of which `whenShared` has added an entry to the history, without giving it to this
+   * feed. If one of them leaves, the feed needs a round even after a farewell, or it might never
+   * emit that entry.
    */
   readonly repairsOnLeave = new Set<Pid>()
   /** The nodes that were last wanted only to check on prefetched entries. Maps do not wait for them. */
@@ -59,7 +60,7 @@ export class FetchTargets {
     return (isAsked && !this.#rechecked.has(pid)) || this.#progress.silent.has(pid)
   }
 
-  /** Wants every node that has yet to answer the feed which this one is copied from. */
+  /** Takes over the open questions of the feed that this one is copied from. */
   copyFrom(wider: FetchTargets): void {
     for (const pid of [...wider.wanted, ...(wider.#asked ?? []), ...wider.unanswered])
       this.wanted.add(pid)

@@ -1,17 +1,19 @@
 /**
- * How far a feed has come in each publisher's entries of each subject.
+ * How far a feed has come in each publisher's entries of each subject. A *mark* is the stamp of the
+ * last entry that has passed, so a fetched entry at or below it is a repeat.
  *
  * Every restart is a new publisher, so a mark for each pair would grow without a limit. A mark is
- * therefore *retired* once its publisher has gone and later entries have replaced its own. Two upper
- * bounds then stand for it: one per subject, and one per publisher. Neither would do alone. The first
- * would hide a new publisher with a slow clock, and the second a subject that has yet to be fetched.
+ * therefore *retired* once its publisher has gone and later entries have replaced its own. Two
+ * upper bounds then stand for it: one per subject, and one per publisher. Neither would do alone.
+ * The first would hide a new publisher with a slow clock, and the second a subject that has yet to
+ * be fetched.
  *
  * A mark takes about 70 bytes, outside `retainBytes`.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import { type Entry, compareEntries } from '../history/entry.ts'
 
-/** The bounds by publisher take about 70 kB at this limit. Beyond it, the oldest are forgotten. */
+/** The most publishers for which a bound of former marks is kept, in about 70 kB. The oldest go first. */
 const PUBLISHERS_MAX = 1_024
 
 type Stamps = Map<Incarnation, number>
@@ -20,7 +22,7 @@ interface SubjectMarks {
   readonly stamps: Stamps
   /** The highest of the subject's retired marks, or 0. */
   retired: number
-  /** With one message per subject: the latest entry that has passed, of any publisher. */
+  /** The subject's latest entry that has passed, of any publisher. It is needed only with `retain: 1`. */
   latest: Entry | undefined
 }
 
@@ -45,7 +47,10 @@ export class Marks {
     }
   }
 
-  /** Returns the stamp of the publisher's last entry of this subject that has passed, or a bound. */
+  /**
+   * Returns the mark for an entry's publisher and subject. If that was retired or forgotten, it
+   * returns an upper bound.
+   */
   of({ subject, incarnation }: Entry): number {
     const marks = this.#subjects.get(subject)
     const stamp = marks?.stamps.get(incarnation)
@@ -59,7 +64,10 @@ export class Marks {
     return this.#subjects.get(subject)?.stamps.size ?? 0
   }
 
-  /** @returns whether the publisher has joined others that have a mark for this subject */
+  /**
+   * Raises the mark to an entry's stamp. @returns whether a further publisher now has a mark for
+   * the subject
+   */
   set({ subject, incarnation, stamp }: Entry): boolean {
     const { stamps } = this.#open(subject)
     const former = stamps.get(incarnation)
@@ -71,7 +79,7 @@ export class Marks {
     return compareEntries(entry, this.#subjects.get(entry.subject)?.latest ?? entry) >= 0
   }
 
-  /** @returns false if a later entry of the subject has passed */
+  /** Notes an entry as its subject's latest. @returns false if a later one has passed */
   setLatest(entry: Entry): boolean {
     if (!this.isLatest(entry)) return false
     this.#open(entry.subject).latest = entry

@@ -1,16 +1,26 @@
-/** The entries that a fetch has brought to the history while they are still on their way live. */
+/**
+ * The entries that a fetch has brought to the history while they are still on their way live.
+ *
+ * A fetch passes the queues in which a publisher's live entries wait. If a feed emitted what it
+ * brings, running listeners would have to skip all those. If the feed ignored it, maps would lag by
+ * the whole queue. So these entries go to the history alone, and the feed remembers them until they
+ * have come live, or a later round finds that they will not.
+ */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Entry } from '../history/entry.ts'
 import { Marks } from './marks.ts'
 
-/** Running listeners wait for these entries. A new listener has them replayed, and skips up to them. */
+/** The prefetched entries of one feed. */
 export class PrefetchedEntries {
-  /** With each, whether its publisher surely knew the feed's pattern, and so has sent it. */
+  /** Maps each entry to whether it was surely sent, because its publisher knew the feed's pattern. */
   readonly entries = new Map<Entry, boolean>()
-  /** How far the history has come by these entries, even if it has dropped them since. */
+  /**
+   * The highest prefetched stamps. They remain if the history drops the entries, until nothing is
+   * prefetched.
+   */
   kept: Marks | undefined
-  /** By publisher, the last stamp that has come live since there are entries. */
+  /** By publisher, the last stamp that has come live since the first entry was prefetched. */
   #arrived = new Map<Incarnation, number>()
 
   get isEmpty(): boolean {
@@ -33,7 +43,8 @@ export class PrefetchedEntries {
   }
 
   /**
-   * Returns the publishers of the entries that have neither come live, nor are still retained.
+   * Returns the publishers whose prefetched entries are lost to the listeners: they have not come
+   * live, will not come, and are no longer retained.
    *
    * @param isUnderWay whether an entry may still come live
    */
@@ -42,7 +53,8 @@ export class PrefetchedEntries {
       (entry) => entry.stamp > (this.#arrived.get(entry.incarnation) ?? 0) && !isUnderWay(entry),
     )
     if (overdue.length === 0) return new Set()
-    // A later entry of the subject reveals the gap by itself.
+    // A subject that is still retained needs no report here, because its next entry reveals the
+    // gap.
     const subjects = new Set(retained.map(({ subject }) => subject))
     const lost = overdue.filter(({ subject, isClearing }) => !isClearing && !subjects.has(subject))
     return new Set(lost.map(({ pid }) => pid))

@@ -1,15 +1,21 @@
-/** How far the fetches of one feed have come with each publisher. */
+/**
+ * How far the fetches of one feed have come with each publisher.
+ *
+ * An answer is a snapshot, and entries keep coming live while it travels. Each entry must reach the
+ * listeners by one of the two ways. The dividing line is the publisher's clock at its snapshot,
+ * lowered to a *limit* below the first entry that still waits in a queue.
+ */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Entry, Origin } from '../history/entry.ts'
 
 /** What one round of fetches has brought. */
 export interface Round {
-  /** The fetched entries and those of this node, in their order. */
+  /** The fetched entries, merged with those of this node's history, in their order. */
   readonly entries: readonly Entry[]
-  /** The clock of each process that has answered, at its snapshot. */
+  /** By process that has answered, its logical clock at the time of its snapshot. */
   readonly clocks: ReadonlyMap<Incarnation, number>
-  /** The nodes that were asked, and those among them that have not answered. */
+  /** The nodes that the round has asked. Those that have not answered are also in `failed`. */
   readonly asked: ReadonlySet<Pid>
   readonly failed: ReadonlySet<Pid>
   /** Returns the stamp from which a publisher's entries may still be on their way, or Infinity. */
@@ -25,9 +31,9 @@ export function isOutOfReach({ asked, clocks }: Round, { pid, incarnation }: Ori
 export class Progress {
   /** The nodes that did not answer when they were last asked. */
   silent = new Set<Pid>()
-  /** By publisher, the stamp up to which a fetch has nothing to add. */
+  /** By publisher, the stamp up to which the feed has fetched its entries. Later ones are to come live. */
   fetched = new Map<Incarnation, number>()
-  /** The clocks of the first round. An entry that is older was not missed. */
+  /** By publisher, its clock in the first round. Older entries precede the feed, so lacking one is no gap. */
   began: Round['clocks'] | undefined
   readonly #self: Origin
   /** This node's clock when the feed opened. */
@@ -52,7 +58,7 @@ export class Progress {
     this.began = began
   }
 
-  /** Returns for each publisher with entries on their way the stamp up to which a round may pass. */
+  /** Returns the highest stamp that a round may pass, for each publisher that still has entries under way. */
   limitsOf(
     round: Round,
     held: readonly Entry[],
@@ -72,13 +78,17 @@ export class Progress {
     return limits
   }
 
-  /** Leaves the entries above the limits to come live, in later rounds too. */
+  /** Lowers `fetched` to the limits, so that later rounds also leave the entries above them to come live. */
   limitTo(limits: ReadonlyMap<Incarnation, number>): void {
     for (const [incarnation, clock] of this.fetched)
       this.fetched.set(incarnation, Math.min(clock, limits.get(incarnation) ?? clock))
   }
 
-  /** @param held the live entries that have waited for the round */
+  /**
+   * Records who has answered in a round, and with which clock.
+   *
+   * @param held the live entries that have waited for the round
+   */
   advance(round: Round, held: readonly Entry[]): void {
     const { fetched, silent, running } = this
     const isFirst = this.began === undefined
@@ -101,7 +111,11 @@ export class Progress {
     for (const pid of round.failed) silent.add(pid)
   }
 
-  /** A third node may be ahead of the publisher's own link to this one, and must not overtake it. */
+  /**
+   * Returns whether a fetched entry is left to come live, because it is later than its publisher's
+   * own answer. A third node may have supplied it, and passing it would overtake earlier ones that
+   * are on their way.
+   */
   comesLive({ pid, incarnation, stamp }: Entry): boolean {
     const isSending =
       incarnation === this.#self.incarnation ||

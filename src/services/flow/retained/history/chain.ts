@@ -1,4 +1,7 @@
-/** A doubly linked list. Moving a key to the end of a large `Map` again and again takes linear time. */
+/**
+ * A doubly linked list, for the order of eviction. A `Map` would not do: moving one key of a large
+ * map to its end again and again takes linear time.
+ */
 
 /** The place of an item in a chain. */
 export class Link<T> {

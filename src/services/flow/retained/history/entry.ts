@@ -6,7 +6,7 @@ import { type Bytes, copyOf } from '../../association/cells.ts'
 import { isHeaders } from '../../association/packet.ts'
 import { A_SUBJECT } from '../../topics/subjects.ts'
 
-/** The bytes that an entry counts as, in addition to its cell. */
+/** The bytes that an entry is counted as against `retainBytes`, in addition to its encoded message. */
 const ENTRY_BYTES = 512
 
 /** The process that has published a message. */
@@ -15,10 +15,10 @@ export interface Origin {
   readonly incarnation: Incarnation
 }
 
-/** What decides the place of an entry among those of its subject. */
+/** The fields by which entries are ordered. */
 export type Stamped = Pick<Entry, 'pid' | 'incarnation' | 'stamp'>
 
-/** An entry never changes, so a history and its listeners share it. */
+/** A retained message or a clearing. It never changes, so a history and its feeds share the object. */
 export interface Entry extends Origin {
   readonly subject: string
   /** The time of the publisher's hybrid logical clock; 0 for a message that is not retained. */
@@ -26,14 +26,14 @@ export interface Entry extends Origin {
   /** The stamp of the publisher's former entry of this subject; 0 if it knows none. */
   readonly previous: number
   readonly isClearing: boolean
-  /** Of a clearing: whether it has come from another keeper's history. */
+  /** Whether a clearing was fetched from another keeper's history, and did not come live. */
   readonly isFetched?: boolean
   /** When the message was published, on this node's monotonic clock. */
   readonly bornMs: number
   readonly cell: Bytes
 }
 
-/** Returns the entry of a cell of `publish`; undefined if it is malformed. */
+/** Makes an entry of a published cell and its decoded fields. Returns undefined if they are malformed. */
 export function entryOf(
   { pid, incarnation }: Origin,
   [, subject, , headers, stamp = 0, previous = 0, cleared]: readonly unknown[],
@@ -56,7 +56,7 @@ export function entryOf(
   }
 }
 
-/** The order of entries, which is the same on all nodes. */
+/** Compares two entries by stamp, then by publisher, which gives the same order on all nodes. */
 export function compareEntries(one: Stamped, other: Stamped): number {
   const difference = one.stamp - other.stamp || one.pid - other.pid
   if (difference !== 0 || one.incarnation === other.incarnation) return difference

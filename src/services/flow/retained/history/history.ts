@@ -1,22 +1,32 @@
-/** The last entries of each subject. Within their limits, histories of the same entries are equal. */
+/**
+ * The last entries of each subject of one retained topic.
+ *
+ * Entries arrive in any order, live and from fetches. A history sorts them by stamp, so two nodes
+ * that have got the same entries have the same history, as long as neither has reached
+ * `retainBytes`. A clearing stays as an entry, because a fetch would otherwise bring back what it
+ * has removed.
+ */
 import { remember } from '../../../../common/base/remember.ts'
 import { Chain, Link } from './chain.ts'
 import { type Entry, compareEntries, sizeOf } from './entry.ts'
 import { SubjectIndex } from './subject-index.ts'
 
-/** The bytes that a subject counts as, in addition to its entries. */
+/** The bytes that a subject is counted as against `retainBytes`, in addition to its entries. */
 const SUBJECT_BYTES = 768
 /**
- * Confirmed clearings are dropped above this share of the limit. A node of 0.6.0 that fetches them
- * has yet to confirm them itself, and needs the rest for what is published meanwhile.
+ * The share of `retainBytes` above which confirmed clearings are dropped. The rest is room for a
+ * node of 0.6.0, which keeps the clearings that it fetches until it has confirmed them itself.
  */
 const CLEARINGS_SHARE = 0.75
-/** The instances of an application ask for the same few patterns. A list takes 8 bytes per entry. */
+/**
+ * How many patterns have their list of entries cached, at 8 bytes per entry. The instances of an
+ * application ask for the same few patterns.
+ */
 const LISTS_MAX = 8
 
 /** The limits of a history. */
 export interface Retention {
-  /** Messages per subject. */
+  /** How many messages are retained for each subject. */
   readonly count: number
   readonly bytes: number
   readonly ageMs: number
@@ -26,10 +36,10 @@ export interface Retention {
 export type Cause = 'added' | 'expired' | 'evicted'
 
 /**
- * How much a clearing is still needed:
+ * How much a clearing is still needed, which decides when the history may drop it:
  * - `unconfirmed`: a reachable keeper may lack it, so it is as valuable as a message.
- * - `spare`: the reachable keepers have it, or it came from one that sees to that. A lost keeper
- *   may lack it, so it goes only when the history is full.
+ * - `spare`: the reachable keepers have it, or it was fetched from a keeper that sees to that. A
+ *   lost keeper may lack it, so it goes only when the history is full.
  * - `confirmed`: no keeper has what it removes.
  */
 type Need = 'unconfirmed' | 'spare' | 'confirmed'
@@ -37,7 +47,7 @@ type Need = 'unconfirmed' | 'spare' | 'confirmed'
 /** Watches a history, and must not change it. */
 export interface HistoryObserver {
   changed?(subject: string, last: Entry | undefined, former: Entry | undefined, cause: Cause): void
-  /** There was no room for an entry that is still needed. */
+  /** Called when the history has no room for an entry that is still needed. */
   evicted?(entry: Entry, isTooLarge: boolean): void
 }
 
@@ -46,7 +56,7 @@ class Slot {
   readonly subject: string
   readonly entries: Entry[] = []
   readonly written: Link<Slot> = new Link(this)
-  /** The slot's place among the clearings with the same need. */
+  /** If the subject has a clearing, its place in the list of the clearings with the same `Need`. */
   cleared: Link<Slot> | undefined
 
   constructor(subject: string) {
@@ -54,15 +64,21 @@ class Slot {
   }
 }
 
-/** A full history drops confirmed and spare clearings first, and then the subjects written least recently. */
+/**
+ * The entries of one topic. When it is full, it drops the confirmed and spare clearings first, and
+ * then the subjects that were written least recently.
+ */
 export class History {
   bytes = 0
   /** No entry expires before this time. */
   nextExpiryMs = Infinity
   readonly #slots = new Map<string, Slot>()
-  /** Built for the first pattern that needs it, since most topics have none. */
+  /**
+   * The index of the subjects. It is built for the first pattern with a wildcard, since most topics
+   * have none.
+   */
   #index: SubjectIndex | undefined
-  /** By pattern, the recent results of `of`, until the next change. In a repair, every peer asks. */
+  /** A cache of the results of `of`, by pattern. In a repair, every peer asks for the same ones. */
   readonly #lists = new Map<string, readonly Entry[]>()
   readonly #written = new Chain<Slot>()
   readonly #clearings: Record<Need, Chain<Slot>> = {
@@ -151,7 +167,11 @@ export class History {
     return this.#clearings[need].toArray().map(({ entries }) => entries[0] as Entry)
   }
 
-  /** Notes that no reachable keeper has what a clearing removes. @param byAll whether none is lost */
+  /**
+   * Notes that no reachable keeper has what a clearing removes.
+   *
+   * @param byAll whether all keepers are reachable
+   */
   confirm(clearing: Entry, byAll: boolean): void {
     const slot = this.#slots.get(clearing.subject)
     if (slot?.cleared && slot.entries[0] === clearing)
@@ -163,7 +183,8 @@ export class History {
     this.nextExpiryMs = Infinity
     for (const slot of this.#slots.values()) {
       const { subject, entries } = slot
-      // An earlier message that has arrived late must not become the current value again.
+      // A subject goes as a whole when its last entry expires. An earlier entry may look younger,
+      // because it has arrived late, and must not become the current value again.
       if (!isYoung(entries.at(-1) as Entry)) this.forget(subject, 'expired')
       for (let at = entries.length - 1; at >= 0; at--) {
         const entry = entries[at] as Entry

@@ -12,10 +12,13 @@ import type { Cause, History, Retention } from './history.ts'
 
 /** Ages are rounded at each fetch, so two messages that are closer than this count as concurrent. */
 const CONCURRENT_MS = 100
-/** The warnings given in simulations. Nodes share them, because a search starts thousands. */
+/**
+ * The kinds of warnings given in simulations, by topic. All nodes share them, because a search
+ * starts thousands.
+ */
 const SIMULATED = new WeakMap<TopicDefinition, Set<string>>()
 
-/** Gives each kind of warning once per topic. */
+/** Counts the size and the evictions of one topic, and gives each kind of warning once. */
 export class Losses {
   readonly #shared: Shared
   readonly #definition: TopicDefinition
@@ -23,7 +26,7 @@ export class Losses {
   readonly #tallies: Tallies | undefined
   readonly #bytes: Tally
   readonly #subjects: Tally
-  /** This topic's part of the gauges, which it may share with others under the name `_OTHER`. */
+  /** What this topic has added to the gauges. Several topics may share the gauge named `_OTHER`. */
   readonly #counted = { bytes: 0, size: 0 }
   readonly #warned: Set<string>
   readonly #isSimulated: boolean
@@ -65,20 +68,27 @@ export class Losses {
       const problem = `has dropped the only value of subject "${former.subject}" after the default of 24 hours`
       this.#warn('age', `${problem}: set retainMs to Infinity, or to the age that you want`)
     }
-    // The age of another node's entry is never overestimated, so that entry really is the older one.
+    // If an older entry of another node replaces this node's own, the clocks differ. The age of a
+    // remote entry is never overestimated, so it really is older.
     const isOwn = former.incarnation === this.#shared.flow.mesh.incarnation
     if (isOwn && last !== undefined && last.bornMs < former.bornMs - CONCURRENT_MS)
       this.#warnOfClock(former, last)
   }
 
-  /** Checks a live entry, since its publisher may be a script that ends before it fetches anything. */
+  /**
+   * Warns if a live entry is ignored because its publisher's clock is far behind. The receiver must
+   * do that, since the publisher may be a script that ends before it could notice.
+   */
   arrived(entry: Entry, last: Entry | undefined): void {
     if (last === undefined || entry.stamp === 0 || entry.stamp >= last.stamp) return
     const isLate = entry.stamp / 1_000 < this.#shared.wallMs() - LATE_MS
     if (isLate && entry.pid !== last.pid) this.#warnOfClock(entry, last)
   }
 
-  /** Warns of the own writes that no reachable keeper follows, and that a missing one may lack. */
+  /**
+   * Warns at a close if this node may have the only copy of some of its writes: a keeper is
+   * missing, and no reachable one follows their subjects.
+   */
   closing(history: History, { present, lostSinceMs }: Keepers): void {
     const { mesh, publishers } = this.#shared.flow
     const { name } = this.#definition
@@ -97,9 +107,10 @@ export class Losses {
   }
 
   #warnOfClock(ignored: Entry, kept: Entry): void {
-    // In a simulation, wrong clocks are injected on purpose.
+    // A simulation gets no such warning, because it injects wrong clocks on purpose.
     if (this.#retention.count > 1 || this.#isSimulated) return
-    // The value may have waited in a socket while either node was frozen or cut off.
+    // A value that has waited while either node was frozen or cut off is late, and no sign of a
+    // wrong clock.
     const { clock, peers } = this.#shared.flow.mesh
     if (clock.explainsLoss || peers.get(ignored.pid)?.wasSilent === true) return
     this.#warn(

@@ -1,7 +1,10 @@
 /** Finds the subjects that match a pattern. Unlike a trie, it is as quick for `*.x` as for `x.*`. */
 import { covers } from '../../topics/subjects.ts'
 
-/** Most tokens are ids that belong to one subject, and a `Set` for each would take much memory. */
+/**
+ * The subjects that have one token. A single one is stored as a string: most tokens are ids, and a
+ * `Set` for each would take much memory.
+ */
 type Subjects = string | Set<string>
 
 /** The subjects that have the same number of tokens. */

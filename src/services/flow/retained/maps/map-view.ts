@@ -12,13 +12,19 @@ import type { RetainedChange, RetainedUpdate } from './map-update.ts'
 interface Reader {
   readonly subscriber: Subscriber<RetainedUpdate>
   readonly context: Context
-  /** By subject, the change for the next update, and whether the reader knows the subject. */
+  /**
+   * By subject, the change for the next update, and whether the subscriber has been told of the
+   * subject before.
+   */
   readonly pending: Map<string, { readonly change: RetainedChange; readonly isKnown: boolean }>
-  /** What the last update said the map does not know, as text; undefined before the first update. */
+  /**
+   * The last update's `waitingFor`, `unreached` and count of rejections, as text for comparing. It
+   * is undefined before the first update.
+   */
   told: string | undefined
 }
 
-/** The values change with the history, at once. Subscribers are told later, within the time slice. */
+/** The map of one pattern. Its values change with the history at once, and its subscribers are told later. */
 export class MapView implements Watcher {
   readonly values = new Map<string, unknown>()
   readonly rejected = new Set<string>()
@@ -33,7 +39,7 @@ export class MapView implements Watcher {
   /** How often `rejected` has changed. */
   #rejections = 0
 
-  /** @throws ClusterError `OVERLOADED` */
+  /** Begins to watch the topic. @throws ClusterError `OVERLOADED` if the node has too many records */
   constructor(
     topic: RetainedTopic,
     pattern: string,

@@ -1,4 +1,4 @@
-/** Waits, up to a limit, until a map has heard from everyone. */
+/** Waits, up to a time limit, until a map has heard from all peers. */
 import { type Observable, defaultIfEmpty, defer, filter, map, take, takeUntil, tap } from 'rxjs'
 import { A_SIGNAL, untilAborted } from '../../../../common/handlers/call-signal.ts'
 import { checkOptions, numberFrom } from '../../../../common/model/check-arguments.ts'
@@ -8,7 +8,10 @@ import { inSubscriberContext } from '../../../../common/runtime/subscriber-conte
 import type { Mesh } from '../../association/mesh.ts'
 import type { RetainedUpdate } from './map-update.ts'
 
-/** `joinCluster` forgets a crashed instance after about 22 s, and CoreDNS caches for 30 s. */
+/**
+ * The default timeout. It outlasts the two reasons for waiting for a crashed instance:
+ * `joinCluster` forgets it after about 22 s, and CoreDNS caches its address for 30 s.
+ */
 const TIMEOUT_MS = 30_000
 const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }), signal: A_SIGNAL } }
 
@@ -20,7 +23,7 @@ export interface WhenCompleteOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** See `RetainedMap.whenComplete`. */
+/** Emits true once a map is complete and all members are reached, or false with a warning at the timeout. */
 export function whenComplete(
   updates: Observable<RetainedUpdate>,
   { pid, environment }: Mesh,

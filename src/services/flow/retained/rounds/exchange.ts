@@ -22,11 +22,14 @@ import { GRACE_MS } from '../../tuning.ts'
 import { type Entry, entryOf } from '../history/entry.ts'
 import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 
-/** A node that sends nothing for this long is asked again later, and no longer holds up listeners. */
+/**
+ * How long a fetch waits for a node that sends nothing. The round then goes on, and asks that node
+ * again later.
+ */
 const SILENCE_MS = GRACE_MS
 /** The bytes that a question needs besides its patterns: the topic's name, and 64 checksums. */
 const QUESTION_BYTES = 1_024
-/** The questions that a node of 0.5.0 gets at a time, which is as many as it asks itself. */
+/** The most questions that a node of 0.5.0 gets at a time, one per pattern. It asks as many itself. */
 const QUESTIONS_MAX = 32
 
 /** What an exchange needs of its topic. */
@@ -36,15 +39,21 @@ export interface ExchangeHost {
   fetch(pid: Pid, question: Question): Observable<Fetched>
 }
 
-/** One stream per peer, unless the patterns exceed a message, or the peer runs 0.5.0. */
+/**
+ * Fetches some patterns from any number of peers. That takes one stream per peer, or more if the
+ * patterns do not fit in one message, or the peer runs 0.5.0.
+ */
 export class Exchange {
-  /** The own entries that the questions describe, and that the answers may therefore leave out. */
+  /**
+   * The entries of this node that the checksums of the questions cover, and that answers may
+   * therefore omit.
+   */
   readonly described = new Set<Entry>()
   readonly #host: ExchangeHost
   readonly #mesh: Mesh
   readonly #patterns: readonly string[]
   readonly #onEntry: (entry: Entry) => void
-  /** The questions by their patterns, so that all peers share the checksums. */
+  /** A cache of the questions, so that their checksums are computed once for all peers. */
   readonly #questions = new Map<string, Question>()
 
   constructor(
@@ -60,8 +69,8 @@ export class Exchange {
   }
 
   /**
-   * Asks how many entries a peer would send. A count of 0 is a whole answer. Any other is a lower
-   * bound, and only 1 from a node before 0.7.0.
+   * Asks how many entries a peer would send. A count of 0 means that nothing differs, so no fetch
+   * is needed. Any other count is a lower bound, which is always 1 from a node before 0.7.0.
    */
   count(pid: Pid): Observable<{ readonly head: Fetched; readonly count: number }> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
@@ -79,9 +88,10 @@ export class Exchange {
   }
 
   /**
-   * Emits the head of the peer's first answer, once the peer has answered for all patterns.
+   * Fetches all patterns from a peer, and gives each entry to `onEntry`. It then emits the head of
+   * the first answer.
    *
-   * @param patienceMs how long to wait for that head
+   * @param patienceMs how long to wait for that head to arrive
    */
   ask(pid: Pid, patienceMs: number = SILENCE_MS): Observable<Fetched> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
@@ -101,7 +111,7 @@ export class Exchange {
     )
   }
 
-  /** Emits the head of one answer, when that answer has ended. */
+  /** Asks one question, reads the entries of the answer, and then emits its head. */
   #fetch(pid: Pid, patterns: readonly string[], first = SILENCE_MS): Observable<Fetched> {
     let head: Fetched | undefined
     return defer(() => this.#host.fetch(pid, this.#questionOf(pid, patterns))).pipe(

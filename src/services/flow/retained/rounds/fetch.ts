@@ -1,4 +1,10 @@
-/** The stream by which a node fetches retained entries, and the presence of the nodes that have any. */
+/**
+ * The wire format of fetching retained entries, and the presence by which keepers find each other.
+ *
+ * Histories are mostly equal, so sending them whole would be wasteful. A question therefore hashes
+ * the subjects into *buckets*, and has a checksum for each. The answer has only the entries of the
+ * buckets that differ.
+ */
 import { isBytes } from '../../../../common/base/built-ins.ts'
 import { isCount } from '../../../../common/base/fields.ts'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
@@ -14,20 +20,22 @@ import type { Entry } from '../history/entry.ts'
 
 const BUCKETS_MAX = 64
 /**
- * A subject that changes during a fetch costs its whole bucket. So a history that fills all buckets
- * also gets finer checksums: half a byte for each entry, and up to 16 KiB.
+ * The sizes of the finer checksums, which a large history sends too. One changed subject makes the
+ * answer repeat its whole bucket, so buckets should be small. They cost half a byte for each entry,
+ * and up to 16 KiB.
  */
 const FINE = { entriesMin: 16 * BUCKETS_MAX, entriesPerBucket: 8, bucketsMax: 4_096 }
 /** The bytes that a fetched entry needs in addition to its cell. */
 const FETCHED_EXTRA_BYTES = 96
-/** An entry never changes, and neither does a list of them. A list keeps only its last checksums. */
+/** Caches of each entry's hash, and of each list's last checksums. Entries and their lists never change. */
 const HASHES = new WeakMap<Entry, number>()
 const SUMS = new WeakMap<readonly Entry[], readonly number[]>()
 
 /**
- * `sums` describes what the caller has, so that equal parts are not sent. `more` has further
- * patterns, separated by spaces, which a node of 0.5.0 ignores. `fineSums` replaces `sums`, and
- * `isCounting` asks for a head alone; nodes before 0.7.0 ignore both.
+ * The request of a fetch. `sums` has the checksums of what the caller has, so that equal parts are
+ * not sent. `more` has further patterns, separated by spaces, which a node of 0.5.0 ignores.
+ * `fineSums` replaces `sums`, and `isCounting` asks for a head alone; nodes before 0.7.0 ignore
+ * both.
  */
 export type Question = readonly [
   topic: string,
@@ -53,14 +61,17 @@ export type Fetched = readonly [
   queuedSince?: number,
 ]
 
-/** The key is a topic. The value is a version, which grows when its node may have entries that others lack. */
+/**
+ * The presence of the keepers. The key is a topic, and the value is a version, which a keeper
+ * raises when it may have entries that others lack.
+ */
 export const KEEPERS: PresenceDefinition<TypeGuard<number>> = {
   kind: 'presence',
   name: 'rx-cluster/retained',
   value: isCount,
 }
 
-/** A snapshot of the subjects that match some patterns. */
+/** The stream that answers a fetch with a snapshot of the matching subjects. */
 export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = {
   kind: 'stream',
   name: 'rx-cluster/retained',
@@ -85,7 +96,7 @@ export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = 
     (value[6] === undefined || isCount(value[6])),
 }
 
-/** Encodes the fields of an entry, within limits that leave room to fetch it. */
+/** Encodes the fields of an entry, or says why it cannot. It must stay so small that an answer can carry it. */
 export function retainableCell(
   { codec, limits }: Mesh,
   fields: readonly unknown[],
@@ -139,7 +150,7 @@ export function fineSumsOf(entries: readonly Entry[], roomBytes: number): Uint8A
   return bytes
 }
 
-/** Returns the finest checksums of a question. */
+/** Returns the checksums of a question: its `fineSums` if it has them, and otherwise its `sums`. */
 export function sumsIn([, , sums, , fine]: Question): readonly number[] {
   if (fine === undefined) return sums
   const view = new DataView(fine.buffer, fine.byteOffset, fine.length)

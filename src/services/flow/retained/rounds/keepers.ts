@@ -1,4 +1,10 @@
-/** Tracks which nodes keep a topic, which do not, and which are unknown. */
+/**
+ * Tracks which peers keep a topic, which do not, and which are unknown.
+ *
+ * Keepers list themselves in a presence. But a silent keeper is missing there, like a peer that
+ * keeps nothing, so a map could not tell whether it is complete. While a map is open, each unlisted
+ * peer is therefore *probed* with a fetch.
+ */
 import { BehaviorSubject, ReplaySubject, type Subscription, count, merge, take } from 'rxjs'
 import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
@@ -10,14 +16,17 @@ import type { Origin } from '../history/entry.ts'
 import type { Shared } from '../shared.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
 
-/** Changes within this time are announced together. */
+/** The delay of an announcement, so that one announcement covers all changes within this time. */
 const ANNOUNCE_MS = 500
 const SURVEY_MS = 1_000
 
-/** A keeper whose entry has gone, with the last version that it has announced. */
+/**
+ * A keeper whose presence entry has gone. `isWithdrawn` is true if it has removed that itself, and
+ * was not lost.
+ */
 export type Leave = Origin & { readonly version: number; readonly isWithdrawn: boolean }
 
-/** The changes of one update of the presence. */
+/** The keepers that have joined, announced a version, or left in one update of the presence. */
 export interface KeepersChange {
   readonly joined: Pid[]
   readonly announced: [Pid, version: number][]
@@ -32,13 +41,16 @@ export class Keepers {
   readonly present = new Map<Pid, Incarnation>()
   /** Emits once the reachable keepers are known. */
   readonly listed = new ReplaySubject<void>()
-  /** Since when a keeper is lost. An orderly leave ends that, unless the lost ones may still run. */
+  /**
+   * Since when a keeper has been lost, or Infinity. An orderly leave resets it, if no lost process
+   * may still run.
+   */
   lostSinceMs = Infinity
   readonly #shared: Shared
   readonly #life: Subscription
   readonly #name: string
   readonly #empty = new Set<Pid>()
-  /** The keepers that have vanished without closing, each with the time until which it counts. */
+  /** The keepers that have vanished without closing, each with the time until which it is expected back. */
   readonly #lost = new Map<Pid, number>()
   readonly #probing = new Set<Pid>()
   readonly #surveyors = new Set<() => void>()
@@ -49,7 +61,7 @@ export class Keepers {
   #isListed = false
   #isSurveyDue = false
 
-  /** @throws ClusterError `OVERLOADED` */
+  /** Lists this node as a keeper. @throws ClusterError `OVERLOADED` if it has too many records */
   constructor(
     shared: Shared,
     life: Subscription,
@@ -89,7 +101,7 @@ export class Keepers {
     return [...this.#shared.node.peers.value.keys()].filter((pid) => this.#isUnknown(pid))
   }
 
-  /** Whether `present` has the reachable keepers. */
+  /** Whether the first state of the presence has arrived, so that `present` has the reachable keepers. */
   get isListed(): boolean {
     return this.#isListed
   }
@@ -101,7 +113,12 @@ export class Keepers {
     return this.#isListed && this.#lost.size === 0
   }
 
-  /** Asks the unknown peers, and calls back when `unknown` or `unreached` may have changed. @returns stops that */
+  /**
+   * Keeps probing the unknown peers, and calls back whenever the unknown peers or the unreached
+   * members may have changed.
+   *
+   * @returns a function that stops this
+   */
   survey(onChanged: () => void): () => void {
     if (this.#surveyors.add(onChanged).size === 1) this.#shared.later(() => this.#survey())
     return () => void this.#surveyors.delete(onChanged)
@@ -115,7 +132,10 @@ export class Keepers {
     this.#isRevealed = false
   }
 
-  /** Returns the version of what this node has now, even if that is yet to be announced. */
+  /**
+   * Returns the present version for a peer, even if it is yet to be announced. The next change then
+   * raises it.
+   */
   revealVersion(): number {
     this.#isRevealed = true
     return this.#version
@@ -173,7 +193,7 @@ export class Keepers {
     })
   }
 
-  /** Finds out whether an unknown peer is empty. A peer with entries will turn up as present. */
+  /** Asks an unknown peer whether it has any entry. If it has, it will turn up in the presence by itself. */
   probe(pid: Pid): void {
     const [{ node, flow }, life] = [this.#shared, this.#life]
     const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))
@@ -191,7 +211,7 @@ export class Keepers {
     this.#probing.add(pid)
     const answer = observe(node, pid, FETCH, [this.#name, '>', []], { graceMs: 0, demand: 2 })
     const probe = answer.pipe(take(2), count()).subscribe({
-      // The first value is the head.
+      // The first value of an answer is its head, so a peer without entries sends only one.
       next: (values) => end(values < 2),
       error: (error: unknown) => end(isClusterError(error, 'NOT_SERVED')),
     })

@@ -12,15 +12,18 @@ import type { Pid } from '../../../../common/model/pid.ts'
 import type { Exchange } from './exchange.ts'
 import type { Fetched } from './fetch.ts'
 
-/** How long one silent keeper holds up the others. Far above a round trip between regions. */
+/**
+ * How long a first fetch waits for one silent keeper before it turns to others. Far above a round
+ * trip between regions.
+ */
 const PATIENCE_MS = 1_000
 
-/** A keeper has answered for all patterns, or has failed. */
+/** The result of asking one keeper: the head of its answer, or the error. */
 export type Outcome = { readonly pid: Pid } & (
   { readonly head: Fetched } | { readonly error: unknown }
 )
 
-/** Emits the outcome of asking one keeper for all that differs. */
+/** Fetches from one keeper all entries that differ, and emits the outcome. */
 export function outcomeOf(exchange: Exchange, pid: Pid, patienceMs?: number): Observable<Outcome> {
   return exchange.ask(pid, patienceMs).pipe(
     map((head) => ({ pid, head })),
@@ -28,7 +31,11 @@ export function outcomeOf(exchange: Exchange, pid: Pid, patienceMs?: number): Ob
   )
 }
 
-/** Emits one outcome for each keeper. @param renew returns an exchange that describes what has come */
+/**
+ * Fetches from all these keepers, the fullest first, and emits one outcome for each.
+ *
+ * @param renew returns an exchange whose checksums include what has been fetched so far
+ */
 export function fetchOneCopy(
   pids: ReadonlySet<Pid>,
   exchange: Exchange,
@@ -49,7 +56,8 @@ export function fetchOneCopy(
     toArray(),
     map((all) => all.sort((one, other) => other.count - one.count).slice(0, 2)),
     mergeMap((two) => two.map(({ pid }) => ({ pid, isLast: pid === two.at(-1)?.pid }))),
-    // The last choice gets all the time it needs, or a slow link would bring a copy from everyone.
+    // Of the two fullest keepers, the last gets all the time that it needs. Otherwise a slow link
+    // would time out twice, and then fetch a copy from every keeper.
     concatMap(({ pid, isLast }) =>
       hasCopy ? EMPTY : outcomeOf(exchange, pid, isLast ? undefined : PATIENCE_MS),
     ),
@@ -67,7 +75,7 @@ export function fetchOneCopy(
   return merge(counts.pipe(filter(({ count }) => count === 0)), concat(first, others))
 }
 
-/** A keeper that has sent nothing within the patience is asked again with the others. */
+/** Returns whether a keeper has sent nothing within `PATIENCE_MS`. It is then asked again with the others. */
 function isTooSlow(outcome: Outcome): boolean {
   return (
     'error' in outcome && outcome.error instanceof TimeoutError && outcome.error.info?.seen === 0

@@ -1,4 +1,10 @@
-/** Finds out whether the entries that were fetched ahead are still on their way. */
+/**
+ * Finds out whether prefetched entries are still on their way live.
+ *
+ * Running listeners wait for such an entry, but its publisher may never send it: it may not have
+ * known the pattern yet, or may have left. No gap is reported then. So the publisher is asked again
+ * what it has queued, and a round passes the entries that will not come.
+ */
 import { type Subscription, first } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -16,21 +22,27 @@ export interface RechecksHost extends ExchangeHost, Pick<FeedHost, 'self' | 'kee
 }
 
 /**
- * A round passes the entries that will not come live. But a feed has one round at a time, and a
- * publisher that is no keeper may be closing or cut off. So such a publisher is *probed* outside
- * the rounds, and the round then asks no other node.
+ * A keeper is rechecked in a round. A publisher that is no keeper may be closing or cut off, and
+ * would hold up the feed's only round. So it is *probed* outside the rounds, and the round that
+ * follows asks no other node.
  */
 export class Rechecks {
   readonly #host: RechecksHost
   readonly #probing = new Set<Pid>()
-  /** By probed publisher, the stamp from which it may still send. Empty without entries ahead. */
+  /**
+   * By probed publisher, the stamp from which it may still send. The map is empty while nothing is
+   * prefetched.
+   */
   readonly #sendsFrom = new Map<Incarnation, number>()
 
   constructor(host: RechecksHost) {
     this.#host = host
   }
 
-  /** A publisher sends before it is known as a keeper, and while it closes. Returns from which stamp on. */
+  /**
+   * Returns the stamp from which a connected publisher that is not listed as a keeper may still
+   * send, as one does at its start and while it closes. Returns undefined for any other.
+   */
   hiddenSince(origin: Origin): number | undefined {
     const { keepers, shared } = this.#host
     const isKeeper = keepers.get(origin.pid) === origin.incarnation
@@ -38,7 +50,7 @@ export class Rechecks {
     return this.#sendsFrom.get(origin.incarnation) ?? 0
   }
 
-  /** @returns whether any entries are ahead */
+  /** Rechecks the publishers of all entries that may be lost. @returns whether any entry is still prefetched */
   run(): boolean {
     const { feeds, keepers, self, shared } = this.#host
     for (const feed of feeds) {
@@ -53,7 +65,10 @@ export class Rechecks {
     return hasPrefetched
   }
 
-  /** Asks for a head alone. A publisher that cannot answer is no longer waited for, as in a round. */
+  /**
+   * Asks a publisher only for the head of an answer, which says what it has queued. If it fails to
+   * answer, its entries are no longer waited for.
+   */
   #probe({ pid, incarnation, subject }: Entry): void {
     const host = this.#host
     if (this.#probing.has(pid)) return

@@ -1,4 +1,10 @@
-/** Decides when the feeds of one topic fetch. Feeds that want the same nodes share a round. */
+/**
+ * Decides when the feeds of one topic fetch, and runs their rounds.
+ *
+ * One lost publisher interrupts all feeds at once, and a node may have thousands. A fetch for each
+ * would flood the keepers. So the feeds that want the same nodes share a round, which asks each of
+ * those nodes once for all their patterns.
+ */
 import { Subject, Subscription, from, mergeMap, timer } from 'rxjs'
 import { messageOf } from '../../../../common/base/thrown-text.ts'
 import { isClusterError } from '../../../../common/model/cluster-error.ts'
@@ -14,7 +20,7 @@ import { type Fetched, entriesOfAll } from './fetch.ts'
 import { fetchOneCopy, outcomeOf } from './one-copy.ts'
 import type { Rechecks } from './rechecks.ts'
 
-/** Bounds the memory for answers, of which each round holds up to `retainBytes`. */
+/** The most rounds that run at a time. It bounds their memory, since each may hold `retainBytes` of answers. */
 const ROUNDS_MAX = 32
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 8_000
@@ -25,27 +31,30 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
   feedsCovering(pattern: string): readonly Feed[]
   readonly rechecks?: Pick<Rechecks, 'hiddenSince'>
-  /** Returns the first stamp of a node that waits here behind slow listeners. It reads their backlog. */
+  /** Returns the oldest stamp among a node's messages in the backlog here. It is slow, since it scans them. */
   waitingSince?(pid: Pid): number | undefined
-  /** Advances the clock to a stamp that was received. */
+  /** Advances this node's logical clock to a stamp that it has received. */
   witness(stamp: number): void
-  /** @param hasNews whether the feed has caught up with entries that other nodes may lack, too */
+  /** Called after a feed's round. @param hasNews whether it has got entries that other nodes may lack */
   onFinished(feed: Feed, hasNews: boolean): void
 }
 
-/** A feed that may fetch. */
+/** A feed, with the state of its rounds. */
 interface Member {
   readonly feed: Feed
   readonly life: Subscription
   isInRound: boolean
   retryMs: number
-  /** The heads of the answers in the feed's last round. */
+  /** By keeper, the head of its answer in the feed's last round, which has the keeper's version. */
   heads: ReadonlyMap<Pid, Fetched>
 }
 
-/** Each feed is in at most one round, which is one exchange with each node that the feed wants. */
+/** The rounds of one topic. Each feed is in at most one of them at a time. */
 export class Rounds {
-  /** Emits once for a round, not for each of its feeds, because its subscribers walk all feeds. */
+  /**
+   * Emits when a round has ended. It emits once for all its feeds, because each subscriber looks at
+   * all feeds.
+   */
   readonly finished = new Subject<void>()
   readonly #host: RoundsHost
   readonly #mesh: Mesh
@@ -60,7 +69,7 @@ export class Rounds {
     this.#mesh = mesh
   }
 
-  /** Lets a feed fetch, until its life ends. */
+  /** Lets a feed take part in rounds, until `life` is unsubscribed. */
   add(feed: Feed, life: Subscription): void {
     const member = { feed, life, isInRound: false, retryMs: RETRY_MS, heads: new Map() }
     this.#members.set(feed, member)
@@ -75,7 +84,7 @@ export class Rounds {
     this.#wake()
   }
 
-  /** Returns whether a feed's last round has already brought what a keeper announces. */
+  /** Returns whether a feed's last round has already fetched the version that a keeper announces. */
   hasFetched(feed: Feed, pid: Pid, version: number): boolean {
     const [, incarnation, , , fetched = -1] = this.#members.get(feed)?.heads.get(pid) ?? []
     return incarnation === this.#host.keepers.get(pid) && fetched >= version
@@ -98,7 +107,8 @@ export class Rounds {
     if (!pace.spend()) return pace.defer(this.#startNext)
     this.#isScheduled = false
     const due = [...this.#due]
-    // Listeners wait for a first round, so it has precedence.
+    // A feed that is loading goes first, because its listeners get nothing until its round has
+    // ended.
     const first = due.find(({ feed }) => feed.state === 'loading') ?? due[0]
     if (first === undefined) return
     const pids = pidsToAsk(first)
@@ -130,7 +140,8 @@ export class Rounds {
     const merged = (): History =>
       this.#merge(patterns, found, new Set(exchanges.flatMap(({ described }) => [...described])))
     const renew = (): Exchange => {
-      // The other keepers have what has been published meanwhile, too.
+      // The new checksums include the held live entries, or the other keepers would send those
+      // again.
       for (const { feed } of members) for (const entry of feed.heldEntries) found.add(entry)
       const known = merged()
       return exchangeOf({
@@ -170,7 +181,10 @@ export class Rounds {
     return [...feeds].filter((feed) => !isCovered(feed)).map(({ pattern }) => pattern)
   }
 
-  /** Returns a history of the fetched entries and the own ones, even those evicted meanwhile. */
+  /**
+   * Returns a history of the fetched entries and this node's own. It includes those that the
+   * checksums have covered and that were evicted since, because the answers omit them.
+   */
   #merge(patterns: readonly string[], found: History, described: ReadonlySet<Entry>): History {
     const { history, retention } = this.#host
     const own = entriesOfAll(this.#host, patterns)
@@ -193,7 +207,8 @@ export class Rounds {
       [...heads.values()].map(([, incarnation, clock]) => [incarnation, clock]),
     )
     const failed = new Set([...asked].filter((pid) => !heads.has(pid)))
-    // By pid, because many scripts may have had the same one.
+    // This caches `waitingSince` by pid, because many short-lived publishers may have had the same
+    // pid.
     const waiting = new Map<Pid, number>()
     const liveFrom = (origin: Origin): number => {
       const { pid, incarnation } = origin
@@ -226,11 +241,15 @@ export class Rounds {
     endWithLast(members, timer(delayMs, this.#mesh.environment.scheduler).subscribe(retry))
   }
 
-  /** A node that is away or busy needs no warning, since presence and `missed` show that. */
+  /**
+   * Warns once of a fetch that will keep failing. A node that is only away or busy needs no
+   * warning, since presence and `missed` show that.
+   */
   #warnOf(pid: Pid, error: unknown): void {
     const isLasting = isClusterError(error, 'REMOTE_ERROR', 'REPLY_INVALID', 'NOT_DELIVERED')
     if (!isLasting || this.#hasWarned || !this.#host.keepers.has(pid)) return
-    // A member on a bus leaves the keepers a moment after it has left the peers.
+    // A member that has just left a bus gets no warning. It is still listed as a keeper for a
+    // moment.
     if (this.#mesh.busRoster !== undefined && !this.#mesh.listen().isPeer(pid)) return
     this.#hasWarned = true
     this.#mesh.environment.warn?.(
@@ -244,7 +263,7 @@ function pidsToAsk({ feed }: Member): Pid[] {
   return feed.targets.toAsk(feed.state === 'loading')
 }
 
-/** Ends work that feeds share when the last of them has ended. */
+/** Ends shared work, such as a round, once all of its feeds have ended. */
 function endWithLast(members: readonly Member[], work: Subscription): void {
   let left = members.length
   const onEnded = (): void => void (--left === 0 && work.unsubscribe())

@@ -1,8 +1,10 @@
 /**
- * Finds the oldest entry that is on its way from a publisher to a listening node.
+ * Finds the oldest entry that is *under way*: published for a listening node, but not yet given to
+ * its feeds.
  *
- * A fetch is a stream, and so passes the messages that wait at either end. If a feed passed what such
- * a fetch brings, it would have to skip those messages.
+ * Such an entry waits in the publisher's queue, or in the listener's backlog. A fetch is a stream,
+ * and so passes both. If a feed emitted all that the fetch brings, it would have to skip the
+ * waiting messages.
  */
 import { isCount } from '../../../../common/base/fields.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -12,7 +14,7 @@ import { FEATURE, tryDecode } from '../../association/packet.ts'
 import type { Flow } from '../../flow.ts'
 import type { Origin } from '../history/entry.ts'
 
-/** At the publisher: returns the first stamp of a topic that has yet to leave for a peer. */
+/** At the publisher: returns the oldest stamp among a topic's messages that have yet to leave for a peer. */
 export function queuedSince(flow: Flow, topic: string, to: Association): number | undefined {
   if ((to.features & FEATURE.queued) === 0) return undefined
   const queue = flow.publishers.queueOf(to)
@@ -22,9 +24,10 @@ export function queuedSince(flow: Flow, topic: string, to: Association): number 
   )
 }
 
-/** At the listener: returns the first stamp of a topic that waits behind slow listeners. */
+/** At the listener: returns the oldest stamp among a topic's messages in one publisher's backlog. */
 export function waitingSince(flow: Flow, topic: string, pid: Pid): number | undefined {
-  // An older publisher obeys a hold while it closes, so slow listeners would prolong its close.
+  // The backlog of a publisher before 0.14.0 is not waited for. That publisher obeys a hold while
+  // it closes, so slow listeners would prolong its close.
   return isOlder(flow, pid) ? undefined : firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
 }
 
@@ -35,13 +38,16 @@ export function mayBeSending(flow: Flow, { pid, incarnation }: Origin): boolean 
   return isConnected && !isOlder(flow, pid)
 }
 
-/** The features are 0 until the peer has named them. */
+/** Returns whether a peer runs a release before 0.14.0. It is false until the peer has named its features. */
 function isOlder({ mesh }: Flow, pid: Pid): boolean {
   const features = mesh.peers.get(pid)?.association?.features ?? 0
   return features !== 0 && (features & FEATURE.queued) === 0
 }
 
-/** Decodes only cells that begin with the topic's name, behind the one byte of their array. */
+/**
+ * Returns the stamp of the first retained cell of a topic. To be quick, it compares the bytes of
+ * the name, which follow the array's header of one byte, and decodes only the cells that match.
+ */
 function firstStamp({ mesh }: Flow, topic: string, cells: Iterable<Bytes>): number | undefined {
   const { memory, start, end } = mesh.codec.encode(topic)
   const name = memory.subarray(start + LENGTH_BYTES, end)

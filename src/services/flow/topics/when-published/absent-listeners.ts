@@ -1,6 +1,7 @@
 /**
- * Decides whether a lost listener still counts for `whenPublished`. A loss proves no crash, so a true
- * may be wrong. But if a dead process counted for ever, it would fail the calls of all live ones.
+ * Decides whether a lost listener still *counts* for `whenPublished`, so that a message which it
+ * misses is a possible loss. A loss proves no crash, so a true may be wrong. But if a dead process
+ * counted for ever, it would fail the calls of all live ones.
  */
 import { remember } from '../../../../common/base/remember.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -10,17 +11,18 @@ import type { Mesh } from '../../association/mesh.ts'
 import { peerRecordsMaxOf } from '../../directory/record.ts'
 
 /**
- * - `new`: it has not put the topic in doubt yet.
+ * How a lost listener has affected `whenPublished`:
+ * - `new`: it has not caused a possible loss yet.
  * - `counted`: it has, and so did every message since.
- * - `dismissed`: it has stayed away after that.
- * - `owed`: `maxStallMs` keeps a queue for it, to which the message belongs.
+ * - `dismissed`: it has stayed away after that, and no longer counts.
+ * - `owed`: the message is kept for it, as part of a debt.
  */
 type Standing = 'new' | 'counted' | 'dismissed' | 'owed'
 
 /** The lost listeners of one topic on one node. */
 interface Absent {
   readonly absence: Absence
-  /** Whether both nodes are members on a bus, whose outage explains the loss. */
+  /** Whether the node was lost in an outage of the NATS server, and so may still be running. */
   readonly isOfOutage: boolean
   standing: Standing
 }
@@ -34,7 +36,7 @@ export class AbsentListeners {
     this.#mesh = mesh
   }
 
-  /** @param isCounted whether the loss itself has put the topic in doubt */
+  /** Notes the loss of a listening node. @param isCounted whether that has already caused a possible loss */
   add(topic: string, association: Association, isCounted: boolean): void {
     const { absences, busRoster, limits } = this.#mesh
     const absence = absences.of(association)
@@ -45,7 +47,10 @@ export class AbsentListeners {
     remember(this.#topics, topic, nodes, peerRecordsMaxOf(limits))
   }
 
-  /** Called before each message. @returns whether a listener that counts will miss it */
+  /**
+   * Updates the standing of the lost listeners before each message. @returns whether one that
+   * counts will miss it
+   */
   publishing(topic: string): boolean {
     const nodes = this.#topics.get(topic)
     if (nodes === undefined) return false
@@ -56,28 +61,32 @@ export class AbsentListeners {
       const counts = isAbsent && this.#counts(pid, one.standing, one.isOfOutage)
       one.standing = counts ? 'counted' : 'dismissed'
       isMissed ||= counts
-      // On a bus, it counts again in an outage.
+      // A dismissed listener is forgotten, unless it is still a peer on a bus, where it counts
+      // again in an outage.
       if (!counts && !(isAbsent && isOnDemand && peers.has(pid))) nodes.delete(pid)
     }
     if (nodes.size === 0) this.#topics.delete(topic)
     return isMissed
   }
 
-  /** Returns whether a listener counts for a message that `maxStallMs` is to keep for it. */
+  /** Returns whether a message that is only added to a lost listener's debt is a possible loss. */
   countsIfOwed({ pid }: Association): boolean {
     return this.#counts(pid, 'owed', false)
   }
 
   #counts(pid: Pid, standing: Standing, isOfOutage: boolean): boolean {
     const mesh = this.#mesh
-    // A program that stops at the first false must get one.
+    // A lost listener counts at least once, so that a program which stops at the first false gets
+    // one.
     if (standing === 'new' || mesh.lacksServer) return true
     if (standing === 'dismissed') return false
-    // A node that is cut off forgets all its peers, although they are running.
+    // A listener with a debt also counts while this node is cut off, which makes it forget even
+    // running peers.
     if (standing === 'owed') return mesh.listen().isPeer(pid) || mesh.reachesNobody
     const peer = mesh.peers.get(pid)
     if (peer?.isReachable === true) return true
-    // After an outage, the other node may need longer to reconnect than this one.
+    // A member that is away after an outage still counts, because it may need longer to reconnect
+    // than this node.
     return isOfOutage && peer?.state === 'away' && mesh.busRoster?.has(pid) === true
   }
 }

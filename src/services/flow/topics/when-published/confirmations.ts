@@ -1,9 +1,14 @@
 /**
- * Finds out whether the listeners of a topic have got what this node has published. It sends
- * nothing unless a call waits.
+ * Finds out for `whenPublished` whether the listeners of a topic have got what this node has
+ * published.
  *
- * A closing node ends its listeners, and then answers for messages that none of them has got. So a
- * listener that leaves before it has confirmed still counts, until its node says that it stays.
+ * Confirming every message would slow all topics. So this node only notes where each listening
+ * node's last message stands in its queue. A call then asks for a receipt behind that position, and
+ * is true once all have come. An event that may have cost a listener a message makes it false.
+ *
+ * A closing node ends its listeners, and then still sends receipts, for messages that none of them
+ * has got. So a listener that leaves before it has confirmed is a possible loss, unless its node
+ * says that it stays.
  */
 import { Observable, type Subscriber, type Subscription } from 'rxjs'
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
@@ -17,9 +22,12 @@ import type { TopicQueue } from '../topic-queue.ts'
 import { AbsentListeners } from './absent-listeners.ts'
 import { PossibleLosses } from './possible-losses.ts'
 
-/** A peer that cannot say that it closes normally says goodbye within milliseconds of its listeners' end. */
+/**
+ * How long to wait whether a peer closes after its listener has left, if its release cannot say so.
+ * Its goodbye normally follows within milliseconds.
+ */
 const GOODBYE_MS = 1_000
-/** Every release with one of these features answers a `receipt`. */
+/** The feature bits of which either proves that a peer's release sends receipts. */
 const ANSWERS_RECEIPTS = FEATURE.resume | FEATURE.farewell
 
 /** The listeners of one topic on one node. */
@@ -28,9 +36,12 @@ interface Receiver {
   readonly to: Association
   readonly queue: TopicQueue
   patterns: number
-  /** The position of its last message in the queue. */
+  /** The position in the queue behind the last message for these listeners; 0 if there is none to confirm. */
   end: number
-  /** While calls wait for a search: the messages that it has released, each with the `end` before it. */
+  /**
+   * The messages that a search has queued while calls waited for it, each with its number and the
+   * `end` before it. So a call waits only for the messages that were published before it.
+   */
   found?: RingQueue<{ readonly number: number; readonly end: number }> | undefined
 }
 
@@ -39,25 +50,31 @@ interface Waiter {
   readonly topic: string
   readonly subscriber: Subscriber<boolean>
   readonly turn: number
-  /** The number of the last message before it. */
+  /** The number of the last message that this node published before the call. */
   readonly last: number
-  /** Whether its result is false. It still waits for the other listeners, so a loop keeps their pace. */
+  /**
+   * Whether the call will emit false. It still waits for the other listeners, so that a loop keeps
+   * their pace.
+   */
   hasFailed: boolean
   /** The position that each receiver is to confirm. Undefined until the listeners are known. */
   ends?: readonly (readonly [Receiver, number])[]
 }
 
-/** What the nodes have yet to confirm, and the calls that wait for it. */
+/** Tracks which messages each listening node has yet to confirm, and ends the calls that wait for them. */
 export class Confirmations {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #rendezvous: Rendezvous
   readonly #receivers = new Map<string, Map<Association, Receiver>>()
-  /** The receivers without a pattern, each with its timer if it needs one. */
+  /**
+   * The receivers whose last listener has left before it confirmed, until their node says whether
+   * it closes. For a release that cannot say so, the value is a timer.
+   */
   readonly #leaving = new Map<Receiver, Subscription | undefined>()
   readonly #possibleLosses: PossibleLosses
   readonly #absent: AbsentListeners
-  /** By topic, the oldest first. */
+  /** The waiting calls by topic, the oldest first. */
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #unasked = new Set<Waiter>()
   #published = 0
@@ -72,7 +89,10 @@ export class Confirmations {
     this.#absent = new AbsentListeners(mesh)
   }
 
-  /** Emits in a later task, so that a loop of calls cannot starve timers and sockets. */
+  /**
+   * Emits the result of one call of `whenPublished`. It does so in a later task, so that a loop of
+   * calls cannot starve timers and sockets.
+   */
   wait(topic: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
       const hasFailed = this.#possibleLosses.has(topic)
@@ -92,17 +112,24 @@ export class Confirmations {
     })
   }
 
-  /** Called before each message of a topic. @returns its number */
+  /**
+   * Called before each message is published, to note a listener that will miss it. @returns the
+   * message's number
+   */
   publishing(topic: string): number {
     this.#possibleLosses.publishing(topic)
     if (this.#absent.publishing(topic) || this.#rendezvous.isBlind?.(topic)) this.fail(topic)
     return ++this.#published
   }
 
-  /** @param number that of a message which a search has kept */
+  /**
+   * Notes that a message was queued for a listening node.
+   *
+   * @param number the message's number, if a search had kept it
+   */
   queued(topic: string, to: Association, number: number | undefined): void {
     const receiver = this.#receivers.get(topic)?.get(to)
-    // Only the debt of a lost node has a queue without a receiver.
+    // A queue without a receiver is the debt to a lost node, which does not get the message now.
     if (receiver === undefined) return this.withheld(topic, to)
     if (number === undefined || this.#unasked.size === 0) receiver.found = undefined
     else (receiver.found ??= new RingQueue()).push({ number, end: receiver.end })
@@ -114,7 +141,7 @@ export class Confirmations {
     if (!to.isEnded || this.#absent.countsIfOwed(to)) this.fail(topic)
   }
 
-  /** Notes that a node will not get some messages, which matters if it listens. */
+  /** Notes a possible loss if a node listens to a topic, of which it will not get some kept messages. */
   skipped(topic: string, to: Association): void {
     if (this.#receivers.get(topic)?.has(to) === true) this.fail(topic)
   }
@@ -134,7 +161,12 @@ export class Confirmations {
     this.#stopLeaving(receiver)
   }
 
-  /** @param isWithdrawn whether a peer has just removed the pattern, so that a `mark` follows */
+  /**
+   * Notes that a node has one pattern less for a topic.
+   *
+   * @param isWithdrawn whether the peer itself has removed it, so that its `mark` will say whether
+   *   it closes
+   */
   removed(topic: string, to: Association, isWithdrawn: boolean): void {
     const receiver = this.#receivers.get(topic)?.get(to)
     if (receiver === undefined || --receiver.patterns > 0) return
@@ -145,7 +177,10 @@ export class Confirmations {
     this.#leaving.set(receiver, saysIfClosing ? undefined : scheduler.schedule(forget, GOODBYE_MS))
   }
 
-  /** A peer has said whether it closes, behind the patterns that it has removed. */
+  /**
+   * Called for a peer's `mark`, which says whether it closes. If so, the listeners that it has just
+   * removed are possible losses.
+   */
   marked(from: Association, isClosing: boolean): void {
     for (const receiver of this.#leaving.keys()) {
       if (receiver.to !== from) continue
@@ -165,7 +200,7 @@ export class Confirmations {
     }
   }
 
-  /** Called when a search has ended, or the records of a peer are in. */
+  /** Asks for the receipts of the calls that were waiting for a search, or for the records of a peer. */
   found(): void {
     for (const waiter of this.#unasked) this.#ask(waiter)
     this.checkSoon()
@@ -212,7 +247,7 @@ export class Confirmations {
   #end(waiters: readonly Waiter[], isInTime: boolean): void {
     const results = waiters.map(({ hasFailed }) => isInTime && !hasFailed)
     for (const { topic, hasFailed } of waiters) if (hasFailed) this.#possibleLosses.reported(topic)
-    // Last, because a subscriber may publish and call again.
+    // The results are emitted last, because a subscriber may publish and call again.
     for (const [at, { subscriber }] of waiters.entries()) subscriber.next(results[at] === true)
   }
 
@@ -236,12 +271,15 @@ export class Confirmations {
   }
 }
 
-/** Returns whether a receiver owes no receipt up to a position. One that has left has an `end` of 0. */
+/** Returns whether a receiver has confirmed its messages up to a position, or has none left to confirm. */
 function isConfirmed({ queue, patterns, end }: Receiver, position: number): boolean {
   return end === 0 || (patterns > 0 && queue.receipts.confirmed >= position)
 }
 
-/** Returns the `end` that a receiver had after the messages up to a number. Numbers must not fall. */
+/**
+ * Returns the position that a receiver must confirm for the messages up to a number. It forgets the
+ * earlier ones, so later calls must not pass a lower number.
+ */
 function endAfter({ found, end }: Receiver, number: number): number {
   while ((found?.at(0)?.number ?? Infinity) <= number) found?.shift()
   return found?.at(0)?.end ?? end

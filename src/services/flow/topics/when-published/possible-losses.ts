@@ -1,12 +1,15 @@
-/** Remembers which topics may have lost a message, until a call has reported that. */
+/** Remembers which topics have had a possible loss, until a call of `whenPublished` has reported that. */
 import { remember } from '../../../../common/base/remember.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import { peerRecordsMaxOf } from '../../directory/record.ts'
 
-/** Topics may be made from data, so it remembers only as many as a node can listen to. */
+/**
+ * The topics with a possible loss. Names may be made from data, so it keeps only as many as a node
+ * can listen to.
+ */
 export class PossibleLosses {
   readonly #mesh: Mesh
-  /** The topics in doubt, each with whether a call has reported that. */
+  /** Maps each topic with a possible loss to whether a call has reported that. */
   readonly #topics = new Map<string, boolean>()
 
   constructor(mesh: Mesh) {
@@ -17,7 +20,7 @@ export class PossibleLosses {
     return this.#topics.has(topic)
   }
 
-  /** @returns false if the topic had an unreported doubt already */
+  /** Notes a possible loss. @returns false if the topic had an unreported one already */
   add(topic: string): boolean {
     if (this.#topics.get(topic) === false) return false
     remember(this.#topics, topic, false, peerRecordsMaxOf(this.#mesh.limits))
@@ -28,7 +31,7 @@ export class PossibleLosses {
     if (this.#topics.has(topic)) this.#topics.set(topic, true)
   }
 
-  /** Ends a reported doubt before a message. */
+  /** Forgets a topic's possible loss at its next message, if a call has reported it. */
   publishing(topic: string): void {
     if (this.#topics.get(topic) === true) this.#topics.delete(topic)
   }

@@ -1,30 +1,39 @@
-/** The receipts that callers wait for from one peer. */
+/** The receipts that calls of `whenPublished` wait for from one peer. */
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { PACKET_BYTES } from '../../association/packet.ts'
 
-/** A call's wish for a question behind the last message of its topic. */
+/** A call's request to ask for a receipt behind a position. The calls of one task have the same `turn`. */
 export interface Wish {
   readonly topic: string
   readonly position: number
   readonly turn: number
 }
 
-/** Translates between the positions of a topic queue, and the counts of cells in the peer's answers. */
+/**
+ * Decides where in a queue to ask for receipts. A receipt counts cells, so this also turns it into
+ * a position.
+ */
 export class Receipts {
   /** The peer's listeners have got the messages up to this position. */
   confirmed = 0
-  /** The positions whose question waits behind queued messages, ascending. */
+  /** The positions behind which a receipt is to be asked for, ascending. Their messages have yet to leave. */
   readonly #wanted = new RingQueue<{ readonly first: Wish; position: number }>()
   readonly #asked = new RingQueue<{ readonly position: number; readonly count: number }>()
-  /** A question was asked, or will be, behind this position. */
+  /**
+   * The highest position for which a receipt was asked or is wanted. Lower ones need no question of
+   * their own.
+   */
   #covered = 0
 
-  /** The position behind which the next question belongs; Infinity if none is wanted. */
+  /** The position behind which the next question for a receipt belongs; Infinity if none is wanted. */
   get next(): number {
     return this.#wanted.at(0)?.position ?? Infinity
   }
 
-  /** The wishes of one turn share a question, unless another topic's burst would delay the first. */
+  /**
+   * Plans a question for a receipt. The calls of one turn share one, unless that would put the
+   * first call's question behind another topic's burst.
+   */
   want(wish: Wish): void {
     const { topic, position, turn } = wish
     if (position <= this.#covered) return
@@ -37,7 +46,10 @@ export class Receipts {
     else this.#wanted.push({ first: wish, position })
   }
 
-  /** Returns whether to ask now, when the messages up to a position have left as `count` cells. */
+  /**
+   * Returns whether to ask for a receipt now. The messages up to `position` have left, as `count`
+   * cells in all.
+   */
   take(position: number, count: number): boolean {
     if (this.next > position) return false
     this.#wanted.shift()
@@ -51,7 +63,10 @@ export class Receipts {
       this.confirmed = first.position
   }
 
-  /** Forgets the questions of a lost association, whose counts a replay may reuse. */
+  /**
+   * Forgets all questions when the association is lost, because a replay may give their counts to
+   * other cells.
+   */
   clear(): void {
     this.#wanted.drain()
     this.#asked.drain()
