@@ -141,6 +141,18 @@ describe('a pid that is text, as that of a command line', () => {
     )
   })
 
+  it('of request says so where the target is missing', () => {
+    const call = library.request as Loose
+    expect(() => call(node, Definition, 'hi')).toThrow(
+      expect.objectContaining({
+        code: 'INVALID_ARGUMENT',
+        message: expect.stringContaining('the target is missing: pass a pid or oneOf()'),
+      }),
+    )
+    expect(() => call(node, { msg: 'hi' })).toThrow('outgoing.pid')
+    expect(() => call(node, { ...Definition, pid: 2, msg: 'hi' })).not.toThrow()
+  })
+
   it('is a dead letter that says so where it comes out of the outbox', () => {
     const dead = collect(node.deadLetters)
     node.outbox.next({ pid, msg: 1 })

@@ -70,6 +70,10 @@ const A_TARGET: Rule = {
   expected: 'an envelope { pid, msg }, or a pid or oneOf() followed by a definition',
 }
 
+const NO_TARGET =
+  'the target is missing: pass a pid or oneOf() before the definition, as in ' +
+  'request(node, oneOf(), definition, value)'
+
 const A_PEER: Rule = { ...A_PID, expected: "a peer's pid before the definition" }
 
 const A_REQUEST: Rule = {
@@ -211,6 +215,8 @@ export function request(
   checkArgument('request', 'mailbox', mailbox, A_REQUESTING_MAILBOX)
   const raw = rawMailboxOf(mailbox) as unknown as RequestMailbox
   if (typeof target === 'object' && target !== null && !isOneOf(target)) {
+    if (target.pid === undefined && A_DEFINITION.accepts(target))
+      throw invalidArgument('request', [NO_TARGET])
     checkArgument('request', 'outgoing.pid', target.pid, A_RECEIVER)
     if (A_DEFINITION.accepts(rest[0])) checkArgument('request', 'outgoing', target, A_PEER)
     const options = withTiming(rest[0] as RequestOptions | undefined, rest[1], rest[2])
