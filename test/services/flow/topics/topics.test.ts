@@ -7,6 +7,15 @@ import { type Missed, listen, presence, publish, synced, track } from '../../../
 import { News, Online, cluster, upTo } from '../cluster.ts'
 
 describe('a topic', () => {
+  it.each(['orders.#', 'orders.+'])('takes the pattern %s for plain text', (pattern) => {
+    cluster((on) => {
+      const heard = on(2, (node) => listen(node, News, pattern))
+      for (const subject of ['orders.paid', pattern])
+        on(1, (node) => of(1).pipe(publish(node, News, subject)))
+      expect(heard.values.map(({ subject }) => subject)).toEqual([pattern])
+    })
+  })
+
   it('matches subjects as a regular expression would', () => {
     const dotted = (...tokens: string[]) =>
       fc
