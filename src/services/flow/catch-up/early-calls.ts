@@ -27,9 +27,9 @@ export function serveEarly(
   return defer(() => {
     const stops = new Subject<void>()
     const batches = new Subject<Set<number>>()
-    /** The ids of the calls that share the next fetch. */
+    /** The ids of the calls that have arrived since the last fetch began. They all wait for the next one. */
     let waiting: Set<number> | undefined
-    /** By id, whether the fetch of a call has ended. */
+    /** By call id, whether the fetch of retained values for which that call waits has ended. */
     const isFetched = new Map<number, boolean>()
     association.mayStartEarly = (service, id) => {
       if (rivalled.has(service)) return false

@@ -155,7 +155,8 @@ export class Reunion {
     )
     const isOfOtherSide = (pid: Pid): boolean =>
       mesh.isOnDemand || pid === association.pid || reachablePeers.includes(pid)
-    // Once the other side has confirmed the offers, it has stopped writing this node's keys.
+    // The offers are shown last. Once the other side has confirmed them, it has stopped writing
+    // this node's keys.
     const offering = defer(() => {
       directory.showOffers(association)
       return this.#confirmedBy(isOfOtherSide)

@@ -19,12 +19,12 @@ export interface Shared {
   readonly life: Subscription
   /** The addresses of the members that `joinCluster` has not reached. On any other node, it stays empty. */
   readonly unreached: BehaviorSubject<readonly string[]>
-  /** The highest stamp that this node has given or received. */
+  /** This node's logical clock: the highest stamp that it has given or received. */
   clock: number
   wallMs(): number
   /** Returns a new stamp of the hybrid logical clock: the wall clock in microseconds, or just above `clock`. */
   nextStamp(): number
-  /** Calls back for each item behind the backlog, or earlier if the bypass lets it pass. */
+  /** Calls `visit` for each item once the backlog has been delivered, or earlier if the bypass lets it pass. */
   soon<T>(items: readonly T[], visit: (item: T) => void): void
   /** Runs work in a microtask, in the order of the calls, so that it interrupts no code of the application. */
   later(work: () => void): void

@@ -28,7 +28,7 @@ const PAUSE_MS_PER_WAITER = 0.1
 /** How often to check again while the followers are unknown or away. Small beside a round trip. */
 const POLL_MS = 10
 
-/** What the waiting writes need of their topic. */
+/** What `whenShared` needs of its topic. */
 export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'life'> {
   readonly self: Origin
   hold(end: () => void): () => void
@@ -48,7 +48,7 @@ interface Waiter extends Stamped {
   pauseMs: number
 }
 
-/** The waiting writes of one topic. */
+/** The calls of `whenShared` that wait on one topic. */
 export class Sharing {
   readonly #host: SharingHost
   readonly #keepers: Keepers
@@ -135,8 +135,8 @@ export class Sharing {
     const latest = new Map<string, Entry>()
     const onEntry = (entry: Entry): void => {
       latest.set(entry.subject, entry)
-      // The follower's own entries are kept: it takes this answer for their handover, and may then
-      // close.
+      // The follower's own entries go into this node's history. By sending them, the follower
+      // counts them as handed over, and may close.
       if (entry.pid === pid) host.keep(entry)
     }
     const onEnded = (): void => {

@@ -174,7 +174,8 @@ export class Upkeep {
       const clearing = clearings.get(entry.subject)
       if (clearing && compareEntries(entry, clearing) < 0) clearings.delete(entry.subject)
     })
-    // A clearing also waits until its feeds are live, because they may hold an earlier entry.
+    // A clearing is not confirmed while a feed of its subject is loading or catching up, since that
+    // feed may hold an earlier entry.
     const isSettled = ({ subject }: Entry): boolean =>
       host.feedsCovering(subject).every(({ state }) => state === 'live')
     const complete = (): void => {

@@ -101,7 +101,7 @@ export class Backlog {
     this.#pace.spend()
   }
 
-  /** Calls back for each item, behind the messages that are waiting. */
+  /** Calls `visit` for each item, once the messages that are waiting have been delivered. */
   after<T>(items: readonly T[], visit: (item: T) => void): void {
     if (items.length === 0) return
     const visitAll = eachInTurn(this.#pace, items, visit)

@@ -54,7 +54,10 @@ interface Debt {
   holder: Association
   readonly queue: TopicQueue
   readonly listeners: readonly DirectoryRecord[]
-  /** Whether this node has a reason to resume, such as a stall. It does not change while the debt is `offered`. */
+  /**
+   * Whether this node has a reason to ask for a replay, such as a stall. It is fixed while the debt
+   * is `offered`.
+   */
   hasStalled: boolean
   /**
    * The reports of a gap that are put off, because the peer may yet resume. Undefined unless it is
@@ -79,11 +82,14 @@ export class Debts implements Feature {
   /** The debts by pid, the oldest first. */
   readonly #all = new Map<Pid, Debt>()
   /**
-   * Until when this node was cut off from all peers, or Infinity while it still is. Stalls do not
-   * count as time.
+   * Until when this node was cut off from all peers, or Infinity while it still is. The time is
+   * read from a clock that stops while the process stalls.
    */
   #aloneUntilMs = -Infinity
-  /** Emits whenever a peer has resumed, with the time. Stalls do not count as time. */
+  /**
+   * Emits whenever a peer has resumed. The value is the time on a clock that stops while this
+   * process stalls.
+   */
   readonly #returns = new ReplaySubject<number>(1)
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {

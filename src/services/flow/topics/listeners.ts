@@ -358,7 +358,10 @@ function isUnaware({ listener }: Member): boolean {
   return listener.ignoresGaps === true
 }
 
-/** Returns the steps that report a gap. All feeds learn of it in one step, and so fetch together. */
+/**
+ * Returns the functions that report a gap, one per listener. Feeds share one, so that they also
+ * share a round.
+ */
 function reportsOf(members: readonly Member[], gap: Missed): (() => void)[] {
   const report = ({ listener }: Member): void => listener.missed({ ...gap })
   const feeds = members.filter(isFeed)

@@ -15,7 +15,10 @@ import { type Unsent, reportUnsent } from './topic-carrier.ts'
 import { TopicQueue } from './topic-queue.ts'
 import { Confirmations } from './when-published/confirmations.ts'
 
-/** How many topics stay announced without a publisher. Programs often subscribe anew for each message. */
+/**
+ * How many topics keep their publisher's record while nothing publishes to them. Programs often
+ * subscribe anew for each message, and each new record would cost a message to every peer.
+ */
 const IDLE_TOPICS_MAX = 1_000
 
 /** A topic for which this node has a publisher's record, so that listeners get `missed` if the node is lost. */
@@ -48,7 +51,7 @@ export class Publishers implements Feature, TopicSender {
   /** The queues that are kept as debts, by their association, which may have ended. */
   readonly #kept = new Map<Association, TopicQueue>()
   readonly #announced = new Map<string, Announced>()
-  /** The announced topics without a publisher, the least recently used first. */
+  /** The topics that keep their publisher's record although nothing publishes to them now, the oldest first. */
   readonly #idle = new Set<string>()
   #isClosing = false
 

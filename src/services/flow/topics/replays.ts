@@ -7,8 +7,8 @@ import { MESSAGE } from '../association/packet.ts'
 /** The replays between this node and all its peers. */
 export class Replays {
   /**
-   * Emits a peer's pid once both replays have arrived without a gap, so that the log can say that
-   * nothing was lost.
+   * Emits a peer's pid once each of the two nodes has got the other's replay without a gap. The log
+   * then says that nothing was lost.
    */
   readonly complete = new Subject<Pid>()
   /**

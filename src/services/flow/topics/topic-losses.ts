@@ -5,7 +5,10 @@ import { type Environment, runTask } from '../../../common/ports/environment.ts'
 import { ErrorReports } from '../../../common/ports/error-reports.ts'
 import type { FlowChannel } from '../../../common/ports/flow-port.ts'
 
-/** How many microtasks of one task may report dead letters. Those of later ones wait for the next task. */
+/**
+ * How many microtasks of one task may report dead letters at once. Further dead letters wait for
+ * the next task.
+ */
 const MICROTASKS_MAX = 4
 /** The most dead letters that wait for the next task. Further ones are only counted. */
 const DEFERRED_MAX = 100_000

@@ -20,7 +20,10 @@ import type { UpkeepHost } from '../upkeep.ts'
  */
 const FAREWELL_MS = 1_000
 
-/** A closing keeper's last version, and the keepers that have confirmed all that it has sent them. */
+/**
+ * What a farewell says: the keeper's last version, and the other keepers that have all that it has
+ * sent them.
+ */
 type Farewell = { readonly version: number; readonly served: ReadonlySet<Pid> }
 type Host = Pick<UpkeepHost, 'shared' | 'life'> & {
   readonly feeds: readonly Feed[]

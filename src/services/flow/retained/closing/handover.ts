@@ -111,7 +111,7 @@ export class Handover {
     else this.#poll(isDone, onDone)
   }
 
-  /** The keepers of all topics. Their maps wait for the farewell, so no other node may delay it. */
+  /** The keepers of all topics. The close serves them first, because their maps wait for the farewell. */
   get keepers(): ReadonlySet<Pid> {
     return new Set([...this.#topics.values()].flatMap(({ keepers }) => [...keepers.keys()]))
   }
@@ -128,7 +128,7 @@ export class Handover {
     }
   }
 
-  /** Returns the association with a process, if both ends know farewells. */
+  /** Returns the association with a process, or undefined if there is none or its release has no farewells. */
   partnerOf({ pid, incarnation }: Origin): Association | undefined {
     const to = this.#flow.mesh.peers.get(pid)?.association
     return to?.incarnation === incarnation && to.features & FEATURE.farewell ? to : undefined
@@ -203,7 +203,7 @@ export class Handover {
     return this.#flow.publishers.queueOf(to)?.has(topic) === true
   }
 
-  /** Yields the debts of the subjects that a peer still keeps. */
+  /** Yields a peer's debts of one topic, but only for the subjects that it still follows. */
   *#owed(to: Association, topic: string): Generator<Debt> {
     if (!this.#isKeeper(to, topic)) return
     for (const [subject, debt] of this.#debts.get(to)?.get(topic) ?? [])

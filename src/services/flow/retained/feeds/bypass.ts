@@ -39,7 +39,7 @@ export class Bypass {
   readonly #queue: PacedQueue
   /** The steps that have not run, in the order of the backlog. */
   readonly #steps = new RingQueue<Step>()
-  /** The size of the steps that have run, and whose places the backlog has yet to reach. */
+  /** The bytes of the steps that have run early, and that still count in the backlog. */
   #passedBytes = 0
   /** No pass begins before this time. It is Infinity while one runs. */
   #restsUntilMs = -Infinity

@@ -38,7 +38,10 @@ export class FeedListeners {
   readonly #passed: Pick<Marks, 'of'>
   readonly #prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'marks'>
   readonly #listeners = new Set<Listener>()
-  /** The listeners as an array, or undefined after a change. Queued entries share it, so it is never edited. */
+  /**
+   * A cache of the listeners as an array. Entries in the backlog refer to it, so it is replaced and
+   * never edited.
+   */
   #listed: readonly Listener[] | undefined
   /** By listener, the marks up to which it skips live entries. Empty while nothing is prefetched. */
   readonly #skips = new Map<Listener, Marks>()
@@ -70,7 +73,8 @@ export class FeedListeners {
       replayed.set(entry)
       if (!entry.isClearing) host.emit(only, entry, true, 'joining')
     }
-    // Unlike the replay, `ready` waits for the whole backlog, as the live messages that it promises do.
+    // `ready` waits for the whole backlog, unlike the replay: it promises live messages, which
+    // cannot pass that.
     if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
     // A listener may leave during its replay, as with `take(1)`.
     if (!isActive()) return
@@ -84,7 +88,7 @@ export class FeedListeners {
     if (this.#listeners.delete(listener)) this.#listed = undefined
   }
 
-  /** Gives an entry to all listeners but those that skip it. None skips a message that is not retained. */
+  /** Gives an entry to all listeners, except new ones whose replay has covered it. */
   emit(entry: Entry, isReplayed: boolean, turn?: Turn): void {
     const isForAll = this.#skips.size === 0 || entry.stamp === 0
     const listeners = isForAll ? this.#all : this.#all.filter((one) => !this.#isStale(entry, one))

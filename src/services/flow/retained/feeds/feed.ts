@@ -249,7 +249,7 @@ export class Feed {
     return !this.#isLoaded || this.#gaps.has(pid)
   }
 
-  /** Stops holding. @returns what was held */
+  /** Ends the holding of live entries, at the end of a round. @returns what was held */
   #release(): Held[] {
     this.#isLoaded = true
     this.targets.end()
@@ -300,7 +300,10 @@ export class Feed {
     return hasNews
   }
 
-  /** Forgets the prefetched entries that are no longer under way. The skips end with the last of them. */
+  /**
+   * Forgets the prefetched entries that are no longer under way. When none is left, new listeners
+   * stop skipping what their replay has covered.
+   */
   #prunePrefetched(isUnderWay: (entry: Entry) => boolean): void {
     this.#prefetched.keepOnly(isUnderWay)
     if (this.#prefetched.isEmpty) this.listeners.endSkips()

@@ -54,7 +54,10 @@ export class FetchTargets {
     return [...this.#host.keepers.keys()].filter((pid) => this.awaits(pid))
   }
 
-  /** Returns whether a node is wanted, asked or silent, so that the history may lack its entries. */
+  /**
+   * Returns whether the feed still awaits a node's answer: it is to be asked, is being asked, or
+   * has failed to answer.
+   */
   awaits(pid: Pid): boolean {
     const isAsked = this.wanted.has(pid) || this.#asked?.has(pid) === true
     return (isAsked && !this.#rechecked.has(pid)) || this.#progress.silent.has(pid)
@@ -66,7 +69,7 @@ export class FetchTargets {
       this.wanted.add(pid)
   }
 
-  /** Makes the next round ask a node. The node's own pid causes a round over its own history. */
+  /** Makes the next round ask a node. With this node's own pid, the round only reads the local history. */
   want(pid: Pid): void {
     this.#rechecked.delete(pid)
     this.wanted.add(pid)

@@ -26,10 +26,10 @@ interface SubjectMarks {
   latest: Entry | undefined
 }
 
-/** Marks outlive the entries, so that a fetch does not bring back what was emitted and then evicted. */
+/** The marks of one feed. They outlive their entries, so that a fetch does not bring back an evicted one. */
 export class Marks {
   readonly #subjects = new Map<string, SubjectMarks>()
-  /** By publisher, the highest mark of the subjects that were forgotten. */
+  /** By publisher, the highest mark that it had in any subject which has left the history. */
   #floor: Stamps | undefined
   /** By publisher, the highest of its retired marks. */
   #retired: Stamps | undefined
@@ -86,7 +86,10 @@ export class Marks {
     return true
   }
 
-  /** Retires the marks below a subject's oldest retained entry, except those of running publishers. */
+  /**
+   * Replaces the marks below a subject's oldest retained entry by upper bounds, unless their
+   * publisher still runs.
+   */
   retire(oldest: Entry, running: ReadonlySet<Incarnation>): void {
     const marks = this.#open(oldest.subject)
     for (const [incarnation, stamp] of marks.stamps) {

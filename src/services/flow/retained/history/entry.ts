@@ -63,7 +63,7 @@ export function compareEntries(one: Stamped, other: Stamped): number {
   return one.incarnation < other.incarnation ? -1 : 1
 }
 
-/** Returns the memory that an entry is counted as. */
+/** Returns the bytes that an entry is counted as against `retainBytes`. */
 export function sizeOf({ cell }: Entry): number {
   return ENTRY_BYTES + cell.end - cell.start
 }

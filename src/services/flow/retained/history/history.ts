@@ -32,15 +32,15 @@ export interface Retention {
   readonly ageMs: number
 }
 
-/** Why a subject has another last entry, or none. */
+/** Why the last entry of a subject has changed or gone. */
 export type Cause = 'added' | 'expired' | 'evicted'
 
 /**
  * How much a clearing is still needed, which decides when the history may drop it:
  * - `unconfirmed`: a reachable keeper may lack it, so it is as valuable as a message.
- * - `spare`: the reachable keepers have it, or it was fetched from a keeper that sees to that. A
- *   lost keeper may lack it, so it goes only when the history is full.
- * - `confirmed`: no keeper has what it removes.
+ * - `spare`: only a lost keeper may lack it, or it was fetched from a keeper that keeps it until
+ *   the others have it. It goes only when the history is full.
+ * - `confirmed`: no keeper has the messages that it removes.
  */
 type Need = 'unconfirmed' | 'spare' | 'confirmed'
 

@@ -10,7 +10,7 @@ import type { Shared } from '../shared.ts'
 import type { Entry } from './entry.ts'
 import type { Cause, History, Retention } from './history.ts'
 
-/** Ages are rounded at each fetch, so two messages that are closer than this count as concurrent. */
+/** Two messages that are published within this time count as concurrent, because fetches round their ages. */
 const CONCURRENT_MS = 100
 /**
  * The kinds of warnings given in simulations, by topic. All nodes share them, because a search
@@ -121,7 +121,10 @@ export class Losses {
     )
   }
 
-  /** A simulation warns too, because the application would reach the same limit in production. */
+  /**
+   * Gives a warning once. A simulation gives it too, because the application would reach the same
+   * limit in production.
+   */
   #warn(kind: string, text: string): void {
     if (this.#warned.has(kind)) return
     this.#warned.add(kind)

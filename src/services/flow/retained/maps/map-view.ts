@@ -33,7 +33,7 @@ export class MapView implements Watcher {
   readonly #decode: Decode<unknown>
   readonly #onRejected: Sink<RejectedMessage>
   readonly #readers = new Set<Reader>()
-  /** The readers for which no update is queued. */
+  /** The subscribers for which no update is queued. */
   readonly #idle = new Set<Reader>()
   readonly #stop: () => void
   /** How often `rejected` has changed. */
@@ -53,7 +53,7 @@ export class MapView implements Watcher {
     this.#stop = topic.watch(pattern, this)
   }
 
-  /** A view ends with its last subscriber. */
+  /** Whether the map has subscribers. It ends with the last of them. */
   get isOpen(): boolean {
     return this.#readers.size > 0
   }

@@ -124,7 +124,7 @@ export class Exchange {
     )
   }
 
-  /** Returns the bytes that a question to a peer has for patterns and fine checksums. */
+  /** Returns how many bytes a question to a peer may spend on its patterns and its `fineSums`. */
   #roomAt(pid: Pid): number {
     return (this.#mesh.peers.get(pid) ?? this.#mesh).limits.maxMessageBytes - QUESTION_BYTES
   }

@@ -25,7 +25,7 @@ const BUCKETS_MAX = 64
  * and up to 16 KiB.
  */
 const FINE = { entriesMin: 16 * BUCKETS_MAX, entriesPerBucket: 8, bucketsMax: 4_096 }
-/** The bytes that a fetched entry needs in addition to its cell. */
+/** The bytes that an answer adds to each entry's cell, such as its publisher and its age. */
 const FETCHED_EXTRA_BYTES = 96
 /** Caches of each entry's hash, and of each list's last checksums. Entries and their lists never change. */
 const HASHES = new WeakMap<Entry, number>()
@@ -140,7 +140,10 @@ export function sumsOf(
   return sums
 }
 
-/** Returns the `fineSums` of a question, unless the entries are few or the room is too small. */
+/**
+ * Returns the finer checksums for a large history, or undefined if the entries are few or the room
+ * is too small.
+ */
 export function fineSumsOf(entries: readonly Entry[], roomBytes: number): Uint8Array | undefined {
   const wanted = Math.ceil(entries.length / FINE.entriesPerBucket)
   const count = Math.min(wanted, FINE.bucketsMax, Math.floor(roomBytes / 4))

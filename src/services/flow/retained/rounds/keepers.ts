@@ -56,7 +56,7 @@ export class Keepers {
   readonly #surveyors = new Set<() => void>()
   readonly #announced = new BehaviorSubject(0)
   #version = 0
-  /** Whether a peer may know the version, so that the next change needs a new version. */
+  /** Whether a peer may have seen the present version, so that the next change must raise it. */
   #isRevealed = true
   #isListed = false
   #isSurveyDue = false
@@ -133,8 +133,8 @@ export class Keepers {
   }
 
   /**
-   * Returns the present version for a peer, even if it is yet to be announced. The next change then
-   * raises it.
+   * Returns this node's version, to be told to a peer. Once a peer has seen it, the next change
+   * must raise it.
    */
   revealVersion(): number {
     this.#isRevealed = true

@@ -12,10 +12,10 @@ import { peerRecordsMaxOf } from '../../directory/record.ts'
 
 /**
  * How a lost listener has affected `whenPublished`:
- * - `new`: it has not caused a possible loss yet.
- * - `counted`: it has, and so did every message since.
- * - `dismissed`: it has stayed away after that, and no longer counts.
- * - `owed`: the message is kept for it, as part of a debt.
+ * - `new`: no possible loss has been noted for this listener yet.
+ * - `counted`: one has been noted, and each message that it misses is another.
+ * - `dismissed`: the listener has stayed away for too long, and no longer counts.
+ * - `owed`: what the listener misses is kept for it, as a debt.
  */
 type Standing = 'new' | 'counted' | 'dismissed' | 'owed'
 
@@ -27,7 +27,7 @@ interface Absent {
   standing: Standing
 }
 
-/** The listeners that this node has lost, until their records are in again. */
+/** The listeners that this node has lost, until it has received their node's records again. */
 export class AbsentListeners {
   readonly #mesh: Mesh
   readonly #topics = new Map<string, Map<Pid, Absent>>()

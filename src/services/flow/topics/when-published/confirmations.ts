@@ -7,8 +7,8 @@
  * is true once all have come. An event that may have cost a listener a message makes it false.
  *
  * A closing node ends its listeners, and then still sends receipts, for messages that none of them
- * has got. So a listener that leaves before it has confirmed is a possible loss, unless its node
- * says that it stays.
+ * has got. So if a listener leaves before it has confirmed, the call waits to learn why. An
+ * ordinary unsubscription is no loss, but the close of its node is a possible one.
  */
 import { Observable, type Subscriber, type Subscription } from 'rxjs'
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
@@ -162,10 +162,10 @@ export class Confirmations {
   }
 
   /**
-   * Notes that a node has one pattern less for a topic.
+   * Notes that a node no longer listens to one of its patterns of a topic.
    *
-   * @param isWithdrawn whether the peer itself has removed it, so that its `mark` will say whether
-   *   it closes
+   * @param isWithdrawn whether that node has said so itself. Its next `mark` message then tells
+   *   whether it is closing
    */
   removed(topic: string, to: Association, isWithdrawn: boolean): void {
     const receiver = this.#receivers.get(topic)?.get(to)
