@@ -140,8 +140,8 @@ export class Reunion {
       return this.#whenBack(reachablePeers).pipe(takeUntil(this.#limits(association)))
     }
     mesh.absences.noteCatchUp(this.#unfetched.values())
-    // A node that had lost every peer catches up as after a stall. On a bus, its roster starts that
-    // instead.
+    // A node that had lost every peer catches up as after a stall. For a member on a bus, the
+    // roster starts that instead.
     if (wasAlone && mesh.busRoster === undefined) this.#shared.wakeUp.beginAlone()
     // A peer that is no keeper has no values, so this node fetches from the keepers which that peer
     // reaches. They may have restarted, and then have no reunion of their own.

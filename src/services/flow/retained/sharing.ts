@@ -15,10 +15,7 @@ import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
 import type { Keepers } from './rounds/keepers.ts'
 import type { UpkeepHost } from './upkeep.ts'
 
-/**
- * The longest pause before a follower is asked again, which a person hardly notices. Pauses double
- * up to it.
- */
+/** The pause before a follower is asked again doubles up to this time, which a person hardly notices. */
 const PAUSE_MS_MAX = 100
 /**
  * What each waiting write adds to the pause. It is several times the work for one subject, so that
@@ -64,7 +61,7 @@ export class Sharing {
 
   /**
    * Emits true once the reachable followers have this node's latest write of a subject. Emits false
-   * if there is no such write, or at the timeout.
+   * if there is no such write, or if one of them may still lack it at the timeout.
    */
   wait(subject: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {

@@ -7,7 +7,10 @@ import type { Pace } from '../pace.ts'
 import { LATE_MS } from '../tuning.ts'
 import type { Backlog } from './backlog.ts'
 
-/** The age from which a backlog counts as old: a delay that the users of a chat notice. */
+/**
+ * The age from which a backlog counts as old: a delay that the users of a chat notice. A node that
+ * publishes less often than this is not the cause, and gets no warning.
+ */
 const OLD_MS = 2_000
 /** How long a backlog must stay old for a warning. It is longer than listeners need for an ordinary burst. */
 const LASTING_MS = 5_000

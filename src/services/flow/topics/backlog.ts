@@ -4,8 +4,8 @@
  *
  * Delivering all messages at once would block timers and sockets for as long as the listeners need.
  * So a backlog yields after each time slice. But it could then grow without a limit, and so three
- * sizes bound it: at the first, the publisher is asked to hold; at the second, the hold becomes
- * firm; at the third, delivery stops yielding.
+ * sizes bound it: above the first, the publisher is asked to hold. A hold that begins above the
+ * second is *firm*: even a closing publisher obeys it. Above the third, delivery stops yielding.
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Bytes, copyOf } from '../association/cells.ts'
@@ -23,7 +23,7 @@ const BYTES_MAX = 32 * 2 ** 20
 /** The most that a closing publisher may still send despite a hold. */
 export const LAST_BYTES = BYTES_MAX / 4
 /**
- * The size above which a hold is firm, because the backlog may lack room for `LAST_BYTES` and a
+ * The size above which a new hold is firm, because the backlog may lack room for `LAST_BYTES` and a
  * send window.
  */
 export const FULL_BYTES = BYTES_MAX / 2

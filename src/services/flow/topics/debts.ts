@@ -10,10 +10,10 @@
  *
  * Both ends count the cells of topics, and begin their next association with `resume`. From these
  * two messages each reaches the same verdict. One of them must have stalled, or have been cut off
- * alone. The two sides of a partition do not resume, because both serve calls at once, and a replay
- * would delay their retained writes. Members on a bus also resume if neither has given the other
- * up, because no key has moved then. A debt that ends in any other way, or runs out of time or
- * memory, leaves a gap.
+ * alone. Two groups of several nodes do not resume after a partition, because both serve calls at
+ * once, and a replay would delay their retained writes. Members on a bus also resume if neither has
+ * given the other up, because no key has moved then. A debt that ends in any other way, or runs out
+ * of time or memory, leaves a gap.
  *
  * The `maxStallMs` of the node that kept running applies, and stalls without a connection between
  * them count as one. A listener that subscribes just after waking may get replayed messages. On a
@@ -65,8 +65,8 @@ interface Debt {
    */
   reports: (() => void)[] | undefined
   /**
-   * Ends the debt after `maxStallMs`. It runs only in the state `kept`: once `resume` is sent, the
-   * peer relies on it.
+   * Ends the debt `maxStallMs` plus `RETURN_MS` after the loss. It runs only in the state `kept`:
+   * once `resume` is sent, the peer relies on it.
    */
   timer: Subscription
 }

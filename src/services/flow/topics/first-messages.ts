@@ -4,7 +4,7 @@
  * A node exchanges records only once it uses services or topics. So at its first message it knows
  * no listener, although some may have been ready for long. It therefore keeps its first messages,
  * and gives them to each peer whose records arrive. One search serves all topics, and ends when all
- * reachable peers have sent their records.
+ * reachable peers have sent their records, or after 10 s.
  */
 import { Subscription, noop, of, race, timer } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
@@ -30,8 +30,8 @@ export class FirstMessages implements Rendezvous {
   readonly #counters: FlowCounters
   readonly #kept: { readonly message: Published; isHeard: boolean }[] = []
   /**
-   * By topic, the number of messages that had no room to be kept. Later listeners are told that
-   * they missed them.
+   * By topic, the number of messages that went only to the known listeners, for lack of room to
+   * keep them. Later listeners are told that they missed them.
    */
   readonly #unkept = new Map<string, number>()
   readonly #loaded = new Set<Pid>()

@@ -22,7 +22,7 @@ interface Rest {
   readonly isAway: boolean
 }
 
-/** Counts the unsent messages for all peers, except those that were already away when the close began. */
+/** Counts the unsent messages for all peers, except those that have been away since this object was created. */
 export class LastMessages {
   readonly #mesh: Mesh
   readonly #directory: Directory

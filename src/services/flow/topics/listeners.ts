@@ -176,8 +176,8 @@ export class Listeners implements Feature, Emitter {
     if (association.carrier.wasSilent) this.#mesh.backlogs.excuse(0)
     const canHold = (association.features & FEATURE.hold) !== 0 && backlog.onShrunk === undefined
     if (!canHold || backlog.bytes <= HOLD_BYTES) return true
-    // A hold is firm if the backlog is nearly full. Scripts that run one after another can share a
-    // pid, and so a backlog, and their last messages would otherwise add up.
+    // A hold is firm if the backlog is already very large. Scripts that run one after another can
+    // share a pid, and so a backlog, and their last messages would otherwise add up.
     association.send([MESSAGE.hold, true, backlog.bytes > FULL_BYTES])
     backlog.onShrunk = () => {
       if (backlog.bytes > HOLD_BYTES / 2) return
@@ -238,8 +238,9 @@ export class Listeners implements Feature, Emitter {
   }
 
   /**
-   * Reports a gap for a new publisher, if this node has just had a stall or an outage. That
-   * publisher may have started meanwhile, without knowing these listeners.
+   * Handles a publisher that is first met just after a stall or an outage of this node. It may have
+   * started meanwhile, without knowing these listeners. With `maxStallMs`, they are told of a gap.
+   * After a stall, a listener without a `missed` sink also causes a warning.
    */
   #onMet(owner: Association): void {
     const members = this.#membersOf(this.#published.get(owner) ?? []).filter((one) => !isFeed(one))

@@ -76,7 +76,7 @@ export interface Rendezvous {
   uses(pid: Pid): boolean
   /** Returns whether a peer's records are incomplete or outdated, so that nothing is queued for it now. */
   isStale(pid: Pid): boolean
-  /** Returns whether messages are kept for a peer, so that a call to it must wait behind them. */
+  /** Returns whether a call to a peer must wait behind the messages that are kept for it. */
   owes(pid: Pid): boolean
   /** Calls back once the searches have handed over all kept messages. */
   whenFound(onFound: () => void): void

@@ -55,7 +55,10 @@ export class TopicQueue implements OrderedWriter {
   readonly receipts = new Receipts()
   /** The association with the peer. It has ended while the queue is kept as a debt. */
   #association: Association
-  /** The count of sent cells at which a replay ends. It is Infinity until the replay has emptied the queue. */
+  /**
+   * A replay lasts until a receipt covers this many cells. The number is Infinity until the replay
+   * has emptied the queue.
+   */
   #replayEnd = 0
   #onReplayed: (() => void) | undefined
   /** Whether a message was dropped since the peer has last been up to date. */

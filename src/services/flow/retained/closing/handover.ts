@@ -20,7 +20,10 @@ const POLL_MS = 10
 /** How long a closing node waits for the keepers to confirm. Above a round trip between regions. */
 const CONFIRM_MS = 500
 
-/** What the handover needs of a topic. Its `keepers` no longer change once the node is closing. */
+/**
+ * What the handover needs of a topic. Its `keepers` no longer change once the node's subscriptions
+ * have completed.
+ */
 type Topic = Pick<FeedHost, 'keepers'> & { versionOfAnswer(): number }
 
 /** The retained messages of one subject that a peer's queue has dropped. */
@@ -39,7 +42,7 @@ export class Handover {
   readonly #topics: ReadonlyMap<string, Topic>
   /** The debts, by peer and topic. A topic without debts is removed. */
   readonly #debts = new Map<Association, Map<string, Debts>>()
-  /** The peers that were reachable when the close began. The handover waits for no other. */
+  /** The peers that were reachable when the handover began. It waits for no other. */
   #reachable: readonly Association[] | undefined
   /** By reachable peer, the topics of which it still lacked messages at the last check. */
   readonly #lacking = new Map<Association, readonly string[]>()

@@ -75,7 +75,7 @@ export class Feed {
    * only entries of the publishers in `#gaps`, and nothing at all without a gap.
    */
   #held: Held[] = []
-  /** The size of the held entries. It exceeds `retainBytes` by less than the last of them. */
+  /** The size of the held entries. Without the last of them, it is below `retainBytes`. */
   #heldBytes = 0
 
   constructor(host: FeedHost, pattern: string, clock: number, openedAt = 0) {

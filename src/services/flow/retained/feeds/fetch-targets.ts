@@ -56,7 +56,8 @@ export class FetchTargets {
 
   /**
    * Returns whether the feed still awaits a node's answer: it is to be asked, is being asked, or
-   * has failed to answer.
+   * has failed to answer. A question that only rechecks prefetched entries does not count, so that
+   * maps stay complete.
    */
   awaits(pid: Pid): boolean {
     const isAsked = this.wanted.has(pid) || this.#asked?.has(pid) === true

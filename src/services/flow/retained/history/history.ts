@@ -2,9 +2,8 @@
  * The last entries of each subject of one retained topic.
  *
  * Entries arrive in any order, live and from fetches. A history sorts them by stamp, so two nodes
- * that have got the same entries have the same history, as long as neither has reached
- * `retainBytes`. A clearing stays as an entry, because a fetch would otherwise bring back what it
- * has removed.
+ * that have got the same entries have the same history, within its limits of size and age. A
+ * clearing stays as an entry, because a fetch would otherwise bring back what it has removed.
  */
 import { remember } from '../../../../common/base/remember.ts'
 import { Chain, Link } from './chain.ts'

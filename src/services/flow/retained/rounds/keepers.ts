@@ -21,8 +21,8 @@ const ANNOUNCE_MS = 500
 const SURVEY_MS = 1_000
 
 /**
- * A keeper whose presence entry has gone. `isWithdrawn` is true if it has removed that itself, and
- * was not lost.
+ * A keeper whose presence entry has gone, with the last version that it has announced.
+ * `isWithdrawn` is true if it has removed that itself, and was not lost.
  */
 export type Leave = Origin & { readonly version: number; readonly isWithdrawn: boolean }
 

@@ -36,7 +36,10 @@ interface Receiver {
   readonly to: Association
   readonly queue: TopicQueue
   patterns: number
-  /** The position in the queue behind the last message for these listeners; 0 if there is none to confirm. */
+  /**
+   * The position in the queue behind the last message for these listeners. It is 0 before the first
+   * message, and once they are given up.
+   */
   end: number
   /**
    * The messages that a search has queued while calls waited for it, each with its number and the
@@ -141,7 +144,10 @@ export class Confirmations {
     if (!to.isEnded || this.#absent.countsIfOwed(to)) this.fail(topic)
   }
 
-  /** Notes a possible loss if a node listens to a topic, of which it will not get some kept messages. */
+  /**
+   * Notes a possible loss if a node listens to a topic, and misses messages that a search had no
+   * room to keep.
+   */
   skipped(topic: string, to: Association): void {
     if (this.#receivers.get(topic)?.has(to) === true) this.fail(topic)
   }
