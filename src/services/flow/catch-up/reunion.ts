@@ -99,9 +99,10 @@ export class Reunion {
   }
 
   /**
-   * Holds the calls of a peer that has fallen silent, until it confirms this node's records or
-   * stalls again. The peer may have lost this node first. Its old calls would then arrive before
-   * that news, and their handlers would write from old values.
+   * Holds the calls of a peer that has fallen silent, until it confirms this node's records. The
+   * peer may have given this node up meanwhile. Its old calls would arrive before this node learns
+   * of that, and their handlers would write from old values. The wait has a time limit, since the
+   * peer may fall silent again.
    */
   changed(pid: Pid): void {
     const { mesh, providers } = this.#shared.flow

@@ -17,7 +17,10 @@ export interface Shared {
   readonly wakeUp: WakeUp
   /** Ends when the node closes. */
   readonly life: Subscription
-  /** The addresses of the members that `joinCluster` has not reached. On any other node, it stays empty. */
+  /**
+   * The addresses of the members that `joinCluster` has not reached. Without `joinCluster`, the
+   * list stays empty.
+   */
   readonly unreached: BehaviorSubject<readonly string[]>
   /** This node's logical clock: the highest stamp that it has given or received. */
   clock: number

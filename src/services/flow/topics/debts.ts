@@ -55,8 +55,8 @@ interface Debt {
   readonly queue: TopicQueue
   readonly listeners: readonly DirectoryRecord[]
   /**
-   * Whether this node has a reason to ask for a replay, such as a stall. It is fixed while the debt
-   * is `offered`.
+   * Whether this node has stalled, was cut off alone, or has stayed a member on a bus. A replay
+   * needs that of one of the two nodes. The value is fixed while the debt is `offered`.
    */
   hasStalled: boolean
   /**

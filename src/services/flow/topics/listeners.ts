@@ -272,8 +272,8 @@ export class Listeners implements Feature, Emitter {
   }
 
   /**
-   * Takes a retained message that has passed the replay of a debt. It goes to its history at once,
-   * and not through the backlog, in which that replay may wait.
+   * Takes a retained message that has overtaken the replay of a debt. It goes to its history at
+   * once, and not through the backlog, in which that replay may wait.
    */
   #pass(association: Association, cell: Bytes, backlog: Backlog): void {
     const { pid, incarnation } = association

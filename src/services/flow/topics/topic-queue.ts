@@ -68,8 +68,8 @@ export class TopicQueue implements OrderedWriter {
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
   /**
-   * The cells that had left before a loss, and that a replay sends again first. The queue is never
-   * empty beside them.
+   * The cells that had left before a loss, and that a replay sends again first. While there are
+   * any, `#queue` has a cell too.
    */
   readonly #repeats = new CellQueue()
   /**

@@ -84,8 +84,8 @@ export class Handover {
   }
 
   /**
-   * Settles the debts of all subjects of a finished answer. A closing node first waits until it has
-   * arrived.
+   * Settles the debts of all subjects of a finished answer. A closing node first waits until the
+   * answer has arrived.
    */
   answered(to: Association, topic: string, subjects: () => string[], clock: number): void {
     if (this.#debts.get(to)?.has(topic) !== true) return

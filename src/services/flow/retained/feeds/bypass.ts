@@ -2,8 +2,9 @@
  * Lets the updates of maps and the replays for new listeners pass a backlog of slow listeners.
  *
  * All retained topics of a node share one backlog, so that a program sees its listeners and maps in
- * one order. But a slow listener would then delay every map. So maps and replays may pass it while
- * it gets messages that a fetch has overtaken, since the maps have newer values then anyway.
+ * one order. But a slow listener would then delay every map. So maps and replays may pass the
+ * backlog while the messages in it are *overtaken*: a fetch has already given the maps newer
+ * values, so the order is lost anyway.
  *
  * Each update or replayed message is a *step*. It has its place in the backlog, and normally runs
  * there. Once a step has waited too long, a *pass* runs all waiting steps in a queue of their own,

@@ -73,8 +73,7 @@ export class FeedListeners {
       replayed.set(entry)
       if (!entry.isClearing) host.emit(only, entry, true, 'joining')
     }
-    // `ready` waits for the whole backlog, unlike the replay: it promises live messages, which
-    // cannot pass that.
+    // `ready` promises that live messages follow, so it waits behind the backlog, as those do.
     if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
     // A listener may leave during its replay, as with `take(1)`.
     if (!isActive()) return

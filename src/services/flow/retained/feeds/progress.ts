@@ -78,7 +78,10 @@ export class Progress {
     return limits
   }
 
-  /** Lowers `fetched` to the limits, so that later rounds also leave the entries above them to come live. */
+  /**
+   * Counts each publisher's entries as fetched only up to its limit, the last stamp before those
+   * that are under way. So later rounds also leave the rest to come live.
+   */
   limitTo(limits: ReadonlyMap<Incarnation, number>): void {
     for (const [incarnation, clock] of this.fetched)
       this.fetched.set(incarnation, Math.min(clock, limits.get(incarnation) ?? clock))

@@ -18,8 +18,8 @@ export interface RetainedUpdate<T = unknown> {
   /** The last change of each subject since the previous update. The first update sets all values. */
   readonly changes: readonly RetainedChange<T>[]
   /**
-   * The subjects whose current value does not match the schema. They exist, but are not in `values`.
-   * This set is live, too.
+   * The subjects whose current value does not match the schema. They exist, but are not in
+   * `values`. Like `values`, this is the same live object in every update.
    */
   readonly rejected: ReadonlySet<string>
   /** Whether every peer has answered, so that `waitingFor` is empty. */

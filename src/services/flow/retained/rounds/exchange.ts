@@ -29,7 +29,10 @@ import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from '.
 const SILENCE_MS = GRACE_MS
 /** The bytes that a question needs besides its patterns: the topic's name, and 64 checksums. */
 const QUESTION_BYTES = 1_024
-/** The most questions that a node of 0.5.0 gets at a time, one per pattern. It asks as many itself. */
+/**
+ * The most questions that a node of 0.5.0 gets at a time, one per pattern. That release has the
+ * same limit for its own questions.
+ */
 const QUESTIONS_MAX = 32
 
 /** What an exchange needs of its topic. */

@@ -30,8 +30,8 @@ export class Rechecks {
   readonly #host: RechecksHost
   readonly #probing = new Set<Pid>()
   /**
-   * By probed publisher, the stamp from which it may still send. The map is empty while nothing is
-   * prefetched.
+   * For each publisher that was asked outside a round, the stamp from which it may still send. The
+   * map is empty while nothing is prefetched.
    */
   readonly #sendsFrom = new Map<Incarnation, number>()
 
