@@ -1,4 +1,5 @@
 /** `check:package` also runs this folder against the packed package, so nothing imports `src`. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { Module, type ModuleMetadata } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { ClientProxy } from '@nestjs/microservices'
@@ -7,6 +8,20 @@ import { CLUSTER_NODE, ClusterServer } from 'rx-cluster/nestjs'
 import { type Observable, lastValueFrom, materialize, map, toArray } from 'rxjs'
 
 export const IS_NEST_10 = !Object.hasOwn(ClientProxy.prototype, 'status')
+
+/** Returns whether Nest's own `send` runs its replies in one async scope, as that of 11.2.16 does. */
+export async function repliesShareScope(): Promise<boolean> {
+  const storage = new AsyncLocalStorage<string>()
+  const client: ClientProxy = Object.assign(Reflect.construct(ClientProxy, []), {
+    connect: async () => undefined,
+    publish: (_: unknown, reply: (packet: object) => void) =>
+      storage.run('transport', reply, { response: 1, isDisposed: true }),
+  })
+  const stores = client.send('any', 0).pipe(map(() => storage.getStore()))
+  const store = await storage.run('caller', () => lastValueFrom(stores))
+  storage.disable()
+  return store === 'caller'
+}
 
 export const logged: string[] = []
 /** What the node logs depends on the machine: a busy one stalls. */

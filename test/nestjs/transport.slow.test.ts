@@ -29,7 +29,7 @@ import {
   timer,
 } from 'rxjs'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { IS_NEST_10, QUIET, logged, outcomeOf } from './applications.ts'
+import { IS_NEST_10, QUIET, logged, outcomeOf, repliesShareScope } from './applications.ts'
 import { STATES, recipeCluster } from './recipe.ts'
 import { allowWarnings } from '../warnings.ts'
 import '../refuse-warnings.ts'
@@ -272,19 +272,27 @@ describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
 
   it('starts each call, event and reply without what the one before has entered', async () => {
     const [user, seen] = [new AsyncLocalStorage<string>(), [] as unknown[]]
+    const sharesScope = await repliesShareScope()
     const guard = () => {
       seen.push(user.getStore())
       user.enterWith('admin')
     }
+    const replyGuard = (name: string) => () => {
+      // Nest may show a reply what its own subscription has entered, but nothing else.
+      seen.push(sharesScope && user.getStore() === name ? 'own' : user.getStore())
+      user.enterWith(name)
+    }
     const handlers = { note: guard, rows: () => (guard(), range(0, 80)) }
     await user.run('own', async () => {
       await serverOf(1, handlers, { maxConcurrentEvents: 1 })
-      for (const client of [clientOf(), clientOf({ fanOut: true })]) {
+      for (const [at, client] of [clientOf(), clientOf({ fanOut: true })].entries()) {
         for (const index of indexes(80)) client.emit('note', index)
-        client.send('rows', 0).subscribe(guard)
+        const rows = client.send('rows', 0)
+        rows.subscribe(replyGuard(`first caller of client ${at}`))
+        rows.subscribe(replyGuard(`second caller of client ${at}`))
       }
     })
-    await eventually(() => expect(seen.length).toBe(322))
+    await eventually(() => expect(seen.length).toBe(484))
     user.disable()
     expect(new Set(seen)).toEqual(new Set(['own']))
   })
