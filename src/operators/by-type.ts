@@ -53,14 +53,16 @@ export function byType<
   const isKept = ({ msg }: E): boolean => {
     const fields = msg as Fields | null | undefined
     const type = fields?.['type']
-    if (type === undefined && typeof fields === 'object') warnOfOtherTag(fields, kept)
+    if (type === undefined && fields && typeof fields === 'object') warnOfOtherTag(fields, kept)
     return kept.has(type)
   }
   return filter(isKept) as OperatorFunction<E, never>
 }
 
-function warnOfOtherTag(fields: Fields | null, kept: ReadonlySet<unknown>): void {
-  const tag = OTHER_TAGS.find((one) => kept.has(fields?.[one]))
+function warnOfOtherTag(fields: Fields, kept: ReadonlySet<unknown>): void {
+  // A getter could throw, and so end the stream.
+  const valueOf = (tag: string): unknown => Object.getOwnPropertyDescriptor(fields, tag)?.value
+  const tag = OTHER_TAGS.find((one) => kept.has(valueOf(one)))
   if (tag === undefined) return
   warnOnce(
     `byType has dropped a message that has its name in "${tag}", and not in "type": ` +

@@ -36,6 +36,17 @@ it.each(['kind', 'tag', '_tag'])('byType warns once of a wanted name in %s, and 
   expect(warnings).toEqual([expect.stringContaining(`its name in "${tag}", and not in "type"`)])
 })
 
+it('byType runs no getter of a message that it drops', async () => {
+  const refuse = () => {
+    throw new Error('this field must not be read')
+  }
+  const abstract = Object.defineProperty({}, 'kind', { get: refuse })
+  const guarded = new Proxy({}, { get: (_, key) => (key === 'type' ? undefined : refuse()) })
+  const envelopes = [abstract, guarded, { type: 'ask' }].map((msg: unknown) => ({ msg }))
+  const kept = await firstValueFrom(from(envelopes).pipe(byType('ask'), toArray()))
+  expect(kept).toEqual([{ msg: { type: 'ask' } }])
+})
+
 it('typed and request name the field that a spread node lacks', () => {
   simulate({ peers: 2 }, (world) => {
     const node = world.node(1)
