@@ -46,8 +46,11 @@ export function rowsOf(
   all: readonly Step[] = steps,
 ): readonly Row[] {
   const drawn = new Set(steps)
+  /** The number of steps up to the latest save. Saves come in the order of time, so it only grows. */
+  let passed = 0
   const isOmitted = (atMs: number): boolean => {
-    const latest = all.findLast((step) => step.atMs <= atMs)
+    while ((all[passed]?.atMs ?? Infinity) <= atMs) passed++
+    const latest = all[passed - 1]
     return latest !== undefined && !drawn.has(latest)
   }
   const rows: Row[] = []

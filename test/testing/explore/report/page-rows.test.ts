@@ -28,3 +28,31 @@ it.each([
   const rows = rowsOf([], changes, { atMs: 7, check: 'agreement', detail: '' } as Arguments[2])
   expect(rows[1]?.label).toEqual(['saved', expected])
 })
+
+it('reads each step of a long story a few times, however many saves it has', () => {
+  const length = 1_000
+  let reads = 0
+  const all = Array.from({ length }, (_, position): Arguments[0][number] => ({
+    kind: 'fault',
+    position,
+    pids: [1],
+    repeats: 0,
+    text: () => 'heal',
+    get atMs() {
+      reads++
+      return position
+    },
+  }))
+  const saves = all.map(({ position }) => ({
+    position,
+    atMs: position + 0.5,
+    pid: 1,
+    part: 'storage',
+    value: position,
+  }))
+  const violation = { atMs: length, check: 'end', detail: 'never' } as Arguments[2]
+  const rows = rowsOf([all[0]!, all[500]!, all.at(-1)!], saves, violation, all)
+  const saved = rows.filter(({ kind }) => kind === 'save').map(({ json }) => json)
+  expect(saved).toEqual([0, 500, 999])
+  expect(reads).toBeLessThan(10 * length)
+})
