@@ -104,13 +104,13 @@ export function seedLocator({ address: first, basis }: OwnAddress): Locate {
  * Returns the host that stands for all addresses of the family in which a name leads somewhere. A name
  * that leads nowhere yet may come to lead to either family, and `[::]` serves both.
  *
- * @param isInsecure whether any caller is taken, so that a guess must open no further address
+ * @param needsProof whether a guess must open no further address, as when any caller is taken
  */
-export async function everyAddressFor(endpoint: HostEndpoint, isInsecure = false): Promise<string> {
+export async function everyAddressFor(endpoint: HostEndpoint, needsProof = false): Promise<string> {
   if (endpoint.host.startsWith('[')) return hostOf('::')
   if (isIP(endpoint.host) === 4) return '*'
   const route = await routeTo(endpoint)
-  const guesses = isInsecure ? [] : externalAddresses()
+  const guesses = needsProof ? [] : externalAddresses()
   const addresses = route === undefined ? guesses : [route]
   return addresses.some((address) => isIP(address) === 6) ? hostOf('::') : '*'
 }

@@ -2,7 +2,9 @@
 import { Socket } from 'node:dgram'
 import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
+import { firstValueFrom } from 'rxjs'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { systemError } from '../../../src/common/base/system-error.ts'
 import {
   everyAddressFor,
   externalAddresses,
@@ -10,6 +12,8 @@ import {
   ownAddress,
   seedLocator,
 } from '../../../src/discovery/joining/own-address.ts'
+import { joinCluster, memoryTransport } from '../../../src/index.ts'
+import { secretOf } from './deployment.ts'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -163,6 +167,36 @@ describe('names with only IPv6 addresses', () => {
     const hosts = members('unknown.test', 'own.test').map((one) => everyAddressFor(one, true))
     expect(await Promise.all(hosts)).toEqual(['*', '[::]'])
   })
+
+  it.each([
+    ['unknown.test', 'tcp://*:7000'],
+    ['own.test', 'ADDRESS_IN_USE'],
+  ])(
+    'with an endpoint at %s and a port that is taken in IPv6, a start gives %s',
+    { tags: 'slow' },
+    async (name, expected) => {
+      dualStack()
+      const memory = memoryTransport({ microtask: queueMicrotask })
+      const bind: typeof memory.bind = (endpoint, options, handler) => {
+        if (!endpoint.includes('[::]')) return memory.bind(endpoint, options, handler)
+        queueMicrotask(() => handler.failed(systemError('EADDRINUSE', 'in use')))
+        return { send() {}, close: () => queueMicrotask(handler.closed) }
+      }
+      const transport = { ...memory, bind }
+      const options = {
+        cluster: 'shop',
+        clusterSecret: secretOf(1),
+        port: 7_000,
+        minPeers: 0,
+        transport,
+      }
+      const outcome = await joinCluster({ ...options, endpoint: `tcp://${name}:7000` }).then(
+        (node) => firstValueFrom(node.bound()).finally(() => node.close()),
+        ({ code }) => code,
+      )
+      expect(outcome).toBe(expected)
+    },
+  )
 
   it('a node on a machine without IPv6 stays on IPv4 while its endpoint leads nowhere', async () => {
     machine(['192.0.2.1', 'fe80::1'])
