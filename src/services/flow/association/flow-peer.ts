@@ -15,7 +15,7 @@ import type { FlowChannel, FlowLink, MessageLimits } from '../../../common/ports
 import { scheduleAfter } from '../../../common/ports/long-timer.ts'
 import { PING_MS, SETTLE_MS, SILENT_MS, TICK_MS } from '../tuning.ts'
 import type { Association, Carrier, Loss } from './association.ts'
-import { PACKET_BYTES } from './packet.ts'
+import { FEATURE, PACKET_BYTES } from './packet.ts'
 import { PathWatch } from './path-watch.ts'
 import type { StallClock } from './stall-clock.ts'
 
@@ -31,6 +31,7 @@ export interface PeerHost {
   readonly limits: MessageLimits
   readonly clock: StallClock
   readonly isOnDemand: boolean
+  readonly hasRollCalls: boolean
   nextEpoch(): number
   /** Returns whether the peer keeps its side connected, too. */
   isInUse(pid: Pid): boolean
@@ -42,7 +43,12 @@ export interface PeerHost {
   lose(association: Association, loss: Loss): void
 }
 
-/** One peer, through all of its associations. */
+/**
+ * One peer, through all of its associations.
+ *
+ * A roll call connects nodes that have nothing to do with each other, and a pause of one must not
+ * hold up the other. So while neither uses it, an association _rests_, as if its link were idle.
+ */
 export class FlowPeer implements Carrier {
   readonly pid: Pid
   association: Association | undefined
@@ -51,6 +57,7 @@ export class FlowPeer implements Carrier {
   reason: string | undefined
   wasLost = false
   isBusy = false
+  isUnused: boolean
   /** Since when its link has not been up; undefined while it is. */
   awaySinceMs: number | undefined
   readonly path = new PathWatch()
@@ -77,6 +84,7 @@ export class FlowPeer implements Carrier {
   #heardMs = Infinity
   /** From an idle link until its next attempt has a result. That time is no absence. */
   #isWaking = false
+  #isResting = false
   #graceTimer: Unsubscribable | undefined
 
   constructor(pid: Pid, host: PeerHost, channel: FlowChannel) {
@@ -85,6 +93,7 @@ export class FlowPeer implements Carrier {
     this.#host = host
     this.#channel = channel
     this.#epoch = host.nextEpoch()
+    this.isUnused = host.hasRollCalls
   }
 
   get isAway(): boolean {
@@ -115,9 +124,14 @@ export class FlowPeer implements Carrier {
     return this.association?.canResume === true && !clock.expectsPeersBack
   }
 
+  get #isUnusedByBoth(): boolean {
+    return this.isUnused && ((this.association?.features ?? 0) & FEATURE.unused) !== 0
+  }
+
   /** Applies the present state of the link. */
   update(link: FlowLink): void {
-    if (link.state === 'idle') return this.#onIdleLink()
+    this.#isResting &&= this.#isSpare(link)
+    if (link.state === 'idle' || this.#isResting) return this.#onIdleLink()
     const { pid } = this
     const { incarnation = this.#incarnation, accepts } = link
     if (incarnation !== this.#incarnation) {
@@ -156,6 +170,25 @@ export class FlowPeer implements Carrier {
       this.#stopGrace()
       this.association?.wake()
     } else if (this.#graceTimer === undefined && !this.#isWaking) this.#onAway(0)
+    if (this.isAway || !this.#isSpare(link)) return
+    this.#isResting = this.association?.isFlushed === true && this.#channel.inFlight(pid) === 0
+    if (this.#isResting) this.#onIdleLink()
+  }
+
+  /** Ends a rest, until all that waits is acknowledged. */
+  rouse(): void {
+    if (!this.#isResting) return
+    this.#isResting = false
+    this.state = 'up'
+    this.#host.changed(this.pid)
+  }
+
+  /** Notes that this node needs the peer, which then rests no more. */
+  use(): void {
+    if (!this.isUnused) return
+    this.isUnused = false
+    this.rouse()
+    this.#host.changed(this.pid)
   }
 
   /** A process that has stalled may do so again before its connection stands, which looks like a crash. */
@@ -212,6 +245,7 @@ export class FlowPeer implements Carrier {
     if (isLost) this.#failLater('peer-timeout', `messages to peer ${this.pid} were lost`)
     else if (this.#failure === undefined)
       this.association?.settled(this.#channel.inFlight(this.pid))
+    if (this.#isUnusedByBoth) this.#host.changed(this.pid)
   }
 
   fail(detail: string): void {
@@ -252,6 +286,13 @@ export class FlowPeer implements Carrier {
     this.#epoch = this.#host.nextEpoch()
     this.#failure = undefined
     this.#end(loss)
+  }
+
+  /** Returns whether the association is sound, and neither node has a use for it. */
+  #isSpare({ state, incarnation }: FlowLink): boolean {
+    if (!this.#isUnusedByBoth || this.#failure !== undefined) return false
+    const isSound = state === 'up' && incarnation === this.association?.incarnation
+    return isSound && !this.#host.isInUse(this.pid)
   }
 
   /** The association outlives the session: nothing was in flight, so there is no gap. */

@@ -81,6 +81,8 @@ export const FEATURE = {
   /** No feature, but set from the start of a node's close. A bit leaves the size of a `mark` alone. */
   closing: 64,
   lateAcks: 128,
+  /** No feature, but set while a node has no use for the association, other than a roll call. */
+  unused: 256,
 } as const
 /** The features that every node of this release has. */
 export const FEATURES =

@@ -92,7 +92,10 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   /** Members need no roll call, because their heartbeats say who listens. */
   askAll(topic: string): void {
     const search = this.#searches.get(topic)
-    if (search?.kept?.length && !this.#isMember) search.round ||= this.#rollCall.begin()
+    if (!search?.kept?.length || this.#isMember || search.round > 0) return
+    search.round = this.#rollCall.begin()
+    for (const pid of this.#mesh.peers.keys())
+      if (this.#connected.has(`${pid} ${topic}`)) this.#mesh.reach(pid)
   }
 
   isBlind(topic: string): boolean {
@@ -117,7 +120,10 @@ export class BusRendezvous implements Rendezvous, RecordIndex {
   countListener(topic: string, pid: Pid, by: 1 | -1): void {
     countIn(this.#connected, `${pid} ${topic}`, by)
     const search = this.#searches.get(topic)
-    if (by === 1 && search?.round && search.served.has(pid)) search.hasLatePattern = true
+    if (by === -1 || !search?.round) return
+    // The bus may not have named this listener, and a resting one would get no messages.
+    this.#mesh.reach(pid)
+    if (search.served.has(pid)) search.hasLatePattern = true
   }
 
   findPublishers(name: string): ReturnType<Rendezvous['findPublishers']> {

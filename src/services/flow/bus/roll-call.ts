@@ -41,8 +41,9 @@ export class RollCall {
       const isAwaited = this.#awaits(pid)
       // Since its last answer, the peer may have started, or opened the channel.
       channel.redial(pid)
-      const peer = this.#mesh.reach(pid)
+      const peer = this.#mesh.meet(pid)
       peer?.probe()
+      peer?.rouse()
       if (!isAwaited) this.#questions.set(pid, { round, former: peer?.association })
     }
     return round
@@ -65,7 +66,7 @@ export class RollCall {
   }
 
   #hasAnswered(pid: Pid, { round, former }: Question): boolean {
-    const peer = this.#mesh.reach(pid)
+    const peer = this.#mesh.meet(pid)
     if (peer === undefined || this.#mesh.listen().link(pid)?.isMainRefused === true) return true
     const { state, association } = peer
     if (association === undefined) return state === 'unopened' || state === 'unsupported'

@@ -1,6 +1,6 @@
 /** Sends a node's records to one peer: all of them first, and then the changes. */
 import type { Association, Greeting, OrderedWriter } from '../association/association.ts'
-import { MESSAGE, type PacketWriter } from '../association/packet.ts'
+import { FEATURE, MESSAGE, type PacketWriter } from '../association/packet.ts'
 import type { Content, Kind } from './record.ts'
 import { fieldsOfGreeting, writeRecord } from './record-message.ts'
 
@@ -37,6 +37,8 @@ export class RecordSender implements OrderedWriter {
   #greeting: Greeting | undefined
   #highestSent = 0
   #markedVersion = -1
+  /** Whether the last `mark` has let the peer rest. */
+  #wasUnused = false
 
   constructor(association: Association, records: OwnRecords, greeting: Greeting | undefined) {
     this.#association = association
@@ -54,6 +56,11 @@ export class RecordSender implements OrderedWriter {
 
   get isUrgent(): boolean {
     return this.#urgent.size > 0
+  }
+
+  /** Whether the peer may be resting, although this node has come to use the association. */
+  get mustTellUse(): boolean {
+    return this.#wasUnused && this.#association.carrier.isUnused !== true
   }
 
   changed(ref: number, kind: Kind): void {
@@ -91,10 +98,12 @@ export class RecordSender implements OrderedWriter {
     }
     const { version, awaitsConfirmation } = this.#records
     const [firstUnsent = version + 1] = this.#unsent.values()
-    if (firstUnsent - 1 > this.#markedVersion) {
+    if (firstUnsent - 1 > this.#markedVersion || this.mustTellUse) {
       const mustConfirm = awaitsConfirmation || Math.max(0, this.#markedVersion) < this.required
       this.#markedVersion = firstUnsent - 1
-      const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, this.#records.features]
+      this.#wasUnused = this.#association.carrier.isUnused === true
+      const features = this.#records.features & ~(this.#wasUnused ? 0 : FEATURE.unused)
+      const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, features]
       const greeting = fieldsOfGreeting(this.#greeting)
       const rest = this.#records.awaitsViewers ? [greeting[0], greeting[1], true] : greeting
       packet.message([...mark, ...rest])

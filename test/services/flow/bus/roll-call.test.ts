@@ -1,5 +1,5 @@
 /** On a bus without a roster, the first wait of a topic hears from every running peer. */
-import { map, merge } from 'rxjs'
+import { Subject, map, merge } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
@@ -309,3 +309,116 @@ it(
     })
   },
 )
+
+describe.each([
+  ['eager', {}],
+  ['lazy', LAZY],
+])('with %s sessions, two nodes that have met only in a roll call', (_, options) => {
+  const Third = rx.defineTopic({ name: 'third', value: AnyNews.value })
+  const Echo = rx.defineRequest({ name: 'echo', request: AnyNews.value, reply: AnyNews.value })
+
+  /** Node 2 listens to the topic of node 1. Node 3 has only a service and another topic. */
+  function afterRollCall(body: (world: World, server: ReturnType<typeof withBus>) => void) {
+    onBus(options, (world, server) => {
+      listen(world, 2)
+      listen(world, 3, Other)
+      world.as(3, (node) => see(rx.handle(node, Echo, ({ msg }) => msg, { offer: true })))
+      expect(resultOf(world, send(world)).isTrue).toBe(true)
+      world.run(100)
+      body(world, server)
+    })
+  }
+
+  describe.each([
+    [1, 3],
+    [3, 1],
+  ])('do not let a pause of node %i delay', (paused, running) => {
+    it('a ready callback or a job of the other', () =>
+      afterRollCall((world) => {
+        world.pause(paused)
+        const events: string[] = []
+        world.as(running, (node) => {
+          see(rx.listen(node, Third, '>', { ready: () => events.push('ready') }))
+          see(rx.onOneNode(node, 'job', () => [events.push('job')]))
+        })
+        world.run(1_500)
+        expect(events).toEqual(['ready', 'job'])
+      }))
+
+    it('the close of the other', () =>
+      afterRollCall((world) => {
+        world.pause(paused)
+        const closed = world.as(running, (node) => {
+          void node.close()
+          return see(node.closed)
+        })
+        world.run(300)
+        expect(closed.end).toBe('complete')
+      }))
+  })
+
+  it.each([
+    [1, 3],
+    [3, 1],
+  ])('still get from node %i to a new listener on node %i', (from, to) =>
+    afterRollCall((world) => {
+      const values = new Subject<number>()
+      world.as(from, (node) => see(values.pipe(rx.publish(node, Third, 'a'))))
+      world.run(1_000)
+      const heard = listen(world, to, Third)
+      world.as(from, () => values.next(7))
+      world.run(10)
+      expect(heard).toMatchObject([{ msg: 7 }])
+    }),
+  )
+
+  it('still get the topic of that wait to a new listener', () =>
+    afterRollCall((world) => {
+      const heard = listen(world, 3)
+      world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 7))
+      world.run(10)
+      expect(heard).toMatchObject([{ msg: 7 }])
+    }))
+
+  it('report no gap of a publisher that had crashed before the listener began', () =>
+    afterRollCall((world) => {
+      world.crash(1)
+      world.run(10_000)
+      const gaps: unknown[] = []
+      world.as(3, (node) => see(rx.listen(node, AnyNews, '>', { missed: (gap) => gaps.push(gap) })))
+      world.restart(1)
+      expect([resultOf(world, send(world)).isTrue, gaps]).toEqual([true, []])
+    }))
+
+  it('still call each other', () =>
+    afterRollCall((world) => {
+      const replies = world.as(1, (node) => see(rx.request(node, rx.oneOf(), Echo, 7))).values
+      world.run(300)
+      expect(replies).toMatchObject([{ msg: 7 }])
+    }))
+
+  it('answer a further roll call, and then rest again', () =>
+    afterRollCall((world) => {
+      const { isTrue, tookMs } = resultOf(world, send(world, Third))
+      expect([isTrue, tookMs < 300]).toEqual([true, true])
+      world.pause(1)
+      let isReady = false
+      world.as(3, (node) => see(rx.listen(node, Other, 'b', { ready: () => (isReady = true) })))
+      world.run(300)
+      expect(isReady).toBe(true)
+    }))
+
+  it.each(['before', 'after'])(
+    'stay awake for a listener that the bus does not name, and that has begun %s the roll call',
+    (when) =>
+      afterRollCall((world, server) => {
+        server.drops = () => true
+        const topic = when === 'before' ? Other : Third
+        const heard = listen(world, 3, topic)
+        const first = resultOf(world, send(world, topic)).isTrue
+        world.run(100)
+        const second = resultOf(world, send(world, topic)).isTrue
+        expect([first, second, heard.length]).toEqual([true, true, 2])
+      }),
+  )
+})
