@@ -26,6 +26,8 @@ export interface FlowLink {
   readonly isMainLost: boolean
   /** Whether the peer is absent, or refuses this node. A silent one may be running. */
   readonly isMainRefused: boolean
+  /** Whether this channel's last dial has found nobody. On NATS, an idle main link notices a crash later. */
+  readonly isRefused: boolean
   /** The process that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
   readonly accepts: MessageLimits
@@ -52,7 +54,7 @@ export interface FlowChannel {
   isPeer(pid: Pid): boolean
   /** Opens the main link to a peer that is idle. */
   wake(pid: Pid): void
-  /** Dials a peer again at once if it was absent, so that `isMainRefused` is up to date. */
+  /** Dials a peer again at once if it was absent, so that its refusals are up to date. */
   redial(pid: Pid): void
   connect(pid: Pid): void
   /** Closes the connection to a peer. What is in flight is lost. */

@@ -27,6 +27,7 @@ export function openFlowChannel(
     isMainUp: false,
     isMainLost: false,
     isMainRefused: false,
+    isRefused: false,
     incarnation: undefined,
     accepts: pipeline.config,
   } as const
@@ -40,7 +41,10 @@ export function openFlowChannel(
     pids: () => dispatcher.pids,
     isPeer,
     wake: (pid) => lazy?.wake(pid),
-    redial: (pid) => channels.main.dispatcher.outboxes.get(pid)?.redial(),
+    redial: (pid) => {
+      channels.main.dispatcher.outboxes.get(pid)?.redial()
+      outboxes.get(pid)?.redial()
+    },
     link: (pid) => {
       const [own, main] = [outboxes.get(pid), channels.main.dispatcher.outboxes.get(pid)]
       if (own === undefined || main === undefined) return lazy?.members.has(pid) ? idle : undefined
@@ -57,6 +61,7 @@ export function openFlowChannel(
         isMainUp,
         isMainLost,
         isMainRefused,
+        isRefused: own.wasDialRefused,
         incarnation,
         accepts,
       }

@@ -306,7 +306,8 @@ export class LinkDriver implements ConnectionHandler {
   /** Handles a connection that has ended by itself, and not through `LinkConnection.detach`. */
   closed(reason: string, error?: Error & { readonly code?: string | undefined }): void {
     this.#connection = undefined
-    this.wasRefused = error?.code === 'ECONNREFUSED' || error?.code === 'EACCES'
+    // A connection that was open may also have ended because its peer has restarted.
+    this.wasRefused = !this.#hasOpened && ['ECONNREFUSED', 'EACCES'].includes(error?.code ?? '')
     if (error?.code === 'EMFILE') this.#onOutOfDescriptors(error)
     else if (!this.#hasOpened && this.#keys.failed(error?.code, this.#link.sessions.size)) {
       // The driver dials again with another key. To the link this is still the same attempt, but

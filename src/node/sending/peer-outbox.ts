@@ -151,6 +151,11 @@ export class PeerOutbox implements SessionObserver {
     return this.#link === undefined || this.#link.wasRefused || this.#session.status === 'refused'
   }
 
+  /** Whether the last dial has found nobody. That may be long ago, unless `redial` has preceded it. */
+  get wasDialRefused(): boolean {
+    return this.#link?.wasRefused === true
+  }
+
   get accepts(): OutboundSession['accepts'] {
     return this.#session.accepts
   }

@@ -67,7 +67,8 @@ export class RollCall {
 
   #hasAnswered(pid: Pid, { round, former }: Question): boolean {
     const peer = this.#mesh.meet(pid)
-    if (peer === undefined || this.#mesh.listen().link(pid)?.isMainRefused === true) return true
+    const link = this.#mesh.listen().link(pid)
+    if (peer === undefined || link?.isMainRefused === true || link?.isRefused === true) return true
     const { state, association } = peer
     if (association === undefined) return state === 'unopened' || state === 'unsupported'
     return this.#directory.hasConfirmed(association, association === former ? round : 0)

@@ -1,8 +1,10 @@
 /** `whenPublished` between nodes of `createNode` on a real NATS server. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { firstValueFrom } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import * as rx from 'rx-cluster'
+import { natsTransport } from 'rx-cluster/nats'
 import { client, collect, configOf, eventually, open, server, withNats } from './servers.ts'
 
 const Rows = rx.defineTopic({ name: 'rows', value: z.number() })
@@ -33,6 +35,24 @@ withNats('whenPublished', () => {
       const heard = await listen(listener!)
       await closing!.close()
       expect([await send(publisher!), heard.length]).toEqual([true, 1])
+    },
+  )
+
+  it.each(['listens to another topic', 'uses no topics'])(
+    'is true beside a peer that %s, and has just crashed',
+    async (role) => {
+      const { url } = await server()
+      const config = configOf(url, [1, 2, 3])
+      const connection = await client(url)
+      const transport = natsTransport(connection)
+      const [listener, crashing] = [await open(config, 2), await open(config, 3, { transport })]
+      const Other = rx.defineTopic({ name: 'other', value: z.number() })
+      if (role !== 'uses no topics') collect(rx.listen(crashing, Other))
+      const heard = await listen(listener)
+      const publisher = await open(config, 1)
+      await firstValueFrom(publisher.ready())
+      await connection.close()
+      expect([await send(publisher), heard.length]).toEqual([true, 1])
     },
   )
 
