@@ -35,7 +35,10 @@ export interface ListenOptions {
    * With `via: 'bus'`, it means only that this node's own NATS server knows the listener.
    */
   readonly ready?: Sink<void> | undefined
-  /** Notified of each gap in the messages, caused by dropped messages or a lost publisher. */
+  /**
+   * Notified of each gap in the messages, caused by dropped messages or a lost publisher. A lost
+   * publisher is reported at once and without a count, even if `maxStallMs` keeps its messages.
+   */
   readonly missed?: Sink<Missed> | undefined
   /**
    * Receives each message that does not match the schema. If omitted, the first such message causes
