@@ -48,6 +48,7 @@ export interface PeerHost {
  *
  * A roll call connects nodes that have nothing to do with each other, and a pause of one must not
  * hold up the other. So while neither uses it, an association _rests_, as if its link were idle.
+ * It then carries no changes, so the peer's records count again only after its next answer.
  */
 export class FlowPeer implements Carrier {
   readonly pid: Pid
@@ -57,7 +58,9 @@ export class FlowPeer implements Carrier {
   reason: string | undefined
   wasLost = false
   isBusy = false
+  /** Whether neither node has had a use for the other, as far as this one knows. */
   isUnused: boolean
+  isResting = false
   /** Since when its link has not been up; undefined while it is. */
   awaySinceMs: number | undefined
   readonly path = new PathWatch()
@@ -84,7 +87,6 @@ export class FlowPeer implements Carrier {
   #heardMs = Infinity
   /** From an idle link until its next attempt has a result. That time is no absence. */
   #isWaking = false
-  #isResting = false
   #graceTimer: Unsubscribable | undefined
 
   constructor(pid: Pid, host: PeerHost, channel: FlowChannel) {
@@ -130,8 +132,8 @@ export class FlowPeer implements Carrier {
 
   /** Applies the present state of the link. */
   update(link: FlowLink): void {
-    this.#isResting &&= this.#isSpare(link)
-    if (link.state === 'idle' || this.#isResting) return this.#onIdleLink()
+    this.isResting &&= this.#isSpare(link)
+    if (link.state === 'idle' || this.isResting) return this.#onIdleLink()
     const { pid } = this
     const { incarnation = this.#incarnation, accepts } = link
     if (incarnation !== this.#incarnation) {
@@ -171,14 +173,14 @@ export class FlowPeer implements Carrier {
       this.association?.wake()
     } else if (this.#graceTimer === undefined && !this.#isWaking) this.#onAway(0)
     if (this.isAway || !this.#isSpare(link)) return
-    this.#isResting = this.association?.isFlushed === true && this.#channel.inFlight(pid) === 0
-    if (this.#isResting) this.#onIdleLink()
+    this.isResting = this.association?.isFlushed === true && this.#channel.inFlight(pid) === 0
+    if (this.isResting) this.#onIdleLink()
   }
 
   /** Ends a rest, until all that waits is acknowledged. */
   rouse(): void {
-    if (!this.#isResting) return
-    this.#isResting = false
+    if (!this.isResting) return
+    this.isResting = false
     this.state = 'up'
     this.#host.changed(this.pid)
   }
@@ -188,6 +190,13 @@ export class FlowPeer implements Carrier {
     if (!this.isUnused) return
     this.isUnused = false
     this.rouse()
+    this.#host.changed(this.pid)
+  }
+
+  /** Notes a `mark` of a peer that was unused so far. Its features say whether it still is. */
+  marked(mustConfirm: boolean): void {
+    if (!this.#isUnusedByBoth) this.use()
+    else if (mustConfirm) this.rouse()
     this.#host.changed(this.pid)
   }
 
@@ -292,7 +301,7 @@ export class FlowPeer implements Carrier {
   #isSpare({ state, incarnation }: FlowLink): boolean {
     if (!this.#isUnusedByBoth || this.#failure !== undefined) return false
     const isSound = state === 'up' && incarnation === this.association?.incarnation
-    return isSound && !this.#host.isInUse(this.pid)
+    return isSound && this.association?.isReturning === false && !this.#host.isInUse(this.pid)
   }
 
   /** The association outlives the session: nothing was in flight, so there is no gap. */

@@ -10,7 +10,7 @@ const { value } = AnyNews
 const PIDS = [1, 2, 3, 4, 5, 6]
 const TOPICS = upTo(12).map((n) => rx.defineTopic({ name: `topic-${n}`, value }))
 const Echo = rx.defineRequest({ name: 'echo', request: value, reply: value })
-const SEEDS = Number(process.env['SEEDS'] ?? 6)
+const SEEDS = Number(process.env['SEEDS'] ?? 16)
 
 /** Returns what has gone wrong in a run without faults. */
 function problemsOf(world: World, seed: number): string[] {

@@ -226,7 +226,10 @@ describe('behind an idle link, whose records are outdated, the first wait', () =
     onBus({ limits: { connect: 'lazy', idleMs: 1_000 } }, (world) => {
       world.as(2, (node) => see(rx.listen(node, former, 'b')))
       const topic = rx.defineTopic({ name: 'third', value: AnyNews.value })
+      // A listener uses the association. After a roll call alone, its records would not count.
+      const third = world.as(2, (node) => see(rx.listen(node, topic)))
       expect(resultOf(world, send(world, topic)).isTrue).toBe(true)
+      world.as(2, () => third.subscription!.unsubscribe())
       world.run(5_000)
       change(world)
       const heard = listen(world, 2)
@@ -390,6 +393,37 @@ describe.each([
       expect([resultOf(world, send(world)).isTrue, gaps]).toEqual([true, []])
     }))
 
+  describe('do not go by the patterns from before their rest', () => {
+    /** Node 3 listens to `Third` during a further roll call, and then changes that. */
+    function afterChange(pattern: string, body: (world: World, stop: () => void) => void) {
+      afterRollCall((world) => {
+        const { subscription } = world.as(3, (node) => see(rx.listen(node, Third, pattern)))
+        const fourth = rx.defineTopic({ name: 'fourth', value: AnyNews.value })
+        expect(resultOf(world, send(world, fourth)).isTrue).toBe(true)
+        body(world, () => world.as(3, () => subscription!.unsubscribe()))
+      })
+    }
+
+    function sendDuringTurn(world: World) {
+      world.pause(3)
+      world.at(world.nowMs + 600, () => world.resume(3))
+      return resultOf(world, send(world, Third)).isTrue
+    }
+
+    it('if one was added', () =>
+      afterChange('b', (world) => {
+        const heard = listen(world, 3, Third)
+        expect([sendDuringTurn(world), heard.length]).toEqual([true, 1])
+      }))
+
+    it('if the only one was removed', () =>
+      afterChange('>', (world, stop) => {
+        stop()
+        world.run(100)
+        expect([sendDuringTurn(world), world.node(1).stats().flow?.unheard]).toEqual([true, 2])
+      }))
+  })
+
   it('still call each other', () =>
     afterRollCall((world) => {
       const replies = world.as(1, (node) => see(rx.request(node, rx.oneOf(), Echo, 7))).values
@@ -422,3 +456,21 @@ describe.each([
       }),
   )
 })
+
+it('without a roll call, a node that was called stays awake for the successor of its caller', () =>
+  onBus({}, (world) => {
+    const Echo = rx.defineRequest({ name: 'echo', request: AnyNews.value, reply: AnyNews.value })
+    world.as(1, (node) => see(rx.handle(node, Echo, ({ msg }) => msg, { offer: true })))
+    world.as(2, (node) => see(rx.request(node, rx.oneOf(), Echo, 7)))
+    world.run(1_000)
+    world.crash(2)
+    world.restart(2)
+    const heard = listen(world, 2)
+    world.run(3_000)
+    world.pause(2)
+    world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 1))
+    world.run(600)
+    world.resume(2)
+    world.run(100)
+    expect(heard).toHaveLength(1)
+  }))
