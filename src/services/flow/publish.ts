@@ -36,8 +36,8 @@ export interface ListenOptions {
    */
   readonly ready?: Sink<void> | undefined
   /**
-   * Notified of each gap in the messages, caused by dropped messages or a lost publisher. A lost
-   * publisher is reported at once and without a count, even if `maxStallMs` keeps its messages.
+   * Notified of each gap in the messages, caused by dropped messages or a lost publisher. A node
+   * that keeps running reports a lost publisher at once, and without a count, even with `maxStallMs`.
    */
   readonly missed?: Sink<Missed> | undefined
   /**
