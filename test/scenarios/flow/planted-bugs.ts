@@ -18,8 +18,8 @@ export const FLOW_BUGS: Readonly<Record<string, readonly Edit[]>> = {
   'presence that outlives a restart of its owner': [
     [
       'services/flow/directory/directory',
-      "this.#setState(view, 'loading')",
-      'this.#setState(view, view.state)',
+      "undefined) this.#setState(view, 'loading')",
+      'undefined) this.#setState(view, view.state)',
     ],
   ],
 }
