@@ -51,7 +51,11 @@ withNats('whenPublished', () => {
       const heard = await listen(listener)
       const publisher = await open(config, 1)
       await firstValueFrom(publisher.ready())
+      const probe = await client(url)
       await connection.close()
+      // Until the server has noticed the crash, the peer is only silent.
+      const ask = () => probe.request('rxc.orders.9.3.probe', '', { timeout: 50 })
+      await eventually(() => expect(ask()).rejects.toThrow(/no responders/))
       expect([await send(publisher), heard.length]).toEqual([true, 1])
     },
   )
