@@ -68,6 +68,7 @@ EXAMPLES['39af106a'] = EXAMPLES.cf52dfcf
 EXAMPLES['01228765'] = EXAMPLES.cf52dfcf
 EXAMPLES.db842b13 = EXAMPLES.cf52dfcf
 EXAMPLES['689d1967'] = EXAMPLES.cf52dfcf
+EXAMPLES.d2afdd9e = EXAMPLES.cf52dfcf
 
 /** @type {Set<string>} Most examples are the same in several releases, and need to run only once. */
 const started = new Set()

@@ -15,7 +15,7 @@ export const RETAIN_RELEASE = 'cf52dfcf'
 /** The first release with `retainedMap`. */
 export const MAP_RELEASE = '3d6b6cf2'
 /** The releases from that one on, the oldest first. */
-export const SINCE_MAPS = [MAP_RELEASE, 'b2c1d4b9', 'd9588a5a', 'ac3601b0', '171f40e8', '39af106a', '01228765', 'db842b13', '689d1967']
+export const SINCE_MAPS = [MAP_RELEASE, 'b2c1d4b9', 'd9588a5a', 'ac3601b0', '171f40e8', '39af106a', '01228765', 'db842b13', '689d1967', 'd2afdd9e']
 /** The first release with `joinCluster({ nats })`. */
 export const NATS_JOIN_RELEASE = '39af106a'
 export const RELEASES = [

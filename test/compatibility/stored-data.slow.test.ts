@@ -111,6 +111,8 @@ it.each([
   ['crashed', 'db842b13'],
   ['closed', '689d1967'],
   ['crashed', '689d1967'],
+  ['closed', 'd2afdd9e'],
+  ['crashed', 'd2afdd9e'],
 ])('lets the keys in a %s folder of %s expire', async (name, release) => {
   const { open, path } = await unpack(release)
   execFileSync('tar', ['-xzf', fixture(`${release}/expiring.tar.gz`), '-C', path])
@@ -190,6 +192,7 @@ it.each([
   ['01228765', 2],
   ['db842b13', 2],
   ['689d1967', 2],
+  ['d2afdd9e', 2],
 ])('the folders of the store of %s have format %i', async (release, format) => {
   const { path } = await unpack(release)
   for (const pid of [2, 3, 4]) {

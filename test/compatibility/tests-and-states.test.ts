@@ -41,6 +41,7 @@ describe.each([
   ['01228765', marbleCommandsOf(library, testing)],
   ['db842b13', marbleCommandsOf(library, testing)],
   ['689d1967', marbleCommandsOf(library, testing)],
+  ['d2afdd9e', marbleCommandsOf(library, testing)],
 ])('of %s', (release, commands) => {
   it.each([
     ['protocol', VALUES],
