@@ -1,9 +1,9 @@
 /** Pids from IPv4 addresses, for members that all have the same name. */
 import { isIPv4 } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import { describeValue } from '../common/base/describe-value.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 import type { Pid } from '../common/model/pid.ts'
+import { listInterfaces } from '../common/runtime/network-interfaces.ts'
 
 /**
  * Returns the pid of an IPv4 address: its last three numbers, as 24 bits. 10.0.1.2 is 258.
@@ -46,7 +46,7 @@ export function ipv4Pid(address: string = ipv4Address()): Pid {
  */
 export function ipv4Address(): string {
   if (process.env['POD_IP']) return process.env['POD_IP']
-  const addresses = Object.values(networkInterfaces())
+  const addresses = Object.values(listInterfaces())
     .flatMap((list = []) => list)
     .filter(({ family, internal }) => family === 'IPv4' && !internal)
     .map(({ address }) => address)

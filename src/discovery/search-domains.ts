@@ -6,10 +6,10 @@
  * each look-up searches again, and only a form that lists this node or a member counts as proven.
  */
 import { readFileSync } from 'node:fs'
-import { networkInterfaces } from 'node:os'
 import { EMPTY, type Observable, type ObservableInput, catchError } from 'rxjs'
 import { concatMap, defer, filter, first, map, merge, of, timeout, timer } from 'rxjs'
 import type { Environment } from '../common/ports/environment.ts'
+import { listInterfaces } from '../common/runtime/network-interfaces.ts'
 import type { DnsResolver, SrvRecord } from './dns-resolver.ts'
 
 /** `orders.shop.svc` is the longest short name of Kubernetes. */
@@ -142,7 +142,7 @@ export class SearchingResolver implements DnsResolver {
 
 /** Before the node has chosen its address, it may be any external one of this machine. */
 function listsThisMachine(hosts: readonly string[]): boolean {
-  const own = Object.values(networkInterfaces()).flatMap((list = []) => list)
+  const own = Object.values(listInterfaces()).flatMap((list = []) => list)
   return own.some(({ address, internal }) => !internal && hosts.includes(address))
 }
 

@@ -2,9 +2,9 @@
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIP } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { type HostEndpoint, isLoopback } from '../../common/model/endpoint.ts'
+import { listInterfaces } from '../../common/runtime/network-interfaces.ts'
 import { hostOf } from './look-up.ts'
 
 const ROUTES_MAX = 4
@@ -19,7 +19,7 @@ export interface OwnAddress {
 
 /** Returns the addresses that other machines may reach. */
 export function externalAddresses(): readonly string[] {
-  return Object.values(networkInterfaces())
+  return Object.values(listInterfaces())
     .flatMap((list = []) => list)
     .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
     .map(({ address }) => address)
@@ -55,7 +55,10 @@ export async function ownAddress(
   const [address] = addresses
   if (address !== undefined && (canMove || addresses.length === 1))
     return { address, basis: 'guess' }
-  const has = addresses.length === 0 ? 'no address' : `several addresses (${addresses.join(', ')})`
+  const has =
+    addresses.length === 0
+      ? 'no address that this process can list'
+      : `several addresses (${addresses.join(', ')})`
   const found = `there is no route to any member and this machine has ${has}`
   const advice = 'check the dns and seeds options, pass the host option, or set POD_IP'
   const message = `cannot choose this node's address, because ${found}: ${advice}`

@@ -93,7 +93,7 @@ it.each([
 })
 
 it.each([
-  [[], { canMove: true }, 'no address'],
+  [[], { canMove: true }, 'no address that this process can list'],
   [
     ['192.0.2.1', '2001:db8::1', '192.0.2.2'],
     undefined,
@@ -169,17 +169,19 @@ describe('names with only IPv6 addresses', () => {
   })
 
   it.each([
-    ['unknown.test', 'tcp://*:7000'],
-    ['own.test', 'ADDRESS_IN_USE'],
+    ['unknown.test', 'EADDRINUSE', 'tcp://*:7000'],
+    ['own.test', 'EADDRINUSE', 'ADDRESS_IN_USE'],
+    ['unknown.test', 'EAFNOSUPPORT', 'tcp://*:7000'],
+    ['own.test', 'EAFNOSUPPORT', 'BIND_FAILED'],
   ])(
-    'with an endpoint at %s and a port that is taken in IPv6, a start gives %s',
+    'with an endpoint at %s and a port that fails with %s in IPv6, a start gives %s',
     { tags: 'slow' },
-    async (name, expected) => {
+    async (name, code, expected) => {
       dualStack()
       const memory = memoryTransport({ microtask: queueMicrotask })
       const bind: typeof memory.bind = (endpoint, options, handler) => {
         if (!endpoint.includes('[::]')) return memory.bind(endpoint, options, handler)
-        queueMicrotask(() => handler.failed(systemError('EADDRINUSE', 'in use')))
+        queueMicrotask(() => handler.failed(systemError(code, 'refused')))
         return { send() {}, close: () => queueMicrotask(handler.closed) }
       }
       const transport = { ...memory, bind }
@@ -192,7 +194,7 @@ describe('names with only IPv6 addresses', () => {
       }
       const outcome = await joinCluster({ ...options, endpoint: `tcp://${name}:7000` }).then(
         (node) => firstValueFrom(node.bound()).finally(() => node.close()),
-        ({ code }) => code,
+        (error) => error.code,
       )
       expect(outcome).toBe(expected)
     },

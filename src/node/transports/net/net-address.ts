@@ -1,10 +1,10 @@
 /** Endpoints as `node:net` takes them. */
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { systemError } from '../../../common/base/system-error.ts'
+import { listInterfaces } from '../../../common/runtime/network-interfaces.ts'
 import { withoutBrackets } from './address.ts'
 
 /** Where a socket of `node:net` listens or connects. */
@@ -52,5 +52,5 @@ function ipOf(host: string): string | undefined {
   if (host === '*') return '0.0.0.0'
   if (host.toLowerCase() === 'localhost') return '127.0.0.1'
   if (isIP(withoutBrackets(host)) !== 0) return withoutBrackets(host)
-  return networkInterfaces()[host]?.find(({ family }) => family === 'IPv4')?.address
+  return listInterfaces()[host]?.find(({ family }) => family === 'IPv4')?.address
 }

@@ -9,11 +9,15 @@ import { formatAddress } from '../net/address.ts'
 import { monitorEvents } from './monitor-events.ts'
 import { readFrames } from './read-frames.ts'
 import { requireDescriptors } from '../../../common/runtime/free-descriptors.ts'
+import { systemError } from '../../../common/base/system-error.ts'
+import { lacksNetlink } from '../../../common/runtime/network-interfaces.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { bindRouter } from './bind-router.ts'
 
 /** A full cache is cleared and filled again. */
 const CONNECTION_IDS_MAX = 4_096
+const NETLINK_ADVICE =
+  'ZeroMQ cannot list the network interfaces: add AF_NETLINK to RestrictAddressFamilies'
 
 /** A ROUTER that listens. */
 export class RouterSocket implements BoundSocket {
@@ -32,6 +36,9 @@ export class RouterSocket implements BoundSocket {
     const router = this.#router
     const address = formatAddress(endpoint)
     try {
+      // libzmq lists the interfaces for any host but `*`, and aborts the process if it cannot.
+      if ('host' in endpoint && endpoint.host !== '*' && lacksNetlink())
+        throw systemError('EAFNOSUPPORT', NETLINK_ADVICE)
       await bindRouter(router, address)
     } catch (error) {
       router.close()

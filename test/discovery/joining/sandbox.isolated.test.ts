@@ -1,0 +1,65 @@
+/** Nodes in a sandbox that refuses to list the network interfaces, as a hardened systemd unit does. */
+import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
+import { firstValueFrom } from 'rxjs'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { freePorts } from '../../../harness/ports.js'
+import { ipv4Address } from '../../../src/discovery/ipv4-pid.ts'
+import { everyAddressFor, ownAddress } from '../../../src/discovery/joining/own-address.ts'
+import { createNode, joinCluster } from '../../../src/index.ts'
+import { secretOf } from './deployment.ts'
+
+beforeEach(() => {
+  vi.spyOn(os, 'networkInterfaces').mockImplementation(() => {
+    const fields = { code: 'ERR_SYSTEM_ERROR', errno: os.constants.errno.EAFNOSUPPORT }
+    throw Object.assign(new Error('uv_interface_addresses has failed'), fields)
+  })
+  syncBuiltinESMExports()
+})
+
+afterEach(() => {
+  vi.restoreAllMocks()
+  vi.unstubAllEnvs()
+  syncBuiltinESMExports()
+})
+
+it.each([
+  ['tls', 'endpoint'],
+  ['tcp', 'endpoint'],
+  ['tls', 'seed'],
+])('a member on %s starts if a name is its %s', { tags: 'slow' }, async (scheme, role) => {
+  const [port] = await freePorts(1)
+  const named = `${scheme}://localhost:${port}`
+  const node = await joinCluster({
+    cluster: 'shop',
+    clusterSecret: secretOf(1),
+    port,
+    seeds: [named],
+    endpoint: role === 'endpoint' ? named : undefined,
+  })
+  const bound = await firstValueFrom(node.bound()).finally(() => node.close())
+  expect(bound).toContain(`:${port}`)
+})
+
+it('a member whose endpoint leads nowhere yet listens in IPv4', async () => {
+  // The resolver refuses a name with an empty label, and asks no server.
+  expect(await everyAddressFor({ scheme: 'tcp', host: 'no..route', port: 7_000 })).toBe('*')
+})
+
+it('a node that needs the list says which option replaces it', async () => {
+  vi.stubEnv('POD_IP', '')
+  await expect(ownAddress([])).rejects.toMatchObject({
+    code: 'DISCOVERY_FAILED',
+    message: expect.stringContaining('pass the host option'),
+  })
+  expect(ipv4Address).toThrow('set POD_IP')
+})
+
+it('a node on plain ZeroMQ fails with advice at an address for which libzmq would abort', async () => {
+  const [port] = await freePorts(1)
+  const peers = [{ pid: 1, endpoint: `tcp://127.0.0.1:${port}` }]
+  await expect(createNode({ cluster: 'shop', peers }, 1)).rejects.toMatchObject({
+    code: 'BIND_FAILED',
+    message: expect.stringContaining('add AF_NETLINK to RestrictAddressFamilies'),
+  })
+})
