@@ -67,6 +67,11 @@ export interface FlowChannel {
   /** Lets the acknowledgement of the envelope that has just arrived wait for a ride. */
   noteUnhurried(bytes: number): void
   inFlight(pid: Pid): number
+  /**
+   * Returns when a peer has last connected to this node, or answered on a link to it, whether on the
+   * main link or on this channel. Envelopes do not count. It is -Infinity if that has not happened.
+   */
+  heardMs(pid: Pid): number
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>
   /**

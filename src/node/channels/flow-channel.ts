@@ -76,6 +76,11 @@ export function openFlowChannel(
     acknowledge: () => receiver.scheduleFlush(),
     noteUnhurried: (bytes) => receiver.noteUnhurried(bytes),
     inFlight: (pid) => outboxes.get(pid)?.inFlight ?? 0,
+    heardMs: (pid) =>
+      Math.max(
+        channels.main.dispatcher.outboxes.get(pid)?.heardMs ?? -Infinity,
+        outboxes.get(pid)?.heardMs ?? -Infinity,
+      ),
     takeHeard: () => receiver.takeHeard(),
     deadLetter: (fate, envelope, to, isKept = false) => {
       if (to !== undefined && outboxes.get(to)?.peer.occasional) return

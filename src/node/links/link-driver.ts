@@ -75,6 +75,8 @@ export interface LinkTarget {
 export class LinkDriver implements ConnectionHandler {
   /** Whether the last finished dial has found no listener, or one that does not admit this node. */
   wasRefused = false
+  /** When the peer has last accepted a connection of this link, or sent a frame on one. */
+  heardMs = -Infinity
   readonly #environment: Environment
   readonly #transport: Transport
   readonly #endpoint: string
@@ -355,6 +357,7 @@ export class LinkDriver implements ConnectionHandler {
   #applyEvent(event: LinkEvent): readonly LinkEffect[] {
     const { monotonicMs, random } = this.#environment
     const context = { nowMs: monotonicMs(), random }
+    if (event.type === 'frame' || event.type === 'opened') this.heardMs = context.nowMs
     const { 0: link, 1: effects } = stepLink(this.#link, event, context)
     this.#link = link
     return effects

@@ -75,6 +75,8 @@ export class PeerOutbox implements SessionObserver {
   #isAbsent = true
   /** Whether the peer has connected to this node. */
   hasCalled = false
+  /** When the peer has last connected to this node. */
+  #calledMs = -Infinity
 
   /** @param known the peer's incarnation when its last session ended, on a lazy node */
   constructor(parts: PeerOutboxParts, peer: Peer, known?: Incarnation) {
@@ -156,6 +158,11 @@ export class PeerOutbox implements SessionObserver {
     return this.#link?.wasRefused === true
   }
 
+  /** When the peer has last answered on this outbox's link, or connected to this node. */
+  get heardMs(): number {
+    return Math.max(this.#link?.heardMs ?? -Infinity, this.#calledMs)
+  }
+
   get accepts(): OutboundSession['accepts'] {
     return this.#session.accepts
   }
@@ -215,12 +222,13 @@ export class PeerOutbox implements SessionObserver {
   senderAccepted(incarnation: Incarnation): void {
     const isNew = incarnation !== this.#incarnation
     this.hasCalled = true
+    this.#calledMs = this.#parts.environment.monotonicMs()
     this.#isAbsent = false
     // A client that has started gets a new link. The old one may be backing off, or be stuck in an
     // attempt that began while the client's host was off.
     if (this.#isOnDemand && isNew) this.#detach(true)
     this.#detectRestart(incarnation)
-    noteIncarnation(this.#session, incarnation, this.#parts.environment.monotonicMs())
+    noteIncarnation(this.#session, incarnation, this.#calledMs)
     const isMain = this.#parts.channel === undefined
     if (isMain && incarnation === this.#incarnation) {
       const inbound = this.#parts.localNode.inbound?.sessions.get(this.pid)

@@ -1,0 +1,111 @@
+/** On a bus without a roster, the first wait of a topic tells a busy peer from a paused one. */
+import { describe, expect, it } from 'vitest'
+import * as rx from '../../../../src/index.ts'
+import type { SimulationOptions, World } from '../../../../src/testing.ts'
+import { AnyNews, AnyWork, cluster, see } from '../cluster.ts'
+import { withBus } from '../simulated-bus.ts'
+
+const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
+/** The pid of the busy or paused peer. Node 1 publishes, and node 2 listens. */
+const WORKER = 3
+
+/** Lets the worker run only at the end of each turn. Returns a function that pauses it for good. */
+function keepBusy(world: World, turnMs: number, firstTurnMs = turnMs) {
+  let isRunning = true
+  function endTurn() {
+    if (!isRunning) return
+    world.resume(WORKER)
+    world.at(world.nowMs + 0.1, () => world.pause(WORKER))
+    world.at(world.nowMs + turnMs, endTurn)
+  }
+  world.pause(WORKER)
+  world.at(world.nowMs + firstTurnMs, endTurn)
+  return () => (isRunning = false)
+}
+
+function publishAndWait(world: World, topic = AnyNews) {
+  const startMs = world.nowMs
+  const { values } = world.as(1, (node) => {
+    rx.publishOne(node, topic, 'a', 1)
+    return see(rx.whenPublished(node, topic, { timeoutMs: 30_000 }))
+  })
+  world.runUntil(() => values.length > 0, 31_000)
+  return { isTrue: values[0], tookMs: world.nowMs - startMs }
+}
+
+describe.each<[string, Partial<SimulationOptions>]>([
+  ['eager', {}],
+  ['lazy', { limits: { connect: 'lazy' } }],
+])('with %s sessions', (_, options) => {
+  type Role = keyof typeof ROLES
+  const ROLES = {
+    'uses no service or topic': () => [],
+    'serves requests': (node: rx.ClusterNode) =>
+      see(rx.handle(node, AnyWork, () => 1, { offer: true })).values,
+    listens: (node: rx.ClusterNode) => see(rx.listen(node, AnyNews)).values,
+  }
+
+  /** @param body gets the messages that node 2 and the worker have heard */
+  function beside(role: Role, body: (world: World, heard: unknown[][]) => void) {
+    withBus({ isOnHosts: true })
+    cluster(
+      (on, world) => {
+        const ofWorker = world.as<unknown[]>(WORKER, ROLES[role])
+        body(world, [on(2, (node) => rx.listen(node, AnyNews), 1_000).values, ofWorker])
+      },
+      { connected: false, ...options },
+    )
+  }
+
+  describe.each(Object.keys(ROLES) as Role[])('beside a worker that %s, a first wait', (role) => {
+    it.each([
+      [400, 400],
+      [1_000, 5],
+      [1_000, 190],
+      [1_000, 260],
+      [1_000, 1_000],
+    ])('is true if its turns take %i ms, and one ends after %i ms', (turnMs, firstTurnMs) =>
+      beside(role, (world, heard) => {
+        keepBusy(world, turnMs, firstTurnMs)
+        expect(publishAndWait(world).isTrue).toBe(true)
+        expect(heard.map(({ length }) => length)).toEqual([1, role === 'listens' ? 1 : 0])
+        expect(publishAndWait(world, Other).isTrue).toBe(true)
+      }),
+    )
+
+    it.each([0, 3_500, 9_000])('is false within 2.3 s if it has been paused for %i ms', (ms) =>
+      beside(role, (world) => {
+        publishAndWait(world, Other)
+        world.pause(WORKER)
+        world.run(ms)
+        const { isTrue, tookMs } = publishAndWait(world)
+        expect([isTrue, tookMs < 2_300]).toEqual([false, true])
+      }),
+    )
+
+    it('is false 4 s after it has paused in the middle of its handshakes', () =>
+      beside(role, (world) => {
+        world.at(world.nowMs + 1_500, keepBusy(world, 1_000))
+        const { isTrue, tookMs } = publishAndWait(world)
+        expect([isTrue, tookMs < 5_100]).toEqual([false, true])
+      }))
+  })
+
+  it('a first wait is false after 15 s beside a worker that keeps sending, but is slower', () =>
+    beside('serves requests', (world) => {
+      keepBusy(world, 3_000, 1_000)
+      const { isTrue, tookMs } = publishAndWait(world)
+      expect([isTrue, Math.floor(tookMs / 1_000)]).toEqual([false, 15])
+    }))
+
+  it('a busy listener holds up the messages for the others for at most 2.3 s', () =>
+    beside('listens', (world, [heard]) => {
+      keepBusy(world, 1_000, 5)
+      world.as(1, (node) => {
+        rx.publishOne(node, AnyNews, 'a', 1)
+        see(rx.whenPublished(node, AnyNews))
+      })
+      world.run(2_300)
+      expect(heard).toHaveLength(1)
+    }))
+})
