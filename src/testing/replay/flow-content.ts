@@ -30,6 +30,12 @@ export function beginsAssociation({ msg }: SentEvent | ReceivedEvent): boolean {
   return Array.isArray(msg) && msg[2] === 0
 }
 
+/** Returns the epochs of an envelope's sender and receiver. An unknown one is 0. */
+export function epochsOf({ msg }: SentEvent | ReceivedEvent): { epoch: number; toEpoch: number } {
+  const [epoch = 0, toEpoch = 0] = Array.isArray(msg) ? (msg as number[]) : []
+  return { epoch, toEpoch }
+}
+
 /** Joins recorded envelopes to packets. */
 export class PacketReader {
   readonly #codec: CellCodec

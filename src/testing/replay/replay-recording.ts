@@ -25,7 +25,8 @@ export interface Replay {
   readonly same: boolean
   /**
    * Differences in what the inbox emitted, including when it was emitted. There are none unless the
-   * protocol pauses the inbox or changes the peers.
+   * protocol pauses the inbox or changes the peers. `missing` also has the envelopes for streams,
+   * services, topics and presence that only the replayed node has discarded.
    */
   readonly inbox: Differences<ReceivedEvent>
   /**
@@ -108,10 +109,12 @@ export function replayRecording(
   // Envelopes to the node itself come from the protocol, so they are compared as sends.
   const isFromPeer = (event: NodeTraceEvent): event is ReceivedEvent =>
     isReceived(event) && event.from !== recording.pid
-  const inbox = compare(events, world.trace, isFromPeer, (event) => {
+  const arrivals = compare(events, world.trace, isFromPeer, (event) => {
     const { atMs, from, incarnation } = event
     return `${atMs} ${from} ${incarnation} ${event.msgId} ${messageKey({ ...event, re: 0 })}`
   })
+  const missing = [...new Set([...arrivals.missing, ...world.epochs.discarded])]
+  const inbox = { missing, added: arrivals.added }
   const sends = compareSends(
     recording,
     withoutOffers(recording, events),
@@ -119,7 +122,7 @@ export function replayRecording(
   )
   const differences = [inbox.missing, inbox.added, sends.missing, sends.added].flat()
   const ofFlow = differences.some(isFlow) ? flowLimitsOf(recording, world.trace) : []
-  const reasons = [...ofFlow, ...world.replies.reasons]
+  const reasons = [...world.epochs.reasons, ...ofFlow, ...world.replies.reasons]
   return { trace: world.trace, same: differences.length === 0, inbox, sends, reasons }
 }
 

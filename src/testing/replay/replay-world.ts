@@ -12,6 +12,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { Protocol } from '../simulation/world.ts'
 import { ScriptedPeer, UNLIMITED_WINDOW } from './scripted-peer.ts'
 import type { Recording } from '../../node/recording/recording.ts'
+import { RecordedEpochs } from './recorded-epochs.ts'
 import { RecordedReturns } from './recorded-returns.ts'
 import { findFlow } from '../../services/flow/flow.ts'
 import { isFlow } from './flow-content.ts'
@@ -38,6 +39,7 @@ export class ReplayWorld {
   readonly time: VirtualTime
   readonly trace: NodeTraceEvent[] = []
   readonly replies: ReplyIds
+  readonly epochs = new RecordedEpochs()
   readonly #recording: Recording
   readonly #returns: RecordedReturns
   readonly #seed: number
@@ -181,6 +183,7 @@ export class ReplayWorld {
 
   #passSentPacket(event: SentEvent): void {
     const flow = findFlow(this.#node as ClusterNode)
+    this.#process.runAs(() => this.epochs.sent(event, flow?.mesh.peers.get(event.to)))
     // A released call starts in a task of its own, and this may be the last event.
     if (this.#process.runAs(() => this.#returns.sent(event, flow))) this.advanceTo(event.atMs)
   }
@@ -188,8 +191,10 @@ export class ReplayWorld {
   #receivePacket(event: ReceivedEvent): void {
     const flow = findFlow(this.#node as ClusterNode)
     const confirm = flow && this.#returns.received(event, flow)
-    this.#receive(event)
-    this.finishEvent()
+    this.epochs.receive(event, flow?.mesh.peers.get(event.from), () => {
+      this.#receive(event)
+      this.finishEvent()
+    })
     if (confirm !== undefined) this.#process.runAs(confirm)
   }
 
