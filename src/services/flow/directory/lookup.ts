@@ -14,6 +14,8 @@ export interface Lookup {
   checkRoom?(definition: Definition): void
   /** Publishes a change of an own record. */
   set(ref: number, content: Content, isRemoved: boolean): void
+  /** Notes that a subscriber is about to read a presence or a retained topic, and so to `follow` it. */
+  noteRead?(definition: Definition): void
   /** Feeds the records of other nodes to an index. @returns stops that, for this caller */
   follow(kind: Kind, name: string, index: RecordIndex): () => void
   /**

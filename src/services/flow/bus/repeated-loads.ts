@@ -1,0 +1,52 @@
+/**
+ * Warns of a presence or a retained topic that a member on a bus loads again and again.
+ *
+ * The member forgets a definition with its last subscriber. So a program that subscribes once for
+ * each read asks all owners each time, and waits for their answers. Keeping the definition for a
+ * while would end those waits, but a read would then also list the entries of a crashed owner.
+ */
+import { countIn } from '../../../common/base/count-in.ts'
+import { RingQueue } from '../../../common/base/ring-queue.ts'
+import { ErrorReports } from '../../../common/ports/error-reports.ts'
+import type { Mesh } from '../association/mesh.ts'
+import { isLibraryCall } from '../call-meters.ts'
+import type { Definition } from '../directory/lookup.ts'
+
+const MINUTE_MS = 60_000
+/** A load waits 250 ms, so a program with this many spends 5 s of each minute on them. */
+const LOADS_PER_MINUTE_MAX = 20
+
+/** Counts the loads of each definition in the last minute, and warns once for each definition. */
+export class RepeatedLoads {
+  readonly #mesh: Mesh
+  readonly #reports: ErrorReports
+  /** The loads of the last minute, the oldest first. `what` names the definition. */
+  readonly #loads = new RingQueue<{ readonly what: string; readonly atMs: number }>()
+  /** How often each definition occurs in `#loads`. */
+  readonly #counts = new Map<string, number>()
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh
+    this.#reports = new ErrorReports(mesh.environment)
+  }
+
+  /** Counts a load of a presence, or else of the publishers of a retained topic. */
+  add({ kind, name }: Definition): void {
+    if (isLibraryCall(name)) return
+    const nowMs = this.#mesh.environment.monotonicMs()
+    for (let load; (load = this.#loads.at(0)) && nowMs - load.atMs > MINUTE_MS;) {
+      this.#loads.shift()
+      countIn(this.#counts, load.what, -1)
+    }
+    const [noun, call] = kind === 'presence' ? [kind, 'presence'] : ['retained topic', 'listen']
+    const what = `${noun} "${name}"`
+    this.#loads.push({ what, atMs: nowMs })
+    if (countIn(this.#counts, what, 1) !== LOADS_PER_MINUTE_MAX) return
+    this.#reports.warnOnce(
+      what,
+      `node ${this.#mesh.pid} has loaded ${what} over NATS ${LOADS_PER_MINUTE_MAX} times in a minute, ` +
+        'and each such read waits 250 ms or more: to keep it loaded, ' +
+        `call ${call}(node, definition).subscribe() once at the start`,
+    )
+  }
+}
