@@ -2,6 +2,7 @@
 import * as rx from 'rx-cluster'
 import { filter, firstValueFrom, pairwise, timer } from 'rxjs'
 import { closeProcess, runProcess } from './calm-application.js'
+import { workOf } from './simulator-internals.js'
 import { STALL_LIMITS } from './stalls.js'
 
 /** Above the longest pause between two attempts to fetch. */
@@ -29,28 +30,6 @@ export async function calmOptions(plan, history, life) {
     })),
     limits: { ...(hasMaxStall && STALL_LIMITS), ...(isLazy && { connect: 'lazy' }) },
   }
-}
-
-/**
- * Returns a function that blocks a process for `workMs`, as a synchronous listener does: its clock
- * moves on at once, and nothing else of it runs until the world has caught up.
- */
-function workOf(world, pid, workMs) {
-  if (workMs === undefined) return () => {}
-  const { process } = world.cluster.instances.get(pid)
-  let untilMs = 0
-  Object.defineProperty(process, 'nowMs', { get: () => Math.max(untilMs, world.nowMs) })
-  for (const name of ['runTimer', 'receive']) {
-    const run = process[name].bind(process)
-    process[name] = (task) => {
-      if (world.nowMs < untilMs && !process.paused) {
-        process.pause()
-        world.clock.at(untilMs, () => process.resume(true))
-      }
-      run(task)
-    }
-  }
-  return () => void (untilMs = process.nowMs + workMs)
 }
 
 /** A simulated `joinCluster` has no bus, so a member waits here for the links that it would await. */

@@ -9,7 +9,8 @@ const LATE_MS_MAX = 3_000
 /** By this time, the first two servers of a calm plan have joined and listen. */
 const CALM_START_MS = 5_000
 
-function drawsOf(seed) {
+/** Returns the functions with which a plan draws its random choices. */
+export function drawsOf(seed) {
   const random = seededRandom(seed)
   const between = (least, most) => least + Math.floor(random() * (most - least + 1))
   const pick = (...choices) => choices[between(0, choices.length - 1)]
@@ -263,6 +264,13 @@ export function drawWaitsPlan(seed) {
     nodes,
     faults,
   }
+}
+
+/** Draws the plan of a seed, for each kind of run. */
+export const DRAWS = {
+  faults: (seed) => withProcessFaults(drawPlan(seed)),
+  calm: drawCalmPlan,
+  waits: drawWaitsPlan,
 }
 
 /** Yields each copy of a value that lacks one item of an array, or one optional field. */

@@ -6,11 +6,16 @@ import { calmOptions, operateCalmly, startCalmProcess } from './calm-operate.js'
 import { judge, nameOf } from './judges.js'
 import { operate } from './operate.js'
 import { smallerThan } from './plan.js'
+import { observeWarnings } from './simulator-internals.js'
 import { STALL_LIMITS } from './stalls.js'
 import { operateWithFaults } from './wait-faults.js'
 
-/** Simulates a plan. Returns its history, and the time at which each symptom was first seen. */
-export async function runPlan(plan, plant) {
+/**
+ * Simulates a plan. Returns its history, and the time at which each symptom was first seen.
+ *
+ * @param onStart is called with the simulated world, before any time has passed
+ */
+export async function runPlan(plan, plant, { onStart } = {}) {
   const history = { processes: [], calls: [], scopes: [], troubles: [], warnings: [], counts: [] }
   const [start, run] = plan.nodes
     ? [startCalmProcess, plan.faults ? operateWithFaults : operateCalmly]
@@ -25,7 +30,8 @@ export async function runPlan(plan, plant) {
     await simulateAsync({ seed: plan.seed, protocol, conditions, ...options }, (world) => {
       history.world = world
       // A hint does not say when a node has warned.
-      world.census.hint = (_, text) => history.warnings.push({ text, atMs: world.nowMs })
+      observeWarnings(world, (text) => history.warnings.push({ text, atMs: world.nowMs }))
+      onStart?.(world)
       return run(plan, history)
     })
     found = judge(history, plan)

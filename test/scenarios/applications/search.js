@@ -1,11 +1,10 @@
 /** `npm run applications`: searches random applications for a broken promise. */
 import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { Logger } from '@nestjs/common'
-import { createViteServer } from 'vitest/node'
 import { readOptions } from '../../../harness/options.js'
+import { closeImports, importFor } from './import-for.js'
 import { CHECKS } from './judges.js'
-import { drawCalmPlan, drawPlan, drawWaitsPlan, withProcessFaults } from './plan.js'
+import { DRAWS } from './plan.js'
 import * as built from './run-plan.js'
 
 /** Short enough for the check of each release. */
@@ -42,27 +41,8 @@ const { from, seeds, minutes, only, ...asked } = readOptions(USAGE, {
   shrink: { value: 'text', about: 'print the smallest plan of the first seed with such a symptom' },
 }).values
 
-const DRAWS = {
-  faults: (seed) => withProcessFaults(drawPlan(seed)),
-  calm: drawCalmPlan,
-  waits: drawWaitsPlan,
-}
 const planOf = DRAWS[only ?? 'faults']
-let vite
-
-/** A simulated bus replaces parts that `dist` does not export, so it runs the source, as tests do. */
-async function runnerOf({ network = 'mesh' }) {
-  if (network === 'mesh') return built
-  const pathOf = (path) => fileURLToPath(new URL(path, import.meta.url))
-  vite ??= await createViteServer({
-    configFile: pathOf('../../../vitest.config.ts'),
-    server: { middlewareMode: true, ws: false, watch: null },
-    optimizeDeps: { noDiscovery: true },
-    logLevel: 'error',
-  })
-  return vite.ssrLoadModule(pathOf('run-plan.js'))
-}
-
+const runnerOf = (plan) => importFor(plan, new URL('run-plan.js', import.meta.url))
 const runPlan = async (plan) => (await runnerOf(plan)).runPlan(plan)
 const shrink = async (plan, text) => (await runnerOf(plan)).shrink(plan, text)
 
@@ -107,4 +87,4 @@ if (asked.shrink === undefined) {
   const symptoms = await (asked.show === undefined ? search() : show(asked.show))
   process.exitCode = symptoms === 0 ? 0 : 1
 } else console.log(JSON.stringify(await shrink(planOf(from), asked.shrink)))
-await vite?.close()
+await closeImports()
