@@ -1,12 +1,16 @@
 // @ts-check
-/** `npm run check:release`: all tests, the linter, the type check, the search of applications, and all other `check:*` commands. */
+/** `npm run check:release`: all tests, the linter, the type check, the search of applications, and the `check:*` commands. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { readOptions } from '../harness/options.js'
 import { EXIT_SKIPPED } from './steps.js'
 
 const { scripts } = JSON.parse(readFileSync('package.json', 'utf8'))
-const checks = Object.keys(scripts).filter((name) => /^(lint|typecheck|applications|check:(?!release$).*)$/.test(name))
+/** `check:behaviour` needs a second checkout, which only its caller can name. */
+const LEFT_OUT = new Set(['check:release', 'check:behaviour'])
+const checks = Object.keys(scripts)
+  .filter((name) => /^(lint|typecheck|applications|check:.*)$/.test(name))
+  .filter((name) => !LEFT_OUT.has(name))
 /** @type {Record<string, string>} `test:full` has run the tests on this major of Node.js. */
 const FLAGS = { 'check:nodes': ` -- --tested ${parseInt(process.versions.node)}` }
 /** @type {string[]} The parts of `test:full` are steps of their own, so that one failure hides no other. */

@@ -27,6 +27,13 @@ export class StepFailure extends Error {}
 /** Thrown by a step that cannot run here; it counts as neither passed nor failed. */
 export class StepSkipped extends Error {}
 
+/** Turns signals into an ordinary exit, which ends the children and removes the temporary folders. */
+export function exitOnSignals() {
+  for (const [signal, code] of Object.entries(SIGNALS)) {
+    process.on(signal, () => process.exit(code))
+  }
+}
+
 /**
  * Runs the steps of a check, prints `NAME: N passed, N failed`, or with `json` an object with all
  * steps, and sets the exit code.
@@ -38,9 +45,7 @@ export class StepSkipped extends Error {}
  */
 export async function runCheck(name, { keep = false, json = false }, work) {
   const directory = keep ? mkdtempSync(join(tmpdir(), 'rx-cluster-check-')) : tempFolder()
-  for (const [signal, code] of Object.entries(SIGNALS)) {
-    process.once(signal, () => process.exit(code))
-  }
+  exitOnSignals()
   const steps = []
   const step = async (title, run) => {
     const startMs = performance.now()

@@ -15,6 +15,7 @@ const slow = (paths: readonly string[]): string[] => paths.map((path) => `test/$
 export const TOOLS = slow([
   '**/planted*',
   'guards/ci',
+  'checks/behaviour',
   'docs/api-reference',
   'bench/*',
   'faults/{delivery-log,harness,proxy}',

@@ -115,6 +115,13 @@ it('check:release goes on after a failure, and ends with the failed commands', (
   expect([status, lines.at(-4), ...lines.slice(-2)]).toEqual([1, 'check:release: 2 passed, 2 failed', '  npm test', '  npm run -s check:a'])
 })
 
+it('check:release leaves out check:behaviour, which needs a second checkout', () => {
+  const scripts = { 'test:full': 'true', 'check:a': 'true', 'check:behaviour': 'exit 2' }
+  const files = { 'package.json': JSON.stringify({ scripts }) }
+  const { status, lines } = runIn(files, process.execPath, join(ROOT, 'checks/release.js'))
+  expect([status, lines.at(-1)]).toEqual([0, 'check:release: 2 passed, 0 failed'])
+})
+
 it('check:release leaves out no test, even in a shell with the scope of the gate', () => {
   const scripts = { 'test:full': 'echo $TEST_SCOPE' }
   const files = { 'package.json': JSON.stringify({ scripts }) }
