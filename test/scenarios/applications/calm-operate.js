@@ -18,6 +18,7 @@ export async function calmOptions(plan, history, life) {
     history.server = withBus({
       hasRoster: network === 'members',
       isOnHosts: plan.faults !== undefined,
+      dialsEarly: plan.dialsEarly,
       onEnd: (undo) => life.add(undo),
     })
   }

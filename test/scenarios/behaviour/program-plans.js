@@ -62,6 +62,8 @@ export function drawMixedPlan(seed) {
     seed,
     program: 'mixed',
     network: 'lazy',
+    // `whenTracked` relies on the order of bus messages and frames.
+    dialsEarly: true,
     hasEagerSessions: maybe(true, 0.3),
     delayMs: pick(1, 5, 20),
     nodes: pids.map((pid) => ({ pid, startMs: pick(1, 1, between(1, FIRST_STEP_MS - 10)) })),

@@ -1,5 +1,5 @@
 /** Gives simulated nodes a bus. It runs over their own network, so every fault affects it too. */
-import { asyncScheduler } from 'rxjs'
+import { asyncScheduler, interval } from 'rxjs'
 import { onTestFinished } from 'vitest'
 import { LinkPool } from '../../../src/node/links/link-pool.ts'
 import type { Bus, BusHandler } from '../../../src/common/ports/bus.ts'
@@ -8,13 +8,22 @@ import { withRosters } from './simulated-roster.ts'
 
 const OPTIONS = { maxPartBytes: 2 ** 20 }
 const MAX_BYTES = 16_384
+const DIAL_MS = 20
 const ignore = () => undefined
 
 /**
  * With `hasRoster`, the nodes follow each other by heartbeats, as those of `joinCluster({ nats })` do.
  * Any partition stops the whole bus, unless `isOnHosts` routes it like the links between the nodes.
+ *
+ * A node dials another when it first has a message for it, so a frame on an open link can overtake
+ * that message. NATS keeps their order, and so does `dialsEarly`, with which all nodes stay connected.
  */
-export function withBus({ hasRoster = false, isOnHosts = false, onEnd = onTestFinished } = {}) {
+export function withBus({
+  hasRoster = false,
+  isOnHosts = false,
+  dialsEarly = false,
+  onEnd = onTestFinished,
+} = {}) {
   const endpointOf = (pid: number) => (isOnHosts ? `tcp://node-${pid}:4222` : `bus-${pid}`)
   const server = {
     published: [] as string[],
@@ -66,6 +75,8 @@ export function withBus({ hasRoster = false, isOnHosts = false, onEnd = onTestFi
       lines.set(to, line)
       return line
     }
+    const dialAll = () => [...server.subscriptions.keys()].forEach(lineTo)
+    if (dialsEarly) interval(DIAL_MS).subscribe(dialAll)
     return {
       maxBytes: MAX_BYTES,
       get outage() {
