@@ -1,5 +1,5 @@
 /** On a bus without a roster, the first wait of a topic hears from every running peer. */
-import { Subject, map, merge } from 'rxjs'
+import { Subject, map, merge, retry } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
@@ -423,6 +423,24 @@ describe.each([
         expect([sendDuringTurn(world), world.node(1).stats().flow?.unheard]).toEqual([true, 2])
       }))
   })
+
+  it.each([
+    [1, 3],
+    [3, 1],
+  ])('let node %i remove node %i, and add it again', (pid, other) =>
+    afterRollCall((world) => {
+      const peer = world.node(pid).peers.value.get(other)!
+      world.as(pid, (node) => void node.removePeer(other))
+      world.run(100)
+      world.as(pid, (node) => void node.addPeer(peer))
+      world.run(4_000)
+      // As after any earlier contact, node 1 learns only from its next call that it was removed.
+      const call = (node: rx.ClusterNode) => rx.request(node, rx.oneOf(), Echo, 7).pipe(retry(1))
+      const replies = world.as(1, (node) => see(call(node))).values
+      world.run(1_000)
+      expect(replies).toMatchObject([{ msg: 7 }])
+    }),
+  )
 
   it('still call each other', () =>
     afterRollCall((world) => {
