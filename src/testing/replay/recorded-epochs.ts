@@ -61,8 +61,8 @@ export class RecordedEpochs {
     if (this.discarded.size === 0) return []
     return [
       `the replayed node has discarded ${this.discarded.size} of the recorded envelopes for ` +
-        'streams, services, topics or presence, because it had lost their sender or not met it ' +
-        'yet: inbox.missing lists them',
+        'streams, services, topics or presence, because it had lost their sender, or lacked ' +
+        'earlier envelopes: inbox.missing lists them',
     ]
   }
 }
