@@ -242,6 +242,7 @@ export class PeerOutbox implements SessionObserver {
 
   /** Notes that the peer has connected to this node, so that a waiting link dials at once. */
   senderConnected(): void {
+    this.#calledMs = this.#parts.environment.monotonicMs()
     this.#link?.peerStarted()
   }
 

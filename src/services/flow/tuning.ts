@@ -12,7 +12,7 @@ export const TICK_MS = 1_000
 
 /** A peer counts this node as away once a PING has had no answer for this long. */
 export const STALL_MS = PING_MS
-/** How long a first message waits for a busy member on a bus: the longest block that is no stall. */
+/** How long a busy peer on a bus may be silent, and still be awaited: the longest block that is no stall. */
 export const BUSY_MS = STALL_MS + TICK_MS
 /** A healthy link would have sent two PINGs. */
 export const SILENT_MS = 2 * PING_MS

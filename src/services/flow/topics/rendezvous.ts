@@ -50,6 +50,11 @@ export interface Rendezvous {
   findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
   isFinding(topic: string): boolean
   /**
+   * Returns whether a topic's search goes on beyond its usual time, for busy peers. It then holds up
+   * only the calls of `whenPublished` that have begun earlier.
+   */
+  isProlonged?(topic: string): boolean
+  /**
    * Makes a topic's search ask every running peer, because a call of `whenPublished` waits for its
    * messages.
    */

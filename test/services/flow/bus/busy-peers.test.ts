@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
 import type { SimulationOptions, World } from '../../../../src/testing.ts'
-import { AnyNews, AnyWork, cluster, see } from '../cluster.ts'
+import { AnyNews, AnyWork, cluster, see, upTo } from '../cluster.ts'
 import { withBus } from '../simulated-bus.ts'
 
 const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
@@ -97,6 +97,63 @@ describe.each<[string, Partial<SimulationOptions>]>([
       const { isTrue, tookMs } = publishAndWait(world)
       expect([isTrue, Math.floor(tookMs / 1_000)]).toEqual([false, 15])
     }))
+
+  describe('while a first wait goes on for a busy worker', () => {
+    /** Runs `body` 3 s after the wait has begun, and expects that the wait is true in the end. */
+    function duringWait(body: (world: World, heard: unknown[]) => void, topic = AnyNews) {
+      beside('serves requests', (world, [heard]) => {
+        keepBusy(world, 1_000)
+        const first = world.as(1, (node) => {
+          rx.publishOne(node, topic, 'a', 0)
+          return see(rx.whenPublished(node, topic, { timeoutMs: 30_000 }))
+        })
+        world.run(1_000)
+        world.as(1, (node) => rx.publishOne(node, topic, 'a', 1))
+        world.run(2_000)
+        body(world, heard!)
+        expect(first.values).toEqual([])
+        world.run(12_000)
+        expect(first.values).toEqual([true])
+      })
+    }
+
+    it('a listener gets each message once', () =>
+      duringWait((world, heard) => {
+        world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 2))
+        world.run(100)
+        expect(heard).toMatchObject(upTo(3).map((msg) => ({ msg })))
+      }))
+
+    it('a later wait does not wait for the worker', () =>
+      duringWait((world) => {
+        const { isTrue, tookMs } = publishAndWait(world)
+        expect([isTrue, tookMs < 20]).toEqual([true, true])
+      }))
+
+    it('a new listener gets only the later messages', () =>
+      duringWait((world) => {
+        const heard = world.as(2, (node) => see(rx.listen(node, Other))).values
+        world.run(300)
+        world.as(1, (node) => rx.publishOne(node, Other, 'a', 2))
+        world.run(100)
+        expect(heard).toMatchObject([{ msg: 2 }])
+      }, Other))
+
+    it('a listener may add a pattern', () =>
+      duringWait((world) => void world.as(2, (node) => see(rx.listen(node, AnyNews, 'b')))))
+  })
+
+  it.each(['uses no service or topic', 'serves requests'] as const)(
+    'a first wait is true although the connections to a busy worker that %s break',
+    (role) =>
+      beside(role, (world) => {
+        publishAndWait(world, Other)
+        keepBusy(world, 1_000, 500)
+        // The simulated network ends the silent connections of lazy sessions during the next wait.
+        world.run(4_800)
+        expect(publishAndWait(world).isTrue).toBe(true)
+      }),
+  )
 
   it('a busy listener holds up the messages for the others for at most 2.3 s', () =>
     beside('listens', (world, [heard]) => {

@@ -60,6 +60,8 @@ interface Waiter {
    * their pace.
    */
   hasFailed: boolean
+  /** Whether the call has begun while the topic's search was prolonged, and so does not wait for it. */
+  readonly skipsSearch: boolean
   /** The position that each receiver is to confirm. Undefined until the listeners are known. */
   ends?: readonly (readonly [Receiver, number])[]
 }
@@ -99,7 +101,9 @@ export class Confirmations {
   wait(topic: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
       const hasFailed = this.#possibleLosses.has(topic)
-      const waiter = { topic, subscriber, turn: this.#turn, last: this.#published, hasFailed }
+      const skipsSearch = this.#rendezvous.isProlonged?.(topic) === true
+      const [turn, last] = [this.#turn, this.#published]
+      const waiter = { topic, subscriber, turn, last, hasFailed, skipsSearch }
       const waiters = this.#waiters.get(topic) ?? new Set()
       this.#waiters.set(topic, waiters.add(waiter))
       this.#unasked.add(waiter)
@@ -223,7 +227,7 @@ export class Confirmations {
     const all = [...(this.#receivers.get(topic)?.values() ?? [])]
     const open = all.filter((receiver) => !isConfirmed(receiver, receiver.end))
     const isLoading = open.some(({ to }) => this.#directory.isLoading(to))
-    if (isLoading || this.#rendezvous.isFinding(topic)) return
+    if (isLoading || (this.#rendezvous.isFinding(topic) && !waiter.skipsSearch)) return
     this.#unasked.delete(waiter)
     waiter.ends = open.map((receiver) => [receiver, endAfter(receiver, last)])
     for (const [receiver, position] of waiter.ends) {
@@ -241,8 +245,10 @@ export class Confirmations {
     this.#isCheckDue = false
     this.#turn++
     const done: Waiter[] = []
-    for (const waiters of this.#waiters.values()) {
+    for (const [topic, waiters] of this.#waiters) {
+      const isProlonged = this.#rendezvous.isProlonged?.(topic) === true
       for (const waiter of waiters) {
+        if (isProlonged && !waiter.skipsSearch) continue
         if (!waiter.ends?.every(([receiver, end]) => isConfirmed(receiver, end))) break
         done.push(waiter)
       }
