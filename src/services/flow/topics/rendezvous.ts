@@ -50,15 +50,12 @@ export interface Rendezvous {
   findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
   isFinding(topic: string): boolean
   /**
-   * Returns whether a topic's search goes on beyond its usual time, for busy peers. It then holds up
-   * only the calls of `whenPublished` that have begun earlier.
-   */
-  isProlonged?(topic: string): boolean
-  /**
    * Makes a topic's search ask every running peer, because a call of `whenPublished` waits for its
    * messages.
+   *
+   * @returns a function to call once when that call no longer waits, which may end the search
    */
-  askAll?(topic: string): void
+  askAll?(topic: string): () => void
   /**
    * Returns whether a topic may have unknown listeners: its search lacked answers, and the NATS
    * server is down.

@@ -46,14 +46,18 @@ describe.each<[string, Partial<SimulationOptions>]>([
   }
 
   /** @param body gets the messages that node 2 and the worker have heard */
-  function beside(role: Role, body: (world: World, heard: unknown[][]) => void) {
+  function beside(
+    role: Role,
+    body: (world: World, heard: unknown[][]) => void,
+    bufBytes = 2 ** 26,
+  ) {
     withBus({ isOnHosts: true })
     cluster(
       (on, world) => {
         const ofWorker = world.as<unknown[]>(WORKER, ROLES[role])
         body(world, [on(2, (node) => rx.listen(node, AnyNews), 1_000).values, ofWorker])
       },
-      { connected: false, ...options },
+      { connected: false, limits: { ...options.limits, bufBytes } },
     )
   }
 
@@ -124,11 +128,18 @@ describe.each<[string, Partial<SimulationOptions>]>([
         expect(heard).toMatchObject(upTo(3).map((msg) => ({ msg })))
       }))
 
-    it('a later wait does not wait for the worker', () =>
+    it('a listener that subscribes again does not get what was published meanwhile', () =>
       duringWait((world) => {
-        const { isTrue, tookMs } = publishAndWait(world)
-        expect([isTrue, tookMs < 20]).toEqual([true, true])
-      }))
+        const listen = () => world.as(2, (node) => see(rx.listen(node, Other)))
+        const { subscription } = listen()
+        world.run(300)
+        world.as(2, () => subscription!.unsubscribe())
+        world.run(300)
+        world.as(1, (node) => rx.publishOne(node, Other, 'a', 2))
+        const { values } = listen()
+        world.run(300)
+        expect(values).toEqual([])
+      }, Other))
 
     it('a new listener gets only the later messages', () =>
       duringWait((world) => {
@@ -141,6 +152,60 @@ describe.each<[string, Partial<SimulationOptions>]>([
 
     it('a listener may add a pattern', () =>
       duringWait((world) => void world.as(2, (node) => see(rx.listen(node, AnyNews, 'b')))))
+  })
+
+  describe('beside a busy worker', () => {
+    function wait(world: World, timeoutMs: number, topic = AnyNews, value: unknown = 1) {
+      return world.as(1, (node) => {
+        rx.publishOne(node, topic, 'a', value)
+        return see(rx.whenPublished(node, topic, { timeoutMs }))
+      })
+    }
+
+    it('a later wait is true only once the worker has its message', () =>
+      beside('listens', (world, [, ofWorker]) => {
+        keepBusy(world, 1_000)
+        wait(world, 30_000)
+        world.run(2_500)
+        expect([publishAndWait(world).isTrue, ofWorker!.length]).toEqual([true, 2])
+      }))
+
+    it('a first wait that times out ends the search, and is the only false one', () =>
+      beside('serves requests', (world) => {
+        keepBusy(world, 1_000)
+        const { values } = wait(world, 3_000, Other)
+        world.runUntil(() => values.length > 0, 4_000)
+        expect([values, world.node(1).stats().flow?.unheard]).toEqual([[false], 1])
+        const { isTrue, tookMs } = publishAndWait(world, Other)
+        expect([isTrue, tookMs < 20]).toEqual([true, true])
+      }))
+
+    it.each([1_000, 2_500])('the next wait is false if the first is dropped after %i ms', (ms) =>
+      beside('listens', (world) => {
+        keepBusy(world, 1_000)
+        const { subscription } = wait(world, 30_000)
+        world.run(ms)
+        world.as(1, () => subscription!.unsubscribe())
+        world.run(2_500 - ms)
+        expect(publishAndWait(world).isTrue).toBe(false)
+      }),
+    )
+
+    it('a full buffer ends a prolonged search, and spares that of a later topic', () =>
+      beside(
+        'serves requests',
+        (world) => {
+          keepBusy(world, 1_000)
+          const first = wait(world, 30_000, AnyNews, 'x'.repeat(15_000))
+          world.run(2_500)
+          const second = wait(world, 30_000, Other, 'x'.repeat(6_000))
+          world.run(500)
+          world.as(1, (node) => rx.publishOne(node, Other, 'a', 2))
+          world.run(10_000)
+          expect([first.values, second.values]).toEqual([[false], [true]])
+        },
+        20_000,
+      ))
   })
 
   it.each(['uses no service or topic', 'serves requests'] as const)(

@@ -10,7 +10,7 @@
  * has got. So if a listener leaves before it has confirmed, the call waits to learn why. An
  * ordinary unsubscription is no loss, but the close of its node is a possible one.
  */
-import { Observable, type Subscriber, type Subscription } from 'rxjs'
+import { Observable, type Subscriber, Subscription } from 'rxjs'
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { runTask } from '../../../../common/ports/environment.ts'
 import type { Association } from '../../association/association.ts'
@@ -60,8 +60,6 @@ interface Waiter {
    * their pace.
    */
   hasFailed: boolean
-  /** Whether the call has begun while the topic's search was prolonged, and so does not wait for it. */
-  readonly skipsSearch: boolean
   /** The position that each receiver is to confirm. Undefined until the listeners are known. */
   ends?: readonly (readonly [Receiver, number])[]
 }
@@ -101,20 +99,24 @@ export class Confirmations {
   wait(topic: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
       const hasFailed = this.#possibleLosses.has(topic)
-      const skipsSearch = this.#rendezvous.isProlonged?.(topic) === true
-      const [turn, last] = [this.#turn, this.#published]
-      const waiter = { topic, subscriber, turn, last, hasFailed, skipsSearch }
+      const waiter = { topic, subscriber, turn: this.#turn, last: this.#published, hasFailed }
       const waiters = this.#waiters.get(topic) ?? new Set()
       this.#waiters.set(topic, waiters.add(waiter))
       this.#unasked.add(waiter)
-      this.#rendezvous.askAll?.(topic)
+      const asking = new Subscription(this.#rendezvous.askAll?.(topic))
       this.#ask(waiter)
       this.checkSoon()
-      subscriber.add(timeout.subscribe(() => this.#end([waiter], false)))
+      const onTimeout = (): void => {
+        // If that ends the search with a possible loss, this call reports it, and not the next one.
+        asking.unsubscribe()
+        this.#end([waiter], false)
+      }
+      subscriber.add(timeout.subscribe(onTimeout))
       return () => {
         this.#unasked.delete(waiter)
         waiters.delete(waiter)
         if (waiters.size === 0) this.#waiters.delete(topic)
+        asking.unsubscribe()
       }
     })
   }
@@ -227,7 +229,7 @@ export class Confirmations {
     const all = [...(this.#receivers.get(topic)?.values() ?? [])]
     const open = all.filter((receiver) => !isConfirmed(receiver, receiver.end))
     const isLoading = open.some(({ to }) => this.#directory.isLoading(to))
-    if (isLoading || (this.#rendezvous.isFinding(topic) && !waiter.skipsSearch)) return
+    if (isLoading || this.#rendezvous.isFinding(topic)) return
     this.#unasked.delete(waiter)
     waiter.ends = open.map((receiver) => [receiver, endAfter(receiver, last)])
     for (const [receiver, position] of waiter.ends) {
@@ -245,10 +247,8 @@ export class Confirmations {
     this.#isCheckDue = false
     this.#turn++
     const done: Waiter[] = []
-    for (const [topic, waiters] of this.#waiters) {
-      const isProlonged = this.#rendezvous.isProlonged?.(topic) === true
+    for (const waiters of this.#waiters.values()) {
       for (const waiter of waiters) {
-        if (isProlonged && !waiter.skipsSearch) continue
         if (!waiter.ends?.every(([receiver, end]) => isConfirmed(receiver, end))) break
         done.push(waiter)
       }
