@@ -57,6 +57,13 @@ const FAULTS: Record<string, (world: World) => void> = {
     world.run(1_000)
     world.restart(3)
   },
+  'the removal of a peer whose envelopes then come for the former epoch'(world) {
+    const peers = world.node(1).peers.value
+    world.as(1, (node) => void node.removePeer(3))
+    world.as(3, (node) => rx.publishOne(node, News, 'a', 0))
+    world.run(500)
+    world.as(1, (node) => node.peers.next(peers))
+  },
   'a partition in which a message waits'(world) {
     world.partition([1], [2, 3])
     world.as(3, (node) => rx.publishOne(node, News, 'a', 0))
@@ -73,6 +80,12 @@ describe.each([
     const { recording, heard } = record(hasBus, fault)
     expect(heard).toEqual(expect.arrayContaining([1, 2, 3, 4]))
     expect(replay(recording)).toMatchObject({ heard, same: true, reasons: [] })
+  })
+
+  it('hears the same in a replay if it has lost a peer whose link stayed up, as on NATS', () => {
+    const { recording, heard } = record(hasBus, (world) => pause(world, 3))
+    const events = recording.events.filter(({ type, atMs }) => type !== 'link' || atMs < 2_500)
+    expect(replay({ ...recording, events })).toMatchObject({ heard, same: true, reasons: [] })
   })
 
   it('differs in a replay that loses a peer which the recorded node has kept', () => {

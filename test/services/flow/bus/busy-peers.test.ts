@@ -51,7 +51,7 @@ describe.each<[string, Partial<SimulationOptions>]>([
     body: (world: World, heard: unknown[][]) => void,
     bufBytes = 2 ** 26,
   ) {
-    withBus({ isOnHosts: true })
+    withBus({ isOnHosts: true, dialsEarly: true })
     cluster(
       (on, world) => {
         const ofWorker = world.as<unknown[]>(WORKER, ROLES[role])
@@ -217,6 +217,20 @@ describe.each<[string, Partial<SimulationOptions>]>([
         // The simulated network ends the silent connections of lazy sessions during the next wait.
         world.run(4_800)
         expect(publishAndWait(world).isTrue).toBe(true)
+      }),
+  )
+
+  it(
+    'a first wait is true beside a worker whose many patterns take seconds on a slow link',
+    { tags: 'slow' },
+    () =>
+      beside('listens', (world) => {
+        for (const n of upTo(8_000))
+          world.as(WORKER, (node) => see(rx.listen(node, Other, `room-${n}`)))
+        world.run(1_000)
+        world.inject(`bandwidth 70000 ${WORKER}>1`)
+        const { isTrue, tookMs } = publishAndWait(world)
+        expect([isTrue, tookMs > 3_000]).toEqual([true, true])
       }),
   )
 
