@@ -60,8 +60,8 @@ const FAULTS: Record<string, (world: World) => void> = {
   'the removal of a peer whose envelopes then come for the former epoch'(world) {
     const peers = world.node(1).peers.value
     world.as(1, (node) => void node.removePeer(3))
+    world.run(1)
     world.as(3, (node) => rx.publishOne(node, News, 'a', 0))
-    world.run(500)
     world.as(1, (node) => node.peers.next(peers))
   },
   'a partition in which a message waits'(world) {
