@@ -191,6 +191,20 @@ describe.each<[string, Partial<SimulationOptions>]>([
       }),
     )
 
+    it('a listener that refuses its handshake, and returns during the wait, gets the message', () =>
+      beside('serves requests', (world, [heard]) => {
+        keepBusy(world, 1_000)
+        const peers = world.node(2).peers.value
+        const { values } = wait(world, 30_000)
+        // Node 2 has answered on the bus by now, but is not connected yet.
+        world.run(3)
+        world.as(2, (node) => void node.removePeer(1))
+        world.run(3_000)
+        world.as(2, (node) => node.peers.next(peers))
+        world.run(15_000)
+        expect([values, heard!.length]).toEqual([[true], 1])
+      }))
+
     it('a full buffer ends a prolonged search, and spares that of a later topic', () =>
       beside(
         'serves requests',
