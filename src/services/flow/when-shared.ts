@@ -65,6 +65,9 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  * first calls of this node. A listener does not count if this node has never met its node, has
  * forgotten it before the topic's first message, or was out of reach when it subscribed.
  *
+ * With `createNode` on NATS, the first call of a topic asks every peer. It is false if a peer sends
+ * nothing within 2 s of the topic's first message, falls silent for 4 s, or has not answered after 15 s.
+ *
  * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
  * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`
  */

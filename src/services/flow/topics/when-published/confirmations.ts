@@ -107,7 +107,8 @@ export class Confirmations {
       this.#ask(waiter)
       this.checkSoon()
       const onTimeout = (): void => {
-        // If that ends the search with a possible loss, this call reports it, and not the next one.
+        // Stop asking before emitting. That may end the search and note a possible loss, which this
+        // call's false then reports. Otherwise the next call would be false too.
         asking.unsubscribe()
         this.#end([waiter], false)
       }
