@@ -21,7 +21,7 @@ export const THIS_TREE = join(import.meta.dirname, '../..')
 /** What a scratch copy takes from the checkout. It builds `dist` itself, which is then never stale. */
 const LIBRARY = ['src', 'build', 'package.json', 'tsconfig.json', 'tsconfig.build.json']
 /** What a scratch copy takes from this tree. The configuration of Vitest imports from `.ci`. */
-const SCENARIOS = ['test', 'harness', '.ci', 'vitest.config.ts']
+const SCENARIOS = ['test', 'harness', 'examples/services', '.ci', 'vitest.config.ts']
 /**
  * The files through which the scenarios use internals of `src`. Everything else in the scenarios
  * uses only public entry points, and paths in `dist` that `build/bundle.js` keeps stable.

@@ -2,6 +2,7 @@
 import * as rx from 'rx-cluster'
 import { connectStore, fileStorage, openStore } from 'rx-cluster/raft'
 import { lastValueFrom, of, tap, toArray } from 'rxjs'
+import { startCache } from './caches.js'
 import { KINDS } from './stalls.js'
 
 const isAnything = () => true
@@ -165,12 +166,14 @@ export async function closeProcess(self) {
 }
 
 /** Runs a process from the moment in which its node has joined. */
-export async function runProcess(self, { isServer, isLeaving, steps }, { kinds, hasWaits }) {
+export async function runProcess(self, { isServer, isLeaving, steps }, plan) {
+  const { kinds, hasWaits, hasCaches } = plan
   const { world, deadLetters } = self.history
   self.node.deadLetters.subscribe(({ reason, envelope }) => {
     deadLetters.push({ self, reason, to: envelope.pid, atMs: world.nowMs })
   })
   if (isServer) startServer(self, kinds)
+  if (isServer && hasCaches) startCache(self)
   for (const step of steps) {
     if (step.afterMs > 0) await sleep(step.afterMs)
     if (step.everyMs) void keepPublishing(self, step)

@@ -1,9 +1,11 @@
 /** The operator of a calm plan, who starts each process, causes no fault, and at last closes all. */
 import * as rx from 'rx-cluster'
 import { filter, firstValueFrom, pairwise, timer } from 'rxjs'
+import { gapEnds } from '../../../examples/services/gap-ends.js'
 import { closeProcess, runProcess } from './calm-application.js'
 import { workOf } from './simulator-internals.js'
 import { STALL_LIMITS } from './stalls.js'
+import { separates } from './wait-faults.js'
 
 /** Above the longest pause between two attempts to fetch. */
 const REST_MS = 9_000
@@ -34,12 +36,15 @@ export async function calmOptions(plan, history, life) {
 }
 
 /** A simulated `joinCluster` has no bus, so a member waits here for the links that it would await. */
-async function join({ network, hasFixedPids }, { processes }, node) {
+async function join({ network, hasFixedPids }, { world, processes, troubles }, node) {
   const pid = node.pid === 1 || hasFixedPids ? node.pid : undefined
   if (network === 'mesh') return rx.joinCluster({ cluster: 'calm', dns: 'calm.example', pid })
   const isUp = (from, to) => from.links.value.get(to.pid)?.state === 'up'
   const isGone = (other) => other.node.isClosing || other.crashedMs !== undefined
-  const isMet = (other) => isGone(other) || (isUp(node, other) && isUp(other.node, node))
+  const isApart = (other) =>
+    troubles.some((one) => one.endMs > world.nowMs && separates(one, node.pid, other.pid))
+  const isMet = (other) =>
+    isGone(other) || isApart(other) || (isUp(node, other) && isUp(other.node, node))
   if (network === 'members')
     await firstValueFrom(timer(20, 20).pipe(filter(() => processes.every(isMet))))
   return node
@@ -69,6 +74,7 @@ export async function startCalmProcess(plan, history, given, plant) {
     history,
     node: await join(plan, history, given),
     rx: { ...rx },
+    gapEnds,
     work: workOf(history.world, pid, role.workMs),
     startMs: history.world.nowMs,
     // A restarted process goes on with the numbers of its predecessor.

@@ -36,6 +36,8 @@ export const CHECKS = {
   confirmed: 'without a fault, whenPublished is true only after delivery, and false only at a close',
   trusted: 'with faults, whenPublished is true only after delivery, or within a limit of the manual',
   'false-ends': 'each false has a cause, and falses end within 30 s of a fault or a removal from peers',
+  'fresh-caches': '30 s after a fault, caches match their database, except for writers that have ended',
+  kept: 'with maxStallMs, running nodes that have met lose no message in any split',
   explained: 'without a fault, each missed, dead letter and failed call has a cause in the run',
   simulator: 'no rejection is unhandled, and the delivery guarantees hold',
 }

@@ -266,11 +266,55 @@ export function drawWaitsPlan(seed) {
   }
 }
 
+/**
+ * Gives every second plan of waits a cache in each server, and ends it with splits among four or more
+ * servers. The other plans stay without caches, whose heartbeats would connect all servers before their
+ * first waits. It has its own random numbers, so the seed keeps its publishers and faults.
+ */
+export function withSplits(plan) {
+  if (plan.seed % 2 === 0) return plan
+  const { between, pick, maybe, some } = drawsOf(plan.seed + 2 ** 43)
+  const [nodes, faults] = [[...plan.nodes], [...plan.faults]]
+  const isEnded = (pid) => faults.some((fault) => fault.pid === pid && fault.ms === undefined)
+  const servers = nodes.filter(({ pid, isServer }) => isServer && !isEnded(pid)).map(({ pid }) => pid)
+  let atMs = Math.max(...faults.map((fault) => fault.atMs + (fault.ms ?? 0))) + pick(3_000, 35_000)
+  while (servers.length < 4) {
+    const pid = nodes.at(-1).pid + 1
+    nodes.push({ pid, startMs: atMs, isServer: true, steps: nodes[0].steps })
+    servers.push(pid)
+  }
+  atMs += 2 * CALM_START_MS
+
+  function drawFault() {
+    const group = [servers[0], pick(...servers.slice(1))]
+    const others = servers.filter((pid) => !group.includes(pid))
+    const crossing = group.flatMap((from) => others.map((to) => [from, to]))
+    const links = pick(crossing, [pick(...crossing)])
+    const ms = between(15_000, 60_000)
+    const drawFlap = () => ({ downMs: between(2_000, 14_000), upMs: between(10, pick(300, 3_000)) })
+    const restarts = [...group, pick(...others)].filter((pid) => maybe(pid, 0.6))
+    return pick(
+      { kind: 'split', links: crossing, ms },
+      { kind: 'split', links, ms },
+      { kind: 'split', links: crossing, ms, restarts },
+      { kind: 'split', links, ms, isOneWay: true },
+      { kind: 'flapping', links, flaps: some(2, 5, drawFlap), isOneWay: maybe(true, 0.3) },
+      ...(plan.network === 'mesh' ? [] : [{ kind: 'outage', ms }]),
+    )
+  }
+  for (const fault of some(1, 2, drawFault)) {
+    const ms = fault.ms ?? fault.flaps.reduce((sum, { downMs, upMs }) => sum + downMs + upMs, 0)
+    faults.push({ ...fault, atMs, ms })
+    atMs += ms + pick(3_000, 10_000, 35_000)
+  }
+  return { ...plan, nodes, faults, hasCaches: true }
+}
+
 /** Draws the plan of a seed, for each kind of run. */
 export const DRAWS = {
   faults: (seed) => withProcessFaults(drawPlan(seed)),
   calm: drawCalmPlan,
-  waits: drawWaitsPlan,
+  waits: (seed) => withSplits(drawWaitsPlan(seed)),
 }
 
 /** Yields each copy of a value that lacks one item of an array, or one optional field. */

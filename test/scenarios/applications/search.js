@@ -17,6 +17,7 @@ crashes, pauses, partitions, outages of several nodes and long stalls. Crashes m
 may end with the inbox, and links may come up late. It also draws a calm run, in which servers and
 scripts join, send bursts and close without any fault, on the mesh or on a bus. In a third run,
 publishers await whenPublished through outages of the bus, crashes, pauses, partitions and deploys.
+With an odd seed, its servers also keep caches, and meet splits, one-way cuts and flapping links.
 All are simulated, and their histories are checked for this:
 
 ${Object.entries(CHECKS)

@@ -1,5 +1,7 @@
 /** Judges the results of `whenPublished` in a run with faults. */
+import { judgeComparisons } from './caches.js'
 import { STALL_LIMITS } from './stalls.js'
+import { separates } from './wait-faults.js'
 
 /** How long falses may outlast their fault. */
 const RECOVERY_MS = 30_000
@@ -22,12 +24,14 @@ function isKnown({ heard }, { self, endMs }) {
 
 /** Returns the faults that have kept two processes apart at this time, or shortly before it. */
 function faultsBetween({ troubles }, one, other, atMs) {
-  return troubles.filter(
-    ({ kind, self, startMs, endMs }) =>
-      (kind === 'outage' || self === one || self === other) &&
-      startMs <= atMs &&
-      atMs <= endMs + RECOVERY_MS,
-  )
+  const isBetween = (fault) =>
+    fault.kind === 'outage' ||
+    fault.self === one ||
+    fault.self === other ||
+    separates(fault, one.pid, other.pid)
+  return troubles
+    .filter(isBetween)
+    .filter(({ startMs, endMs }) => startMs <= atMs && atMs <= endMs + RECOVERY_MS)
 }
 
 /** Returns the limit of the manual that excuses a listener which the publisher has never reached. */
@@ -136,4 +140,6 @@ function* judgeEnds({ processes, restMs }) {
     if (openWaits > 0 && crashedMs === undefined) yield ['settles', 'a wait is still open', restMs]
 }
 
-export const WAIT_JUDGES = [judgeTrues, judgeFalses, judgeEnds]
+const judgeCaches = (history, plan) => judgeComparisons(history, keepsMessages(plan))
+
+export const WAIT_JUDGES = [judgeTrues, judgeFalses, judgeEnds, judgeCaches]
