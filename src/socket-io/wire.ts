@@ -246,8 +246,11 @@ export class Wire {
   #onGap(gap: Missed): void {
     // A count of 0 ends a replay, in which no adapter's message is missing.
     if (gap.reason === 'lost' && gap.count !== 0) {
+      // The replay after a split ends without a count. Requests must go on waiting for that node.
+      const association = this.flow.mesh.peers.get(gap.pid)?.association
+      const hasResumed = association?.hasResumedSplit === true && !association.isEnded
       // Messages that waited here until after the link was down have made the node known again.
-      this.#host.servers.forget(({ pid }) => pid === gap.pid)
+      if (!hasResumed) this.#host.servers.forget(({ pid }) => pid === gap.pid)
       this.#ungreeted.add(gap.pid)
     }
     this.#host.onGap(gap)

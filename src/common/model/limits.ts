@@ -80,7 +80,7 @@ export interface Limits {
    */
   readonly topicBufBytes?: number | undefined
   /**
-   * How long a process may stall, or be cut off alone, without losing topic messages, Socket.IO
+   * How long a process may stall or be cut off without losing topic messages, Socket.IO
    * broadcasts or NestJS events, in milliseconds. Both nodes need it. On NATS, it needs
    * `joinCluster`, and does not cover topics with `via: 'bus'`.
    * Default: 0, with which nothing is kept for a lost peer.

@@ -38,6 +38,7 @@ export interface ListenOptions {
   /**
    * Notified of each gap in the messages, caused by dropped messages or a lost publisher. A node
    * that keeps running reports a lost publisher at once, and without a count, even with `maxStallMs`.
+   * The end of that gap may go unreported, so a cache that reloads only here can stay stale.
    */
   readonly missed?: Sink<Missed> | undefined
   /**

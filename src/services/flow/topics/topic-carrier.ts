@@ -37,8 +37,8 @@ export interface Missed {
   readonly reason: 'dropped' | 'lost'
   /**
    * If `reason` is `dropped`, the number of this topic's messages that were dropped, counted across
-   * all listeners on this node. With `maxStallMs`, `lost` with a count of 0 follows messages that
-   * a stall has only delayed.
+   * all listeners on this node. With `maxStallMs`, `lost` also follows messages that were only
+   * delayed. Its count is then 0 if one of the two nodes had stalled or was cut off alone.
    */
   readonly count?: number | undefined
 }

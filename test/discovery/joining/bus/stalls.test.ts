@@ -84,19 +84,17 @@ it('two groups that lose only their links to each other lose nothing', () =>
   }))
 
 it.each([15_000, 20_000, 30_000])(
-  'routes that are cut between groups for %i ms leave a gap, which both ends report',
+  'nothing is lost if the routes between groups are cut for %i ms',
   (ms) =>
     onBus((bus, world) => {
-      const { all, heard } = open(bus)
+      const { all, heard, expectAll } = open(bus)
       bus.split([1, 2])
       world.run(ms)
       bus.split([])
-      world.run(40_000)
-      const numbers = heard[0]!.from(all[2])
-      expect(numbers).toEqual(upTo(100).filter((number) => numbers.includes(number)))
-      expect([numbers.includes(20), numbers.at(-1)]).toEqual([false, 99])
-      expect(heard[0]!.gaps).toContainEqual({ pid: all[2].node.pid, reason: 'lost' })
-      expect(all[2].warnings.join()).toContain('it was cut off')
+      expectAll()
+      const lost = { pid: all[2].node.pid, reason: 'lost' }
+      expect(heard[0]!.gaps.filter(({ pid }) => pid === lost.pid)).toStrictEqual([lost, lost])
+      expect(all[2].warnings.join()).not.toContain('it was cut off')
     }),
 )
 

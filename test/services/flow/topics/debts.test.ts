@@ -102,21 +102,62 @@ it('a listener whose pattern the publisher never got learns of its gap', () =>
   }))
 
 it.each([
-  ['stall beyond maxStallMs', 'pause 2', 'resume 2', /longer than maxStallMs \(60000\)/, 90_000],
-  ['partition into groups', 'partition 1,3|2,4', 'heal', /it was cut off/, 20_000],
-])('a %s leaves a gap, and the publisher says so', (_, fault, end, reason, ms) =>
+  ['stall', 'pause 2', 'resume 2'],
+  ['partition into groups', 'partition 1,3|2,4', 'heal'],
+])('a %s beyond maxStallMs leaves a gap, and the publisher says so', (_, fault, end) =>
   run(({ on, world, hear, count, warnings }) => {
     const heard = hear(2)
     for (const pid of [3, 4]) on(pid, (node) => rx.synced(node))
     count(80)
     world.inject(fault)
-    world.run(ms)
+    world.run(90_000)
     world.inject(end)
     world.run(10_000)
     expect([heard.gaps, heard.values.includes(79)]).toEqual([[LOST], false])
-    expect(warnings).toEqual([expect.stringMatching(reason)])
+    expect(warnings).toEqual([expect.stringMatching(/longer than maxStallMs \(60000\)/)])
   }, {}, 4),
 )
+
+describe.each(['partition 1,3|2,4', 'cut 1-2', 'cut 1>2', 'cut 2>1'])('after "%s"', (fault) => {
+  function split({ on, world, hear, count }: ReturnType<typeof tools>) {
+    const heard = hear(2)
+    for (const pid of [3, 4]) on(pid, (node) => rx.synced(node))
+    count(80)
+    world.inject(fault)
+    world.run(20_000)
+    world.heal()
+    world.run(10_000)
+    return heard
+  }
+
+  // Programs that ignore a count of 0 rely on a report without a count after such a fault.
+  it('the kept messages arrive, and a report without a count follows them', () =>
+    run(
+      (all) => {
+        expect(split(all)).toStrictEqual({ values: upTo(80), gaps: [LOST, LOST] })
+        expect(all.warnings).toEqual([])
+      },
+      {},
+      4,
+    ))
+
+  it('there is a gap if the `resume` of the peer lacks its last field, as up to 0.15.0', () =>
+    run(
+      (all) => {
+        for (const pid of [1, 2]) {
+          const debts = flowOf('test', all.world.node(pid)).debts!
+          const received = debts.received.bind(debts)
+          debts.received = (from, message) =>
+            received(from, { ...message, fields: message.fields.slice(0, 7) })
+        }
+        const heard = split(all)
+        expect([heard.gaps, heard.values.includes(79)]).toEqual([[LOST], false])
+        expect(all.warnings).toEqual([expect.stringMatching(/it was cut off/)])
+      },
+      {},
+      4,
+    ))
+})
 
 it.each([
   ['gets it again', true, { values: [0, 1], gaps: [LATE] }],
