@@ -1,12 +1,12 @@
 // @ts-check
 import { defineTopic, listen, publish } from 'rx-cluster'
-import { filter, interval, map, noop, startWith } from 'rxjs'
+import { filter, interval, map, startWith } from 'rxjs'
 
 const Heartbeats = defineTopic({ name: 'numbered-heartbeats', value: Number.isInteger })
 
 /**
- * Publishes numbered heartbeats until the node closes, and emits when another process's numbers skip.
- * Call it on every instance, before that publishes anything else.
+ * Publishes numbered heartbeats, and emits when a process is heard again after a gap.
+ * Call it on every instance, before the instance publishes anything else.
  *
  * @param {import('rx-cluster').ClusterNode} node
  */
@@ -17,13 +17,14 @@ export function gapEnds(node) {
   )
   numbers.pipe(publish(node, Heartbeats, 'beat')).subscribe()
 
-  /** The next number of each process. @type {Map<string, number>} */
-  const expected = new Map()
-  return listen(node, Heartbeats, 'beat', { missed: noop }).pipe(
-    filter(({ incarnation, msg }) => {
-      const next = expected.get(incarnation) ?? 0
-      expected.set(incarnation, Math.max(next, msg + 1))
-      return msg > next
+  const nextNumbers = new Map()
+  // A gap can be too short to skip a number.
+  const lostPids = new Set()
+  return listen(node, Heartbeats, 'beat', { missed: ({ pid }) => lostPids.add(pid) }).pipe(
+    filter(({ pid, incarnation, msg }) => {
+      const next = nextNumbers.get(incarnation) ?? 0
+      nextNumbers.set(incarnation, Math.max(next, msg + 1))
+      return lostPids.delete(pid) || msg > next
     }),
   )
 }

@@ -1,0 +1,109 @@
+/** The recipe "Invalidate a cache" of the manual, in virtual time. */
+import { readFileSync } from 'node:fs'
+import { type ClusterNode, defineTopic, listen, publishOne, synced } from 'rx-cluster'
+import { type World, simulate } from 'rx-cluster/testing'
+import { interval, take } from 'rxjs'
+import { expect, it } from 'vitest'
+import { gapEnds } from '../../examples/services/gap-ends.js'
+import { absolute } from '../docs/documents.ts'
+import { fencesOf } from '../docs/fences.ts'
+
+const Changed = defineTopic({ name: 'changed', value: Number.isInteger })
+const read = (path: string) => readFileSync(absolute(path), 'utf8')
+const page = read('docs/how-to/shared-state.md')
+const usage = fencesOf(page).find(({ body }) => body.includes('gapEnds(node).subscribe'))!.body
+const followChanges = new Function('node', 'cache', 'Changed', 'listen', 'gapEnds', usage)
+
+/** Starts the manual's cache on a node. It loads what it lacks at once, so it holds every row. */
+function cacheOf(node: ClusterNode, rows: number[]) {
+  const cache = {
+    values: [...rows],
+    clears: 0,
+    delete: (key: number) => (cache.values[key] = rows[key]!),
+    clear() {
+      cache.values = [...rows]
+      cache.clears++
+    },
+  }
+  node.deadLetters.subscribe()
+  followChanges(node, cache, Changed, listen, gapEnds)
+  return cache
+}
+
+/** Changes one row after another, every 100 ms. */
+function writeRows(node: ClusterNode, rows: number[]) {
+  interval(100)
+    .pipe(take(rows.length))
+    .subscribe((key) => {
+      rows[key]!++
+      publishOne(node, Changed, 'key', key)
+    })
+}
+
+/** Runs a fault while node 1 writes, and returns the rows and the cache of node 2 after it. */
+function runFault(seconds: number, cause: (world: World) => void) {
+  const rows = Array.from({ length: 10 * seconds }, () => 0)
+  let cache!: ReturnType<typeof cacheOf>
+  simulate({ peers: 2, connected: true }, (world) => {
+    cache = world.as(2, (node) => cacheOf(node, rows))
+    // Like `joinCluster`, node 1 learns of the listeners before it publishes.
+    world.as(1, (node) => synced(node).subscribe())
+    world.run(1_500)
+    cache.clears = 0
+    world.as(1, (node) => cacheOf(node, rows))
+    world.as(1, (node) => writeRows(node, rows))
+    world.run(1_100)
+    cause(world)
+    world.run(1_000 * seconds)
+  })
+  expect(rows).not.toContain(0)
+  return { rows, cache }
+}
+
+it('the manual shows the file', () => {
+  expect(page).toContain(read('examples/services/gap-ends.js').replace('// @ts-check\n', ''))
+})
+
+it('keeps the cache while nothing fails, also when another instance starts', () => {
+  const { rows, cache } = runFault(5, () => {})
+  expect(cache).toMatchObject({ values: rows, clears: 0 })
+})
+
+it.each(['cut 1-2', 'cut 1>2', 'cut 2>1'])('repairs the cache after "%s"', (fault) => {
+  const { rows, cache } = runFault(30, (world) => {
+    world.inject(fault)
+    world.run(20_000)
+    world.heal()
+  })
+  expect(cache).toMatchObject({ values: rows, clears: 2 })
+})
+
+it('repairs the cache after a gap between two heartbeats', () => {
+  const { rows, cache } = runFault(5, (world) => {
+    const peers = world.node(2).peers.value
+    world.as(2, (node) => node.removePeer(1))
+    world.run(300)
+    world.as(2, (node) => node.peers.next(peers))
+  })
+  expect(cache.values).toEqual(rows)
+})
+
+it('repairs the cache if a writer has started less than a heartbeat before it is reached', () => {
+  const rows = [0, 0, 0]
+  simulate({ peers: 2, connected: true }, (world) => {
+    const peers = world.node(1).peers.value
+    world.as(1, (node) => node.removePeer(2))
+    const cache = world.as(2, (node) => cacheOf(node, rows))
+    world.as(1, (node) => cacheOf(node, rows))
+    world.as(1, (node) => writeRows(node, rows))
+    world.run(400)
+    world.as(1, (node) => node.peers.next(peers))
+    world.run(2_000)
+    expect(cache.values).toEqual([1, 1, 1])
+  })
+})
+
+it('keeps the cache if another instance calls gapEnds twice', () => {
+  const { cache } = runFault(5, (world) => world.as(1, (node) => gapEnds(node).subscribe()))
+  expect(cache.clears).toBe(0)
+})
