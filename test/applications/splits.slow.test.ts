@@ -1,0 +1,25 @@
+/** Caches beside splits; `npm run applications -- --only waits` searches hundreds of such runs. */
+// @module-tag simulation
+import { NEVER } from 'rxjs'
+import { expect, it } from 'vitest'
+import { DRAWS } from '../scenarios/applications/plan.js'
+import { runPlan } from '../scenarios/applications/run-plan.js'
+
+it.each([
+  [5, 'restarts during two splits of the mesh, with maxStallMs'],
+  [49, 'restarts during a split of the mesh'],
+  [35, 'links of a bus that flap in one direction, with maxStallMs'],
+  [67, 'an outage of the bus, and then a split'],
+  [23, 'a one-way cut between nodes of createNode'],
+])('the caches of seed %i match their database after %s', async (seed) => {
+  const { history, symptoms } = await runPlan(DRAWS.waits(seed))
+  const { comparisons } = history as unknown as { comparisons: unknown[] }
+  expect([...symptoms.keys()]).toEqual([])
+  expect(comparisons.length).toBeGreaterThanOrEqual(4)
+})
+
+it('finds the stale entries of a cache that reloads only at missed', async () => {
+  const withoutHeartbeats = (self: object) => Object.assign(self, { gapEnds: () => NEVER })
+  const { symptoms } = await runPlan(DRAWS.waits(67), withoutHeartbeats)
+  expect([...symptoms.keys()]).toEqual(['fresh-caches: a cache has a stale entry'])
+})
