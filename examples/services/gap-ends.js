@@ -1,8 +1,9 @@
 // @ts-check
 import { defineTopic, listen, publish } from 'rx-cluster'
 import { filter, interval, map, startWith } from 'rxjs'
+import { z } from 'zod'
 
-const Heartbeats = defineTopic({ name: 'numbered-heartbeats', value: Number.isInteger })
+const Heartbeats = defineTopic({ name: 'numbered-heartbeats', value: z.number() })
 
 /**
  * Publishes numbered heartbeats, and emits when a process is heard again after a gap.

@@ -4,11 +4,12 @@ import { type ClusterNode, defineTopic, listen, publishOne, synced } from 'rx-cl
 import { type World, simulate } from 'rx-cluster/testing'
 import { interval, take } from 'rxjs'
 import { expect, it } from 'vitest'
+import { z } from 'zod'
 import { gapEnds } from '../../examples/services/gap-ends.js'
 import { absolute } from '../docs/documents.ts'
 import { fencesOf } from '../docs/fences.ts'
 
-const Changed = defineTopic({ name: 'changed', value: Number.isInteger })
+const Changed = defineTopic({ name: 'changed', value: z.number() })
 const read = (path: string) => readFileSync(absolute(path), 'utf8')
 const page = read('docs/how-to/shared-state.md')
 const usage = fencesOf(page).find(({ body }) => body.includes('gapEnds(node).subscribe'))!.body
