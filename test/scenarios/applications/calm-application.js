@@ -22,6 +22,8 @@ const STORE = { group: 'store', members: [1] }
 const PADDING = 'x'.repeat(900)
 /** Socket.IO and NestJS have no callback `ready`. */
 const INTEGRATION_READY_MS = 2_000
+/** The longest first search of a node of `createNode` on NATS, as `whenPublished` documents it. */
+const SEARCH_MS_MAX = 15_000
 
 /** Each call goes to node 1, which stays to the end. */
 const CALLS = {
@@ -128,7 +130,7 @@ async function keepPublishing(self, { kind, count, everyMs, isSerial, timeoutMs,
   const { world, listeners, waits } = history
   if (atMs > world.nowMs) await sleep(atMs - world.nowMs)
   const firstMs = world.nowMs
-  let hasResult = false
+  let hasSearched = false
   async function publishAndWait() {
     for (let left = count; left > 0; left--) send(self, kind)
     const wait = {
@@ -137,14 +139,16 @@ async function keepPublishing(self, { kind, count, everyMs, isSerial, timeoutMs,
       sent: self.sent.slice(-count),
       startMs: world.nowMs,
       firstMs,
-      isInSearch: !hasResult,
+      isInSearch: !hasSearched,
       peers: new Set(node.peers.value.keys()),
       isAlone: [...node.links.value.values()].every(({ state }) => state !== 'up'),
     }
     function note(isTrue) {
       const counts = new Map(listeners.map((one) => [one, one.heard.length]))
       waits.push({ ...wait, isTrue, counts, endMs: world.nowMs, place: waits.length })
-      hasResult = true
+      // The first search for listeners goes on after a wait has timed out.
+      const hasTimedOut = world.nowMs >= wait.startMs + timeoutMs
+      hasSearched ||= !hasTimedOut || world.nowMs > firstMs + SEARCH_MS_MAX
       self.openWaits--
     }
     self.openWaits++
