@@ -12,6 +12,7 @@ import { firstValueFrom, timeout } from 'rxjs'
 import { Server } from 'socket.io'
 import { z } from 'zod'
 import { emit, serveCommands, settings } from '../../harness/child-commands.js'
+import { openCache } from './cache.js'
 import { awaitDevices, doOtherWork, followDevices, padSome, registerDevices, writeReading } from './peak.js'
 
 /** @typedef {import('./ledger.js').Kind} Kind */
@@ -35,6 +36,7 @@ Logger.overrideLogger({ log: logAs('info'), warn: logAs('warn'), error: logAs('e
 
 const LIMITS = { maxStallMs: 300_000, callsAfterStall: 'wait', topicBufBytes: 32 * 2 ** 20 }
 const node = await joinCluster({ ...settings.join, ...(!settings.defaults && LIMITS) })
+const cache = openCache(node, settings.database, settings.place)
 
 if (settings.busy) await followDevices(node, (id) => report('heard', id))
 
@@ -73,6 +75,7 @@ const OPERATIONS = {
   emitWithAck: [2, () => io.to('lobby').timeout(TIMEOUT_MS).emitWithAck('ask')],
   topic: [3, (id) => void publishOne(node, News, 'all', id)],
   update: [5, () => increment(Math.floor(Math.random() * KEYS))],
+  write: [2, cache.write],
   ...(settings.busy && { reading: [2, (id) => writeReading(node, id)] }),
 }
 
@@ -124,4 +127,4 @@ process.once('SIGTERM', async () => {
   process.send({ signal: 'closed' }, () => process.exit())
 })
 const ofDevices = { registerDevices: () => registerDevices(node), awaitDevices: () => awaitDevices(node) }
-serveCommands({ start, stop, updateAll, ...ofDevices }, { pid: node.pid })
+serveCommands({ start, stop, updateAll, findStale: cache.findStale, ...ofDevices }, { pid: node.pid })

@@ -4,8 +4,8 @@
 /** A process that starts or ends this close to an operation may have no part in it. */
 const IN_FLIGHT_MS = 2_000
 
-/** @typedef {'event' | 'call' | 'broadcast' | 'fetchSockets' | 'emitWithAck' | 'topic' | 'update' | 'reading'} Kind */
-/** @typedef {'lost' | 'repeated' | 'reordered' | 'incomplete' | 'failed' | 'undone'} Symptom */
+/** @typedef {'event' | 'call' | 'broadcast' | 'fetchSockets' | 'emitWithAck' | 'topic' | 'update' | 'write' | 'reading'} Kind */
+/** @typedef {'lost' | 'repeated' | 'reordered' | 'incomplete' | 'failed' | 'undone' | 'stale'} Symptom */
 /** @typedef {{ fromMs: number, toMs: number, isKilled: boolean }} Life */
 /** @typedef {[operation: Operation, symptom: Symptom]} Finding */
 
@@ -44,6 +44,8 @@ export class Ledger {
   #operations = new Map()
   /** In the order of their arrival. @type {{ id: string, receiver: string }[]} */
   #deliveries = []
+  /** The writes that a cache did not show when it was compared. @type {{ id: string, reader: string, atMs: number }[]} */
+  #unseenWrites = []
 
   /** @param {Operation} operation */
   begun(operation) {
@@ -60,9 +62,20 @@ export class Ledger {
     this.#deliveries.push({ id, receiver })
   }
 
+  /**
+   * Records a comparison of an instance's cache with the database.
+   *
+   * @param {string} reader
+   * @param {string[]} ids the writes that the database has, and the cache does not show
+   * @param {number} atMs when the comparison began
+   */
+  compared(reader, ids, atMs) {
+    for (const id of ids) this.#unseenWrites.push({ id, reader, atMs })
+  }
+
   /** @returns {{ rows: Row[], problems: string[] }} a row for each period */
   audit() {
-    const findings = [...this.#judgeDeliveries(), ...this.#judgeOutcomes()]
+    const findings = [...this.#judgeDeliveries(), ...this.#judgeOutcomes(), ...this.#judgeCaches()]
     /** @type {string[]} */
     const problems = []
     const rows = this.periods.map((period, index) => {
@@ -122,8 +135,7 @@ export class Ledger {
 
   /** @param {Operation} operation @returns {string[]} the deliveries that it must cause */
   #copiesOf({ id, kind, sender, atMs, error }) {
-    const life = this.lives.get(sender)
-    if (error !== undefined || (life?.isKilled && life.toMs < atMs + IN_FLIGHT_MS)) return []
+    if (error !== undefined || this.#isKilledSoonAfter(sender, atMs)) return []
     if (kind === 'event') return [id]
     if (kind !== 'topic' && kind !== 'broadcast' && kind !== 'reading') return []
     return this.#runningAt(atMs).map((receiver) => `${id} ${receiver}`)
@@ -145,6 +157,26 @@ export class Ledger {
         if (this.#runningAt(atMs).some((name) => !result.includes(name))) yield [operation, 'incomplete']
       }
     }
+  }
+
+  /** Finds each stale entry once, however many comparisons it outlasts. @returns {Iterable<Finding>} */
+  *#judgeCaches() {
+    const found = new Set()
+    for (const { id, reader, atMs } of this.#unseenWrites) {
+      const write = this.#operations.get(id)
+      // A killed process may not have reported its last write, or sent its last invalidations.
+      if (write === undefined || this.#isKilledSoonAfter(write.sender, write.atMs)) continue
+      const mayBeInFlight = atMs < write.atMs + IN_FLIGHT_MS
+      if (mayBeInFlight || found.has(`${id} ${reader}`)) continue
+      found.add(`${id} ${reader}`)
+      yield [write, 'stale']
+    }
+  }
+
+  /** @param {string} name @param {number} atMs @returns {boolean} */
+  #isKilledSoonAfter(name, atMs) {
+    const life = this.lives.get(name)
+    return life !== undefined && life.isKilled && life.toMs < atMs + IN_FLIGHT_MS
   }
 
   /** @param {number} atMs @returns {string[]} */

@@ -87,6 +87,8 @@ export async function run({ transport, event, busy, defaults, logs }) {
             await sleep(RECOVERY_MS)
           }
           await sleep(AFTER_MS)
+          // The next event may clear the caches, which would hide what this one has left stale.
+          await site.compareCaches()
         }
         return await Promise.race([finish(site).then(() => true), sleep(FINISH_MS, false, { ref: false })])
       } finally {
@@ -120,6 +122,7 @@ async function finish(site) {
   await Promise.all(site.instances.map(({ child }) => child.ask('stop')))
   await site.instances[0].child.ask('updateAll')
   await sleep(BEFORE_MS)
+  await site.compareCaches()
   await Promise.all(site.instances.map((one) => site.end(one, 'SIGTERM')))
 }
 

@@ -1,5 +1,6 @@
 /** The hosts of an application: a name server or NATS, the members of a store, and instances with a client each. */
 import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
 import { Agent } from 'node:http'
 import { connect } from 'node:net'
 import { join } from 'node:path'
@@ -15,7 +16,14 @@ const CALLS = { orders: 'mailer', mailer: 'orders' }
 
 /** @typedef {import('../hosts/network.js').Host} Host */
 /** @typedef {import('../../harness/child.js').Child} Child */
-/** @typedef {{ host: Host, child: Child, service: keyof typeof CALLS }} Instance */
+
+/**
+ * @typedef {object} Instance
+ * @property {Host} host
+ * @property {Child} child
+ * @property {keyof typeof CALLS} service
+ * @property {number} place from 0 to 3. Its successor has the same, and so writes the same keys of the database
+ */
 
 export class Site {
   /** Those that are meant to run, oldest first. @type {Instance[]} */
@@ -26,6 +34,7 @@ export class Site {
   nats
   #harness
   #directory
+  #database
   #ledger
   #onLog
   #hasDefaults = false
@@ -46,6 +55,8 @@ export class Site {
   constructor(harness, directory, ledger, onLog) {
     this.#harness = harness
     this.#directory = directory
+    this.#database = join(directory, 'database')
+    mkdirSync(this.#database)
     this.#ledger = ledger
     this.#onLog = onLog
     this.network = new Network(directory)
@@ -62,7 +73,7 @@ export class Site {
       const folder = join(this.#directory, host.name)
       await this.#run(host, 'week/store-member.js', { pid: STORE.members[index], folder })
     }
-    await Promise.all(['orders', 'mailer', 'orders', 'mailer'].map((service) => this.#add(service)))
+    await Promise.all(['orders', 'mailer', 'orders', 'mailer'].map((service, place) => this.#add(service, place)))
     if (busy) {
       await this.instances[0].child.ask('registerDevices')
       await Promise.all(this.instances.map(({ child }) => child.ask('awaitDevices')))
@@ -76,9 +87,17 @@ export class Site {
   }
 
   /** Starts a further instance of the same service, on a new host. @param {Instance} instance */
-  async addTwinOf({ service }) {
-    const { child } = await this.#add(service)
+  async addTwinOf({ service, place }) {
+    const { child } = await this.#add(service, place)
     await child.ask('start')
+  }
+
+  /** Compares the cache of each instance with the database, and tells the ledger. */
+  async compareCaches() {
+    for (const { host, child } of this.instances) {
+      const atMs = Date.now()
+      this.#ledger.compared(host.name, await child.ask('findStale'), atMs)
+    }
   }
 
   /** @param {Instance} instance @param {'SIGTERM' | 'SIGKILL'} signal */
@@ -108,13 +127,13 @@ export class Site {
     this.#join = { cluster, nats: await this.nats.open(this.network, this.#directory, cluster) }
   }
 
-  /** @param {Instance['service']} service @returns {Promise<Instance>} */
-  async #add(service) {
+  /** @param {Instance['service']} service @param {number} place @returns {Promise<Instance>} */
+  async #add(service, place) {
     const name = `${service}-${++this.#lastNumber}`
     const host = this.network.add(name)
     const socketPath = join(this.#directory, name)
     const settings = { name, service, calls: CALLS[service], socketPath, busy: this.#isBusy, defaults: this.#hasDefaults }
-    const child = await this.#run(host, 'week/instance.js', settings)
+    const child = await this.#run(host, 'week/instance.js', { ...settings, database: this.#database, place })
     child.follow('begun', (operation) => this.#ledger.begun({ ...operation, sender: name }))
     child.follow('ended', (outcome) => this.#ledger.ended(outcome))
     child.follow('heard', (id) => this.#ledger.heard(name, id))
@@ -126,7 +145,7 @@ export class Site {
     client.on('ask', (answer) => answer(name))
     await once(client, 'connect')
     this.#ledger.lives.set(name, { fromMs: Date.now(), toMs: Infinity, isKilled: false })
-    const instance = { host, child, service }
+    const instance = { host, child, service, place }
     this.instances.push(instance)
     return instance
   }

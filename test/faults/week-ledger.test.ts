@@ -54,3 +54,24 @@ it.each([
   ledger.ended({ id: '2', endedMs, error: 'timeout' })
   expect(ledger.audit().problems).toEqual(problems)
 })
+
+const RUNNING = { toMs: Infinity, isKilled: false }
+
+// Instance a writes at 10 s, and the cache of instance b does not show that write.
+it.each([
+  ['once the invalidation is overdue', [12_000], RUNNING, 1],
+  ['once, however often it is compared', [12_000, 30_000], RUNNING, 1],
+  ['not while the invalidation may be in flight', [11_999], RUNNING, 0],
+  ['at a later comparison, if the first was too early', [11_999, 30_000], RUNNING, 1],
+  ['not if the writer was killed at once', [30_000], { toMs: 11_999, isKilled: true }, 0],
+  ['if the writer was killed later', [30_000], { toMs: 12_000, isKilled: true }, 1],
+  ['if the writer has closed its node at once', [30_000], { toMs: 10_001, isKilled: false }, 1],
+])('a cache entry counts as stale %s', (_, comparedMs, life, count) => {
+  const ledger = new Ledger()
+  ledger.periods.push({ name: 'day', fromMs: 0, kills: true, needsWholeAnswers: false })
+  ledger.lives.set('a', { fromMs: 0, ...life })
+  ledger.begun({ id: '1', kind: 'write', sender: 'a', number: 1, atMs: 10_000 })
+  ledger.ended({ id: '1', result: undefined })
+  for (const atMs of comparedMs) ledger.compared('b', ['1'], atMs)
+  expect(ledger.audit().problems).toEqual(count === 0 ? [] : [`day: write stale (${count})`])
+})
