@@ -85,6 +85,22 @@ export class Network {
     }
   }
 
+  /** Drops all packets between two groups of hosts. @param {Host[]} left @param {Host[]} right */
+  split(left, right) {
+    this.#filterBetween(left, right, 'drop')
+  }
+
+  /**
+   * Answers all TCP packets between two groups of hosts with a reset, so that both ends notice at once.
+   *
+   * @param {Host[]} left
+   * @param {Host[]} right
+   */
+  refuse(left, right) {
+    // The resets themselves must pass.
+    this.#filterBetween(left, right, 'tcp flags & rst == 0 reject with tcp reset')
+  }
+
   /** Resets the TCP connections of a host, as a proxy or a NAT does. @param {Host} host */
   reset({ namespace }) {
     const closed = ip(`netns exec ${namespace} ss --kill --tcp --numeric --no-header state established`)
@@ -115,6 +131,13 @@ export class Network {
   close = () => {
     process.off('exit', this.close)
     for (const namespace of this.#namespaces.splice(0)) ip(`netns delete ${namespace}`)
+  }
+
+  /** @param {Host[]} left @param {Host[]} right @param {string} rule */
+  #filterBetween(left, right, rule) {
+    const from = (/** @type {Host[]} */ hosts) => `ip saddr { ${hosts.map(({ address }) => address).join(', ')} }`
+    for (const host of left) this.filter(host, `${from(right)} ${rule}`)
+    for (const host of right) this.filter(host, `${from(left)} ${rule}`)
   }
 
   #addNamespace() {

@@ -11,6 +11,8 @@ const ROUTE_PORT = 6_222
 const LAME_DUCK = { lame_duck_grace_period: '2s', lame_duck_duration: '30s' }
 
 export class NatsServers {
+  /** @type {import('../hosts/network.js').Host[]} */
+  hosts = []
   /** @type {Awaited<ReturnType<typeof startNats>>[]} */
   #servers = []
 
@@ -22,6 +24,7 @@ export class NatsServers {
    */
   async open(network, directory, cluster) {
     const hosts = [1, 2, 3].map((number) => network.add(`nats-${number}`))
+    this.hosts = hosts
     const addresses = hosts.map(({ address }) => address)
     const { caFile, certFile, keyFile } = await loopbackCertificate(join(directory, 'tls'), addresses)
     const password = randomUUID()

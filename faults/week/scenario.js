@@ -18,6 +18,8 @@ const FINISH_MS = 90_000
 const REPLACED_AFTER_MS = 20_000
 const RESETS = 4
 const RESET_EVERY_MS = 4_000
+/** A node that has changed its NATS server counts as recently cut off alone for this long: `LATE_MS` of the topics. */
+const CHANGE_SERVER_MS = 15_000
 
 /** @typedef {import('./site.js').Instance} Instance */
 /** @typedef {import('./ledger.js').Period} Period */
@@ -39,11 +41,12 @@ const EVENTS = {
   'stall-30': { cause: (_, victim, period) => stall(victim, period, 30_000) },
   'outage-8': { cause: (site, victim) => outage(site, victim, 8_000) },
   'outage-40': { cause: (site, victim) => outage(site, victim, 40_000) },
+  'split-40': { cause: (site) => split(site, 40_000) },
   'no-nats-30': { cause: ({ nats }) => nats.outage(30_000), needsNats: true },
   'lame-duck': { cause: ({ nats }) => nats.restartInTurn(), needsNats: true },
 }
 
-export const about = 'Nest, Socket.IO, a topic and the store meet a deploy, crashes, a stall and outages'
+export const about = 'Nest, Socket.IO, a topic, a cache and the store meet a deploy, crashes, a stall, outages and a split'
 
 export const options = {
   transport: { default: 'mesh', choices: ['mesh', 'nats'], about: 'how the instances join' },
@@ -168,6 +171,33 @@ async function stall({ child, host }, period, ms) {
 /** @param {Site} site @param {Instance} victim @param {number} ms */
 async function outage({ network }, { host }, ms) {
   network.isolate(host)
+  await sleep(ms)
+  network.repair()
+}
+
+/**
+ * Splits the hosts into two zones, each with one instance of each service. The first zone has two members
+ * of the store and two NATS servers, and the second has one of each. Both reach the name server.
+ *
+ * @param {Site} site
+ * @param {number} ms
+ */
+async function split({ network, instances, storeHosts, nats }, ms) {
+  const hosts = instances.toSorted((one, other) => one.place - other.place).map(({ host }) => host)
+  const firstZone = [...hosts.slice(0, 2), ...storeHosts.slice(0, 2)]
+  const secondZone = [...hosts.slice(2), ...storeHosts.slice(2)]
+  if (nats) {
+    const firstServers = nats.hosts.slice(0, 2)
+    const secondServers = nats.hosts.slice(2)
+    // Each node first moves to a server of its zone. If it lost its server in the split, it would be cut off alone.
+    network.refuse(firstZone, secondServers)
+    network.refuse(secondZone, firstServers)
+    await sleep(CHANGE_SERVER_MS)
+    // A route whose packets were dropped can take 30 s to return, whereas a refused one is dialled every second.
+    network.refuse(firstServers, secondServers)
+  } else {
+    network.split(firstZone, secondZone)
+  }
   await sleep(ms)
   network.repair()
 }

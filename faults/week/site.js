@@ -32,6 +32,8 @@ export class Site {
   network
   /** Undefined on the mesh. @type {NatsServers | undefined} */
   nats
+  /** @type {Host[]} */
+  storeHosts = []
   #harness
   #directory
   #database
@@ -67,9 +69,9 @@ export class Site {
     this.#isBusy = busy
     this.#hasDefaults = defaults
     const { network } = this
-    const hosts = STORE.members.map((pid) => network.add(`store-${pid}`))
+    this.storeHosts = STORE.members.map((pid) => network.add(`store-${pid}`))
     await (transport === 'nats' ? this.#startNats() : this.#startNameServer())
-    for (const [index, host] of hosts.entries()) {
+    for (const [index, host] of this.storeHosts.entries()) {
       const folder = join(this.#directory, host.name)
       await this.#run(host, 'week/store-member.js', { pid: STORE.members[index], folder })
     }
