@@ -27,6 +27,7 @@ const BLIND_MS_MAX = 15_000
 /**
  * @typedef {object} Posting
  * @property {number} id
+ * @property {number} key the event sets this key to its id. The database has that value from `sentMs` on
  * @property {Life} sender
  * @property {number} sentMs
  * @property {number} acceptedMs Infinity unless it was accepted
@@ -44,11 +45,11 @@ const BLIND_MS_MAX = 15_000
 
 /**
  * @typedef {object} Promises what a sample promises to a client that has lost an event
- * @property {boolean} [tellsGaps] a `gap` or an `open` follows
+ * @property {boolean} [tellsGaps] a `gap` or an `open` follows, so a page that reloads then has the right values
  * @property {number} [retains] its next stream begins with this many events
  */
 
-/** @typedef {'refused' | 'disconnected' | 'blind' | 'repeated' | 'lost' | 'untold' | 'not replayed'} Symptom */
+/** @typedef {'refused' | 'disconnected' | 'blind' | 'repeated' | 'lost' | 'untold' | 'not replayed' | 'stale'} Symptom */
 /** @typedef {{ symptom: Symptom, atMs: number, detail: string }} Finding */
 
 /** The record of one light client, or of one tab. */
@@ -56,6 +57,8 @@ export class Client {
   /** Oldest first. @type {Stream[]} */
   streams = []
   leftMs = Infinity
+  /** Its page reloads all values at `open` and `gap`, and then applies each event that it hears. */
+  page = { loadedMs: 0, heardSince: /** @type {number[]} */ ([]) }
 
   /** @param {'client' | 'tab'} kind @param {number} [cameMs] when it first asks for a stream */
   constructor(kind, cameMs = Date.now()) {
@@ -66,16 +69,19 @@ export class Client {
   /** @param {Life} instance @param {number} atMs */
   opened(instance, atMs) {
     this.streams.push({ instance, readyMs: atMs, closedMs: Infinity, heard: [], gapsMs: [] })
+    this.page = { loadedMs: atMs, heardSince: [] }
   }
 
   /** @param {number} id */
   heard(id) {
     this.streams.at(-1)?.heard.push(id)
+    this.page.heardSince.push(id)
   }
 
   /** @param {number} atMs */
   toldOfGap(atMs) {
     this.streams.at(-1)?.gapsMs.push(atMs)
+    this.page = { loadedMs: atMs, heardSince: [] }
   }
 
   /** @param {number} closedMs @param {number} [retryMs] */
@@ -105,10 +111,39 @@ export class Ledger {
   /** Oldest first. @type {{ name: string, fromMs: number }[]} */
   periods = []
   #promises
+  /** @type {Finding[]} */
+  #staleValues = []
+  #comparedValues = 0
 
   /** @param {Promises} promises */
   constructor(promises) {
     this.#promises = promises
+  }
+
+  /**
+   * Compares the values of each page that has a stream with the database, if the sample tells of gaps.
+   * Call it after each fault, because the next one may make the pages reload.
+   *
+   * @param {number} atMs the present time
+   */
+  compareValues(atMs) {
+    if (!this.#promises.tellsGaps) return
+    const latest = [...this.#databaseAt(atMs).values()]
+    const due = latest.filter(({ acceptedMs }) => acceptedMs + LATE_MS < atMs)
+    for (const { kind, streams, leftMs, page } of this.clients) {
+      const stream = streams.at(-1)
+      if (leftMs <= atMs || stream?.closedMs !== Infinity) continue
+      const shown = this.#databaseAt(page.loadedMs)
+      for (const id of page.heardSince) {
+        const posting = this.postings[id]
+        if (posting !== undefined) shown.set(posting.key, posting)
+      }
+      this.#comparedValues += due.length
+      for (const { key, id } of due.filter((one) => shown.get(one.key) !== one)) {
+        const detail = `${shown.get(key)?.id ?? 'nothing'} instead of ${id} at a ${kind} of ${stream.instance.name}`
+        this.#staleValues.push({ symptom: 'stale', atMs, detail })
+      }
+    }
   }
 
   /** Call it after all clients have left. */
@@ -119,6 +154,7 @@ export class Ledger {
       ...this.#judgeMissing(client),
     ])
     findings.push(...this.#judgePostings(), ...this.#judgeFirstStreams())
+    for (const finding of this.#staleValues) findings.push(finding)
     /** @param {Symptom[]} symptoms */
     const count = (...symptoms) => findings.filter((one) => symptoms.includes(one.symptom)).length
     const streams = this.clients.flatMap((client) => client.streams)
@@ -129,6 +165,8 @@ export class Ledger {
       lost: count('lost', 'untold', 'not replayed'),
       duplicated: count('repeated'),
       disconnected: count('disconnected'),
+      stale: count('stale'),
+      comparedValues: this.#comparedValues,
       streams: streams.length,
       heard: streams.reduce((sum, { heard }) => sum + heard.length, 0),
       gaps: streams.reduce((sum, { gapsMs }) => sum + gapsMs.length, 0),
@@ -139,6 +177,12 @@ export class Ledger {
           .map((stream) => tab.blindMsAfter(stream)),
       ),
     }
+  }
+
+  /** Returns the latest posting of each key at a time. @param {number} atMs */
+  #databaseAt(atMs) {
+    const written = this.postings.filter(({ sentMs }) => sentMs <= atMs)
+    return new Map(written.map((posting) => [posting.key, posting]))
   }
 
   /** A period in which nothing has arrived proves nothing. @returns {string[]} */

@@ -8,12 +8,18 @@ const VISITORS = 0.2
 const VISIT_EVERY_MS = 100
 /** Longer than the ledger lets an event take. */
 const LAST_EVENTS_MS = 6_000
+/** Events of different instances have no defined order, unless the first has had this long to arrive. */
+const OVERWRITE_AFTER_MS = 2_000
+/** The share of the events that try to overwrite a key. At a half, nearly every key is overwritten soon. */
+const OVERWRITES = 0.5
 
 export class Load {
   #front
   #ledger
   /** @type {{ client: Client, leave: () => void }[]} */
   #crowd = []
+  /** The postings whose keys have not been overwritten. @type {Set<import('./ledger.js').Posting>} */
+  #firstWrites = new Set()
   /** @type {NodeJS.Timeout} */
   #posting
   /** @type {NodeJS.Timeout | undefined} */
@@ -41,10 +47,11 @@ export class Load {
     }, VISIT_EVERY_MS)
   }
 
-  /** Waits for the last events, and lets all clients leave. */
+  /** Waits for the last events, compares the values of the pages, and lets all clients leave. */
   async finish() {
     clearInterval(this.#posting)
     await sleep(LAST_EVENTS_MS)
+    this.#ledger.compareValues(Date.now())
     this.stop()
     for (const client of this.#ledger.clients) client.leftMs = Math.min(client.leftMs, Date.now())
   }
@@ -74,8 +81,27 @@ export class Load {
     const { postings } = this.#ledger
     const sender = this.#front.senderOf(postings.length)
     if (sender === undefined) return
-    const posting = { id: postings.length, sender, sentMs: Date.now(), acceptedMs: Infinity }
+    const id = postings.length
+    const key = this.#takeKeyToOverwrite(sender) ?? id
+    const posting = { id, key, sender, sentMs: Date.now(), acceptedMs: Infinity }
+    if (key === id) this.#firstWrites.add(posting)
     postings.push(posting)
     if (await this.#front.post(sender, posting.id)) posting.acceptedMs = Date.now()
+  }
+
+  /**
+   * Returns a key that another instance has set, or undefined if the event is to set a new key.
+   * A key is overwritten only once, so that no third event corrects a page that shows the first value.
+   *
+   * @param {import('./ledger.js').Life} sender
+   */
+  #takeKeyToOverwrite(sender) {
+    if (Math.random() >= OVERWRITES) return undefined
+    const candidates = [...this.#firstWrites].filter(
+      (one) => one.sender !== sender && one.acceptedMs + OVERWRITE_AFTER_MS < Date.now(),
+    )
+    const first = candidates[Math.floor(Math.random() * candidates.length)]
+    if (first !== undefined) this.#firstWrites.delete(first)
+    return first?.key
   }
 }

@@ -156,6 +156,7 @@ async function runOne(sample, folder, settings) {
           harness.advance(`the calm before the ${name}`)
           ledger.periods.push({ name, fromMs: Date.now() })
           await cause(sick)
+          ledger.compareValues(Date.now())
         }
         await load.finish()
       },

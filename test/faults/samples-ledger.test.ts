@@ -23,7 +23,8 @@ function symptomsOf(
   ledger.clients.push(tab)
   for (const id of upTo(0, 30)) {
     const sentMs = 1_000 * id + 1
-    if (sentMs < sender.endMs) ledger.postings.push({ id, sender, sentMs, acceptedMs: sentMs + 1 })
+    const posting = { id, key: id, sender, sentMs, acceptedMs: sentMs + 1 }
+    if (sentMs < sender.endMs) ledger.postings.push(posting)
   }
   play(tab, ledger)
   tab.leftMs = Math.min(tab.leftMs, 40_000)
@@ -120,6 +121,65 @@ it('lets a healthy instance lose only what a paused sender had not sent, and is 
   expect(symptomsOf({ retains: 17 }, lacking(4), paused)).toEqual([])
   expect(symptomsOf({ retains: 17 }, lacking(3), paused)).toEqual(['lost (1)'])
   expect(symptomsOf({ retains: 17 }, lacking(6), paused)).toEqual(['lost (1)'])
+})
+
+/** Event 9 overwrites the key of event 5, which the tab hears last. Then `more` happens before the comparison. */
+const overtaken =
+  (more: (tab: Client) => void = () => {}, comparedMs = 39_000) =>
+  (tab: Client, ledger: Ledger) => {
+    ledger.postings[9]!.key = 5
+    hearing([...upTo(0, 5), ...upTo(6, 30), 5])(tab)
+    more(tab)
+    ledger.compareValues(comparedMs)
+  }
+
+it('finds an old value that has followed a newer one, if the sample tells of gaps', () => {
+  expect(symptomsOf({ tellsGaps: true }, overtaken())).toEqual(['stale (1)'])
+  expect(symptomsOf({ retains: 100 }, overtaken())).toEqual([])
+})
+
+it('lets a page correct an old value by reloading at a gap or at its next stream', () => {
+  const told = (tab: Client) => tab.toldOfGap(35_000)
+  const reopened = (tab: Client) => tab.opened(life(), 35_000)
+  expect(symptomsOf({ tellsGaps: true }, overtaken(told))).toEqual([])
+  expect(symptomsOf({ tellsGaps: true }, overtaken(reopened))).toEqual([])
+})
+
+it('finds an old value that arrives after the reload', () => {
+  const reloadingEarly = (tab: Client, ledger: Ledger) => {
+    ledger.postings[9]!.key = 5
+    hearing([...upTo(0, 5), ...upTo(6, 30)])(tab)
+    tab.toldOfGap(30_000)
+    tab.heard(5)
+    ledger.compareValues(39_000)
+  }
+  expect(symptomsOf({ tellsGaps: true }, reloadingEarly)).toEqual(['stale (1)'])
+})
+
+it('finds a missed value that was written after the reload', () => {
+  const reloadingEarly = (tab: Client, ledger: Ledger) => {
+    hearing(upTo(0, 9))(tab)
+    tab.toldOfGap(9_000)
+    ledger.compareValues(39_000)
+  }
+  const killed = life({ endMs: 9_500, isKilled: true })
+  expect(symptomsOf({ tellsGaps: true }, reloadingEarly, killed)).toContain('stale (1)')
+})
+
+it('keeps a stale value as a finding although the page reloads later', () => {
+  const reloadingLate = (tab: Client, ledger: Ledger) => {
+    overtaken()(tab, ledger)
+    tab.toldOfGap(39_500)
+    ledger.compareValues(39_900)
+  }
+  expect(symptomsOf({ tellsGaps: true }, reloadingLate)).toEqual(['stale (1)'])
+})
+
+it('compares no value whose event may be in flight, and no page that has left', () => {
+  const leaving = (tab: Client) => void (tab.leftMs = 38_000)
+  expect(symptomsOf({ tellsGaps: true }, overtaken(undefined, 14_000))).toEqual([])
+  expect(symptomsOf({ tellsGaps: true }, overtaken(undefined, 14_100))).toEqual(['stale (1)'])
+  expect(symptomsOf({ tellsGaps: true }, overtaken(leaving))).toEqual([])
 })
 
 it('finds a refused event', () => {
