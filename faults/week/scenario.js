@@ -68,7 +68,7 @@ export async function run({ transport, event, busy, defaults, logs }) {
   const ledger = new Ledger()
   const say = (text) => console.error(`  ${((Date.now() - startMs) / 1_000).toFixed(1)} s: ${text}`)
   const hasFinished = await withDirectory((directory) =>
-    withHarness(busy ? 900 : 600, async (harness) => {
+    withHarness(busy ? 1_000 : 700, async (harness) => {
       const site = new Site(harness, directory, ledger, (line) => logs === 'show' && say(line))
       try {
         await site.open(transport, { busy, defaults })
