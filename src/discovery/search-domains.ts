@@ -65,7 +65,7 @@ export class SearchingResolver implements DnsResolver {
   ): Observable<readonly T[]> {
     const { scheduler } = this.#environment
     const labels = name.split('.').length
-    if (labels > SHORT_LABELS_MAX || name.endsWith('.')) return defer(() => query(name))
+    if (!isShortName(name)) return defer(() => query(name))
     const ask: Ask<T> = (form) =>
       defer(() => query(form)).pipe(
         map((records) => ({ form, records })),
@@ -138,6 +138,11 @@ export class SearchingResolver implements DnsResolver {
     }
     return chosen.flatMap(({ records }) => records)
   }
+}
+
+/** Returns whether the search domains may complete a name. */
+export function isShortName(name: string): boolean {
+  return name.split('.').length <= SHORT_LABELS_MAX && !name.endsWith('.')
 }
 
 /** Before the node has chosen its address, it may be any external one of this machine. */

@@ -2,6 +2,7 @@
 import { NEVER, type ObservableInput, VirtualTimeScheduler, delay, from, of, throwError } from 'rxjs'
 import { expect, it } from 'vitest'
 import { joinSettings } from '../../src/discovery/joining/join-options.ts'
+import { profileOf } from '../../src/discovery/joining/profile.ts'
 import { SearchingResolver, domainsOf, ndotsOf } from '../../src/discovery/search-domains.ts'
 
 /**
@@ -35,8 +36,16 @@ function resolverOf(records: Record<string, string>, ndots = 1, latencyMs = 0) {
     scheduler.flush()
     return result
   }
-  return { resolve, asked, warnings }
+  return { resolver, resolve, asked, warnings }
 }
+
+it('tells other nodes a short name only in its proven form, and a full name at once', () => {
+  const { resolver, resolve } = resolverOf({ 'orders.a.test': '10.0.0.2' })
+  const toldOf = (dns: string) => profileOf({ dns, resolver, seeds: [], port: 7200 } as never).dns
+  expect([toldOf('orders'), toldOf('orders.shop.svc.test')]).toEqual([undefined, 'orders.shop.svc.test'])
+  resolve('orders')
+  expect(toldOf('orders')).toBe('orders.a.test')
+})
 
 const NAMES = ['orders', 'orders.shop.svc', '_cluster._tcp.orders']
 

@@ -1,7 +1,7 @@
 /** What two joining nodes tell each other in a question and its answer, so that clusters stay apart. */
 import { formatEndpoint } from '../../common/model/endpoint.ts'
 import type { JoinSettings } from './join-options.ts'
-import { SearchingResolver } from '../search-domains.ts'
+import { SearchingResolver, isShortName } from '../search-domains.ts'
 
 const SOURCES_MAX = 32
 
@@ -33,8 +33,8 @@ export interface Profile {
 export function profileOf(settings: JoinSettings): Omit<Profile, 'hasJoined'> {
   const { resolver, seeds, port } = settings
   // One short name stands for another cluster in each namespace.
-  const isSearched = resolver instanceof SearchingResolver && resolver.forms.length > 0
-  const forms = isSearched ? resolver.forms : [settings.dns]
+  const isSearched = resolver instanceof SearchingResolver && isShortName(settings.dns ?? '')
+  const forms = isSearched && resolver.forms.length > 0 ? resolver.forms : [settings.dns]
   const names = forms.flatMap((name) => name?.toLowerCase().replace(/\.$/, '') ?? [])
   // A form that may be a stranger's says nothing about which clusters have met.
   const dns = isSearched && resolver.proven === undefined ? undefined : names[0]
