@@ -1,6 +1,5 @@
 /** Caches beside splits; `npm run applications -- --only waits` searches hundreds of such runs. */
 // @module-tag simulation
-import { NEVER } from 'rxjs'
 import { expect, it } from 'vitest'
 import { DRAWS } from '../scenarios/applications/plan.js'
 import { runPlan } from '../scenarios/applications/run-plan.js'
@@ -16,10 +15,4 @@ it.each([
   const { comparisons } = history as unknown as { comparisons: unknown[] }
   expect([...symptoms.keys()]).toEqual([])
   expect(comparisons.length).toBeGreaterThanOrEqual(4)
-})
-
-it('finds the stale entries of a cache that reloads only at missed', async () => {
-  const withoutHeartbeats = (self: object) => Object.assign(self, { gapEnds: () => NEVER })
-  const { symptoms } = await runPlan(DRAWS.waits(67), withoutHeartbeats)
-  expect([...symptoms.keys()]).toEqual(['fresh-caches: a cache has a stale entry'])
 })

@@ -32,13 +32,13 @@ const failingAtClose = (part, name, code) => (self) =>
         self.node.isClosing ? failure(code) : call(...args),
   )
 
-/** Passes the messages of the topic `created` through `operatorOf(options)`. */
+/** Passes the messages of one topic through `operatorOf(options)`. */
 const listeningWith =
-  (operatorOf) =>
+  (operatorOf, name = 'created') =>
   ({ rx }) =>
     replace(rx, 'listen', (listen) => (node, topic, pattern, options) => {
       const messages = listen(node, topic, pattern, options)
-      return topic.name === 'created' ? messages.pipe(operatorOf(options)) : messages
+      return topic.name === name ? messages.pipe(operatorOf(options)) : messages
     })
 
 export const PLANTED = {
@@ -137,6 +137,8 @@ export const PLANTED = {
   confirmed: ({ rx }) => replace(rx, 'whenPublished', () => () => of(true)),
   trusted: ({ rx }) => replace(rx, 'whenPublished', () => () => of(true)),
   'false-ends': ({ rx }) => replace(rx, 'whenPublished', () => () => of(false)),
+  'fresh-caches': (self) => (self.gapEnds = () => NEVER),
+  kept: listeningWith(() => filter((_, index) => index !== 10), 'changed'),
   explained: listeningWith(({ missed }) => tap(({ pid }) => missed({ pid, reason: 'lost' }))),
   durable: (self) => (self.state = { save: (id) => of(id) }),
   simulator: ({ store }) =>
@@ -213,6 +215,13 @@ const WAITS = {
   faults: [{ kind: 'pause', pid: 1, atMs: 5_000, ms: 15_000 }],
 }
 
+const CACHES = {
+  ...WAITS,
+  hasCaches: true,
+  nodes: [1, 2].map((pid) => ({ pid, startMs: 100 * pid, isServer: true, steps: [] })),
+  faults: [{ kind: 'split', links: [[1, 2]], atMs: 5_000, ms: 15_000 }],
+}
+
 /** The plans for the checks that `EVERYTHING` is too short for. */
 export const PLANS = {
   'all-arrive': CALM,
@@ -220,6 +229,8 @@ export const PLANS = {
   confirmed: { ...CALM, hasWaits: true },
   trusted: WAITS,
   'false-ends': WAITS,
+  'fresh-caches': CACHES,
+  kept: { ...CACHES, hasMaxStall: true },
   explained: CALM,
   reunion: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
   stall: { ...planOf(call('get')), stalls: [{ pid: 2, afterMs: 500, ms: 15_000 }] },
