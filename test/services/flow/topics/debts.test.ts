@@ -159,6 +159,23 @@ describe.each(['partition 1,3|2,4', 'cut 1-2', 'cut 1>2', 'cut 2>1'])('after "%s
     ))
 })
 
+it('a listener that opens during a split learns of its end, even if nothing was kept', () =>
+  run(
+    ({ on, world, hear, count }) => {
+      const earlier = hear(2)
+      for (const pid of [3, 4]) on(pid, (node) => rx.synced(node))
+      count(1)
+      world.inject('partition 1,3|2,4')
+      world.run(20_000)
+      const later = hear(2)
+      world.heal()
+      world.run(10_000)
+      expect([earlier.gaps, later.gaps]).toStrictEqual([[LOST], [LOST]])
+    },
+    {},
+    4,
+  ))
+
 it.each([
   ['gets it again', true, { values: [0, 1], gaps: [LATE] }],
   ['learns of its gap if it is gone', false, { values: [0], gaps: [LOST] }],
