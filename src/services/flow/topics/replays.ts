@@ -44,7 +44,13 @@ export class Replays {
     if (count === 1) this.complete.next(association.pid)
   }
 
+  /** Notes that a listener has a gap despite the replays, which then never count as complete. */
   noteGap(association: Association): void {
-    this.#awaited.delete(association)
+    this.#awaited.set(association, Infinity)
+  }
+
+  /** Returns whether `complete` has yet to emit for an association that has resumed. */
+  isIncomplete(association: Association): boolean {
+    return (this.#awaited.get(association) ?? 0) > 0
   }
 }

@@ -177,6 +177,34 @@ it('a listener that opens during a split learns of its end, even if nothing was 
   ))
 
 it.each([
+  // The reports are those of the split, of the return from the stall, and of the end of each replay.
+  ['during its replay ends without a count', 3_000, [LOST, LOST, LOST, LOST]],
+  ['after its replay ends with a count of 0', 20_000, [LOST, LOST, LATE]],
+])('a stall that follows a split %s', (_, afterMs, gaps) =>
+  run(
+    ({ on, world, hear, count, send, stall }) => {
+      const heard = hear(2)
+      on(1, (node) => node.deadLetters)
+      for (const pid of [3, 4]) on(pid, (node) => rx.synced(node))
+      count(1)
+      world.inject('partition 1,3|2,4')
+      world.run(20_000)
+      for (const index of upTo(100)) send(`${index}`.padEnd(20_000))
+      world.heal()
+      world.inject('bandwidth 200000 1>2')
+      world.run(afterMs)
+      world.pause(2)
+      world.run(15_000)
+      send('last')
+      stall(2, 5_000, 30_000)
+      expect([heard.values.length, heard.gaps]).toStrictEqual([102, gaps])
+    },
+    {},
+    4,
+  ),
+)
+
+it.each([
   ['gets it again', true, { values: [0, 1], gaps: [LATE] }],
   ['learns of its gap if it is gone', false, { values: [0], gaps: [LOST] }],
 ])('a listener that has discarded a message after a stall %s', (_, isKept, expected) =>
