@@ -16,7 +16,7 @@ export function gapWarnings(
     if (count === 0) return
     const nowMs = environment.monotonicMs()
     for (const [one, lastMs] of lastGapsMs) if (nowMs - lastMs > QUIET_MS) lastGapsMs.delete(one)
-    // A node reports each loss of a peer only once, so a loss always begins an outage.
+    // Only drops come in long rows, so a loss always causes a warning.
     const isKnown = reason === 'dropped' && lastGapsMs.has(pid)
     lastGapsMs.set(pid, nowMs)
     if (isKnown) return

@@ -246,11 +246,12 @@ export class Wire {
   #onGap(gap: Missed): void {
     // A count of 0 ends a replay, in which no adapter's message is missing.
     if (gap.reason === 'lost' && gap.count !== 0) {
-      // The replay after a split ends without a count. Requests must go on waiting for that node.
+      // Messages that waited here until after the link was down have made the node's adapters known
+      // again, so they are forgotten once more. But after a split, this report only ends a replay.
+      // The node is back then, and forgetting its adapters would end the requests that wait for them.
       const association = this.flow.mesh.peers.get(gap.pid)?.association
-      const hasResumed = association?.hasResumedSplit === true && !association.isEnded
-      // Messages that waited here until after the link was down have made the node known again.
-      if (!hasResumed) this.#host.servers.forget(({ pid }) => pid === gap.pid)
+      const isBack = association?.hasResumedSplit === true && !association.isEnded
+      if (!isBack) this.#host.servers.forget(({ pid }) => pid === gap.pid)
       this.#ungreeted.add(gap.pid)
     }
     this.#host.onGap(gap)

@@ -38,7 +38,7 @@ export interface Missed {
   /**
    * If `reason` is `dropped`, the number of this topic's messages that were dropped, counted across
    * all listeners on this node. With `maxStallMs`, `lost` also follows messages that were only
-   * delayed. Its count is then 0 if one of the two nodes had stalled or was cut off alone.
+   * delayed. Its count is then 0, but absent if the network had split into groups.
    */
   readonly count?: number | undefined
 }
