@@ -19,11 +19,12 @@ export function gapEnds(node) {
   numbers.pipe(publish(node, Heartbeats, 'beat')).subscribe()
 
   const nextNumbers = new Map()
-  // A gap can be too short to skip a number.
+  // A short gap may skip no number, so the first heartbeat after a loss ends a gap too.
   const lostPids = new Set()
   return listen(node, Heartbeats, 'beat', { missed: ({ pid }) => lostPids.add(pid) }).pipe(
     filter(({ pid, incarnation, msg }) => {
       const next = nextNumbers.get(incarnation) ?? 0
+      // If a process calls gapEnds twice, only its higher numbers count.
       nextNumbers.set(incarnation, Math.max(next, msg + 1))
       return lostPids.delete(pid) || msg > next
     }),
