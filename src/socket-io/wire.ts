@@ -249,8 +249,7 @@ export class Wire {
       // Messages that waited here until after the link was down have made the node's adapters known
       // again, so they are forgotten once more. But after a split, this report only ends a replay.
       // The node is back then, and forgetting its adapters would end the requests that wait for them.
-      const association = this.flow.mesh.peers.get(gap.pid)?.association
-      const isBack = association?.hasResumedSplit === true && !association.isEnded
+      const isBack = this.flow.mesh.peers.get(gap.pid)?.association?.hasResumedSplit === true
       if (!isBack) this.#host.servers.forget(({ pid }) => pid === gap.pid)
       this.#ungreeted.add(gap.pid)
     }
