@@ -198,11 +198,13 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Holds a replay until the peer asks for it. One that fits in a packet leaves at once: it delays
-   * nothing, and so stays ahead of later calls.
+   * Holds a replay until the peer asks for it. One that fits in a packet leaves at once, so that it
+   * stays ahead of later calls. After a split even that one is held: both sides serve calls then,
+   * and on a slow link they would write from old values while the replay delays their fetch.
    */
   holdReplay(): void {
-    if (this.keptBytes > PACKET_BYTES) this.hold(true, true)
+    const unheldBytesMax = this.#association.hasResumedSplit ? 0 : PACKET_BYTES
+    if (this.keptBytes > unheldBytesMax) this.hold(true, true)
   }
 
   write(packet: PacketWriter): void {
