@@ -28,6 +28,8 @@ export interface RaftTuning {
   readonly upkeepBytesMax: number
   /** The highest version of the state machine that this replica supports. */
   readonly version: number
+  /** As a leader or founder, it raises the group's version no higher than this. Default: `version`. */
+  readonly targetVersion?: number | undefined
   /** The memory that the committed entries which are kept for followers may take. */
   readonly memoryBytesMax: number
   /** Whether a replica asks for votes without a new term first (thesis, section 9.6). */

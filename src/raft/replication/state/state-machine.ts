@@ -104,3 +104,6 @@ export const BORROWING_MACHINES = new WeakSet<object>()
 
 /** For machines that can leave something out of a snapshot if the disk is short: their `save` then. */
 export const LEAN_SAVES = new WeakMap<object, NonNullable<StateMachine<never>['save']>>()
+
+/** For machines that support a higher version than they need: the version to move their group to. */
+export const TARGET_VERSIONS = new WeakMap<object, number>()

@@ -1,5 +1,6 @@
 /**
- * Writes keys that expire: each gets a lease that nobody renews.
+ * Writes keys that expire: each gets a lease that nobody renews. The store may end that lease after
+ * `EMPTY_LEASE_MS` if it has no key, however long its `ttlMs` is.
  *
  * A lease gets its time only from the second clock entry after its grant (see `leases.ts`), which
  * leaves half a second. Writes with one `ttlMs` in the first half of that share a lease, so that a
@@ -35,6 +36,7 @@ import {
 } from 'rxjs'
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import { EMPTY_LEASE_MS } from '../state/leases.ts'
 import type { LeaseId, StoreCommand, StoreResult, StoreWrite } from '../state/store-command.ts'
 import { type TransactResult, keysOf } from '../state/store-command.ts'
 import { type StoreAccess, retryAfter } from './store-access.ts'
@@ -174,8 +176,10 @@ export class ExpiringWrites {
 
   /** Asks once more if the leases are over by the time that the write has its turn. */
   #liveGrant(call: string, command: WriteCommand): Observable<Granted> {
-    const isOver = ({ leases, askedMs }: Granted): boolean =>
-      this.#scheduler.now() - askedMs >= Math.max(2 * FRESH_MS, Math.min(...leases.keys()))
+    const isOver = ({ leases, askedMs }: Granted): boolean => {
+      const lastsMs = Math.min(EMPTY_LEASE_MS, ...leases.keys())
+      return this.#scheduler.now() - askedMs >= Math.max(2 * FRESH_MS, lastsMs)
+    }
     // An earlier write with another `ttlMs` may hold the gate until its own grant is answered.
     const [first, earlier] = [this.#grant(call, command), this.#untilGranted]
     const inTurn = earlier === EMPTY ? first : concat(first, earlier).pipe(last())
@@ -212,7 +216,8 @@ export class ExpiringWrites {
     const shared = this.#grants.get(ttlMs)
     if (shared !== undefined) return shared
     const answered = new AsyncSubject<never>()
-    const grant: Observable<Answer> = this.#access.upkeep({ type: 'grant', ttlMs }).pipe(
+    const command = { type: 'grant', ttlMs, endsWhenEmpty: true } as const
+    const grant: Observable<Answer> = this.#access.upkeep(command).pipe(
       tap({ error: () => this.#grants.get(ttlMs) === grant && this.#grants.delete(ttlMs) }),
       finalize(() => {
         if (this.#untilGranted === answered) this.#untilGranted = EMPTY
@@ -244,7 +249,7 @@ function tooLongError(call: string, ttlMs: number, maxLeaseMs: number): ClusterE
 }
 
 function overtakenError(call: string): ClusterError {
-  const problem = `${call} has written nothing, because its ttlMs ran out before it reached the store`
+  const problem = `${call} has written nothing, because its lease ran out before it reached the store`
   return new ClusterError('LEASE_LOST', `${problem}, and a later write to its key has replaced it`)
 }
 

@@ -12,12 +12,25 @@
  *
  * A lease gets its time from the second entry on, which was written after the renewal was asked
  * for. It lasts up to 1.5 s longer than asked, and never shorter.
+ *
+ * The exception is a lease that was granted for the `ttlMs` of a write. Each rewrite of a key moves
+ * the key to a new lease, so empty leases would pile up for their whole `ttlMs`. Such a lease also
+ * ends once it has no key and has not been renewed for `EMPTY_LEASE_MS`. Like every expiry, this
+ * happens only at a clock entry: a write may detach a key from a lease and then attach it again.
  */
 import type { LeaderClock, LeaseId } from './store-command.ts'
 import { hashNumber, hashSequence } from './digest.ts'
 
+/**
+ * How long an empty lease waits for the write that it was granted for. This is the default of
+ * `maxLeaseMs`, so no lease ends early under that limit. Changing it takes a new store version.
+ */
+export const EMPTY_LEASE_MS = 600_000
+
 interface Lease {
   readonly ttlMs: number
+  /** Whether it was granted for the `ttlMs` of a write. Always false below store version 4. */
+  readonly endsWhenEmpty: boolean
   /** `new` until the next entry that has the time, and `seen` until the one behind it. */
   expiresAtMs: number | 'new' | 'seen'
   /** What ends with it. */
@@ -26,11 +39,14 @@ interface Lease {
   lock: string | undefined
 }
 
+/** A lease in a snapshot. The last element exists only from store version 4 on. */
+type SavedLease = readonly [LeaseId, ttlMs: number, Lease['expiresAtMs'], endsWhenEmpty?: true]
+
 /** What a snapshot has. */
 export interface SavedLeases {
   readonly nowMs: number
   readonly clock: LeaderClock
-  readonly leases: readonly (readonly [LeaseId, ttlMs: number, Lease['expiresAtMs']])[]
+  readonly leases: readonly SavedLease[]
   /** The leases that hold or wait for each lock, in their order. */
   readonly locks: readonly (readonly [name: string, leases: readonly LeaseId[]])[]
 }
@@ -63,8 +79,13 @@ export class Leases {
     return this.#leases.has(lease)
   }
 
-  grant(id: LeaseId, ttlMs: number, expiresAtMs: Lease['expiresAtMs'] = 'new'): void {
-    const lease: Lease = { ttlMs, expiresAtMs, keys: new Set(), lock: undefined }
+  grant(
+    id: LeaseId,
+    ttlMs: number,
+    endsWhenEmpty = false,
+    expiresAtMs: Lease['expiresAtMs'] = 'new',
+  ): void {
+    const lease: Lease = { ttlMs, endsWhenEmpty, expiresAtMs, keys: new Set(), lock: undefined }
     this.#shortestTtlMs = Math.min(this.shortestTtlMs, ttlMs)
     this.#leases.set(id, lease)
     this.#count(id, lease, 1)
@@ -90,7 +111,7 @@ export class Leases {
       if (lease.expiresAtMs === 'new') this.#change(id, lease, { expiresAtMs: 'seen' })
       else if (lease.expiresAtMs === 'seen') {
         this.#change(id, lease, { expiresAtMs: this.nowMs + lease.ttlMs })
-      } else if (lease.expiresAtMs <= this.nowMs) expired.push(id)
+      } else if (hasExpired(lease, lease.expiresAtMs, this.nowMs)) expired.push(id)
     }
     return expired
   }
@@ -146,8 +167,8 @@ export class Leases {
     return {
       nowMs: this.nowMs,
       clock: this.#clock,
-      leases: [...this.#leases].map(([id, { ttlMs, expiresAtMs }]) => {
-        return [id, ttlMs, expiresAtMs] as const
+      leases: [...this.#leases].map(([id, { ttlMs, expiresAtMs, endsWhenEmpty }]): SavedLease => {
+        return endsWhenEmpty ? [id, ttlMs, expiresAtMs, true] : [id, ttlMs, expiresAtMs]
       }),
       locks: [...this.#locks].map(([name, leases]) => [name, [...leases]] as const),
     }
@@ -157,7 +178,9 @@ export class Leases {
   restore({ nowMs, clock, leases, locks }: SavedLeases): void {
     this.nowMs = nowMs
     this.#clock = clock
-    for (const [id, ttlMs, expiresAtMs] of leases) this.grant(id, ttlMs, expiresAtMs)
+    for (const [id, ttlMs, expiresAtMs, endsWhenEmpty] of leases) {
+      this.grant(id, ttlMs, endsWhenEmpty, expiresAtMs)
+    }
     for (const [name, waiting] of locks) for (const lease of waiting) this.queue(name, lease)
   }
 
@@ -166,9 +189,18 @@ export class Leases {
     this.#count(id, Object.assign(lease, change), 1)
   }
 
-  #count(id: LeaseId, { ttlMs, expiresAtMs: end, lock = '' }: Lease, sign: 1 | -1): void {
-    const fixed = hashSequence(hashNumber(hashNumber(1, id), ttlMs), lock)
+  #count(id: LeaseId, lease: Lease, sign: 1 | -1): void {
+    const { ttlMs, endsWhenEmpty, expiresAtMs: end, lock = '' } = lease
+    const seed = endsWhenEmpty ? 2 : 1
+    const fixed = hashSequence(hashNumber(hashNumber(seed, id), ttlMs), lock)
     const hash = typeof end === 'number' ? hashNumber(fixed, end) : hashSequence(fixed, end)
     this.#sum = (this.#sum + sign * hash) | 0
   }
+}
+
+/** Returns whether the time of a lease is over, or whether it is empty and may end early. */
+function hasExpired(lease: Lease, expiresAtMs: number, nowMs: number): boolean {
+  if (expiresAtMs <= nowMs) return true
+  const renewedAtMs = expiresAtMs - lease.ttlMs
+  return lease.endsWhenEmpty && renewedAtMs + EMPTY_LEASE_MS <= nowMs && lease.keys.size === 0
 }

@@ -81,7 +81,8 @@ export type StoreCommand =
       readonly then: readonly StoreWrite[]
       readonly else: readonly StoreWrite[]
     }
-  | { readonly type: 'grant'; readonly ttlMs: number }
+  /** `endsWhenEmpty` marks the lease of a write with `ttlMs`. It is ignored below version 4. */
+  | { readonly type: 'grant'; readonly ttlMs: number; readonly endsWhenEmpty?: true | undefined }
   /** `leaving` is the holder's pid: the members revoke the lease once that node has closed. */
   | { readonly type: 'renew'; readonly lease: LeaseId; readonly leaving?: Pid | undefined }
   /** `noRoomAt`, from version 3 on: the lease is that of a restore which this member cannot store. */

@@ -1,0 +1,124 @@
+/** A store with a raised `maxLeaseMs`: its version, and the leases of keys that are rewritten. */
+import { type Observable, concatMap, range } from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import { type Store, openStore, updateOnce } from '../../../src/raft.ts'
+import type { StoreReplica } from '../../../src/raft/store/server/store-machine.ts'
+import { simStorage } from '../../../src/testing.ts'
+import { allowWarnings } from '../../warnings.ts'
+import { type SimulatedGroup, withGroup } from './simulated-group.ts'
+
+const WEEK_MS = 7 * 86_400_000
+const ELEVEN_MINUTES_MS = 660_000
+const RAISED = { store: { maxLeaseMs: WEEK_MS } }
+const LONG = { tags: ['slow', 'simulation'] }
+
+const replicaAt = (group: SimulatedGroup, pid: number) =>
+  group.stores.get(pid)!.replica as StoreReplica
+const versionsOf = (group: SimulatedGroup) =>
+  group.members.map((pid) => replicaAt(group, pid).version)
+const leasesOf = (group: SimulatedGroup) =>
+  group.members.map((pid) => replicaAt(group, pid).state.leases.size)
+
+function restart(group: SimulatedGroup, pid: number, maxLeaseMs?: number): void {
+  const { world, members, stores } = group
+  world.crash(pid)
+  world.restart(pid)
+  world.as(pid, (node, local) => {
+    stores.set(
+      pid,
+      openStore(node, { group: 's', members, storage: simStorage(local), maxLeaseMs }),
+    )
+  })
+  group.call(pid, (store) => store.get('none'))
+}
+
+function leadAt(group: SimulatedGroup, pid: number): void {
+  group.call(pid, (store) => store.replica.transfer(pid))
+  group.world.run(2_000)
+}
+
+describe('the version of a store', () => {
+  it.each([
+    [undefined, 3],
+    [600_000, 3],
+    [600_001, 4],
+  ])('with a maxLeaseMs of %s is %i', (maxLeaseMs, version) =>
+    withGroup({ store: { maxLeaseMs } }, (group) => {
+      group.world.run(2_000)
+      expect(versionsOf(group)).toEqual([version, version, version])
+    }),
+  )
+
+  it('rises once a member with a raised limit leads, and stays when the limit is lowered', () =>
+    withGroup({}, (group) => {
+      leadAt(group, 1)
+      restart(group, 2, WEEK_MS)
+      group.world.run(2_000)
+      expect(versionsOf(group)).toEqual([3, 3, 3])
+      leadAt(group, 2)
+      expect(versionsOf(group)).toEqual([4, 4, 4])
+      group.call(5, (store) => store.put('session', 1, { ttlMs: WEEK_MS }))
+      restart(group, 2)
+      leadAt(group, 2)
+      expect(versionsOf(group)).toEqual([4, 4, 4])
+      expect(() => group.call(5, (store) => store.put('a', 1, { ttlMs: WEEK_MS }))).toThrow(
+        'maxLeaseMs',
+      )
+      expect(group.call(2, (store) => store.get('session'))?.value).toBe(1)
+    }))
+})
+
+it(
+  'eleven minutes after any kind of write, only the leases of keys and of lease() are left',
+  LONG,
+  () =>
+    withGroup(RAISED, (group) => {
+      const writes: ((store: Store, ttlMs: number) => Observable<unknown>)[] = [
+        (store, ttlMs) => store.put('put', 1, { ttlMs }),
+        (store, ttlMs) => store.cas('put', { ifRevision: 0 }, 1, { ttlMs }),
+        (store, ttlMs) => store.update('update', () => 1, { ttlMs }),
+        (store) => store.delete('update'),
+        (store, markerTtlMs) =>
+          updateOnce(store, { key: 'once', requestId: 'id', markerTtlMs }, () => 1),
+        (store) => store.deletePrefix('done/'),
+      ]
+      const held = group.record(6, (store) => store.lease(WEEK_MS))
+      for (let round = 0; round < 10; round++) {
+        for (const [at, write] of writes.entries())
+          group.call(5, (store) => write(store, WEEK_MS - 10 * round - at))
+      }
+      expect(leasesOf(group)).toEqual([41, 41, 41])
+      group.world.run(ELEVEN_MINUTES_MS)
+      expect(leasesOf(group)).toEqual([2, 2, 2])
+      group.call(6, (store) => store.put('leased', 1, { lease: held.values[0] }))
+      const { lease } = group.call(5, (store) => store.get('put'))!
+      const updates = group.record(5, (store) =>
+        range(3).pipe(concatMap((n) => store.update('put', () => n))),
+      )
+      group.world.run(2_000)
+      expect(updates.error).toBeUndefined()
+      expect(group.call(5, (store) => store.get('put'))).toMatchObject({ value: 2, lease })
+    }),
+)
+
+it(
+  'writes that stall for eleven minutes during their grant keep their order, and succeed',
+  LONG,
+  () =>
+    withGroup(RAISED, (group) => {
+      allowWarnings(/store "s"/)
+      const { world } = group
+      group.call(5, (store) => store.put('other', 0))
+      const writes = [1, 2].map((value) =>
+        group.record(5, (store) => store.put('a', value, { ttlMs: WEEK_MS })),
+      )
+      world.runUntil(() => leasesOf(group).includes(1), 1_000)
+      world.pause(5)
+      world.run(ELEVEN_MINUTES_MS)
+      expect(leasesOf(group)).toEqual([0, 0, 0])
+      world.resume(5)
+      group.until('the writes', () => writes.every(({ hasEnded }) => hasEnded))
+      expect(writes.map(({ error }) => error)).toEqual([undefined, undefined])
+      expect(group.call(6, (store) => store.get('a'))?.value).toBe(2)
+    }),
+)
