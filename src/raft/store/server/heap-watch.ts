@@ -8,6 +8,11 @@ import type { StoreState } from '../state/store-state.ts'
  */
 const WARNING_SHARE = 0.15
 
+const FEWER_ENTRIES = 'delete keys and lower maxStoreBytes'
+const FEWER_LEASES =
+  'hold fewer locks and leases, and write keys with ttlMs less often (with a member or client of ' +
+  'an older release, the leases of rewritten keys stay for their whole ttlMs)'
+
 /** Compares a store with the heap of its replica. */
 export class HeapWatch {
   readonly #limitBytes: number | undefined
@@ -29,10 +34,12 @@ export class HeapWatch {
     if (this.#hasWarned || (this.shareOf(state) ?? 0) < WARNING_SHARE) return
     this.#hasWarned = true
     const limitMib = Math.round((this.#limitBytes ?? 0) / 1_048_576)
+    const isOfLeases = state.leaseHeapBytes > state.heapBytes / 2
+    const cause = isOfLeases ? `${state.leases.size} leases and its entries` : 'entries'
     this.#warn(
-      `its entries take ${100 * WARNING_SHARE}% of a heap of ${limitMib} MiB, and at twice that ` +
+      `its ${cause} take ${100 * WARNING_SHARE}% of a heap of ${limitMib} MiB, and at twice that ` +
         'size its replicas can run out of memory: give each of them more memory and a larger ' +
-        '--max-old-space-size, or delete keys and lower maxStoreBytes',
+        `--max-old-space-size, or ${isOfLeases ? FEWER_LEASES : FEWER_ENTRIES}`,
     )
   }
 }

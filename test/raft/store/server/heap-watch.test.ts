@@ -55,6 +55,17 @@ it('warns before a snapshot is loaded whole, which may never happen', () => {
   expect(counts).toEqual([expect.toSatisfy((count) => count < 2_500)])
 })
 
+it.each([
+  [1, /^its entries take .* delete keys/],
+  [100, /^its 100 leases and its entries take .* hold fewer locks and leases/],
+])('names the leases only if they take most of the heap: %i', (leases, text) => {
+  const warn = vi.fn()
+  const state = stateOf(10)
+  for (let index = 1; index <= leases; index++) state.apply({ type: 'grant', ttlMs: 1_000 }, index)
+  new HeapWatch(state.heapBytes, warn).check(state)
+  expect(warn.mock.calls).toEqual([[expect.stringMatching(text)]])
+})
+
 it('has no gauge in a simulation, whose nodes share a heap', () => {
   withGroup({}, ({ world }) => {
     const text = world.as(1, (node) => metricsText(node))
