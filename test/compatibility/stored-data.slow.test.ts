@@ -8,6 +8,7 @@ import { releasesSince } from '../../checks/upgrade/releases.js'
 import { localConfig } from '../../examples/local-config.ts'
 import { type ClusterNode, createNode } from '../../src/index.ts'
 import { fileStorage, openReplica, openStore, restoreReplica, updateOnce } from '../../src/raft.ts'
+import type { StoreReplica } from '../../src/raft/store/server/store-machine.ts'
 import { command, directory } from '../cli/command.ts'
 import { VALUES, fixture } from './fixtures.ts'
 import { FINGERPRINTS, REQUEST_IDS, addOne } from './fixtures/orders.js'
@@ -123,6 +124,24 @@ it.each([
   expect(await keys()).toEqual([...lasting, 'snapshot/short', 'tail/short'].toSorted())
   await expect.poll(keys, { timeout: 20_000 }).toEqual(lasting)
   expect(await first(store.get('tail/long'))).toMatchObject({ lease: expect.any(Number) })
+})
+
+it.each([
+  ['closed', 0],
+  ['crashed', 2],
+])('ends only the marked empty leases in a %s folder of store version 4', async (name, held) => {
+  const { open, path } = await unpack('d2afdd9e')
+  execFileSync('tar', ['-xzf', fixture('store-4/sessions.tar.gz'), '-C', path])
+  const [node, options] = await open('store', 1, [1])
+  const store = openStore(node, { ...options, storage: fileStorage(join(path, name)) })
+  const replica = store.replica as StoreReplica
+  const sessions = ['snapshot', 'tail'].map((key) => ({ key, value: 'latest' }))
+  expect(await first(store.list(''))).toMatchObject(sessions)
+  expect([replica.version, replica.state.leases.size]).toEqual([4, 4 + held])
+  // The clock entries of a later leader let ten minutes pass.
+  for (const atMs of [0, 0, 600_000]) await first(replica.upkeep({ type: 'time', leader: 1e9, atMs }))
+  expect(replica.state.leases.size).toBe(2 + held)
+  expect(await first(store.list(''))).toMatchObject(sessions)
 })
 
 describe.each(releasesSince('01228765'))('the markers of updateOnce of %s', (release) => {
