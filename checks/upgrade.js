@@ -13,6 +13,7 @@ import {
   RELEASES,
   RETAIN_RELEASE,
   SINCE_MAPS,
+  STORE_3_RELEASE,
   STORE_RELEASE,
   THIS_BUILD,
   buildRelease,
@@ -21,6 +22,8 @@ import {
 import { compileSamples } from './upgrade/samples.js'
 import { CLIENT, REPLICAS, StoreCluster } from './upgrade/store-cluster.js'
 import { TRANSPORTS } from './upgrade/transports.js'
+
+const WEEK_MS = 7 * 86_400_000
 
 /**
  * Each scenario gets a fresh cluster that runs the release, under writes, and is verified after.
@@ -82,12 +85,39 @@ async function upgradeUnderTraffic(cluster, release, transport) {
   }
 }
 
-/** The release has the store's present version, so even the last replica can return to it. */
+/** With the default limits, the store keeps the release's version, so even the last replica can return to it. */
 async function upgradeAndReturn(/** @type {StoreCluster} */ cluster, /** @type {string} */ release) {
   await cluster.open(release)
   for (const pid of REPLICAS) await cluster.restart(pid, THIS_BUILD, 'SIGKILL')
   for (const pid of REPLICAS) await cluster.ask(pid, 'snapshot')
   for (const pid of REPLICAS) await cluster.restart(pid, release)
+}
+
+/**
+ * With a raised `maxLeaseMs`, the store moves to version 4 once its last replica is upgraded.
+ *
+ * @param {StoreCluster} cluster
+ * @param {string} release
+ */
+async function upgradeWithRaisedLimit(cluster, release) {
+  await cluster.open(release, { maxLeaseMs: WEEK_MS })
+  for (const pid of [1, 2]) await cluster.restart(pid, THIS_BUILD)
+  await cluster.lead(1)
+  await cluster.ask(1, 'snapshot')
+  await cluster.awaitEqualStates(3)
+  // The release loads a snapshot that this build has written at version 3.
+  await cluster.restart(1, release)
+  await cluster.awaitEqualStates(3)
+  for (const pid of [1, 3]) await cluster.restart(pid, THIS_BUILD)
+  // The client still runs the release.
+  await cluster.awaitEqualStates(4)
+  await cluster.restart(CLIENT, THIS_BUILD)
+  await cluster.ask(3, 'snapshot')
+  await cluster.stop(3)
+  await cluster.expectRefusal(3, release, { opensFolder: true })
+  cluster.start(3, THIS_BUILD)
+  await cluster.progress()
+  await cluster.awaitEqualStates(4)
 }
 
 /** @typedef {(check: import('./steps.js').Check, release: string, folder: string) => Promise<string>} Upgrade */
@@ -132,6 +162,7 @@ const SINCE_NATS_JOINING = { 'joined-nats': (_, release) => upgradeInstancesOnNa
 const UPGRADES = {
   ...Object.fromEntries(SINCE_MAPS.toReversed().map((release) => [release, SINCE_JOINING])),
   ...Object.fromEntries(releasesSince(NATS_JOIN_RELEASE).map((release) => [release, SINCE_NATS_JOINING])),
+  [STORE_3_RELEASE]: { ...SINCE_NATS_JOINING, 'raised-limit': withStore(upgradeWithRaisedLimit) },
   [RETAIN_RELEASE]: SINCE_JOINING,
   [JOIN_RELEASE]: SINCE_JOINING,
   [FLOW_RELEASE]: { ...UNDER_TRAFFIC, rollback: scenario('rollback', true) },
@@ -157,6 +188,7 @@ Its instances also exchange envelopes with headers and transferred bytes.
 From ${RETAIN_RELEASE}, the replicas also share a retained topic, whose history must outlive them all.
 From ${MAP_RELEASE}, each also follows a retainedMap, which must be complete and show every clearing.
 From ${NATS_JOIN_RELEASE}, the cluster of joinCluster is also replaced and rolled back on NATS.
+From ${STORE_3_RELEASE}, a store with a raised maxLeaseMs must move to version 4, with equal states at each step.
 
 Then compiles the examples of each release against this build, and runs each distinct one once.
 From ${JOIN_RELEASE} on, it also compiles the typed samples of the release's manual.

@@ -18,6 +18,8 @@ export const MAP_RELEASE = '3d6b6cf2'
 export const SINCE_MAPS = [MAP_RELEASE, 'b2c1d4b9', 'd9588a5a', 'ac3601b0', '171f40e8', '39af106a', '01228765', 'db842b13', '689d1967', 'd2afdd9e']
 /** The first release with `joinCluster({ nats })`. */
 export const NATS_JOIN_RELEASE = '39af106a'
+/** The last release that lacks version 4 of the store. */
+export const STORE_3_RELEASE = 'd2afdd9e'
 export const RELEASES = [
   'e7af05f',
   STORE_RELEASE,

@@ -35,6 +35,8 @@ export class StoreCluster {
   #hasTraffic = false
   #retains = false
   #hasMaps = false
+  /** @type {number | undefined} */
+  #maxLeaseMs
   /** @type {{ close(): void } | void} */
   #server
   /** @type {Map<number, StoreProcess>} */
@@ -57,16 +59,17 @@ export class StoreCluster {
    * Lets a build write the config and the keys, and runs it until replica 1 has a snapshot.
    *
    * @param {string} build
-   * @param {{ transport?: string, hasTraffic?: boolean, retains?: boolean, hasMaps?: boolean }} [options] with
+   * @param {{ transport?: string, hasTraffic?: boolean, retains?: boolean, hasMaps?: boolean, maxLeaseMs?: number }} [options] with
    *   `hasTraffic`, the replicas also run traffic.js, with `retains` its retained topic, and with `hasMaps` its
-   *   `retainedMap`; the client is a peer that uses none of it
+   *   `retainedMap`; the client is a peer that uses none of it. With `maxLeaseMs`, every write has that `ttlMs`
    */
-  async open(build, { transport = 'zeromq', hasTraffic = false, retains = false, hasMaps = false } = {}) {
+  async open(build, { transport = 'zeromq', hasTraffic = false, retains = false, hasMaps = false, maxLeaseMs } = {}) {
     const { folder } = this
     mkdirSync(folder)
     this.#hasTraffic = hasTraffic
     this.#retains = retains
     this.#hasMaps = hasMaps
+    this.#maxLeaseMs = maxLeaseMs
     this.#server = await TRANSPORTS[transport]({ check: this.#check, build, folder, pids: PIDS })
     for (const pid of PIDS) this.start(pid, build)
     await this.progress()
@@ -95,6 +98,7 @@ export class StoreCluster {
       hasTraffic,
       retains: this.#retains,
       hasMaps: this.#hasMaps,
+      maxLeaseMs: this.#maxLeaseMs,
       isTooOld,
       writePauseMs,
     }
@@ -190,6 +194,24 @@ export class StoreCluster {
       if (performance.now() > deadline) throw new StepFailure('timed out waiting for version 3')
       await sleep(50)
     }
+  }
+
+  /**
+   * Pauses the writes until all replicas have the same hash of their state.
+   *
+   * @param {number} version of the store, which they must have too
+   */
+  async awaitEqualStates(version) {
+    for (const pid of PIDS) await this.ask(pid, 'pauseWriting')
+    const deadline = performance.now() + TIMEOUT_MS
+    for (;;) {
+      const states = await Promise.all(REPLICAS.map((pid) => this.ask(pid, 'state')))
+      if (states.every((state) => state.version === version && state.hash === states[0].hash)) break
+      if (performance.now() > deadline)
+        throw new StepFailure(`expected equal states of version ${version}, got ${JSON.stringify(states)}`)
+      await sleep(50)
+    }
+    for (const pid of PIDS) await this.ask(pid, 'resumeWriting')
   }
 
   /**

@@ -8,10 +8,10 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { defer, firstValueFrom, retry } from 'rxjs'
+import { BehaviorSubject, defer, filter, firstValueFrom, retry } from 'rxjs'
 import { THIS_BUILD } from './releases.js'
 
-const { build, folder, pid, members, prefix, from, hasTraffic, retains, hasMaps, isTooOld, writePauseMs } =
+const { build, folder, pid, members, prefix, from, hasTraffic, retains, hasMaps, maxLeaseMs, isTooOld, writePauseMs } =
   JSON.parse(process.argv[2])
 const load = (/** @type {string} */ entry) =>
   import(pathToFileURL(join(build, `dist/${entry}.js`)).href)
@@ -26,8 +26,9 @@ const secretKeyFile = join(folder, `keys/node-${pid}.key`)
 const keys = existsSync(secretKeyFile) ? { secretKeyFile } : {}
 const node = await createNode(join(folder, 'cluster.json'), pid, keys)
 const options = { group: 'upgrade', members }
+const limits = maxLeaseMs === undefined ? {} : { maxLeaseMs }
 const store = members.includes(pid)
-  ? raft.openStore(node, { ...options, storage: raft.fileStorage(join(folder, `data/${pid}`)) })
+  ? raft.openStore(node, { ...options, ...limits, storage: raft.fileStorage(join(folder, `data/${pid}`)) })
   : raft.connectStore(node, options)
 
 /** @param {unknown} what */
@@ -38,7 +39,11 @@ function failAsMalformed(what) {
 node.events.subscribe((event) => event.type === 'bad-frame' && failAsMalformed(event))
 node.deadLetters.subscribe((letter) => letter.reason === 'rejected' && failAsMalformed(letter))
 store.replica?.events.subscribe({
-  next: (event) => event.reason === 'invalid' && !isTooOld && failAsMalformed(event),
+  next: (event) => {
+    if (event.reason === 'invalid' && !isTooOld) failAsMalformed(event)
+    // A repair would hide that the builds have diverged.
+    if (event.type === 'state-mismatch') failAsMalformed(event)
+  },
   // `status` reports it.
   error: () => {},
 })
@@ -66,12 +71,15 @@ const watch = store.watch('', { from }).subscribe(({ key, value, revision }) => 
 })
 
 const stopping = new AbortController()
+const expiry = maxLeaseMs === undefined ? {} : { ttlMs: maxLeaseMs }
+const isPaused = new BehaviorSubject(false)
 const writing = (async () => {
   for (let count = 0; !stopping.signal.aborted; count++) {
     const [key, value] = [`${prefix}/${count}`, { pid, count, tags: ['é', null, 0.5] }]
-    const { revision } = await firstValueFrom(store.put(key, value))
+    const { revision } = await firstValueFrom(store.put(key, value, expiry))
     report({ written: { key, value, revision } })
     await sleep(writePauseMs)
+    await firstValueFrom(isPaused.pipe(filter((paused) => !paused)))
   }
 })()
 
@@ -93,6 +101,9 @@ const COMMANDS = {
     ),
   forgetTraffic: () => traffic.forget(),
   missingTraffic: () => traffic.missing(),
+  state: () => ({ version: store.replica.version, hash: store.replica.state.hash }),
+  pauseWriting: () => isPaused.next(true),
+  resumeWriting: () => isPaused.next(false),
   stopWriting: () => {
     stopping.abort()
     return writing
