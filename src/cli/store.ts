@@ -25,6 +25,7 @@ import { parseExactJson } from './parse-json.ts'
 import { locks } from './store/locks.ts'
 import { memberCommand } from './store/member.ts'
 import { StoreClient } from '../raft/store/client/store-client.ts'
+import { fullKey } from '../raft/store/client/write-command.ts'
 import { plainEntry } from '../raft/store/state/store-record.ts'
 import { regularPids } from '../common/model/peer.ts'
 import { retryAfter } from '../raft/store/client/store-access.ts'
@@ -32,6 +33,7 @@ import { ClusterError, isClusterError } from '../common/model/cluster-error.ts'
 import { status } from './store/status.ts'
 
 const UNCERTAIN = 'The write may still take effect.'
+const LOCKS_STAY = 'A lock is not a key: it is freed only by its holder, or when it expires.'
 const HELP = `
 Examples:
   rx-cluster store put cluster.json orders/1 '{"state":"new"}' --group orders
@@ -143,8 +145,14 @@ function remove(
     throw new CommandError('the empty prefix removes every key: pass --force if that is intended')
   }
   return useStore(config, options, async ({ store, first }) => {
-    if (options.prefix !== true)
-      return printRevision(await first(store.delete(key), UNCERTAIN), options)
+    if (options.prefix !== true) {
+      // Unlike `delete`, a transaction tells whether the key was there.
+      const ifMissing = [{ key: fullKey('delete', '', key), ifRevision: 0 }]
+      const deletion = store.transact({ if: ifMissing, then: [], else: [{ delete: key }] })
+      const { isDone: wasMissing, revision } = await first(deletion, UNCERTAIN)
+      if (wasMissing) console.error(`there is no key ${jsonLine(key)}. ${LOCKS_STAY}`)
+      return printRevision({ revision }, options)
+    }
     // The timeout applies to reaching the store: many parts take longer as a whole.
     if (options.inParts === true) await first(store.list(key, { limit: 1 }))
     const done = await (options.inParts === true

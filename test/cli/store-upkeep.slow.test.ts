@@ -48,6 +48,18 @@ it('deletes a prefix, and the empty one only by force', async () => {
   expect(await keys()).toEqual([])
 })
 
+it('says on stderr that a key to delete does not exist, and leaves a lock of that name', async () => {
+  const { store, run } = await cluster()
+  await first(store.put('a', 1))
+  expect(await run('delete', 'a')).toEqual({ code: 0, out: 'revision 2\n', err: '' })
+  await store.withLock('job', async () => {
+    const err = expect.stringMatching(/^there is no key "job"\. .* only by its holder, or when it expires/)
+    expect(await run('delete', 'job')).toEqual({ code: 0, out: 'revision 3\n', err })
+    expect(await run('delete', 'job', '--json')).toEqual({ code: 0, out: '{"revision":3}\n', err })
+  })
+  expect(await run('delete', '')).toMatchObject({ code: 1, err: expect.stringContaining('delete') })
+})
+
 it('frees the log of every replica, and names one that is down', async () => {
   const { nodes, stores, store, run, filesOf } = await cluster()
   for (let at = 0; at < 12; at++) await first(store.put('key', new Uint8Array(100_000).fill(at)))
