@@ -39,6 +39,7 @@ export type TallyType =
   | 'lock-lost'
   | 'lease-lost'
   | 'member-missed'
+  | 'group-replaced'
 
 /** Occurrences that are closer together than this belong to one episode. */
 export const EPISODE_GAP_MS = 120_000
@@ -110,6 +111,12 @@ export class Tallies {
     tally.lastMs = nowMs
     tally.endMs = nowMs + gapMs
     if (this.added.observed) this.added.next({ type, name })
+  }
+
+  /** Ends an episode before its time, because its cause is gone. */
+  endEpisode(type: TallyType, name: string): void {
+    const tally = this.#byType.get(type)?.get(name)
+    if (tally !== undefined) tally.endMs = -Infinity
   }
 
   /** Counts the start of a job. Call the result once, when the job has ended. */

@@ -30,6 +30,7 @@ const RULES = {
   'lock-lost': { tone: 'warn', least: 1, lastsMs: 60_000 },
   'lease-lost': { tone: 'warn', least: 1, lastsMs: 60_000 },
   'member-missed': { tone: 'bad', least: 4, lastsMs: 10_000 },
+  'group-replaced': { tone: 'bad', least: 1, lastsMs: Infinity },
 } satisfies Partial<Record<TallyType, Rule>>
 /** An election leaves requests unserved for less than this time. */
 const MISSED_MS = 5_000

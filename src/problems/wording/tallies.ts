@@ -60,6 +60,11 @@ export function wordTally(diagnosis: Diagnosis<TallyDetail>, nodes: NodesText): 
       next: 'Check that the name of the group is right, and that a majority of its members runs.',
       mark: 'store not answering',
     },
+    'group-replaced': {
+      text: `The store “${name}” has been recreated, so its client on ${witnesses} fails with GROUP_REPLACED.`,
+      next: 'Restart that process, or call connectStore again.',
+      mark: 'store replaced',
+    },
   }[cause]
 }
 

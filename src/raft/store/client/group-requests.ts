@@ -148,6 +148,8 @@ export class GroupRequests {
       filter(() => !this.#members.mayHaveMajority(this.#outage?.sinceMs ?? Infinity)),
     )
     this.outOfContact = merge(lost, neverServed)
+    // This client takes the place of any whose group was replaced.
+    this.#endReplacedProblem()
   }
 
   /** See `StoreAccess.leader`. */
@@ -226,12 +228,18 @@ export class GroupRequests {
 
   /** Ends all present and future requests with an error. */
   close(error: ClusterError): void {
+    if (this.#end?.code === 'GROUP_REPLACED' && error.code === 'CLOSED') this.#endReplacedProblem()
     if (this.#end !== undefined) return
     this.#end = error
     this.#endOutage()
     for (const attempt of this.#attempts) attempt.unsubscribe()
     this.ended.error(error)
     for (const subscriber of this.#subscribers) subscriber.error(error)
+  }
+
+  /** `health` reports a replaced group until the application closes its client, or connects again. */
+  #endReplacedProblem(): void {
+    servicesOf(this.#mailbox)?.tallies?.endEpisode('group-replaced', this.#options.group)
   }
 
   /** An attempt runs to its end even if its caller leaves: cancelling would make a dead letter. */
@@ -317,6 +325,7 @@ export class GroupRequests {
     const isInGroup = isServed && (isCurrent || standing === 'behind')
     if (isInGroup) this.#founding ??= founding
     if (isCurrent && founding !== undefined && founding !== (this.#founding ?? founding)) {
+      servicesOf(this.#mailbox)?.tallies?.add('group-replaced', this.#options.group, Infinity)
       this.close(replacedError(this.#options.group))
       return false
     }
