@@ -1,4 +1,4 @@
-/** The paths of `ageing`, with the default limits. */
+/** The paths of `ageing`, with the default limits unless they set one. */
 import { once } from 'node:events'
 import { get } from 'node:http'
 import { BehaviorSubject, filter, firstValueFrom as first, lastValueFrom, merge, of } from 'rxjs'
@@ -17,6 +17,7 @@ import { clusterOf, instances, memoryFolder, openGroup, openNodes, roundTrips } 
  */
 
 const TEXT = 'x'.repeat(100)
+const WEEK_MS = 7 * 86_400_000
 const isAnything = () => true
 const Echo = rx.defineRequest({ name: 'echo', request: isAnything, reply: isAnything })
 const Rows = rx.defineStream({ name: 'rows', request: isAnything, value: isAnything })
@@ -181,6 +182,16 @@ export const PATHS = {
     const client = (await openGroup(3)).connect()
     client.watch('key/').subscribe()
     return (count) => first(client.put(`key/${count % 1_000}`, TEXT.repeat(20)))
+  }),
+  'store, sessions rewritten': path(3_000, 50_000, async () => {
+    const { store } = await openGroup(1, { maxLeaseMs: WEEK_MS })
+    return async (count) => {
+      // Writes that are a second apart share no lease, and neither do those with different `ttlMs`.
+      await first(store.put(`sessions/${count % 1_000}`, TEXT, { ttlMs: WEEK_MS - count }))
+      // The clock entries of a later leader let that second pass for each write, without the wait.
+      const clock = { type: 'time', leader: Number.MAX_SAFE_INTEGER, atMs: 1_000 * count }
+      if (count % 10 === 0) await first(store.replica.upkeep(clock))
+    }
   }),
   'store, watch opened and closed': path(1_000, 28_000, async () => {
     const client = (await openGroup(1)).connect()

@@ -52,11 +52,11 @@ export async function openNodes(count, limits = {}, scheme = 'inproc') {
   return nodes
 }
 
-/** Founds a store, and returns its first member and a function that connects a client. @param {number} count */
-export async function openGroup(count) {
+/** Founds a store, and returns its first member and a function that connects a client. @param {number} count @param {object} [limits] */
+export async function openGroup(count, limits = {}) {
   const [client, ...members] = await openNodes(count + 1)
   const group = { group: 'store', members: members.map(({ pid }) => pid) }
-  const [store] = members.map((node) => openStore(node, { ...group, storage: fileStorage(memoryFolder()) }))
+  const [store] = members.map((node) => openStore(node, { ...group, ...limits, storage: fileStorage(memoryFolder()) }))
   await firstValueFrom(store.put('ready', true))
   return { store, connect: () => connectStore(client, group) }
 }
