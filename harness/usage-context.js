@@ -3,7 +3,7 @@
 
 const IMPORTS = {
   'node:events': 'once',
-  rxjs: 'EMPTY bufferCount concatMap defer firstValueFrom from lastValueFrom merge repeat retry tap',
+  rxjs: 'EMPTY bufferCount concatMap defer firstValueFrom from lastValueFrom merge repeat retry tap throwError',
   'rx-cluster': 'createNode createValve expectErrors iterate onOneNode presenceList publishOne reply retainedMap subjectToken whenPublished whenTracked',
   'rx-cluster/otel': 'instrument',
   'rx-cluster/raft': 'whileLeader',
@@ -61,6 +61,7 @@ const STATEMENTS = new Map([
   ...Object.entries(IMPORTS).flatMap(([module, names]) =>
     names.split(' ').map((name) => /** @type {const} */ ([name, `import { ${name} } from '${module}'`])),
   ),
+  ['sleep', "import { setTimeout as sleep } from 'node:timers/promises'"],
   ...Object.entries(VALUES).map(([name, type]) => /** @type {const} */ ([name, `declare const ${name}: ${type}`])),
 ])
 

@@ -4,7 +4,20 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createNode } from 'rx-cluster'
 import { type Store, connectStore, fileStorage, openStore } from 'rx-cluster/raft'
-import { filter, firstValueFrom, lastValueFrom, map, switchMap, take, tap } from 'rxjs'
+import {
+  concatMap,
+  lastValueFrom,
+  pairwise,
+  retry,
+  share,
+  startWith,
+  switchMap,
+  take,
+  takeUntil,
+  tap,
+  throwError,
+  timer,
+} from 'rxjs'
 import { localConfig } from '../local-config.ts'
 
 // Nodes 1 to 3 keep the registry. The services run on 4 and 5, which only use it.
@@ -22,24 +35,43 @@ const [registry, api, files] = stores.slice(2) as [Store, Store, Store]
 
 /** Registers an address while it is subscribed to. After a crash it is gone in 2 to 3.5 s. */
 function register(store: Store, name: string, address: string) {
-  return store
-    .lease(2_000)
-    .pipe(switchMap((lease) => store.put(`services/${name}`, address, { lease })))
+  // A client of a group that was replaced never works again, so that error must end the process.
+  const delay = (error: { code?: string }) =>
+    error.code === 'GROUP_REPLACED' ? throwError(() => error) : timer(1_000)
+  return store.lease(2_000).pipe(
+    switchMap((lease) => store.put(`services/${name}`, address, { lease })),
+    tap({ error: console.error }),
+    // A pause or an outage costs the lease, so the service registers again.
+    retry({ delay }),
+    takeUntil(store.closing),
+  )
 }
 
-const changes = registry.watch('services/').pipe(
-  map(({ type, key }) => (type === 'put' ? `${key} is up` : `${key} is gone`)),
+/** Emits a line for each service that comes or goes. Unlike `watch`, `watchMap` survives a long lag. */
+function changesOf(store: Store) {
+  return store.watchMap('services/').pipe(
+    startWith(new Map<string, unknown>()),
+    pairwise(),
+    concatMap(([before, after]) => {
+      const added = [...after.keys()].filter((key) => !before.has(key))
+      const removed = [...before.keys()].filter((key) => !after.has(key))
+      return [...added.map((key) => `${key} is up`), ...removed.map((key) => `${key} is gone`)]
+    }),
+    takeUntil(store.closing),
+  )
+}
+
+const changes = changesOf(registry).pipe(
   tap((line) => console.log(line)),
+  share(),
 )
+const sawTwoChanges = lastValueFrom(changes.pipe(take(2)))
 const sawThreeChanges = lastValueFrom(changes.pipe(take(3)))
-// The watcher is there once a later read is answered.
-await firstValueFrom(registry.get('services/'))
 
 // Two services come.
 const apiService = register(api, 'api', 'tcp://10.0.0.4:80').subscribe()
 const fileService = register(files, 'files', 'tcp://10.0.0.5:21').subscribe()
-const bothListed = registry.watchMap('services/').pipe(filter(({ size }) => size === 2))
-await firstValueFrom(bothListed)
+await sawTwoChanges
 
 // One of them goes.
 apiService.unsubscribe()

@@ -42,8 +42,12 @@ export interface LeadershipTerm {
  * been replaced. Use the fencing token to protect shared resources.
  *
  * ```ts usage
- * whileLeader(replica, ({ token }) => timer(0, 60_000).pipe(concatMap(() => cleanUp(token))))
- *   .subscribe({ error: console.error })
+ * whileLeader(replica, async ({ token, signal }) => {
+ *   while (!signal.aborted) {
+ *     await cleanUp(token, signal)
+ *     await sleep(60_000, undefined, { signal }) // setTimeout of node:timers/promises
+ *   }
+ * }).pipe(tap({ error: console.error }), retry({ delay: 5_000 })).subscribe()
  * ```
  *
  * The job starts once this replica has applied every command from earlier leaders, which takes one
