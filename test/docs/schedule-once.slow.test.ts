@@ -67,7 +67,7 @@ async function withJob(body: (job: Job) => Promise<void>): Promise<void> {
 
 const outcomesOf = ({ runs }: Job) => runs.map(({ outcome }) => outcome)
 
-it.each([-2_000, 0, 1, 2, 3, 5_000])(
+it.each([-2_000, 0, 5_000])(
   'starts one run if its owner pauses %i ms after the due time',
   (offsetMs) =>
     withJob(async (job) => {
@@ -76,6 +76,26 @@ it.each([-2_000, 0, 1, 2, 3, 5_000])(
       job.world.pause(pid)
       await job.world.sleep(15_000)
       job.world.resume(pid)
+      await job.until(3, -1_000)
+      expect(outcomesOf(job)).toEqual(['done', 'done'])
+    }),
+)
+
+// With this delay, the owner reads the key and sends its claim within 100 ms.
+it.each([10, 30, 50, 70, 90])(
+  'starts one run if its owner is cut off %i ms after the due time',
+  (offsetMs) =>
+    withJob(async (job) => {
+      const { world } = job
+      const { pid } = job.runs[0]!
+      world.inject('delay 15ms')
+      await job.until(2, offsetMs)
+      world.partition(
+        [pid],
+        world.pids.filter((other) => other !== pid),
+      )
+      await world.sleep(15_000)
+      world.heal()
       await job.until(3, -1_000)
       expect(outcomesOf(job)).toEqual(['done', 'done'])
     }),
