@@ -1,5 +1,5 @@
 /** A store with a raised `maxLeaseMs`: its version, and the leases of keys that are rewritten. */
-import { type Observable, concatMap, range } from 'rxjs'
+import { type Observable, concatMap, mergeMap, range } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { type Store, openStore, updateOnce } from '../../../src/raft.ts'
 import type { StoreReplica } from '../../../src/raft/store/server/store-machine.ts'
@@ -120,5 +120,26 @@ it(
       group.until('the writes', () => writes.every(({ hasEnded }) => hasEnded))
       expect(writes.map(({ error }) => error)).toEqual([undefined, undefined])
       expect(group.call(6, (store) => store.get('a'))?.value).toBe(2)
+    }),
+)
+
+it.each([
+  [999, true],
+  [1_000, false],
+])(
+  'after a burst with %i different ttlMs, a write shares the first lease: %s',
+  { tags: 'slow' },
+  (count, isShared) =>
+    withGroup({ ...RAISED, unchecked: true }, (group) => {
+      const writes = group.record(5, (store) =>
+        range(count + 1).pipe(
+          mergeMap((n) => store.put(`${n}`, n, { ttlMs: WEEK_MS - (n % count) })),
+        ),
+      )
+      group.until('the writes', () => writes.hasEnded)
+      const [first, last] = [0, count].map(
+        (n) => group.call(5, (store) => store.get(`${n}`))!.lease,
+      )
+      expect(first === last).toBe(isShared)
     }),
 )

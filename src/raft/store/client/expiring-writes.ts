@@ -45,6 +45,8 @@ import type { WriteGate } from './write-gate.ts'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
 
 const FRESH_MS = 250
+/** Shared grants stay until the next write, and each takes about 1.5 kB. This keeps them under 2 MB. */
+const GRANTS_MAX = 1_000
 const ATTEMPTS_MAX = 3
 /** Longer than a slow write, and shorter than the restarts that raise `maxLeaseMs`. */
 const REFUSAL_MS = 2_000
@@ -188,7 +190,7 @@ export class ExpiringWrites {
 
   #grant(call: string, { then, else: otherwise }: WriteCommand): Observable<Granted> {
     this.#dropFormerRefusal()
-    if (this.#scheduler.now() - this.#sinceMs >= FRESH_MS) {
+    if (this.#scheduler.now() - this.#sinceMs >= FRESH_MS || this.#grants.size >= GRANTS_MAX) {
       this.#sinceMs = this.#scheduler.now()
       this.#grants.clear()
     }
