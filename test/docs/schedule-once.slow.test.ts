@@ -101,6 +101,18 @@ it.each([10, 30, 50, 70, 90])(
     }),
 )
 
+it.each([50, 80, 110])(
+  'finishes one run if its owner closes %i ms after the due time, during its claim',
+  (offsetMs) =>
+    withJob(async (job) => {
+      job.world.inject('delay 15ms')
+      await job.until(2, offsetMs)
+      await job.world.node(job.runs[0]!.pid).close()
+      await job.until(3, -1_000)
+      expect(outcomesOf(job)).toEqual(['done', 'done'])
+    }),
+)
+
 it('catches up once after all nodes were down for three due times', () =>
   withJob(async (job) => {
     for (const pid of job.world.pids) job.world.crash(pid)
