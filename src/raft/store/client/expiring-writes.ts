@@ -45,7 +45,7 @@ import type { WriteGate } from './write-gate.ts'
 import { ClusterError, isClusterError } from '../../../common/model/cluster-error.ts'
 
 const FRESH_MS = 250
-/** Shared grants stay until the next write, and each takes about 1.5 kB. This keeps them under 2 MB. */
+/** The most grants that are cached for sharing. Each takes about 1.5 kB, so they stay under 2 MB. */
 const GRANTS_MAX = 1_000
 const ATTEMPTS_MAX = 3
 /** Longer than a slow write, and shorter than the restarts that raise `maxLeaseMs`. */

@@ -148,7 +148,7 @@ export class GroupRequests {
       filter(() => !this.#members.mayHaveMajority(this.#outage?.sinceMs ?? Infinity)),
     )
     this.outOfContact = merge(lost, neverServed)
-    // This client takes the place of any whose group was replaced.
+    // An application may answer `GROUP_REPLACED` with a new client, so `health` stops reporting it.
     this.#endReplacedProblem()
   }
 
