@@ -10,8 +10,8 @@ const WARNING_SHARE = 0.15
 
 const FEWER_ENTRIES = 'delete keys and lower maxStoreBytes'
 const FEWER_LEASES =
-  'hold fewer locks and leases, and write keys with ttlMs less often (with a member or client of ' +
-  'an older release, the leases of rewritten keys stay for their whole ttlMs)'
+  'hold fewer locks and leases, keep fewer keys with ttlMs, and write them less often (with a ' +
+  'member or client of an older release, the leases of rewritten keys stay for their whole ttlMs)'
 
 /** Compares a store with the heap of its replica. */
 export class HeapWatch {
