@@ -3,6 +3,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import os from 'node:os'
 import { firstValueFrom } from 'rxjs'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { freePortRange } from '../../../harness/port-range.js'
 import { freePorts } from '../../../harness/ports.js'
 import { ipv4Address } from '../../../src/discovery/ipv4-pid.ts'
 import { everyAddressFor, ownAddress } from '../../../src/discovery/joining/own-address.ts'
@@ -28,7 +29,8 @@ it.each([
   ['tcp', 'endpoint'],
   ['tls', 'seed'],
 ])('a member on %s starts if a name is its %s', { tags: 'slow' }, async (scheme, role) => {
-  const [port] = await freePorts(1)
+  // A member scans the next ports too, and warns of the node of any other test that it finds there.
+  const port = await freePortRange(64)
   const named = `${scheme}://localhost:${port}`
   const node = await joinCluster({
     cluster: 'shop',
