@@ -196,6 +196,31 @@ it('compose.yaml: instances find each other by the name of the service', async (
   expect(await ended).toMatchObject({ code: 0, published: 2, deadLetters: [] })
 })
 
+it.each(['express.js', 'fastify.js'])(
+  '%s sends a gap when it meets an instance whose events it has missed',
+  async (file) => {
+    const hosts = [130, 131].map((last) => `${network}.${last}`)
+    const pods = hosts.map((host, index) => {
+      nameServer.addresses.set(`side-${index}.test`, [host])
+      const variables = { ...joining, ...SECRET, NAME_SERVER: nameServerAddress }
+      return start(['node', file], host, { ...variables, CLUSTER_DNS: `side-${index}.test` })
+    })
+    const [reader, writer] = pods as [Instance, Instance]
+    await Promise.all(pods.map((one) => one.ready()))
+    const seen: unknown[] = []
+    await reader.events(
+      (event) => seen.push(event),
+      () => seen.push('gap'),
+    )
+    expect(await writer.post({ index: 0 })).toBe(true)
+
+    // The two have never met, so only a heartbeat can show that an event is missing.
+    nameServer.addresses.set('side-0.test', hosts)
+    await expect.poll(() => seen, { timeout: 40_000 }).toEqual(['gap'])
+  },
+  60_000,
+)
+
 it('finds the instances by a short name, in the search domain of the machine', async () => {
   const hosts = [140, 141].map((last) => `${network}.${last}`)
   nameServer.addresses.set('orders.shop.svc.test', hosts)

@@ -77,7 +77,7 @@ export class Instance extends Program {
   }
 
   /** Reads its events until it closes. @returns when it reads */
-  async events(take: (event: PostedEvent) => void): Promise<void> {
+  async events(take: (event: PostedEvent) => void, onGap = () => {}): Promise<void> {
     const { body } = await fetch(this.url('/events'))
     const input = Readable.fromWeb(body as ReadableStream)
     const lines = createInterface({ input })
@@ -85,6 +85,7 @@ export class Instance extends Program {
     for (const one of [input, lines]) one.on('error', () => undefined)
     lines.on('line', (line) => {
       if (line.startsWith('data: ')) take(JSON.parse(line.slice(6)) as PostedEvent)
+      else if (line === 'event: gap') onGap()
     })
   }
 
