@@ -16,7 +16,7 @@ export function gapWarnings(
     if (count === 0) return
     const nowMs = environment.monotonicMs()
     for (const [one, lastMs] of lastGapsMs) if (nowMs - lastMs > QUIET_MS) lastGapsMs.delete(one)
-    // Only drops come in long rows, so a loss always causes a warning.
+    // One overflow is reported many times, so only its first report warns. Every loss warns.
     const isKnown = reason === 'dropped' && lastGapsMs.has(pid)
     lastGapsMs.set(pid, nowMs)
     if (isKnown) return

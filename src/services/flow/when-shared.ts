@@ -56,7 +56,7 @@ const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }) } }
  * | It crashes, on TLS or ZeroMQ | For 5 s | The same |
  * | It crashes, on NATS | For 5 s | Until it leaves `peers` |
  * | It pauses or is cut off, or its host vanishes | For 8 to 11 s | Until it leaves `peers` |
- * | This node is cut off from all others, on TLS or ZeroMQ | For 8 to 11 s | Until this node is back, or that time has passed |
+ * | This node is cut off from all others, on TLS or ZeroMQ | For 8 to 11 s | Until this node is back, or `maxStallMs` has passed |
  * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until this node is back | The same |
  *
  * After that, calls are true although the listener lacks the messages. But while `maxStallMs` keeps

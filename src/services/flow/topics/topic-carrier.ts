@@ -38,7 +38,8 @@ export interface Missed {
   /**
    * If `reason` is `dropped`, the number of this topic's messages that were dropped, counted across
    * all listeners on this node. With `maxStallMs`, `lost` also follows messages that were only
-   * delayed. Its count is then 0, but absent if the network had split into groups.
+   * delayed. Its count is then 0, but absent after a partition in which both nodes still reached
+   * other peers.
    */
   readonly count?: number | undefined
 }
