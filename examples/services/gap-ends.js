@@ -1,4 +1,10 @@
 // @ts-check
+/**
+ * Tells a cache when to reload after lost messages.
+ *
+ * A new instance cannot know what it has missed, so `gapEnds` emits once for each running instance
+ * within its first second. It remembers one number for each process that it has ever heard.
+ */
 import { defineTopic, listen, publish } from 'rx-cluster'
 import { filter, interval, map, startWith } from 'rxjs'
 import { z } from 'zod'

@@ -62,7 +62,8 @@ function runFault(seconds: number, cause: (world: World) => void) {
 }
 
 it('the manual shows the file', () => {
-  expect(page).toContain(read('examples/services/gap-ends.js').replace('// @ts-check\n', ''))
+  const file = read('examples/services/gap-ends.js')
+  expect(page).toContain(file.slice(file.indexOf('import {')))
 })
 
 it('keeps the cache while nothing fails, also when another instance starts', () => {
