@@ -113,6 +113,19 @@ it.each([50, 80, 110])(
     }),
 )
 
+it('starts its run as soon as it wakes, if its owner pauses and loses the lock during its claim', () =>
+  withJob(async (job) => {
+    const { pid } = job.runs[0]!
+    job.world.inject('delay 15ms')
+    await job.until(2, 100)
+    expect(job.runs).toHaveLength(1)
+    job.world.pause(pid)
+    await job.world.sleep(15_000)
+    job.world.resume(pid)
+    await job.world.sleep(1_000)
+    expect(job.runs.map((run) => run.pid)).toEqual([pid, pid])
+  }))
+
 it('catches up once after all nodes were down for three due times', () =>
   withJob(async (job) => {
     for (const pid of job.world.pids) job.world.crash(pid)
