@@ -90,6 +90,8 @@ export class SimWorld implements World {
   readonly traceChecks: TraceChecks
   /** Whether each check of `sometimes` has held. */
   readonly happened = new Map<string, boolean>()
+  /** Whether the run has ended. Time still passes while the nodes close, but waits for no check. */
+  isOver = false
   /** Set if this run is one of many in a search. */
   search: Search | undefined
   /** Called after each event. */
@@ -302,7 +304,8 @@ export class SimWorld implements World {
     checkArgument('at', 'work', work, A_FUNCTION)
     const site = callSiteOf(SimWorld.prototype.at)
     this.schedule(atMs, () => {
-      this.census.suspicions.clear(site)
+      // A late function still runs, because a saved plan may fail through it.
+      if (!this.isOver) this.census.suspicions.clear(site)
       work()
     })
     this.#callsOfAt.set(site, Math.min(atMs, this.#callsOfAt.get(site) ?? Infinity))
@@ -462,9 +465,11 @@ export class SimWorld implements World {
 
   /** Evaluates what is only known at the end. */
   protected conclude(): void {
+    this.isOver = true
     if (this.search === undefined) this.#checkAllHappened()
     this.traceChecks.noteUnused()
     this.inputs.noteUnused()
+    this.#noteUndecided()
     if (this.search === undefined) this.hints.end(this.nowMs - this.#beganMs)
     const failed = this.#expectations.evaluate()
     if (failed?.isShort() === true && this.search === undefined) this.shortLane = failed
@@ -516,14 +521,18 @@ export class SimWorld implements World {
     }
   }
 
-  /** Completes the trace of each check, and notes the functions of `at` that are still waiting. */
+  /** Completes the trace of each check, and notes the functions of `at` that did not begin in time. */
   protected completeChecks(replacements: Replacements): void {
     this.traceChecks.complete(replacements)
+    const remedy =
+      this.search === undefined
+        ? 'Give it an earlier time, or let the run last longer'
+        : 'Give it an earlier time, or raise untilMs, and also recoveryMs if it counts from healedMs'
     for (const [site, atMs] of this.#callsOfAt)
       this.census.suspicions.raise(site, () => ({
         name: 'world.at never ran',
         problem: `a function was due at ${atMs} ms, after the end of the run${placeIn(site)}`,
-        remedy: 'Give it an earlier time, or let the run last longer',
+        remedy,
       }))
   }
 
@@ -538,6 +547,18 @@ export class SimWorld implements World {
     this.census.warn(this.#options.strict === false ? 'none' : hints, (text) =>
       prefix === undefined ? withTestPlace(text, this.#origin) : prefix + text,
     )
+  }
+
+  /** A run waits only for the `eventually` checks that have begun by the end of its body or plan. */
+  #noteUndecided(): void {
+    const check = this.#checks.undecided
+    if (check === undefined) return
+    const name = 'world.eventually was never decided'
+    this.census.suspicions.raise(name, () => ({
+      name,
+      problem: `"${check}" began late, and was still waiting at the end of the run`,
+      remedy: 'Begin it earlier, or let the run last until it has begun',
+    }))
   }
 
   #checkAllHappened(): void {

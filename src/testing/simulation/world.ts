@@ -180,7 +180,10 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
    *   what to do
    */
   awaitLinks(withinMs?: number): void
-  /** Calls `work` at a later time, in milliseconds since the start. It does not extend the run. */
+  /**
+   * Calls `work` at a later time, in milliseconds since the start. It does not extend the run, so in
+   * a search, give a time up to `untilMs`. An `eventually` that has begun by then does extend it.
+   */
   at(atMs: number, work: () => void): void
 
   /**

@@ -29,6 +29,7 @@ export function readCounterOf(trace: object): () => void {
 /** The part of a world that the checks need. */
 interface Host {
   readonly nowMs: number
+  readonly isOver: boolean
   readonly trace: Observable<TraceEvent>
   readonly wholeTrace: Observable<TraceEvent>
   readonly census: Census
@@ -45,8 +46,6 @@ export class TraceChecks {
   /** Subscribers of a completed Subject, such as a group of `groupBy`, that have yet to be told. */
   readonly #latecomers: Subscriber<unknown>[] = []
   readonly #names = new Set<string>()
-  /** Whether the test has ended. The events of closing the nodes may follow. */
-  #isOver = false
 
   constructor(host: Host, isStrict: boolean) {
     this.#host = host
@@ -86,7 +85,7 @@ export class TraceChecks {
     // A check that is added at the end of a run may still see the rest of that moment.
     wholeTrace
       .pipe(first(({ atMs }) => nowMs === 0 || atMs > nowMs))
-      .subscribe(() => this.#isOver || census.suspicions.clear(`${name} saw no event`))
+      .subscribe(() => this.#host.isOver || census.suspicions.clear(`${name} saw no event`))
     this.#completers.push(() => {
       ended.next()
       late = []
@@ -107,7 +106,6 @@ export class TraceChecks {
 
   /** Notes the checks that have seen no event. Call it before the nodes are closed. */
   noteUnused(): void {
-    this.#isOver = true
     for (const check of this.#names) {
       const name = `${check} saw no event`
       const problem = 'nothing happened after the check was added'

@@ -1,0 +1,99 @@
+/** A check that begins too late to be decided gets a hint. */
+import * as rx from 'rxjs'
+import { describe, expect, it } from 'vitest'
+import { broadcast, sendTo } from '../../../src/index.ts'
+import { type Scenario, type World, explore, replay } from '../../../src/testing.ts'
+import { simulate, simulateAsync } from '../../../src/testing.ts'
+import { takeUnexpectedWarnings as takeWarnings } from '../../warnings.ts'
+
+const UNTIL_MS = 500
+/** Its last envelopes are under way as the run ends, so the nodes take a while to close. */
+const BEATING: Scenario = {
+  peers: 2,
+  untilMs: UNTIL_MS,
+  strict: true,
+  faults: false,
+  conditions: { delay: { kind: 'fixed', ms: 20 } },
+  protocol: ({ inbox, outbox }) =>
+    rx.merge(inbox, rx.interval(10).pipe(broadcast(), sendTo(outbox))),
+}
+const stuck = (world: World) => () => world.eventually('progress', 1_000, () => false)
+
+async function search(checks: Scenario['checks'], changes: Partial<Scenario> = {}) {
+  const scenario = { ...BEATING, checks, ...changes }
+  const { failure, report } = await explore({ scenario, seeds: 3, shrink: false, progress() {} })
+  return { failed: failure?.violation.check, hints: report.hints }
+}
+
+describe('a function of world.at that is due while the nodes close', () => {
+  it('runs, and its search passes with a hint', async () => {
+    let calls = 0
+    const { failed, hints } = await search((world) => {
+      world.at(UNTIL_MS + 1, () => {
+        calls++
+        stuck(world)()
+      })
+    })
+    expect(calls).toBeGreaterThanOrEqual(3)
+    expect(failed).toBeUndefined()
+    expect(hints).toEqual([
+      {
+        name: 'world.at never ran',
+        problem: expect.stringMatching(/501 ms.*late-checks\.test\.ts:\d+/),
+        remedy: expect.stringContaining('raise untilMs'),
+      },
+    ])
+  })
+
+  it('gets no hint if another seed begins it in time', async () => {
+    const result = await search((world) => world.at(UNTIL_MS + world.seed - 2, () => {}))
+    expect(result).toEqual({ failed: undefined, hints: [] })
+  })
+
+  it('still fails a saved plan', () => {
+    const checks = (world: World) => world.at(501, () => world.always('late', () => false))
+    expect(() => replay('seed 1; peers 2; until 500', { ...BEATING, checks })).toThrow('late')
+  })
+
+  it('gets the hint in a single simulation too', () => {
+    const { peers, conditions, protocol } = BEATING
+    simulate({ peers: peers as number, conditions, protocol }, (world) => {
+      world.at(UNTIL_MS + 1, stuck(world))
+      world.run(UNTIL_MS)
+    })
+    expect(takeWarnings()).toEqual([expect.stringMatching(/never ran.*let the run last longer/)])
+  })
+})
+
+describe.each([false, true])('a search with async: %s', (async) => {
+  it('decides a check that begins at untilMs', async () => {
+    const { failed } = await search((world) => world.at(UNTIL_MS, stuck(world)), { async })
+    expect(failed).toBe('progress')
+  })
+})
+
+describe('an eventually that begins while the run waits for another', () => {
+  /** The first check holds at 900 ms, and the run ends by its deadline at 1,000 ms. */
+  const twoChecks = (second: string) => (world: World) => {
+    world.eventually('first', 1_000, () => world.nowMs >= 900)
+    world.at(900, () => {})
+    world.at(800, () => world.eventually(second, 10_000, () => false))
+  }
+
+  it('gets a hint in an async search', async () => {
+    expect(await search(twoChecks('second'), { async: true })).toEqual({
+      failed: undefined,
+      hints: [expect.objectContaining({ problem: expect.stringContaining('"second" began late') })],
+    })
+  })
+
+  it.each([simulate, simulateAsync])('gets a hint in %o', async (run) => {
+    await run({ peers: 1 }, twoChecks('second'))
+    expect(takeWarnings()).toEqual([expect.stringMatching(/^world\.eventually was never decided/)])
+  })
+
+  it('gets none as the last of a series with one name', () => {
+    simulate({ peers: 1 }, twoChecks('first'))
+    expect(takeWarnings()).toEqual([])
+  })
+})
