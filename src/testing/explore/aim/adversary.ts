@@ -1,6 +1,8 @@
 /** Aims faults at a run while it goes on, by the tactics of its seed. It knows no field of a message. */
 import type { Random } from '../../../common/base/seeded-random.ts'
+import { isLibraryChannel } from '../../../common/model/channel.ts'
 import type { Pid } from '../../../common/model/pid.ts'
+import type { SentEvent } from '../../../node/recording/trace-event.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
@@ -10,6 +12,7 @@ import type { Plan } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'
 import { AimedFaults, type Hit } from './aimed-faults.ts'
 import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
+import { Heartbeats } from './news.ts'
 import { Turnover } from './turnover.ts'
 import { turnoverOf } from './turnover-tactics.ts'
 import { recoveryStyleOf } from './recovery-style.ts'
@@ -29,6 +32,11 @@ const ISOLATED_STEPS_MIN = 60
 const CALM_SENDS = 6
 const RESTART_MS = 1
 const HOLD_MS_MAX = 1_000
+/**
+ * If a protocol sends heartbeats, the period of faults has this many parts, and a bridge stands in
+ * every second one. With four, a run of a few seconds has time for an election in each part.
+ */
+const BRIDGE_PARTS = 4
 
 /** An envelope, or a copy, that waits for its moment. */
 interface Hold {
@@ -82,7 +90,9 @@ export function aimAt(
   const adversary = new Adversary(world, scenario, plan, aimed)
   world.trace.subscribe((event) => {
     turnover?.note(event)
-    if (turnover?.isActive !== true) sends.note(event)
+    if (turnover?.isActive === true) return
+    sends.note(event)
+    if (event.type === 'sent') adversary.noteSent(event)
   })
   world.envelopes.aim = (route) =>
     turnover?.isActive === true
@@ -102,6 +112,7 @@ class Adversary {
   readonly #quietMs: number
   /** The side of each node but the bridge; empty without a bridge. */
   readonly #sides = new Map<Pid, number>()
+  readonly #heartbeats = new Heartbeats()
   readonly #names = new Map<string, NameTactics>()
   /** The envelopes of each kind so far. An empty heartbeat and a message with entries may share a name. */
   readonly #counts = new Map<string, number>()
@@ -139,9 +150,16 @@ class Adversary {
     for (const [index, pid] of pids.slice(0, -1).entries()) this.#sides.set(pid, index % 2)
   }
 
+  /** Looks for heartbeats among the application's messages. Only a bridge depends on them. */
+  noteSent(event: SentEvent): void {
+    if (!this.#tactics.hasBridge || this.#heartbeats.areSeen) return
+    if (!isLibraryChannel(event.channel)) this.#heartbeats.note(event, false)
+  }
+
   faultsFor(route: Route, send: Send | undefined, kind: string): readonly EnvelopeFault[] {
     const add = this.#faults.arrived(route)
     if (this.#world.nowMs < this.#startMs || this.#faults.count >= FAULTS_MAX) return []
+    if (this.#isSettling()) return []
     const ofName = this.#tacticsFor(route.name)
     const count = (this.#counts.get(kind) ?? 0) + 1
     this.#counts.set(kind, count)
@@ -241,6 +259,15 @@ class Adversary {
     this.#answeredMs.set(to, nowMs)
     for (const pid of this.#unanswered.get(to) ?? []) this.#missedMs.set(pid, nowMs)
     this.#unanswered.delete(to)
+  }
+
+  /**
+   * Returns whether a seed with a bridge holds back its faults, so that all nodes hear the leader.
+   * Behind a bridge that stands from the start, a node lacks the leader's entries and wins no election.
+   */
+  #isSettling(): boolean {
+    const part = Math.floor((BRIDGE_PARTS * this.#world.nowMs) / this.#endMs)
+    return this.#tactics.hasBridge && this.#heartbeats.areSeen && part % 2 === 0
   }
 
   #isAcrossBridge({ from, to }: Route): boolean {
