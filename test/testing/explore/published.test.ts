@@ -11,6 +11,7 @@ it.each([
   ['Chord loses its ring', 10, 'one ring'],
   ['EPaxos keeps one ballot', 115, 'one value per instance'],
   ['Raft allows rival changes of members', 20, 'one entry per index'],
+  ['Raft votes within a lease', 10_280, 'one lease at a time'],
   ['VR forgets a view change', 23, 'one order'],
   ['a diskless register forgets a write', 111, 'fresh reads'],
 ] as const)(
