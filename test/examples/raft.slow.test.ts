@@ -110,3 +110,9 @@ it('the tutorial quotes the example, and finds Figure 8', () => {
   writeFileSync(join(cwd, 'draw.mjs'), blocks('js').at(-1)!.replaceAll(".ts'", ".mjs'"))
   expect(execFileSync(process.execPath, ['draw.mjs'], { cwd, encoding: 'utf8' })).toBe('as drawn\n')
 })
+
+it("the tutorial's search of 200 seeds tries both partitions and pauses", async () => {
+  const { failure, report } = await explore({ scenario: raftScenario, seeds: 200, progress() {} })
+  expect(failure).toBeUndefined()
+  expect(report.text).not.toContain('not tried')
+})

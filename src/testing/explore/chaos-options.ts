@@ -11,6 +11,9 @@ import type { OptionalFields } from '../../common/base/defined.ts'
 import { checkLimitsAndConditions } from '../simulation/check-options.ts'
 import type { FormerChaosOptions } from '../../common/compat/simulation.ts'
 
+/** The default of `everyMs`. */
+export const DEFAULT_EVERY_MS = 2_000
+
 /** The kinds of faults that `chaos` generates by default. Every protocol has to cope with them. */
 export const DEFAULT_KINDS = [
   'loss',

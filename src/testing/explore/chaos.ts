@@ -2,6 +2,7 @@
 import {
   type ChaosKind,
   type ChaosOptions,
+  DEFAULT_EVERY_MS,
   DEFAULT_KINDS,
   checkChaosOptions,
 } from './chaos-options.ts'
@@ -105,7 +106,7 @@ interface SwarmProfile {
 
 function swarmProfile(
   random: Random,
-  { swarm = true, everyMs = 2_000, durationMs = 1_000, ...options }: ChaosOptions,
+  { swarm = true, everyMs = DEFAULT_EVERY_MS, durationMs = 1_000, ...options }: ChaosOptions,
 ): SwarmProfile {
   const kinds = options.kinds ?? DEFAULT_KINDS
   if (!swarm) return { kinds, everyMs, durationMs }

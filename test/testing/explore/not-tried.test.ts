@@ -30,6 +30,9 @@ describe('partitions and pauses', { tags: 'slow' }, () => {
     [{}, 'partitions and pauses'],
     [{ untilMs: 3_000, faults: { everyMs: 20_000 } }, 'partitions and pauses'],
     [{ faults: { kinds: ['crash', 'pause'] } }, 'pauses'],
+    [{ envelopeFaults: true }, 'pauses'],
+    [{ peers: 3, staysDown: 1 }, 'pauses'],
+    [{ peers: 3, staysDown: 1, faults: { everyMs: 20_000 } }, 'pauses'],
   ])('are named with %j', async (options, named) => {
     expect(await notTried(options)).toEqual([
       `  not tried ${named}, in nearly all seeds: set faults.everyMs to a tenth of untilMs`,
@@ -41,10 +44,21 @@ describe('partitions and pauses', { tags: 'slow' }, () => {
     { untilMs: 4_000 },
     { untilMs: 300, faults: { everyMs: 30 } },
     { faults: { kinds: ['crash'] } },
+    { spared: [1, 2], faults: { everyMs: 100 } },
     { faults: false, processFaults: false, envelopeFaults: true },
-    { envelopeFaults: true },
   ])('are not named with %j', async (options) => {
     expect(await notTried(options)).toEqual([])
+  })
+
+  it('are named without the pauses, if the checks pause a node', async () => {
+    const checks: Scenario['checks'] = (world) => {
+      world.always('true', () => true)
+      world.at(100, () => world.pause(1))
+      world.at(110, () => world.resume(1))
+    }
+    expect(await notTried({ checks })).toEqual([
+      expect.stringContaining('not tried partitions, in nearly all seeds'),
+    ])
   })
 
   it('are not judged by fewer than 100 seeds', async () => {

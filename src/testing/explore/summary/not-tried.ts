@@ -1,5 +1,5 @@
 /** The lines of a report that name the faults which a search has left out, or has hardly tried. */
-import { DEFAULT_KINDS } from '../chaos-options.ts'
+import { DEFAULT_EVERY_MS, DEFAULT_KINDS } from '../chaos-options.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../try-seeds.ts'
 
@@ -24,11 +24,19 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
     yield '  not tried envelopeFaults, which hit no message: they spare topics, streams, Raft and the store'
 }
 
-/** Names the partitions and pauses that a scenario turns on, unless one of the two was common. */
-function rareOutages({ faults = {} }: Scenario, { seeds, coverage }: SeedResults): string {
-  const kinds: readonly string[] = faults === false ? [] : (faults.kinds ?? DEFAULT_KINDS)
+/**
+ * Names the partitions and pauses that a scenario turns on, and that were rare. Each is judged on its
+ * own, because `staysDown` and aimed isolations make partitions at any rate of faults.
+ */
+function rareOutages({ faults = {}, untilMs }: Scenario, { seeds, coverage }: SeedResults): string {
+  if (faults === false) return ''
+  const kinds: readonly string[] = faults.kinds ?? DEFAULT_KINDS
   const outages = ['partition', 'pause'].filter((kind) => kinds.includes(kind))
   const counts = coverage.census.get('run')?.get('seeds')
   const isRare = (kind: string): boolean => (counts?.get(kind) ?? 0) < seeds * RARE_SHARE
-  return outages.every(isRare) ? outages.map((kind) => `${kind}s`).join(' and ') : ''
+  const rare = outages.filter(isRare)
+  // If one kind is common at the advised rate, the line would only repeat advice that was followed.
+  const hasAdvisedRate = (faults.everyMs ?? DEFAULT_EVERY_MS) <= untilMs / 10
+  if (hasAdvisedRate && rare.length < outages.length) return ''
+  return rare.map((kind) => `${kind}s`).join(' and ')
 }
