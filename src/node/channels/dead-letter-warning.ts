@@ -33,6 +33,8 @@ export function deadLetterWarning(
   }
   const advice = 'subscribe to its deadLetters, or call logTo(node, console)'
   const problem = `node ${pid} has an unhandled dead letter (${reason})`
+  if (reason === 'self')
+    return `${problem}: to reach its own pid, send and receive through withSelf(node). To handle this node's losses, ${advice}`
   if (reason === 'queue-full' && detail !== undefined && channel === FLOW_CHANNEL) {
     // The queue of a topic with `via: 'bus'` has no such setting, and its publisher cannot wait.
     const pacing = /bufBytes/i.test(detail)

@@ -39,6 +39,7 @@ describe.each([simulate, simulateAsync])('%o', (run) => {
   const SLIPS: [string, Options, Body][] = [
     ['would warn: node 1 has an unhandled dead letter (queue-full)', small, burst],
     ['dead letter (self)', { peers: 1, protocol: selfish, network: '(heal)' }, wait],
+    ['through withSelf(node)', { peers: 1, protocol: selfish }, wait],
     ['TypeError', { protocol: broken }, (world) => (world.sends(1, 'a'), wait(world))],
     ['"crash 2" was due 902 ms later, and 1 more', { network: '(heal) 1s -(crash 2)(heal)' }, wait],
     ['envelope "b" of node 1 was due', {}, (world) => (world.sends(1, 'a 1s b'), wait(world))],
