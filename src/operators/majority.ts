@@ -1,25 +1,14 @@
 /** The operator `majority`. */
 import { type Observable, type OperatorFunction, defer, tap } from 'rxjs'
-import {
-  A_BOOLEAN,
-  AN_OBSERVABLE,
-  A_PID,
-  anyOf,
-  checkArgument,
-  checkOptions,
-} from '../common/model/check-arguments.ts'
+import { A_BOOLEAN, checkArgument, checkOptions } from '../common/model/check-arguments.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import type { Peers } from '../common/model/peer.ts'
 import { includesSelf } from './internal/own-peer.ts'
+import { EMITTED_PEERS, VOTERS } from './internal/voters.ts'
 import { type Quorum, quorum } from './quorum.ts'
-import { isSet } from '../common/base/built-ins.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { markedOperator } from '../common/runtime/awaited-calls.ts'
 
-const VOTERS = anyOf(AN_OBSERVABLE, {
-  expected: 'an array or Set of pids',
-  accepts: (value) => (Array.isArray(value) || isSet(value)) && [...value].every(A_PID.accepts),
-})
 const OPTIONS = { optional: { follow: A_BOOLEAN } }
 
 /** Options for `majority`. */
@@ -86,7 +75,12 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
       if (!('subscribe' in peers))
         return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers: [...peers] }))
       let hasSelf = false
-      const voters = peers.pipe(tap((current) => (hasSelf = includesSelf(current))))
+      const voters = peers.pipe(
+        tap((current) => {
+          checkArgument('majority', 'a value of peers', current, EMITTED_PEERS)
+          hasSelf = includesSelf(current)
+        }),
+      )
       const needed = (count: number): number => Math.floor((count + (hasSelf ? 2 : 1)) / 2)
       return source.pipe(quorum(needed, { ...options, peers: voters }))
     }),

@@ -1,12 +1,10 @@
 /** The operator `quorum`. */
 import { isSet } from '../common/base/built-ins.ts'
-import { concat, defer, filter, map, merge, NEVER, of, take, throwError } from 'rxjs'
+import { concat, defer, filter, map, merge, NEVER, of, take, tap, throwError } from 'rxjs'
 import type { Observable, OperatorFunction } from 'rxjs'
 import {
   A_BOOLEAN,
   A_FUNCTION,
-  A_PID,
-  AN_OBSERVABLE,
   anyOf,
   checkArgument,
   checkOptions,
@@ -15,26 +13,17 @@ import {
 import { ClusterError } from '../common/model/cluster-error.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import { type Peers, regularPids } from '../common/model/peer.ts'
-import { type Pid, textPidAdvice } from '../common/model/pid.ts'
+import type { Pid } from '../common/model/pid.ts'
 import { markedOperator } from '../common/runtime/awaited-calls.ts'
 import { afterStreamCompletion } from '../common/runtime/stream-completion.ts'
+import { EMITTED_PEERS, VOTERS } from './internal/voters.ts'
 import { warnOnce } from './internal/warn-once.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
-const ADVICE = ': pass pids as numbers, with Number(pid)'
 const NO_PID =
   'majority or quorum got a value without a numeric pid, and may wait forever: ' +
   'pass it whole envelopes, and take their msg afterwards'
-const OPTIONS = {
-  optional: {
-    peers: anyOf(AN_OBSERVABLE, {
-      expected: 'an array of pids',
-      accepts: (value) => Array.isArray(value) && value.every(A_PID.accepts),
-      advice: (value) => (Array.isArray(value) && value.some(textPidAdvice) ? ADVICE : ''),
-    }),
-    follow: A_BOOLEAN,
-  },
-}
+const OPTIONS = { optional: { peers: VOTERS, follow: A_BOOLEAN } }
 
 /** The answers that form a quorum. */
 export interface Quorum<E> {
@@ -98,7 +87,7 @@ type Voters = ReadonlySet<Pid> | 'anyone'
  *
  * @param needed how many answers to wait for: a non-negative integer, or a function of the number
  *   of peers
- * @param options the peers whose answers count
+ * @param options the peers whose answers count. The type of `peers` has no Set, so spread one in TypeScript
  * @see {@link majority} waits for more than half of the cluster, counting this node.
  */
 export function quorum<E extends Pick<Envelope, 'pid'>>(
@@ -165,7 +154,10 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
 function votersOf({ peers, follow = false }: QuorumOptions): Observable<Voters> {
   if (peers === undefined) return of('anyone')
   if (!('subscribe' in peers)) return of(new Set(peers))
-  const voters = peers.pipe(map((current) => new Set(regularPids(current))))
+  const voters = peers.pipe(
+    tap((current) => checkArgument('quorum', 'a value of peers', current, EMITTED_PEERS)),
+    map((current) => new Set(regularPids(current))),
+  )
   return follow ? voters : voters.pipe(take(1))
 }
 
