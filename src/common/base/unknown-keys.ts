@@ -20,11 +20,13 @@ export interface UnknownKey {
  * left out.
  *
  * @param noun what a key is called in the messages
+ * @param adviceFor returns what to do about a key whose purpose is known. It replaces "did you mean"
  */
 export function unknownKeys(
   object: object,
   known: readonly string[],
   noun = 'key',
+  adviceFor: (key: string) => string = () => '',
 ): readonly UnknownKey[] {
   return Object.entries(object)
     .filter(([key, value]) => value !== undefined && !known.includes(key))
@@ -32,6 +34,6 @@ export function unknownKeys(
       const found = SECRET_NAME.test(key) ? '' : `, got ${describeValue(value)}`
       const suggestion = index < SUGGESTIONS_MAX ? closestName(key, known) : undefined
       const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`
-      return { key, problem: `unknown ${noun}${found}${hint}` }
+      return { key, problem: `unknown ${noun}${found}${adviceFor(key) || hint}` }
     })
 }

@@ -142,8 +142,8 @@ export function checkOptions(call: string, options: unknown, rules: OptionRules)
     if (value !== undefined) addIssue(problemOf(name, value, rule))
   }
   const known = [...Object.keys(required), ...Object.keys(optional)]
-  for (const { key, problem } of unknownKeys(options, known, 'option')) {
-    issues.push(`${formatPath('', [key])}: ${problem}${rules.advice?.(key) ?? ''}`)
+  for (const { key, problem } of unknownKeys(options, known, 'option', rules.advice)) {
+    issues.push(`${formatPath('', [key])}: ${problem}`)
   }
   if (issues.length > 0) throw invalidArgument(call, issues)
 }

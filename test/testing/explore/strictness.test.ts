@@ -30,6 +30,8 @@ describe('explore refuses', () => {
     [{ scenario: './trials.js' }, 'scenario: expected a scenario with a protocol, or the URL'],
     [{ scenario: quiet, seeds: 0 }, 'seeds: expected an integer of at least 1'],
     [{ scenario: quiet, seed: 5 }, '(did you mean seeds?)'],
+    [{ scenario: quiet, nodes: 3 }, 'nodes: unknown option, got 3: set peers in the scenario'],
+    [{ scenario: quiet, peers: 3 }, 'peers: unknown option, got 3: set peers in the scenario'],
     [{ scenario: quiet, shrink: { run: 5 } }, 'explore: shrink: run: unknown option'],
     [{ scenario: { ...quiet, peers: 0 } }, 'explore: scenario: peers: expected a node count'],
     [{ scenario: { ...quiet, peers: [3, 2] } }, 'scenario: peers: expected a node count'],
