@@ -310,11 +310,22 @@ describe('a protocol', () => {
   it.each([
     [5, 'got 5'],
     [(): undefined => undefined, 'got a function'],
+    [Promise.resolve(), 'got an object'],
   ])('that returns %s fails', (result, found) => {
     const protocol = (): never => result as never
     const failure = refusal({ peers: 1, protocol }, (world) => world.run(10))
     expect(failure).toContain('protocol: result: expected an Observable, a Subscription or nothing')
     expect(failure).toContain(found)
+  })
+
+  it('is not asked for the `then` of its result, which would count as an await', () => {
+    const read: PropertyKey[] = []
+    const outputs = new Proxy(timer(5), {
+      get: (target, key) => (read.push(key), Reflect.get(target, key)),
+    })
+    simulate({ peers: 1, protocol: () => outputs }, body)
+    expect(read).toContain('subscribe')
+    expect(read).not.toContain('then')
   })
 })
 

@@ -108,7 +108,8 @@ export function runProtocol(
     process.isStarting = true
     const commands = takesCommands(protocol) ? [process.commands.asObservable()] : []
     const returned = protocol(node, localOf(process, scheduler), ...commands)
-    process.isStarting = isPromise(returned) && simulation.standIns !== undefined
+    // `isPromise` comes last, because it reads `then`, which starts the costly watch for awaited calls.
+    process.isStarting = simulation.standIns !== undefined && isPromise(returned)
     const result = process.isStarting ? outputsOf(returned as never, process) : returned
     const next = (value: unknown): void => observer.output(value)
     if (isObservable(result)) running.add(result.subscribe({ next, error }))
