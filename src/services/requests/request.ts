@@ -173,7 +173,8 @@ export interface DefinedRequestOptions extends RequestOptions {
  * A node's inbox does not emit the reply. The reply is passed on as soon as it arrives, even if the
  * inbox is paused or has no subscriber, so it can overtake earlier envelopes from the same peer. A
  * reply that arrives after the request has ended is dropped, counted in `stats().lateReplies`, and
- * published on the `rx-cluster:late-reply` diagnostics channel.
+ * published on the `rx-cluster:late-reply` diagnostics channel. A `typed` mailbox does not check
+ * the reply.
  *
  * With a definition, the message is `{ request: name, value }`, and the reply is decoded. A reply
  * that does not match the schema causes a `REPLY_INVALID` error. A request with a definition can
