@@ -11,6 +11,7 @@ import { Checks } from './checks/checks.ts'
 import { ExpectedLanes } from './checks/expected-lanes.ts'
 import { ExpectedObservables, SILENCE_MS } from './checks/expected-observables.ts'
 import { type FailedExpectation, PendingExpectations } from './checks/pending-expectations.ts'
+import { LateChecks } from './checks/late-checks.ts'
 import { Runaway } from './checks/runaway.ts'
 import { RunHints } from './census/run-hints.ts'
 import { Inputs } from './inputs.ts'
@@ -48,7 +49,7 @@ import { seededRandom } from '../../common/base/seeded-random.ts'
 import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
 import { withTestPlace } from './census/test-place.ts'
 import { Census } from './census/census.ts'
-import { callSiteOf, harmlessly, placeIn } from './time/call-site.ts'
+import { callSiteOf, harmlessly } from './time/call-site.ts'
 import { Replacements } from './time/replacements.ts'
 import { TraceChecks } from './checks/trace-checks.ts'
 
@@ -116,8 +117,7 @@ export class SimWorld implements World {
   readonly #trace = new Subject<TraceEvent>()
   readonly #checks: Checks
   readonly #roles: Roles
-  /** For each place that has called `at`, the earliest time that it has given. */
-  readonly #callsOfAt = new Map<string, number>()
+  readonly #lateChecks = new LateChecks(this)
   /** Its stack leads to the test, and is formatted only for a hint. */
   readonly #origin = new Error('a simulation')
   #startEvents: TraceEvent[] = []
@@ -299,16 +299,15 @@ export class SimWorld implements World {
     this.run(0)
   }
 
-  /** A place counts as a whole, because the last of a series of functions is rarely meant to run. */
   at(atMs: number, work: () => void): void {
     checkArgument('at', 'work', work, A_FUNCTION)
     const site = callSiteOf(SimWorld.prototype.at)
     this.schedule(atMs, () => {
+      this.#lateChecks.noteReached(site)
       // A late function still runs, because a saved plan may fail through it.
-      if (!this.isOver) this.census.suspicions.clear(site)
       work()
     })
-    this.#callsOfAt.set(site, Math.min(atMs, this.#callsOfAt.get(site) ?? Infinity))
+    this.#lateChecks.addAt(site, atMs)
   }
 
   /** Like `at`, for the library's own work, which need not run. */
@@ -374,7 +373,13 @@ export class SimWorld implements World {
     checkArgument('eventually', 'name', name, A_STRING)
     checkArgument('eventually', 'withinMs', withinMs, MILLISECONDS)
     checkArgument('eventually', 'holds', holds, A_FUNCTION)
-    const isWaiting = this.#checks.eventually(name, withinMs, holds)
+    const site = callSiteOf(SimWorld.prototype.eventually)
+    this.#lateChecks.addEventually(site, name)
+    const isWaiting = this.#checks.eventually(name, withinMs, (world) => {
+      const result = holds(world)
+      if (result) this.#lateChecks.noteReached(site)
+      return result
+    })
     const hint = {
       name: `${name} never waited`,
       problem: 'the condition held at time 0, which ended the check',
@@ -469,7 +474,6 @@ export class SimWorld implements World {
     if (this.search === undefined) this.#checkAllHappened()
     this.traceChecks.noteUnused()
     this.inputs.noteUnused()
-    this.#noteUndecided()
     if (this.search === undefined) this.hints.end(this.nowMs - this.#beganMs)
     const failed = this.#expectations.evaluate()
     if (failed?.isShort() === true && this.search === undefined) this.shortLane = failed
@@ -521,19 +525,10 @@ export class SimWorld implements World {
     }
   }
 
-  /** Completes the trace of each check, and notes the functions of `at` that did not begin in time. */
+  /** Completes the trace of each check, and notes the checks that came too late. */
   protected completeChecks(replacements: Replacements): void {
     this.traceChecks.complete(replacements)
-    const remedy =
-      this.search === undefined
-        ? 'Give it an earlier time, or let the run last longer'
-        : 'Give it an earlier time, or raise untilMs, and also recoveryMs if it counts from healedMs'
-    for (const [site, atMs] of this.#callsOfAt)
-      this.census.suspicions.raise(site, () => ({
-        name: 'world.at never ran',
-        problem: `a function was due at ${atMs} ms, after the end of the run${placeIn(site)}`,
-        remedy,
-      }))
+    this.#lateChecks.raiseHints(this.search !== undefined)
   }
 
   /**
@@ -547,18 +542,6 @@ export class SimWorld implements World {
     this.census.warn(this.#options.strict === false ? 'none' : hints, (text) =>
       prefix === undefined ? withTestPlace(text, this.#origin) : prefix + text,
     )
-  }
-
-  /** A run waits only for the `eventually` checks that have begun by the end of its body or plan. */
-  #noteUndecided(): void {
-    const check = this.#checks.undecided
-    if (check === undefined) return
-    const name = 'world.eventually was never decided'
-    this.census.suspicions.raise(name, () => ({
-      name,
-      problem: `"${check}" began late, and was still waiting at the end of the run`,
-      remedy: 'Begin it earlier, or let the run last until it has begun',
-    }))
   }
 
   #checkAllHappened(): void {

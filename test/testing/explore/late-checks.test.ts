@@ -28,12 +28,7 @@ async function search(checks: Scenario['checks'], changes: Partial<Scenario> = {
 describe('a function of world.at that is due while the nodes close', () => {
   it('runs, and its search passes with a hint', async () => {
     let calls = 0
-    const { failed, hints } = await search((world) => {
-      world.at(UNTIL_MS + 1, () => {
-        calls++
-        stuck(world)()
-      })
-    })
+    const { failed, hints } = await search((world) => world.at(UNTIL_MS + 1, () => calls++))
     expect(calls).toBeGreaterThanOrEqual(3)
     expect(failed).toBeUndefined()
     expect(hints).toEqual([
@@ -61,7 +56,10 @@ describe('a function of world.at that is due while the nodes close', () => {
       world.at(UNTIL_MS + 1, stuck(world))
       world.run(UNTIL_MS)
     })
-    expect(takeWarnings()).toEqual([expect.stringMatching(/never ran.*let the run last longer/)])
+    expect(takeWarnings()).toEqual([
+      expect.stringMatching(/^world\.at never ran.*let the run last longer/),
+      expect.stringMatching(/^world\.eventually began too late/),
+    ])
   })
 })
 
@@ -72,28 +70,54 @@ describe.each([false, true])('a search with async: %s', (async) => {
   })
 })
 
+it('an eventually that a timer begins while the nodes close gets a hint, even if it holds', async () => {
+  const { hints } = await search((world) => {
+    rx.timer(UNTIL_MS + 1).subscribe(() => world.eventually('progress', 1_000, () => true))
+  })
+  expect(hints).toEqual([
+    {
+      name: 'world.eventually began too late',
+      problem: expect.stringMatching(/"progress" \(late-checks\.test\.ts:\d+\)/),
+      remedy: expect.stringContaining('raise untilMs'),
+    },
+  ])
+})
+
 describe('an eventually that begins while the run waits for another', () => {
   /** The first check holds at 900 ms, and the run ends by its deadline at 1,000 ms. */
-  const twoChecks = (second: string) => (world: World) => {
-    world.eventually('first', 1_000, () => world.nowMs >= 900)
+  const twoChecks = (second: (world: World) => boolean) => (world: World) => {
+    world.eventually('progress', 1_000, () => world.nowMs >= 900)
     world.at(900, () => {})
-    world.at(800, () => world.eventually(second, 10_000, () => false))
+    world.at(800, () => world.eventually('progress', 10_000, second))
   }
 
   it('gets a hint in an async search', async () => {
-    expect(await search(twoChecks('second'), { async: true })).toEqual({
+    const checks = twoChecks(() => false)
+    expect(await search(checks, { async: true })).toEqual({
       failed: undefined,
-      hints: [expect.objectContaining({ problem: expect.stringContaining('"second" began late') })],
+      hints: [expect.objectContaining({ name: 'world.eventually began too late' })],
     })
   })
 
-  it.each([simulate, simulateAsync])('gets a hint in %o', async (run) => {
-    await run({ peers: 1 }, twoChecks('second'))
-    expect(takeWarnings()).toEqual([expect.stringMatching(/^world\.eventually was never decided/)])
+  it('gets none if it holds in another seed', async () => {
+    const checks = twoChecks(({ seed }) => seed === 2)
+    expect(await search(checks, { async: true })).toEqual({ failed: undefined, hints: [] })
   })
 
-  it('gets none as the last of a series with one name', () => {
-    simulate({ peers: 1 }, twoChecks('first'))
+  it.each([simulate, simulateAsync])('gets a hint in %o', async (run) => {
+    const body = twoChecks(() => false)
+    await run({ peers: 1 }, body)
+    expect(takeWarnings()).toEqual([expect.stringMatching(/^world\.eventually began too late/)])
+  })
+
+  it.each([simulate, simulateAsync])('gets none as the last of a series in %o', async (run) => {
+    await run({ peers: 1 }, (world) => {
+      rx.interval(10).subscribe((tick) => {
+        const dueMs = world.nowMs + 20
+        world.eventually(`tick ${tick}`, 100, () => world.nowMs >= dueMs)
+      })
+      world.run(200)
+    })
     expect(takeWarnings()).toEqual([])
   })
 })

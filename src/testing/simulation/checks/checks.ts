@@ -22,8 +22,6 @@ export class Checks {
   readonly #world: World
   readonly #always: { name: string; holds: (world: World) => boolean | string }[] = []
   #eventual: EventualCheck[] = []
-  /** The names of the `eventually` checks that have held. */
-  readonly #held = new Set<string>()
 
   constructor(world: World) {
     this.#world = world
@@ -37,11 +35,6 @@ export class Checks {
   /** Whether an `eventually` check has yet to hold. */
   get isWaiting(): boolean {
     return this.#eventual.length > 0
-  }
-
-  /** The name of an `eventually` check that still waits, unless another of that name has held. */
-  get undecided(): string | undefined {
-    return this.#eventual.find(({ name }) => !this.#held.has(name))?.name
   }
 
   always(name: string, holds: (world: World) => boolean | string): void {
@@ -84,7 +77,6 @@ export class Checks {
     const result = holds(this.#world)
     if (result) {
       checkArgument('eventually', `the result of "${name}"`, result, A_BOOLEAN)
-      this.#held.add(name)
       return false
     }
     if (this.#world.nowMs < untilMs) return true
