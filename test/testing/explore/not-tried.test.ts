@@ -44,10 +44,18 @@ describe('partitions and pauses', { tags: 'slow' }, () => {
     { untilMs: 4_000 },
     { untilMs: 300, faults: { everyMs: 30 } },
     { faults: { kinds: ['crash'] } },
+    { peers: 1, faults: { everyMs: 100 }, protocol: () => rx.interval(200) },
     { spared: [1, 2], faults: { everyMs: 100 } },
     { faults: false, processFaults: false, envelopeFaults: true },
   ])('are not named with %j', async (options) => {
     expect(await notTried(options)).toEqual([])
+  })
+
+  it('get other advice if faults already come at the advised rate', async () => {
+    const options = { peers: 3, staysDown: 1, recoveryMs: 950, faults: { everyMs: 100 } }
+    expect(await notTried(options)).toEqual([
+      expect.stringMatching(/not tried pauses.*leave more of untilMs before recoveryMs/),
+    ])
   })
 
   it('are named without the pauses, if the checks pause a node', async () => {

@@ -18,8 +18,7 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
     yield '  not tried messages that outlast a recovery: set recoveryFaults: true, with envelopeFaults'
   if (results.seeds < SEEDS_MIN) return
   const outages = rareOutages(scenario, results)
-  if (outages !== '')
-    yield `  not tried ${outages}, in nearly all seeds: set faults.everyMs to a tenth of untilMs`
+  if (outages !== '') yield `  not tried ${outages}, in nearly all seeds: ${remedyFor(scenario)}`
   if (envelopeFaults && results.coverage.census.get('run')?.has('envelopes') !== true)
     yield '  not tried envelopeFaults, which hit no message: they spare topics, streams, Raft and the store'
 }
@@ -28,15 +27,28 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
  * Names the partitions and pauses that a scenario turns on, and that were rare. Each is judged on its
  * own, because `staysDown` and aimed isolations make partitions at any rate of faults.
  */
-function rareOutages({ faults = {}, untilMs }: Scenario, { seeds, coverage }: SeedResults): string {
-  if (faults === false) return ''
-  const kinds: readonly string[] = faults.kinds ?? DEFAULT_KINDS
-  const outages = ['partition', 'pause'].filter((kind) => kinds.includes(kind))
+function rareOutages(scenario: Scenario, { seeds, coverage }: SeedResults): string {
   const counts = coverage.census.get('run')?.get('seeds')
   const isRare = (kind: string): boolean => (counts?.get(kind) ?? 0) < seeds * RARE_SHARE
-  const rare = outages.filter(isRare)
-  // If one kind is common at the advised rate, the line would only repeat advice that was followed.
-  const hasAdvisedRate = (faults.everyMs ?? DEFAULT_EVERY_MS) <= untilMs / 10
-  if (hasAdvisedRate && rare.length < outages.length) return ''
+  const rare = possibleOutages(scenario).filter(isRare)
   return rare.map((kind) => `${kind}s`).join(' and ')
+}
+
+/** A partition needs two nodes, and a pause needs one that is not spared. */
+function possibleOutages({ faults = {}, peers, spared = [] }: Scenario): readonly string[] {
+  const kinds: readonly string[] = faults === false ? [] : (faults.kinds ?? DEFAULT_KINDS)
+  const nodes = Math.max(...[peers].flat())
+  const possible = [
+    ...(nodes > 1 ? ['partition'] : []),
+    ...(nodes > new Set(spared).size ? ['pause'] : []),
+  ]
+  return possible.filter((kind) => kinds.includes(kind))
+}
+
+/** Returns how to get more faults. A scenario that has the advised rate needs other advice. */
+function remedyFor({ faults, untilMs }: Scenario): string {
+  const { everyMs = DEFAULT_EVERY_MS } = faults || {}
+  return everyMs > untilMs / 10
+    ? 'set faults.everyMs to a tenth of untilMs'
+    : 'run more seeds, or leave more of untilMs before recoveryMs'
 }
