@@ -13,8 +13,8 @@ export const VOTERS: Rule = anyOf(AN_OBSERVABLE, {
 })
 
 /**
- * Accepts what an Observable of peers may emit: a Map, or any other iterable of its entries. It
- * refuses bare pids, because they do not say whether this node is one of the voters.
+ * Accepts what an Observable of peers may emit: a Map, or the entries of one. It refuses
+ * an array or Set of bare pids, because they do not say whether this node is one of the voters.
  */
 export const EMITTED_PEERS: Rule = {
   expected: 'a Map of peers, as node.peers emits',
