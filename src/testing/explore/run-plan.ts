@@ -18,7 +18,7 @@ import { AsyncSimWorld } from '../simulation/async/async-world.ts'
 import { runAsyncWorld } from '../simulation/async/simulate-async.ts'
 import { isPromise } from '../../common/base/built-ins.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
-import { describeThrown } from '../simulation/time/call-site.ts'
+import { callSiteOf, describeThrown } from '../simulation/time/call-site.ts'
 import { FaultInjector } from './fault-injector.ts'
 import { type NodeStates, hasStates } from './report/node-states.ts'
 import { isLostToIsolation } from '../simulation/envelopes/message-name.ts'
@@ -260,16 +260,15 @@ function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol<Plan
 
 /** Returns the world with its whole trace, and reports the deadline of each `eventually`. */
 function worldForChecks(world: SimWorld, onDeadline: (atMs: number) => void): World {
+  const eventually: World['eventually'] = (name, withinMs, holds) => {
+    onDeadline(world.nowMs + withinMs)
+    world.eventuallyFrom(callSiteOf(eventually), name, withinMs, holds)
+  }
   return new Proxy(world, {
     get: (target, key) => {
       target.census.count('run', 'checks', 'used')
       if (key === 'trace') return target.wholeTrace
-      if (key === 'eventually') {
-        return (name: string, withinMs: number, holds: (world: World) => boolean): void => {
-          onDeadline(target.nowMs + withinMs)
-          target.eventually(name, withinMs, holds)
-        }
-      }
+      if (key === 'eventually') return eventually
       const value: unknown = Reflect.get(target, key, target)
       return typeof value === 'function' ? (value.bind(target) as unknown) : value
     },

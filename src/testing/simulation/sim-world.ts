@@ -370,10 +370,19 @@ export class SimWorld implements World {
   }
 
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): void {
+    this.eventuallyFrom(callSiteOf(SimWorld.prototype.eventually), name, withinMs, holds)
+  }
+
+  /** Like `eventually`, for a wrapper of it, which passes its own call site. */
+  eventuallyFrom(
+    site: string,
+    name: string,
+    withinMs: number,
+    holds: (world: World) => boolean,
+  ): void {
     checkArgument('eventually', 'name', name, A_STRING)
     checkArgument('eventually', 'withinMs', withinMs, MILLISECONDS)
     checkArgument('eventually', 'holds', holds, A_FUNCTION)
-    const site = callSiteOf(SimWorld.prototype.eventually)
     this.#lateChecks.addEventually(site, name)
     const isWaiting = this.#checks.eventually(name, withinMs, (world) => {
       const result = holds(world)

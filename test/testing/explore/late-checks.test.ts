@@ -3,7 +3,7 @@ import * as rx from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import { broadcast, sendTo } from '../../../src/index.ts'
 import { type Scenario, type World, explore, replay } from '../../../src/testing.ts'
-import { simulate, simulateAsync } from '../../../src/testing.ts'
+import { answersEveryCall, recordCalls, simulate, simulateAsync } from '../../../src/testing.ts'
 import { takeUnexpectedWarnings as takeWarnings } from '../../warnings.ts'
 
 const UNTIL_MS = 500
@@ -81,6 +81,22 @@ it('an eventually that a timer begins while the nodes close gets a hint, even if
       remedy: expect.stringContaining('raise untilMs'),
     },
   ])
+})
+
+it('a helper that wraps eventually does not hide a late call behind an early one', async () => {
+  const { hints } = await search((world) => {
+    const soon = (name: string) => world.eventually(name, 1_000, () => true)
+    world.at(100, () => soon('early'))
+    rx.timer(UNTIL_MS + 1).subscribe(() => soon('late'))
+  })
+  expect(hints).toEqual([expect.objectContaining({ problem: expect.stringContaining('"late"') })])
+})
+
+it('answersEveryCall gets no hint for a call at the last moment', async () => {
+  const protocol = () => rx.interval(1_000).pipe(recordCalls(() => rx.timer(5)))
+  const changes = { async: true, untilMs: 2_000, protocol }
+  const result = await search((world, plan) => answersEveryCall(world, plan), changes)
+  expect(result).toEqual({ failed: undefined, hints: [] })
 })
 
 describe('an eventually that begins while the run waits for another', () => {

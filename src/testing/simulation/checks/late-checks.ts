@@ -1,6 +1,6 @@
 /** The hints about calls of `world.at` and `world.eventually` that come too late for their run. */
 import type { Census } from '../census/census.ts'
-import { placeIn } from '../time/call-site.ts'
+import { isOwn, placeIn } from '../time/call-site.ts'
 
 const IN_A_SIMULATION = 'Give it an earlier time, or let the run last longer'
 const IN_A_SEARCH =
@@ -31,7 +31,9 @@ export class LateChecks {
     this.#timesOfAt.set(site, Math.min(atMs, this.#timesOfAt.get(site) ?? Infinity))
   }
 
+  /** Leaves out the library's own calls, as in `answersEveryCall`, which a test cannot move. */
   addEventually(site: string, name: string): void {
+    if (isOwn(site)) return
     this.#namesOfEventually.set(site, name)
   }
 
