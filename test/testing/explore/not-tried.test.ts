@@ -58,6 +58,18 @@ describe('partitions and pauses', { tags: 'slow' }, () => {
     ])
   })
 
+  it.each([
+    [4, 1],
+    [5, 0],
+  ])('at the advised rate, %i seeds of 200 with a pause give %i lines', async (last, lines) => {
+    const checks: Scenario['checks'] = (world) => {
+      world.always('true', () => true)
+      if (world.seed <= last) world.at(100, () => world.pause(1))
+    }
+    const faults = { everyMs: 100, kinds: ['pause'] } as const
+    expect(await notTried({ checks, faults, recoveryMs: 1_000 }, 200)).toHaveLength(lines)
+  })
+
   it('are named without the pauses, if the checks pause a node', async () => {
     const checks: Scenario['checks'] = (world) => {
       world.always('true', () => true)

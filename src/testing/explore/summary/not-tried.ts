@@ -29,7 +29,9 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
  */
 function rareOutages(scenario: Scenario, { seeds, coverage }: SeedResults): string {
   const counts = coverage.census.get('run')?.get('seeds')
-  const isRare = (kind: string): boolean => (counts?.get(kind) ?? 0) < seeds * RARE_SHARE
+  // At the advised rate, the limit does not grow with the seeds, so that more seeds are a remedy.
+  const limit = (hasAdvisedRate(scenario) ? SEEDS_MIN : seeds) * RARE_SHARE
+  const isRare = (kind: string): boolean => (counts?.get(kind) ?? 0) < limit
   const rare = possibleOutages(scenario).filter(isRare)
   return rare.map((kind) => `${kind}s`).join(' and ')
 }
@@ -45,10 +47,14 @@ function possibleOutages({ faults = {}, peers, spared = [] }: Scenario): readonl
   return possible.filter((kind) => kinds.includes(kind))
 }
 
-/** Returns how to get more faults. A scenario that has the advised rate needs other advice. */
-function remedyFor({ faults, untilMs }: Scenario): string {
+function remedyFor(scenario: Scenario): string {
+  return hasAdvisedRate(scenario)
+    ? 'run more seeds, or leave more of untilMs before recoveryMs'
+    : 'set faults.everyMs to a tenth of untilMs'
+}
+
+/** Returns whether faults come at least ten times in the length of a run, as the manual advises. */
+function hasAdvisedRate({ faults, untilMs }: Scenario): boolean {
   const { everyMs = DEFAULT_EVERY_MS } = faults || {}
-  return everyMs > untilMs / 10
-    ? 'set faults.everyMs to a tenth of untilMs'
-    : 'run more seeds, or leave more of untilMs before recoveryMs'
+  return everyMs <= untilMs / 10
 }
