@@ -1,7 +1,8 @@
 /** A bridge cuts one link. Among heartbeats, it lets the cluster settle first. */
 import * as rx from 'rxjs'
 import { expect, it } from 'vitest'
-import { broadcast, sendTo } from '../../../../src/index.ts'
+import { z } from 'zod'
+import { broadcast, defineTopic, listen, publish, sendTo } from '../../../../src/index.ts'
 import type { Scenario } from '../../../../src/testing.ts'
 import { isInRounds } from '../../../../src/testing/explore/aim/rounds.ts'
 import { tacticsOf } from '../../../../src/testing/explore/aim/tactics.ts'
@@ -9,6 +10,7 @@ import { turnoverOf } from '../../../../src/testing/explore/aim/turnover-tactics
 import { aimed, seeds } from '../aimed-runs.ts'
 
 const QUARTER_MS = 500
+const Beats = defineTopic({ name: 'beats', value: z.number() })
 
 /** Returns the quarters of the period of faults in which a seed with a bridge drops envelopes. */
 function quartersWithDrops(sends: rx.Observable<unknown>, fromMs: number): number[] {
@@ -19,7 +21,13 @@ function quartersWithDrops(sends: rx.Observable<unknown>, fromMs: number): numbe
     faults: false,
     envelopeFaults: ['drop'],
     conditions: { delay: { kind: 'fixed', ms: 1 } },
-    protocol: ({ inbox, outbox }) => rx.merge(inbox, sends.pipe(broadcast(), sendTo(outbox))),
+    protocol: (node) =>
+      rx.merge(
+        node.inbox,
+        sends.pipe(broadcast(), sendTo(node.outbox)),
+        listen(node, Beats),
+        rx.interval(30).pipe(publish(node, Beats, 'beat')),
+      ),
   }
   const seed = seeds(200).find((one) => {
     const { hasBridge, start } = tacticsOf(one).tactics
@@ -35,7 +43,7 @@ it('stands in the second and fourth quarter once three heartbeats have been sent
   expect(quartersWithDrops(rx.interval(70), 3 * 70)).toEqual([2, 4])
 })
 
-it('stands throughout without heartbeats', () => {
+it('stands throughout if only a topic has heartbeats', () => {
   const sends = rx.of(210, 650, 1_300, 1_700).pipe(rx.mergeMap((atMs) => rx.timer(atMs)))
   expect(quartersWithDrops(sends, 0)).toEqual([1, 2, 3, 4])
 })
