@@ -91,7 +91,7 @@ export class SimWorld implements World {
   readonly traceChecks: TraceChecks
   /** Whether each check of `sometimes` has held. */
   readonly happened = new Map<string, boolean>()
-  /** Whether the run has ended. Time still passes while the nodes close, but waits for no check. */
+  /** Whether the run has ended. Time still passes while the nodes close, but no check extends it. */
   isOver = false
   /** Set if this run is one of many in a search. */
   search: Search | undefined
