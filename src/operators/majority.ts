@@ -1,10 +1,10 @@
 /** The operator `majority`. */
-import { type Observable, type OperatorFunction, defer, map, tap } from 'rxjs'
+import { type Observable, type OperatorFunction, defer, tap } from 'rxjs'
 import { A_BOOLEAN, checkArgument, checkOptions } from '../common/model/check-arguments.ts'
 import type { Envelope } from '../common/model/envelope.ts'
 import type { Peers } from '../common/model/peer.ts'
 import { includesSelf } from './internal/own-peer.ts'
-import { VOTERS, toPeers } from './internal/voters.ts'
+import { EMITTED_PEERS, VOTERS } from './internal/voters.ts'
 import { type Quorum, quorum } from './quorum.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { markedOperator } from '../common/runtime/awaited-calls.ts'
@@ -76,8 +76,10 @@ export function majority<E extends Pick<Envelope, 'pid'>>(
         return source.pipe(quorum((count) => Math.floor(count / 2) + 1, { peers: [...peers] }))
       let hasSelf = false
       const voters = peers.pipe(
-        map((current) => toPeers('majority', current)),
-        tap((current) => (hasSelf = includesSelf(current))),
+        tap((current) => {
+          checkArgument('majority', 'a value of peers', current, EMITTED_PEERS)
+          hasSelf = includesSelf(current)
+        }),
       )
       const needed = (count: number): number => Math.floor((count + (hasSelf ? 2 : 1)) / 2)
       return source.pipe(quorum(needed, { ...options, peers: voters }))

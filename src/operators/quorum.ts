@@ -1,6 +1,6 @@
 /** The operator `quorum`. */
 import { isSet } from '../common/base/built-ins.ts'
-import { concat, defer, filter, map, merge, NEVER, of, take, throwError } from 'rxjs'
+import { concat, defer, filter, map, merge, NEVER, of, take, tap, throwError } from 'rxjs'
 import type { Observable, OperatorFunction } from 'rxjs'
 import {
   A_BOOLEAN,
@@ -16,7 +16,7 @@ import { type Peers, regularPids } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { markedOperator } from '../common/runtime/awaited-calls.ts'
 import { afterStreamCompletion } from '../common/runtime/stream-completion.ts'
-import { VOTERS, toPeers } from './internal/voters.ts'
+import { EMITTED_PEERS, VOTERS } from './internal/voters.ts'
 import { warnOnce } from './internal/warn-once.ts'
 
 const NEEDED = anyOf(integerFrom({ min: 0 }), A_FUNCTION)
@@ -154,7 +154,10 @@ export function quorum<E extends Pick<Envelope, 'pid'>>(
 function votersOf({ peers, follow = false }: QuorumOptions): Observable<Voters> {
   if (peers === undefined) return of('anyone')
   if (!('subscribe' in peers)) return of(new Set(peers))
-  const voters = peers.pipe(map((current) => new Set(regularPids(toPeers('quorum', current)))))
+  const voters = peers.pipe(
+    tap((current) => checkArgument('quorum', 'a value of peers', current, EMITTED_PEERS)),
+    map((current) => new Set(regularPids(current))),
+  )
   return follow ? voters : voters.pipe(take(1))
 }
 
