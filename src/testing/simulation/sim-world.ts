@@ -1,5 +1,5 @@
 /** The world behind `simulate`: runs the clock, applies faults and evaluates checks. */
-import { Observable, Subject, concat, defer, filter, take } from 'rxjs'
+import { Observable, Subject, concat, defer, filter, noop, take } from 'rxjs'
 import type { DiskRange } from './disk/sim-disk.ts'
 import type { Expectation } from './checks/expectations.ts'
 import { type Conditions, type Fault, type TimedFault, lateStartsIn } from './faults/fault.ts'
@@ -396,8 +396,8 @@ export class SimWorld implements World {
     }
     if (isWaiting || this.nowMs > 0) this.census.suspicions.clear(hint.name)
     else if (this.search !== undefined) this.census.suspicions.raise(hint.name, () => hint)
-    // Ensures that there is an event at the deadline.
-    this.schedule(this.nowMs + withinMs, () => undefined)
+    // Ensures that there is an event at the deadline. A closure would keep `holds` in memory until then.
+    this.schedule(this.nowMs + withinMs, noop)
   }
 
   sometimes(name: string, happens: (event: TraceEvent) => boolean): void {
