@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { freePortRange } from '../../../harness/port-range.js'
 import { freePorts } from '../../../harness/ports.js'
 import { ipv4Address } from '../../../src/discovery/ipv4-pid.ts'
-import { everyAddressFor, ownAddress } from '../../../src/discovery/joining/own-address.ts'
+import { wildcardHostFor, ownAddress } from '../../../src/discovery/joining/own-address.ts'
 import { createNode, joinCluster } from '../../../src/index.ts'
 import { secretOf } from './deployment.ts'
 
@@ -45,7 +45,7 @@ it.each([
 
 it('a member whose endpoint leads nowhere yet listens in IPv4', async () => {
   // The resolver refuses a name with an empty label, and asks no server.
-  expect(await everyAddressFor({ scheme: 'tcp', host: 'no..route', port: 7_000 })).toBe('*')
+  expect(await wildcardHostFor({ scheme: 'tcp', host: 'no..route', port: 7_000 })).toBe('*')
 })
 
 it('a node that needs the list says which option replaces it', async () => {
