@@ -31,7 +31,7 @@ export {
   connectStore,
 } from './raft/store/client/connect-store.ts'
 export { type UpdateOnceOptions, updateOnce } from './raft/store/client/update-once.ts'
-export type { UpdateOnceResult } from './raft/store/client/update-batch.ts'
+export type { UpdateOnceResult } from './raft/store/client/update-once/update-batch.ts'
 export type {
   ClientOptions,
   Condition,

@@ -25,8 +25,12 @@ describe('the layers of src', () => {
     expect(cyclesOf(SOURCES)).toEqual([])
   })
 
-  it.each(['retained', 'topics'])('have no circle of values between the folders of %s', (name) => {
-    const inside = SOURCES.filter(({ path }) => path.startsWith(`src/services/flow/${name}/`))
+  it.each([
+    'raft/store/client',
+    'services/flow/retained',
+    'services/flow/topics',
+  ])('have no circle of values between the folders of %s', (name) => {
+    const inside = SOURCES.filter(({ path }) => path.startsWith(`src/${name}/`))
     const folders = [...new Set(inside.map(({ path }) => posix.dirname(path)))].map((path) => ({
       path,
       globals: [],

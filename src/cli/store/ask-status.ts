@@ -4,7 +4,7 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import { groupChannel } from '../../common/ports/node-services.ts'
 import { request } from '../../services/requests/request.ts'
-import { type StoreReply, storeRequests } from '../../raft/store/client/store-requests.ts'
+import { type StoreReply, storeRequests } from '../../raft/store/client/shared/store-requests.ts'
 
 /** Asks a node for the status of its replica. A node without a replica never replies. */
 export function askStatus(

@@ -1,7 +1,7 @@
 /** A config does not say which of its nodes have a replica of a store. */
 import { CommandError } from '../errors.ts'
 import { askReports } from '../../raft/replication/admin/admin-requests.ts'
-import { ANSWER_MS } from '../../raft/store/client/store-requests.ts'
+import { ANSWER_MS } from '../../raft/store/client/shared/store-requests.ts'
 import { EMPTY, catchError, lastValueFrom, merge, takeWhile, toArray } from 'rxjs'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../common/model/pid.ts'

@@ -15,7 +15,7 @@ import {
   timer,
 } from 'rxjs'
 import { type Survey, type Surveyed, membershipOf } from '../../problems/rules/survey.ts'
-import type { StoreReply } from '../../raft/store/client/store-requests.ts'
+import type { StoreReply } from '../../raft/store/client/shared/store-requests.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { askReports } from '../../raft/replication/admin/admin-requests.ts'

@@ -13,7 +13,7 @@ import {
 import { INTERNAL, type StoreRecord } from '../store/state/store-record.ts'
 import { type StoredValue, decodeValue } from '../store/state/stored-value.ts'
 import { chunksOf, writeAtomically } from './safe-files.ts'
-import { encodeWritten, fullKey } from '../store/client/write-command.ts'
+import { encodeWritten, fullKey } from '../store/client/keys/write-command.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { FileHandle } from 'node:fs/promises'
 import type { StoreAnswer } from '../store/state/store-query.ts'

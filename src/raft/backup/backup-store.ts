@@ -2,7 +2,7 @@
 import { staleBackupError } from '../replication/state/stale-state.ts'
 import { type BackupOptions, StoreLink } from './store-link.ts'
 import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
-import type { Page, ReadMode } from '../store/client/store-access.ts'
+import type { Page, ReadMode } from '../store/client/shared/store-access.ts'
 import type { Store, StoreReadOptions } from '../store/client/store.ts'
 import type { BackupSummary } from './backup-format.ts'
 import { COUNT_KEY } from '../store/state/store-record.ts'

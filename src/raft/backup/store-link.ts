@@ -10,7 +10,7 @@ import {
   withMethods,
 } from '../../common/model/check-arguments.ts'
 import { EMPTY, type Observable, firstValueFrom, fromEvent, map, merge, timeout } from 'rxjs'
-import type { Page, ReadMode, StoreAccess } from '../store/client/store-access.ts'
+import type { Page, ReadMode, StoreAccess } from '../store/client/shared/store-access.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { StoreClient } from '../store/client/store-client.ts'
 

@@ -65,7 +65,7 @@ export const STORE_BUGS: PlantedBugs = {
   ],
   'a token that each process counts itself': [
     [
-      'raft/store/client/holdings',
+      'raft/store/client/leases/holdings',
       'use({ lease, token }',
       'use({ lease, token: (this.tokens = (this.tokens ?? 0) + 1) }',
     ],
@@ -74,10 +74,10 @@ export const STORE_BUGS: PlantedBugs = {
     [STATE, 'StoreRecord(key, ++this.revision', 'StoreRecord(key, this.revision'],
   ],
   'a watch that goes on one change too far': [
-    ['raft/store/client/remote-access', 'next: (parts.at(-1)', 'next: 1 + (parts.at(-1)'],
+    ['raft/store/client/remote/remote-access', 'next: (parts.at(-1)', 'next: 1 + (parts.at(-1)'],
   ],
   'a holder that relies on its lease for too long': [
-    ['raft/store/client/hold-lease', 'const SAFE_SHARE = 0.9', 'const SAFE_SHARE = 2'],
+    ['raft/store/client/leases/hold-lease', 'const SAFE_SHARE = 0.9', 'const SAFE_SHARE = 2'],
   ],
   'a lock that goes to the latest request': [
     ['raft/store/state/leases', 'this.#locks.get(name)?.[0]', 'this.#locks.get(name)?.at(-1)'],

@@ -9,7 +9,7 @@ import { StoreServer } from '../../../src/raft/store/server/store-server.ts'
 import { StoreState } from '../../../src/raft/store/state/store-state.ts'
 import { groupChannel, servicesOf } from '../../../src/common/ports/node-services.ts'
 import { request } from '../../../src/index.ts'
-import { storeRequests } from '../../../src/raft/store/client/store-requests.ts'
+import { storeRequests } from '../../../src/raft/store/client/shared/store-requests.ts'
 
 const SMALL = { maxMessageBytes: 16_384, maxMessageValues: 100 }
 const times = <T>(length: number, make: (at: number) => T) =>

@@ -2,7 +2,7 @@
 import { interval, mergeMap, range, take, takeUntil, timer } from 'rxjs'
 import { afterEach, expect, it, vi } from 'vitest'
 import { servicesOf } from '../../../src/common/ports/node-services.ts'
-import { GroupRequests } from '../../../src/raft/store/client/group-requests.ts'
+import { GroupRequests } from '../../../src/raft/store/client/remote/group-requests.ts'
 import { CLIENT, leasesOf } from './many-leases.ts'
 import { withGroup } from './simulated-group.ts'
 

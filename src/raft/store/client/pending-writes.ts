@@ -14,7 +14,7 @@ import {
 import { nextCallOrder } from '../../../common/handlers/handler-context.ts'
 import type { Work } from '../../../common/ports/running-work.ts'
 import type { LateGuard } from '../../../common/runtime/late-subscriptions.ts'
-import type { StoreAccess } from './store-access.ts'
+import type { StoreAccess } from './shared/store-access.ts'
 
 /** What the public writes of a handle pass through, so that a close waits for them. */
 export interface WriteGuards {

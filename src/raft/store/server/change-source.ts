@@ -4,7 +4,7 @@ import { Observable, type Subscriber, asapScheduler } from 'rxjs'
 import { PrefixIndex } from '../state/prefix-index.ts'
 import type { Revision } from '../state/store-command.ts'
 import type { StoreState } from '../state/store-state.ts'
-import { compactedError } from '../client/store-access.ts'
+import { compactedError } from '../client/shared/store-access.ts'
 
 /** Waiters learn their position after this many changes of other keys, well before compaction. */
 const PROGRESS_CHANGES = 2_000

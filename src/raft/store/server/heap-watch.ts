@@ -1,5 +1,5 @@
 /** Notices that a store outgrows its heap. All replicas hold the same data, so they die together. */
-import type { Warn } from '../client/store-access.ts'
+import type { Warn } from '../client/shared/store-access.ts'
 import type { StoreState } from '../state/store-state.ts'
 
 /**

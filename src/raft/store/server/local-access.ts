@@ -29,7 +29,7 @@ import {
   type StoreAccess,
   type Warn,
   closedError,
-} from '../client/store-access.ts'
+} from '../client/shared/store-access.ts'
 import {
   type Revision,
   type StoreCommand,

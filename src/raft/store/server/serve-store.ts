@@ -3,9 +3,9 @@ import { Observable, takeUntil, throwError } from 'rxjs'
 import { groupChannel, nodePart } from '../../../common/ports/node-services.ts'
 import type { GroupMailbox } from '../../replication/replica.ts'
 import type { StoreServer } from './store-server.ts'
-import { closedError } from '../client/store-access.ts'
+import { closedError } from '../client/shared/store-access.ts'
 import { handle } from '../../../services/requests/handle.ts'
-import { storeRequests } from '../client/store-requests.ts'
+import { storeRequests } from '../client/shared/store-requests.ts'
 
 type Servers = Map<string, StoreServer | undefined>
 

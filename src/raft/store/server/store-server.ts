@@ -12,7 +12,7 @@ import {
   type StoreReply,
   type StoreRequest,
   packReply,
-} from '../client/store-requests.ts'
+} from '../client/shared/store-requests.ts'
 import { type ChangeBatch, type StoreQuery, readPage } from '../state/store-query.ts'
 import { type MessageLimits, roomOf } from '../../replication/members/message-budget.ts'
 import { Observable, type SchedulerLike, endWith, map, of, race, skip, take, timer } from 'rxjs'

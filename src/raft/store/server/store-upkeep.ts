@@ -23,7 +23,7 @@ import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import type { StoreReplica } from './store-machine.ts'
 import { isClusterError } from '../../../common/model/cluster-error.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
-import type { Warn } from '../client/store-access.ts'
+import type { Warn } from '../client/shared/store-access.ts'
 import { leaderJobs } from '../../replication/while-leader.ts'
 
 /** How often the leader writes the time while there are leases. */

@@ -1,0 +1,262 @@
+/**
+ * Writes keys that expire: each gets a lease that nobody renews. The store may end that lease after
+ * `EMPTY_LEASE_MS` if it has no key, however long its `ttlMs` is.
+ *
+ * A lease gets its time only from the second clock entry after its grant (see `leases.ts`), which
+ * leaves half a second. Writes with one `ttlMs` in the first half of that share a lease, so that a
+ * busy writer needs four leases a second, and not one per key. A write that took longer renews its
+ * lease until it is answered, so that the key's time counts from the write.
+ *
+ * A write whose lease has ended in a stall asks for another one before it is sent. A lease may still
+ * end while its write is under way. That write has no effect. It is repeated with a new lease, unless
+ * a later write to one of its keys has begun, which it would undo.
+ */
+import {
+  AsyncSubject,
+  EMPTY,
+  Observable,
+  type SchedulerLike,
+  concat,
+  defer,
+  endWith,
+  finalize,
+  forkJoin,
+  ignoreElements,
+  last,
+  map,
+  merge,
+  of,
+  onErrorResumeNext,
+  repeat,
+  share,
+  switchMap,
+  takeUntil,
+  tap,
+  timer,
+} from 'rxjs'
+import { invalidArgument } from '../../../../common/model/check-arguments.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import { EMPTY_LEASE_MS } from '../../state/leases.ts'
+import type { LeaseId, StoreCommand, StoreResult, StoreWrite } from '../../state/store-command.ts'
+import { type TransactResult, keysOf } from '../../state/store-command.ts'
+import { type StoreAccess, retryAfter } from '../shared/store-access.ts'
+import type { TimedWrite, WriteCommand } from './write-command.ts'
+import type { WriteGate } from '../watches/write-gate.ts'
+import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
+
+const FRESH_MS = 250
+/** The most grants that are cached for sharing. Each takes about 1.5 kB, so they stay under 2 MB. */
+const GRANTS_MAX = 1_000
+const ATTEMPTS_MAX = 3
+/** Longer than a slow write, and shorter than the restarts that raise `maxLeaseMs`. */
+const REFUSAL_MS = 2_000
+const KEPT = { resetOnError: false, resetOnComplete: false, resetOnRefCountZero: false }
+
+type Answer = { readonly result: StoreResult }
+
+/** The leases of one attempt, by their `ttlMs`, and when the first of them was asked for. */
+interface Granted {
+  readonly leases: ReadonlyMap<number, LeaseId>
+  readonly askedMs: number
+}
+
+/** The latest refusal of a lease that was too long. It holds only under that leader. */
+interface Refusal {
+  readonly maxLeaseMs: number
+  readonly atMs: number
+  readonly leader: Pid | undefined
+}
+
+/** The expiring writes of one store handle. */
+export class ExpiringWrites {
+  readonly #access: StoreAccess
+  readonly #gate: WriteGate
+  readonly #scheduler: SchedulerLike
+  /** The grants since `#sinceMs`, by their `ttlMs`. Each is proposed once for all its subscribers. */
+  readonly #grants = new Map<number, Observable<Answer>>()
+  #sinceMs = -Infinity
+  /** Completes when the latest grant has its answer, and is `EMPTY` from then on. */
+  #untilGranted: Observable<never> = EMPTY
+  /** The keys whose latest write expires and has no answer, with that write. */
+  readonly #latest = new Map<string, WriteCommand>()
+  /** The renewals of the leases whose writes have no answer. */
+  readonly #renewals = new Map<LeaseId, Observable<never>>()
+  #refusal: Refusal | undefined
+
+  constructor(access: StoreAccess, gate: WriteGate, scheduler: SchedulerLike) {
+    this.#access = access
+    this.#gate = gate
+    this.#scheduler = scheduler
+  }
+
+  /** Proposes a transaction once, as `StoreAccess.propose` does, in its turn among the writes. */
+  propose(call: string, command: WriteCommand, heldMax?: number, attempt = 1): Observable<Answer> {
+    const keys = keysOf(command) ?? []
+    const isLatest = (key: string): boolean => this.#latest.get(key) === command
+    const forget = (): void => {
+      for (const key of keys) if (isLatest(key)) this.#latest.delete(key)
+    }
+    let outcome: Observable<Answer> | undefined
+    const begin = (granted: Granted): Observable<Answer> =>
+      this.#access.propose(withLeases(command, granted)).pipe(
+        takeUntil(this.#keepAllAlive(granted)),
+        // A write that was refused at once may come again, and then needs a fresh lease.
+        tap({ error: (error) => isClusterError(error, 'OVERLOADED') && (outcome = undefined) }),
+        switchMap((answer) => {
+          if ((answer.result as TransactResult).outcome !== 'no-lease')
+            return this.#renewIfSlow(granted).pipe(endWith(answer))
+          if (!keys.every(isLatest)) throw overtakenError(call)
+          return attempt < ATTEMPTS_MAX
+            ? this.propose(call, command, heldMax, attempt + 1)
+            : of(answer)
+        }),
+        finalize(forget),
+        // It goes on without subscribers, so that a later one causes no late renewal.
+        share({ connector: () => new AsyncSubject(), ...KEPT }),
+      )
+    return new Observable((subscriber) => {
+      if (outcome !== undefined) return outcome.subscribe(subscriber)
+      for (const key of keys) this.#latest.set(key, command)
+      subscriber.add(() => outcome === undefined && forget())
+      let granted: Granted | undefined
+      // Later writes wait at the gate, behind this one, until the leases are there.
+      const granting = this.#gate.before(this.#liveGrant(call, command))
+      const error = (thrown: unknown): void => subscriber.error(thrown)
+      const next = (leases: Granted): void => {
+        granted = leases
+        subscriber.add(this.#keepAllAlive(leases).subscribe())
+      }
+      subscriber.add(granting.subscribe({ next, error }))
+      const write = defer(() => (granted === undefined ? EMPTY : (outcome ??= begin(granted))))
+      return this.#gate.pass(write, heldMax).subscribe(subscriber)
+    })
+  }
+
+  /** @throws ClusterError `INVALID_ARGUMENT` if the store has just refused such a `ttlMs` */
+  checkTtl(call: string, ttlMs: number): void {
+    this.#dropFormerRefusal()
+    if (this.#refusal === undefined) return
+    const { maxLeaseMs, atMs } = this.#refusal
+    if (ttlMs > maxLeaseMs && this.#scheduler.now() - atMs < REFUSAL_MS)
+      throw tooLongError(call, ttlMs, maxLeaseMs)
+  }
+
+  /** Takes note of a write without `ttlMs`, which no earlier write may follow. */
+  onWrite(command: StoreCommand): void {
+    if (this.#latest.size === 0) return
+    if (command.type !== 'delete-prefix')
+      keysOf(command)?.forEach((key) => this.#latest.delete(key))
+    else
+      for (const key of this.#latest.keys())
+        if (key.startsWith(command.prefix)) this.#latest.delete(key)
+  }
+
+  #dropFormerRefusal(): void {
+    if (this.#refusal === undefined || this.#refusal.leader === this.#access.leader) return
+    this.#refusal = undefined
+    // The refused grant is still among the shared ones.
+    this.#sinceMs = -Infinity
+  }
+
+  /** Renews the leases while it is subscribed to: their write may wait behind many others. */
+  #keepAllAlive({ leases }: Granted): Observable<never> {
+    return merge(...[...leases.values()].map((lease) => this.#keepAlive(lease)))
+  }
+
+  #keepAlive(lease: LeaseId): Observable<never> {
+    const renewals =
+      this.#renewals.get(lease) ??
+      timer(2 * FRESH_MS, this.#scheduler).pipe(
+        switchMap(() => this.#renew([lease])),
+        repeat(),
+        finalize(() => this.#renewals.delete(lease)),
+        share(),
+      )
+    this.#renewals.set(lease, renewals)
+    return renewals
+  }
+
+  /** Asks once more if the leases are over by the time that the write has its turn. */
+  #liveGrant(call: string, command: WriteCommand): Observable<Granted> {
+    const isOver = ({ leases, askedMs }: Granted): boolean => {
+      const lastsMs = Math.min(EMPTY_LEASE_MS, ...leases.keys())
+      return this.#scheduler.now() - askedMs >= Math.max(2 * FRESH_MS, lastsMs)
+    }
+    // An earlier write with another `ttlMs` may hold the gate until its own grant is answered.
+    const [first, earlier] = [this.#grant(call, command), this.#untilGranted]
+    const inTurn = earlier === EMPTY ? first : concat(first, earlier).pipe(last())
+    return inTurn.pipe(switchMap((one) => (isOver(one) ? this.#grant(call, command) : of(one))))
+  }
+
+  #grant(call: string, { then, else: otherwise }: WriteCommand): Observable<Granted> {
+    this.#dropFormerRefusal()
+    if (this.#scheduler.now() - this.#sinceMs >= FRESH_MS || this.#grants.size >= GRANTS_MAX) {
+      this.#sinceMs = this.#scheduler.now()
+      this.#grants.clear()
+    }
+    const askedMs = this.#sinceMs
+    const times = new Set([...then, ...otherwise].flatMap(({ ttlMs }) => ttlMs ?? []))
+    const pairs = [...times].map((ttlMs) =>
+      defer(() => this.#sharedGrant(ttlMs)).pipe(
+        retryAfter('PROPOSAL_UNKNOWN'),
+        map(({ result }) => {
+          if (typeof result === 'number') return [ttlMs, result] as const
+          const { maxLeaseMs } = result as { readonly maxLeaseMs: number }
+          this.#refusal = { maxLeaseMs, atMs: this.#scheduler.now(), leader: this.#access.leader }
+          throw tooLongError(call, ttlMs, maxLeaseMs)
+        }),
+      ),
+    )
+    const [only, second] = pairs
+    // Nearly every write has one `ttlMs`, and `forkJoin` would add a tenth to its CPU time.
+    return only !== undefined && second === undefined
+      ? only.pipe(map((pair) => ({ leases: new Map([pair]), askedMs })))
+      : forkJoin(pairs).pipe(map((all) => ({ leases: new Map(all), askedMs })))
+  }
+
+  #sharedGrant(ttlMs: number): Observable<Answer> {
+    const shared = this.#grants.get(ttlMs)
+    if (shared !== undefined) return shared
+    const answered = new AsyncSubject<never>()
+    const command = { type: 'grant', ttlMs, endsWhenEmpty: true } as const
+    const grant: Observable<Answer> = this.#access.upkeep(command).pipe(
+      tap({ error: () => this.#grants.get(ttlMs) === grant && this.#grants.delete(ttlMs) }),
+      finalize(() => {
+        if (this.#untilGranted === answered) this.#untilGranted = EMPTY
+        answered.complete()
+      }),
+    )
+    this.#grants.set(ttlMs, grant)
+    this.#untilGranted = answered
+    return grant
+  }
+
+  #renewIfSlow({ leases, askedMs }: Granted): Observable<never> {
+    return this.#scheduler.now() - askedMs < 2 * FRESH_MS
+      ? EMPTY
+      : this.#renew([...leases.values()])
+  }
+
+  /** The answer of the write says what matters, whatever becomes of a renewal. */
+  #renew(leases: readonly LeaseId[]): Observable<never> {
+    const renewals = leases.map((lease) => this.#access.upkeep({ type: 'renew', lease }))
+    return onErrorResumeNext(renewals).pipe(ignoreElements())
+  }
+}
+
+function tooLongError(call: string, ttlMs: number, maxLeaseMs: number): ClusterError {
+  const option = call === 'updateOnce' ? 'markerTtlMs' : 'ttlMs'
+  const issue = `${option}: the store allows up to ${maxLeaseMs} ms, got ${ttlMs}`
+  return invalidArgument(call, [`${issue}: raise maxLeaseMs on every replica`])
+}
+
+function overtakenError(call: string): ClusterError {
+  const problem = `${call} has written nothing, because its lease ran out before it reached the store`
+  return new ClusterError('LEASE_LOST', `${problem}, and a later write to its key has replaced it`)
+}
+
+function withLeases(command: WriteCommand, { leases }: Granted): StoreCommand {
+  const leased = ({ ttlMs, ...write }: TimedWrite): StoreWrite =>
+    ttlMs === undefined ? write : Object.assign(write, { lease: leases.get(ttlMs) })
+  return { ...command, then: command.then.map(leased), else: command.else.map(leased) }
+}

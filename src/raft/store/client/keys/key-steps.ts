@@ -1,0 +1,127 @@
+/** The steps that the calls on keys share: sending a write, and decoding what was read. */
+import { type Observable, noop } from 'rxjs'
+import { remember } from '../../../../common/base/remember.ts'
+import { type Sink, emitTo } from '../../../../common/handlers/sink.ts'
+import { ClusterError } from '../../../../common/model/cluster-error.ts'
+import type { LateGuard } from '../../../../common/runtime/late-subscriptions.ts'
+import type { TraceStoreCall } from '../../../../common/runtime/store-calls.ts'
+import { mapInSubscriberContext } from '../../../../common/runtime/subscriber-context.ts'
+import type { MeterOf } from '../../../replication/admin/store-meters.ts'
+import type { StoreCommand, StoreEntry, TransactResult } from '../../state/store-command.ts'
+import { type StoreRecord, entryOf } from '../../state/store-record.ts'
+import { decodeValue } from '../../state/stored-value.ts'
+import type { ClientSetup } from '../client-options.ts'
+import { lostError } from '../leases/hold-lease.ts'
+import type { WriteGuards } from '../pending-writes.ts'
+import type { StoreAccess } from '../shared/store-access.ts'
+import type { RejectedEntry, Transaction, TransactionResult } from '../store.ts'
+import type { ChangeFeed } from '../watches/change-feed.ts'
+import type { WriteGate } from '../watches/write-gate.ts'
+import type { BusyKeyWarnings } from './busy-key-warnings.ts'
+import type { ExpiringWrites } from './expiring-writes.ts'
+import type { KeyTurns } from './key-turns.ts'
+import { describeLoss, differencesOf } from './schema-losses.ts'
+import { type TimedWrite, type WriteSetup, ofValue, writeCommand } from './write-command.ts'
+
+/** How many prefixes to remember as warned. Applications can generate any number of them. */
+const LOSSY_VIEWS_MAX = 256
+
+/** What a store shares with its views, and what is a view's own. */
+export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
+  readonly access: StoreAccess
+  readonly feed: ChangeFeed
+  readonly gate: WriteGate
+  readonly turns: KeyTurns
+  readonly expiring: ExpiringWrites
+  /** The prefixes of the views whose schema has caused a warning of `update`. */
+  readonly lossyViews: Map<string, true>
+  readonly busyKeys: BusyKeyWarnings
+  readonly guard: LateGuard
+  readonly meterOf: MeterOf
+  readonly traced: TraceStoreCall
+  /** Counts a stored value that does not match the schema. */
+  readonly onInvalid: () => void
+  readonly rejected?: Sink<RejectedEntry> | undefined
+}
+
+/** Returns a write without a span, because it may be one step of a call. */
+export function writeStep(
+  setup: KeySetup,
+  call: string,
+  transaction: Transaction,
+  guard: LateGuard,
+): Observable<TransactionResult> {
+  const { access, maxPending, meterOf } = setup
+  const command = writeCommand(call, transaction, setup, access.version)
+  const written =
+    command.then.some(expires) || command.else.some(expires)
+      ? setup.expiring.propose(call, command, maxPending)
+      : proposeInTurn(setup, command)
+  return mapInSubscriberContext(written, outcomeOf, meterOf(call), guard)
+}
+
+/** Proposes a write that does not expire, in its turn. */
+export function proposeInTurn(
+  setup: KeySetup,
+  command: StoreCommand,
+): ReturnType<StoreAccess['propose']> {
+  const { access, expiring, gate, maxPending } = setup
+  return gate.pass(access.propose(command), maxPending, () => expiring.onWrite(command))
+}
+
+/** Returns undefined for no record, a deletion, and a value that goes to `rejected`. */
+export function decodedEntry(
+  setup: KeySetup,
+  record: StoreRecord | undefined,
+  rejected: KeySetup['rejected'],
+): StoreEntry | undefined {
+  if (record?.value === undefined) return undefined
+  const { prefix, decode } = setup
+  const key = record.key.slice(prefix.length)
+  const value = decodeValue(record.value)
+  const decoded = decode?.(value) ?? { value }
+  if ('value' in decoded) return entryOf(record, decoded.value, key)
+  const issues = decoded.issues.map(ofValue)
+  setup.onInvalid()
+  if (rejected === undefined) {
+    // A value without a revision is the result of an earlier call in the same transaction.
+    const origin = record.revision > 0 ? `at revision ${record.revision}` : 'from the previous call'
+    const stored = `the value of "${record.key}" ${origin}`
+    const what = `${stored} does not match the schema`
+    throw new ClusterError('VALUE_INVALID', `${what}: ${issues[0]}`, { issues })
+  }
+  emitTo(rejected, { entry: entryOf(record, value, key), issues })
+  return undefined
+}
+
+/** Returns a check that warns if a new value lacks what the schema has taken from the old one. */
+export function watchSchema(
+  setup: KeySetup,
+  call: string,
+  record: StoreRecord | undefined,
+  decoded: unknown,
+): (written: unknown) => void {
+  const { access, decode, prefix, lossyViews } = setup
+  if (record?.value === undefined || decode === undefined || lossyViews.has(prefix)) return noop
+  const differences = differencesOf(decodeValue(record.value), decoded)
+  return (written) => {
+    const loss = describeLoss(differences, written)
+    if (loss === undefined || lossyViews.has(prefix)) return
+    remember(lossyViews, prefix, true, LOSSY_VIEWS_MAX)
+    access.warn(`${call} is writing "${record.key}" back after its schema has ${loss}`)
+  }
+}
+
+function expires({ ttlMs }: TimedWrite): boolean {
+  return ttlMs !== undefined
+}
+
+function outcomeOf({ result }: { readonly result: unknown }): TransactionResult {
+  const { outcome, revision } = result as TransactResult
+  if (outcome === 'full') {
+    const advice = 'delete keys, or raise maxStoreBytes on every replica'
+    throw new ClusterError('STORE_FULL', `the store is full: ${advice}`)
+  }
+  if (outcome === 'no-lease') throw lostError('lease')
+  return { isDone: outcome === 'then', revision }
+}

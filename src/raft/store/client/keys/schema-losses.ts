@@ -1,0 +1,69 @@
+/** Finds what a schema has dropped from a stored value or changed in it, and `update` writes back. */
+import { isDeepStrictEqual } from 'node:util'
+import { isBytes, isMap, isPlainObject } from '../../../../common/base/built-ins.ts'
+
+const ABSENT = Symbol('absent')
+
+/** A part of a stored value that its schema has decoded to something else. */
+export interface Difference {
+  readonly path: readonly unknown[]
+  readonly decoded: unknown
+}
+
+/** Compares before `change` runs, which may modify the decoded value. Added parts do not count. */
+export function differencesOf(storedValue: unknown, decodedValue: unknown): Difference[] {
+  const differences: Difference[] = []
+  const path: unknown[] = []
+  const compare = (stored: unknown, decoded: unknown): void => {
+    if (stored === decoded || stored === undefined) return
+    const kind = kindOf(stored)
+    if (kind === undefined || kind !== kindOf(decoded)) {
+      if (!isSame(stored, decoded)) differences.push({ path: [...path], decoded })
+      return
+    }
+    for (const [key, part] of isMap(stored) ? stored : Object.entries(stored as object)) {
+      path.push(key)
+      compare(part, partOf(decoded, key))
+      path.pop()
+    }
+  }
+  compare(storedValue, decodedValue)
+  return differences
+}
+
+/**
+ * Describes the first difference that the new value still has. A codec's are gone once the value is
+ * encoded again, and so is one in a part that `change` has replaced.
+ */
+export function describeLoss(
+  differences: readonly Difference[],
+  written: unknown,
+): string | undefined {
+  const loss = differences.find(({ path, decoded }) => {
+    const parent = path.slice(0, -1).reduce(partOf, written)
+    if (path.length === 0) return isSame(written, decoded)
+    return kindOf(parent) !== undefined && isSame(partOf(parent, path.at(-1)), decoded)
+  })
+  if (loss === undefined) return undefined
+  const part = ['value', ...loss.path.map(String)].join('.')
+  return loss.decoded === ABSENT
+    ? `dropped ${part}: use a schema that keeps unknown keys, such as z.looseObject(…)`
+    : `changed ${part}: return the value in its stored form, or use a schema without the transform`
+}
+
+function kindOf(value: unknown): 'array' | 'map' | 'object' | undefined {
+  if (Array.isArray(value)) return 'array'
+  if (isMap(value)) return 'map'
+  return isPlainObject(value) ? 'object' : undefined
+}
+
+function partOf(value: unknown, key: unknown): unknown {
+  if (isMap(value)) return value.has(key) ? value.get(key) : ABSENT
+  const isThere = kindOf(value) !== undefined && Object.hasOwn(value as object, key as string)
+  return isThere ? (value as Record<string, unknown>)[key as string] : ABSENT
+}
+
+/** A Buffer is stored as the same bytes. */
+function isSame(a: unknown, b: unknown): boolean {
+  return isBytes(a) && isBytes(b) ? Buffer.compare(a, b) === 0 : isDeepStrictEqual(a, b)
+}

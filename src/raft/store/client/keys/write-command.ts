@@ -1,0 +1,247 @@
+/** Checks the arguments of a write, and turns them into a command. */
+import {
+  AN_OBJECT,
+  A_STRING,
+  type Rule,
+  checkArgument,
+  integerFrom,
+  invalidArgument,
+  numberFrom,
+} from '../../../../common/model/check-arguments.ts'
+import type { Condition, Lease, Transaction, TransactionWrite } from '../store.ts'
+import type {
+  LeaseId,
+  StoreCommand,
+  StoreCondition,
+  StoreWrite,
+} from '../../state/store-command.ts'
+import type { ClientSetup } from '../client-options.ts'
+import { DEPTH_MAX } from '../../../../common/codec/limits.ts'
+import { INTERNAL } from '../../state/store-record.ts'
+import { closestName } from '../../../../common/base/closest-name.ts'
+import { decodeValue } from '../../state/stored-value.ts'
+import { isObject } from '../../../../common/base/fields.ts'
+import { messageOf } from '../../../../common/base/thrown-text.ts'
+import { messagePack } from '../../../../common/codec/message-pack.ts'
+
+/** The longest key, in bytes of UTF-8. */
+export const KEY_BYTES_MAX = 1_024
+const IGNORED_MAX = 50
+/** The most conditions and writes in one transaction. */
+export const WRITES_MAX = 100
+/** With more keys and values than this, a command may be too complex in its decoded form. */
+const SURELY_SIMPLE = 64_000
+const A_REVISION = integerFrom({ min: 0 })
+/** Accepts the time after which a key expires. */
+export const A_TTL = numberFrom({ min: 1, max: Number.MAX_SAFE_INTEGER })
+const AN_ARRAY: Rule = { expected: 'an array', accepts: Array.isArray }
+const A_LEASE: Rule = {
+  ...integerFrom({ min: 0 }),
+  expected: 'a value emitted by lease() or lock()',
+}
+
+/** Names that ask for a different write, with what to use instead. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [
+    /^(ttl|expir|lease|maxAge|ephemeral|[ep]x$)/i,
+    'to make a key expire, put it with ttlMs or a lease',
+  ],
+  [
+    /^(if|when|where|unless|only|cond|compare|check|expect|prev|rev(ision)?$|exists|overwrite|[nx]x$)/i,
+    'for a conditional write, use cas or transact({ if: [{ key, ifRevision }], then })',
+  ],
+  [/^(otherwise|or$|orElse|failure)/i, 'in transact, this branch is named "else"'],
+]
+/** The same for every call but `deletePrefix`, which does what these names ask for. */
+const KEY_MISTAKES: typeof MISTAKES = [
+  ...MISTAKES,
+  [/^(prefix|recurs|range)/i, 'a write affects only one key: see deletePrefix'],
+]
+
+const codec = messagePack()
+
+/** A write whose `ttlMs` has yet to be replaced by a lease. */
+export type TimedWrite = StoreWrite & { readonly ttlMs?: number }
+
+/** A transaction as its caller has asked for it. */
+export interface WriteCommand extends Extract<StoreCommand, { readonly type: 'transact' }> {
+  readonly then: readonly TimedWrite[]
+  readonly else: readonly TimedWrite[]
+}
+
+/** What a command is built with. */
+export interface WriteSetup extends Pick<ClientSetup, 'maxValueBytes' | 'decode'> {
+  /** Goes in front of every key. */
+  readonly prefix: string
+  readonly onIgnored: (call: string, option: string) => void
+}
+
+/**
+ * Returns the command of a transaction, with a copy of its values.
+ *
+ * @param version the group's store version, as far as it is known
+ * @throws ClusterError `INVALID_ARGUMENT`
+ */
+export function writeCommand(
+  call: string,
+  transaction: Transaction,
+  setup: WriteSetup,
+  version: number,
+): WriteCommand {
+  checkWriteOptions(setup, call, 'transaction', transaction, ['if', 'then', 'else'])
+  const { if: conditions = [], then, else: otherwise = [] } = transaction
+  checkArgument(call, 'if', conditions, AN_ARRAY)
+  checkArgument(call, 'then', then, AN_ARRAY)
+  checkArgument(call, 'else', otherwise, AN_ARRAY)
+  if (then.length + otherwise.length + conditions.length > WRITES_MAX) {
+    throw invalidArgument(call, [`expected at most ${WRITES_MAX} conditions and writes in total`])
+  }
+  let values = 0
+  const conditionOf = (condition: Condition): StoreCondition => {
+    checkWriteOptions(setup, call, 'condition', condition, ['key', 'ifRevision', 'lease'])
+    checkArgument(call, 'ifRevision', condition.ifRevision, A_REVISION)
+    return { key: fullKey(call, setup.prefix, condition.key), revision: condition.ifRevision }
+  }
+  const writeOf = (write: TransactionWrite): TimedWrite => {
+    checkWriteOptions(setup, call, 'write', write, ['put', 'value', 'lease', 'ttlMs', 'delete'])
+    if ('delete' in write) {
+      if ('put' in write && write.put !== undefined) {
+        throw invalidArgument(call, ['write: expected put or delete, got both'])
+      }
+      if ('ttlMs' in write && write.ttlMs !== undefined)
+        throw invalidArgument(call, ['ttlMs: a deletion cannot expire'])
+      return { type: 'delete', key: fullKey(call, setup.prefix, write.delete) }
+    }
+    if (!('put' in write)) {
+      throw invalidArgument(call, ['write: expected { put: key, value } or { delete: key }'])
+    }
+    const key = fullKey(call, setup.prefix, write.put)
+    const lease = leaseOf(call, write.lease)
+    const { data, count } = encodeWritten(call, write.value, setup)
+    values += count
+    const put = { type: 'put', key, data, bytes: data.length } as const
+    const { ttlMs } = write
+    if (ttlMs === undefined) return lease === undefined ? put : Object.assign(put, { lease })
+    checkArgument(call, 'ttlMs', ttlMs, A_TTL)
+    if (lease !== undefined) throw invalidArgument(call, ['expected ttlMs or lease, got both'])
+    return Object.assign(put, { ttlMs })
+  }
+  const command = {
+    type: 'transact',
+    if: conditions.map(conditionOf),
+    then: then.map(writeOf),
+    else: otherwise.map(writeOf),
+  } as const
+  // The limits of the decoded form apply at every version, so that older clients can read it all.
+  if (version >= 2 && values <= SURELY_SIMPLE) return command
+  return { ...command, then: command.then.map(decoded), else: command.else.map(decoded) }
+}
+
+/**
+ * Refuses unknown options that look as if they should change the write. Others only draw a
+ * warning, because working programs hand in objects with more fields.
+ */
+export function checkWriteOptions(
+  { onIgnored }: WriteSetup,
+  call: string,
+  what: string,
+  options: unknown,
+  known: readonly string[],
+): void {
+  checkArgument(call, what, options, AN_OBJECT)
+  const fields = options as Readonly<Record<string, unknown>>
+  for (const name in fields) {
+    if (known.includes(name) || fields[name] === undefined) continue
+    // A condition may be spread from an entry.
+    if (name === 'revision' && known.includes('ifRevision')) continue
+    // Fields such as `atMs` are close to `ttlMs`, and only draw a warning.
+    const missing = known.filter((one) => !(one in fields) && one !== 'ttlMs')
+    const closest = name === 'id' ? undefined : closestName(name, missing)
+    const mistakes = call === 'deletePrefix' ? MISTAKES : KEY_MISTAKES
+    const advice =
+      closest === undefined
+        ? mistakes.find(([pattern]) => pattern.test(name))?.[1]
+        : `did you mean ${closest}?`
+    if (advice === undefined) onIgnored(call, name)
+    else throw invalidArgument(call, [`${name}: unknown option (${advice})`])
+  }
+}
+
+/** Checks the options of `update`, and returns its `ttlMs`. As a callback of `map`, it gets none. */
+export function updateTtlOf(setup: WriteSetup, options: unknown): number | undefined {
+  if (!isObject(options)) return undefined
+  checkWriteOptions(setup, 'update', 'options', options, ['ttlMs'])
+  const { ttlMs } = options
+  if (ttlMs !== undefined) checkArgument('update', 'ttlMs', ttlMs, A_TTL)
+  return ttlMs as number | undefined
+}
+
+/** Returns the `onIgnored` of one store handle. */
+export function warnOncePerOption(warn: (problem: string) => void): WriteSetup['onIgnored'] {
+  // The fields of locks, entries and changes are no mistake.
+  const seen = new Set(['type', 'token', 'key', 'value', 'created', 'bytes'])
+  return (call, option) => {
+    if (seen.has(option) || seen.size >= IGNORED_MAX) return
+    seen.add(option)
+    warn(`${call} is ignoring the unknown option ${JSON.stringify(option)}`)
+  }
+}
+
+/** Returns a key with the prefix of its view. @throws ClusterError `INVALID_ARGUMENT` */
+export function fullKey(call: string, prefix: string, key: string): string {
+  const full = fullPrefix(call, prefix, key, 'key')
+  const bytes = Buffer.byteLength(full)
+  if (bytes >= 1 && bytes <= KEY_BYTES_MAX) return full
+  throw invalidArgument(call, [`key: expected 1 to ${KEY_BYTES_MAX} bytes, got ${bytes}`])
+}
+
+/** Like `fullKey`, for a text of any length. */
+export function fullPrefix(call: string, prefix: string, key: string, name = 'prefix'): string {
+  checkArgument(call, name, key, A_STRING)
+  const full = prefix + key
+  if (!full.startsWith(INTERNAL)) return full
+  throw invalidArgument(call, [`${name}: must not start with \\0`])
+}
+
+/** The encoder and the schemas call the value a message. */
+export function ofValue(issue: string): string {
+  return issue.replace(/^msg/, 'value')
+}
+
+function leaseOf(call: string, lease: Lease | LeaseId | undefined): LeaseId | undefined {
+  if (lease === undefined) return undefined
+  const id = (lease as Lease | null)?.lease ?? lease
+  checkArgument(call, 'lease', id, A_LEASE)
+  return id as LeaseId
+}
+
+/** Encodes a value within the limits of a store. @throws ClusterError `INVALID_ARGUMENT` */
+export function encodeWritten(
+  call: string,
+  value: unknown,
+  { maxValueBytes, decode }: Pick<WriteSetup, 'maxValueBytes' | 'decode'>,
+): { readonly data: Uint8Array; readonly count: number } {
+  const checked = decode?.(value)
+  if (checked !== undefined && 'issues' in checked) {
+    throw invalidArgument(call, checked.issues.map(ofValue))
+  }
+  let encoded: ReturnType<typeof codec.encode>
+  try {
+    // As deeply nested as in a decoded command. Each array takes one byte.
+    encoded = codec.encode([[[value]]], 0)
+  } catch (error) {
+    const problem = messageOf(error)
+      .replace('[0][0][0]', '')
+      .replace(`more than ${DEPTH_MAX} levels`, `more than ${DEPTH_MAX - 3} levels`)
+    throw invalidArgument(call, [ofValue(problem)])
+  }
+  const data = encoded.memory.subarray(encoded.start + 3, encoded.end)
+  if (data.length <= maxValueBytes) return { data, count: encoded.values }
+  throw invalidArgument(call, [`value: expected up to ${maxValueBytes} bytes, got ${data.length}`])
+}
+
+function decoded(write: TimedWrite): TimedWrite {
+  if (write.type === 'delete') return write
+  const { data, ...put } = write
+  return { ...put, value: decodeValue(data as Uint8Array) }
+}

@@ -1,0 +1,532 @@
+/** The leases, locks and jobs of one store handle, and their release when it closes. */
+import { type Grant, LeaseHolder } from './hold-lease.ts'
+import type { HeldLock, JobLock, Lease } from '../store.ts'
+import type { LeaseId, StoreCommand } from '../../state/store-command.ts'
+import {
+  EMPTY,
+  Observable,
+  type ObservableInput,
+  type Observer,
+  ReplaySubject,
+  type SchedulerLike,
+  Subject,
+  Subscription,
+  concat,
+  defer,
+  finalize,
+  ignoreElements,
+  merge,
+  startWith,
+  takeUntil,
+  takeWhile,
+  tap,
+  timer,
+} from 'rxjs'
+import { type StoreAccess, closedError } from '../shared/store-access.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import { LeaseTimers } from './lease-timers.ts'
+import { LockWaiters } from './lock-waiters.ts'
+import { WriteGate } from '../watches/write-gate.ts'
+import type { JobState } from '../../../../common/ports/job-subscribers.ts'
+import type { Tallies } from '../../../../common/ports/tallies.ts'
+import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
+import { messageOf } from '../../../../common/base/thrown-text.ts'
+import {
+  currentContext,
+  inSubscriberContext,
+} from '../../../../common/runtime/subscriber-context.ts'
+import { latestCallOrder } from '../../../../common/handlers/handler-context.ts'
+import { STOP_ADVICE, runJob } from '../../../../common/handlers/run-job.ts'
+import type { RunningWork } from '../../../../common/ports/running-work.ts'
+import { servicesBehind, servicesOf } from '../../../../common/ports/node-services.ts'
+import { ErrorReports } from '../../../../common/ports/error-reports.ts'
+import { type StoreCallMessage, beginStoreCall } from '../../../../common/runtime/store-calls.ts'
+import { lockLimit } from './lock-limit.ts'
+
+/** How long closing waits for the group to confirm releases: enough for one election. */
+const RELEASE_MS = 2_500
+/** The share of `closeTimeoutMs` that is kept for releases: 500 ms by default, several round trips. */
+const RELEASE_SHARE = 0.1
+/** The share of it after which work that holds a close up is taken to wait for an aborted `withLock`. */
+const AWAITED_SHARE = 0.1
+/** From this share on, newer work is taken to wait for one too: it may await an older promise. */
+const LAST_CALL_SHARE = 0.8
+/** Replaces `AWAITED_SHARE` from then on, so that a job can still skip several locks in turn. */
+const LAST_AWAITED_SHARE = 0.01
+const IF_ABANDONED =
+  `so its lock is left to expire: ${STOP_ADVICE}, even while its calls wait for a group ` +
+  'without a leader'
+
+/** A `lock` is held by a subscriber that runs its own work, which only an error can stop. */
+type Kind = 'lease' | 'lock' | 'withLock' | 'singleton'
+
+/** One lease with what depends on it. */
+interface Holding {
+  readonly kind: Kind
+  readonly holder: LeaseHolder
+  /** The wait for a lock, and the job. */
+  readonly work: Subscription
+  readonly fail: (error: unknown) => void
+  /** Completes once its lease is released, or left to expire. */
+  readonly released: Subject<never>
+  /** Only a handler or a job whose `order` is at most this one can have subscribed to it. */
+  readonly callOrder: number
+  /** For a lock: whether the holding has its place in the queue, and the lock itself. */
+  hasLease: boolean
+  hasLock: boolean
+  /** Whether its job has begun, and has not settled. */
+  isRunning: boolean
+  /** Set once the close has aborted its job, ended its wait, or refused it. */
+  interruption?: { readonly error: ClusterError; isOverdue: boolean }
+  /** Ends the span of its wait, if it is traced. */
+  readonly endWait: StoreCallMessage['end']
+  /** Ends the monitoring of a singleton. */
+  unlist?: (() => void) | undefined
+}
+
+interface HoldingHooks {
+  readonly onBegun?: ((holding: Holding) => void) | undefined
+  readonly onStopped?: () => void
+}
+
+/** What the limit of `waitMs` learns of the wait for a lock. */
+interface LimitedWait extends Pick<HoldingHooks, 'onBegun'> {
+  readonly queued: Subject<LeaseId>
+  readonly waited: Subject<void>
+}
+
+/** The parts of a store handle that its holdings use. */
+export interface HoldingsSetup {
+  readonly access: StoreAccess
+  readonly gate: WriteGate
+  readonly mailbox: { readonly pid?: Pid }
+  readonly work: RunningWork
+}
+
+/**
+ * Everything that one store handle holds. During a close, less and less may begin:
+ *
+ *     open ── stopping ──────────────── late-jobs ───────── releases ──►
+ *     all     no singleton              no withLock either   nothing
+ */
+export class Holdings {
+  readonly #access: StoreAccess
+  readonly #mailbox: HoldingsSetup['mailbox']
+  readonly #gate: WriteGate
+  readonly #work: RunningWork
+  readonly #scheduler: SchedulerLike
+  readonly #timers: LeaseTimers
+  readonly #waiters: LockWaiters
+  readonly #tallies: Tallies | undefined
+  readonly #reports: ErrorReports
+  readonly #subscribed = new Set<Holding>()
+  readonly #unreleased = new Set<Holding>()
+  /**
+   * Makes the check of `waitMs` wait for the releases that have begun before it. A job's caller may go
+   * on before the release is confirmed, and would otherwise find its own lock busy.
+   */
+  readonly #releases = new WriteGate()
+  /** Emits when `#unreleased` shrinks. */
+  readonly #progress = new Subject<void>()
+  /** The timers of a close. */
+  readonly #deadlines = new Subscription()
+  #phase: 'open' | 'stopping' | 'jobs-ended' | 'released' = 'open'
+  /** Whether the store closes while its node stays open. Subscribers are then told early. */
+  #closesByItself = false
+  /** Whether it has held anything during the close. */
+  #hadLeases = false
+  /** Whether the close has passed `LAST_CALL_SHARE`. */
+  #isLastCall = false
+  #error: unknown
+
+  constructor({ access, gate, mailbox, work }: HoldingsSetup) {
+    this.#mailbox = mailbox
+    this.#tallies = servicesOf(mailbox)?.tallies
+    this.#access = access
+    this.#reports = new ErrorReports(access)
+    this.#gate = gate
+    this.#work = work
+    this.#scheduler = work.limit.scheduler
+    this.#timers = new LeaseTimers(this.#scheduler)
+    this.#waiters = new LockWaiters(access)
+    work.stopping.subscribe(() => this.#onStopping())
+  }
+
+  get isClosing(): boolean {
+    return this.#phase !== 'open'
+  }
+
+  lease(ttlMs: number): Observable<Lease> {
+    return this.#hold('lease', { type: 'grant', ttlMs }, (lease, holding, observer) => {
+      holding.endWait?.()
+      observer.next({ lease })
+    })
+  }
+
+  lock(name: string, ttlMs: number, waitMs = Infinity): Observable<HeldLock> {
+    return this.#lock('lock', { type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
+      observer.next(lock)
+      if (!holding.work.closed) return
+      this.#reports.warnOnce(
+        'released at once',
+        `the lock ${JSON.stringify(name)} was released as soon as it was granted, as happens with ` +
+          'firstValueFrom or take(1), so it protects nothing that follows: use withLock',
+      )
+    })
+  }
+
+  /** Runs a job under a lock, and ends with it. */
+  job<T>(
+    name: string,
+    ttlMs: number,
+    start: (lock: JobLock) => ObservableInput<T>,
+    isSingleton = false,
+    waitMs = Infinity,
+  ): Observable<T> {
+    const kind = isSingleton ? 'singleton' : 'withLock'
+    return this.#lock(kind, { type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
+      // The names of locks are often made from data.
+      const countEnd = this.#tallies?.startJob(isSingleton ? name : 'withLock')
+      holding.isRunning = true
+      const job = {
+        mailbox: this.#mailbox,
+        work: this.#work,
+        key: JSON.stringify([this.#access.group, name]),
+        what: `the job ${JSON.stringify(name)}`,
+        isLate: this.isClosing,
+        hasResult: !isSingleton,
+        ifAbandoned: IF_ABANDONED,
+        warn: this.#access.warn,
+        // The signal is not enumerable, so that the lock can be sent or stored.
+        start: (signal: AbortSignal) =>
+          start(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock),
+        onEnded: (hasFailed: boolean) => {
+          countEnd?.(hasFailed)
+          holding.isRunning = false
+          this.#stop(holding)
+          this.#failIfDue(holding)
+        },
+        onAbandoned: () => {
+          holding.unlist?.()
+          holding.holder.abandon()
+          this.#unreleased.delete(holding)
+          holding.released.complete()
+        },
+      }
+      runJob(job, holding.work, isSingleton ? observer : this.#endAfterRelease(holding, observer))
+    })
+  }
+
+  /** Ends all present and future subscriptions with an error. */
+  fail(error: unknown): void {
+    this.#error ??= error
+    this.#deadlines.unsubscribe()
+    const services = servicesOf(this.#mailbox)
+    for (const { kind, fail } of [...this.#subscribed]) {
+      // An awaited `withLock` would end a member's process before `close` has resolved.
+      if (kind === 'withLock' && services !== undefined) services.afterReleases(() => fail(error))
+      else fail(error)
+    }
+  }
+
+  /** The store closes, and not its node: no job is spared for a handler. */
+  closeByItself(): void {
+    if (this.#closesByItself) return
+    this.#closesByItself = true
+    this.#interruptJobs(() => true)
+    if (this.#phase === 'released') this.fail(closedError())
+  }
+
+  /**
+   * A `withLock` may belong to a draining handler if that handler has begun before it. Such a job
+   * goes on until the handlers have ended, and one that begins during the close until the earlier
+   * jobs have too. Neither takes more than half of the time, so that it can still stop in order.
+   */
+  #onStopping(): void {
+    this.#phase = 'stopping'
+    this.#hadLeases = this.#unreleased.size > 0
+    const work = this.#work
+    const oldestCall = servicesOf(this.#mailbox)?.oldestCallToDrain() ?? Infinity
+    const earlier = new Set(this.#subscribed)
+    this.#interruptJobs(({ kind, callOrder }) => kind === 'singleton' || callOrder < oldestCall)
+    const endJobs = (): void => {
+      if (this.#phase === 'stopping') this.#phase = 'jobs-ended'
+      this.#interruptJobs(() => true)
+    }
+    this.#after(0.5, endJobs)
+    this.#after(LAST_CALL_SHARE, () => {
+      this.#isLastCall = true
+      for (const holding of [...this.#subscribed]) this.#failIfDue(holding)
+    })
+    // Work that outlasts the close must not strand the leases of others.
+    this.#after(1 - RELEASE_SHARE, () => this.#beginReleases())
+    work.add({ stage: 'jobs', finish: doing(() => this.#interruptJobs((one) => earlier.has(one))) })
+    work.add({ stage: 'late-jobs', finish: doing(endJobs) })
+    const releases = `the store "${this.#access.group}" to confirm the release of its leases`
+    work.add({
+      stage: 'releases',
+      finish: defer(() => this.#release()),
+      awaited: () => (this.#phase === 'released' ? [releases] : []),
+    })
+  }
+
+  /** Runs `work` after a share of `closeTimeoutMs`, unless the releases have begun by then. */
+  #after(share: number, work: () => void): void {
+    const ms = Math.floor(this.#work.limit.timeoutMs * share)
+    this.#deadlines.add(timer(ms, this.#scheduler).subscribe(work))
+  }
+
+  #interruptJobs(isChosen: (holding: Holding) => boolean): void {
+    for (const holding of [...this.#subscribed]) {
+      const isJob = holding.kind === 'withLock' || holding.kind === 'singleton'
+      if (isJob && isChosen(holding)) this.#interrupt(holding, abortedError)
+    }
+  }
+
+  #interrupt(holding: Holding, errorOf: () => ClusterError): void {
+    if (holding.interruption === undefined) {
+      const interruption = (holding.interruption = {
+        error: errorOf(),
+        isOverdue: false as boolean,
+      })
+      this.#after(this.#isLastCall ? LAST_AWAITED_SHARE : AWAITED_SHARE, () => {
+        interruption.isOverdue = true
+        this.#failIfDue(holding)
+      })
+    }
+    this.#stop(holding)
+    this.#failIfDue(holding)
+  }
+
+  /**
+   * A subscriber with `takeUntil(node.closed)` expects no error before its node has closed, and an
+   * unhandled one would end the process in the middle of the close. So a `withLock` fails earlier
+   * only if work that may be waiting for it holds the close up.
+   */
+  #failIfDue(holding: Holding): void {
+    const { kind, interruption, isRunning, callOrder } = holding
+    if (interruption === undefined || (kind === 'withLock' && isRunning)) return
+    const mayBeAwaited =
+      kind === 'withLock' &&
+      interruption.isOverdue &&
+      (this.#work.parent ?? this.#work).waitsForCallUpTo(
+        this.#isLastCall ? latestCallOrder() : callOrder,
+      )
+    if (mayBeAwaited || this.#closesByItself) holding.fail(interruption.error)
+  }
+
+  /**
+   * Releases what is left. While the node closes, subscribers are not told yet, so the members
+   * release a plain lock after the node has closed.
+   */
+  #beginReleases(): void {
+    if (this.#phase === 'released') return
+    this.#phase = 'released'
+    this.#deadlines.unsubscribe()
+    this.#hadLeases ||= this.#unreleased.size > 0
+    if (this.#closesByItself) this.fail(closedError())
+    for (const holding of [...this.#unreleased]) {
+      if (holding.kind === 'lock' && holding.hasLock)
+        holding.holder.releaseWithNode(this.#mailbox.pid)
+      else this.#stop(holding)
+    }
+  }
+
+  #release(): Observable<unknown> {
+    const { hasContact, warn } = this.#access
+    this.#beginReleases()
+    if (!this.#hadLeases || !hasContact) return EMPTY
+    const released = this.#progress.pipe(
+      startWith(undefined),
+      takeWhile(() => this.#unreleased.size > 0),
+      ignoreElements(),
+    )
+    return concat(released, this.#access.handOver()).pipe(
+      takeUntil(merge(timer(RELEASE_MS, this.#scheduler), this.#access.outOfContact)),
+      finalize(() => {
+        const { size } = this.#unreleased
+        if (size === 0) return
+        warn(
+          `closed before the group confirmed that all leases were released (${size} left to expire)`,
+        )
+      }),
+    )
+  }
+
+  /**
+   * Ends a `withLock` once the group has its release, so that the next try on any node finds the
+   * lock free. A group that takes longer than the lock's own round trip is not waited for.
+   */
+  #endAfterRelease<T>(holding: Holding, observer: Observer<T>): Observer<T> {
+    const afterRelease = (end: () => void): void => {
+      this.#subscribed.delete(holding)
+      this.#stop(holding)
+      const roundTrip = timer(Math.ceil(holding.holder.roundTripMs), this.#scheduler)
+      const released = holding.released.pipe(takeUntil(roundTrip))
+      inSubscriberContext(released).subscribe({ complete: end })
+    }
+    return {
+      next: (value) => observer.next(value),
+      error: (error: unknown) => afterRelease(() => observer.error(error)),
+      complete: () => afterRelease(() => observer.complete()),
+    }
+  }
+
+  #lock<T>(
+    kind: Kind,
+    begin: Extract<Grant, { readonly type: 'lock' }>,
+    waitMs: number,
+    use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
+  ): Observable<T> {
+    const { name } = begin
+    const wait = ({ queued, waited, onBegun }: Partial<LimitedWait> = {}): Observable<T> =>
+      this.#hold(
+        kind,
+        begin,
+        (lease, holding, observer) => {
+          holding.hasLease = true
+          const next = (token: number): void => {
+            if (!holding.holder.checkHeld()) return
+            holding.hasLock = true
+            holding.endWait?.()
+            waited?.next()
+            use({ lease, token }, holding, observer)
+          }
+          const tokens = inSubscriberContext(this.#waiters.tokenOf(name, lease))
+          holding.work.add(tokens.subscribe({ next, error: holding.fail }))
+          queued?.next(lease)
+        },
+        { onBegun, onStopped: () => waited?.next() },
+      )
+    if (waitMs === Infinity) return wait()
+    return defer(() => {
+      const [queued, waited] = [new ReplaySubject<LeaseId>(1), new ReplaySubject<void>(1)]
+      const released = this.#releases.pass(EMPTY)
+      const limit = lockLimit({ name, waitMs, queued, released }, this.#access, this.#scheduler)
+      let waiting: Holding | undefined
+      const error = (cause: unknown): void => waiting?.endWait?.({ error: cause })
+      return merge(
+        wait({ queued, waited, onBegun: (holding) => (waiting = holding) }),
+        inSubscriberContext(limit).pipe(takeUntil(waited), tap({ error })),
+      )
+    })
+  }
+
+  #hold<T>(
+    kind: Kind,
+    begin: Grant,
+    use: (lease: LeaseId, holding: Holding, observer: Observer<T>) => void,
+    { onBegun, onStopped }: HoldingHooks = {},
+  ): Observable<T> {
+    return new Observable((subscriber) => {
+      if (this.#error !== undefined) throw this.#error
+      this.#tallies?.of(begin.type === 'lock' ? 'lock-lost' : 'lease-lost', this.#access.group)
+      const context = currentContext()
+      const fail = (error: unknown): void => {
+        holding.endWait?.({ error })
+        // The job stops first: the subscriber may start another one.
+        this.#stop(holding)
+        context.runInAsyncScope(() => subscriber.error(error))
+      }
+      // The pid lets `store locks` name the node. A singleton keeps its lock for good, which
+      // monitoring must not take for a stuck one.
+      const signature = {
+        pid: this.#mailbox.pid,
+        ...(kind === 'singleton' && { isSingleton: true }),
+      }
+      const holder = new LeaseHolder({
+        begin,
+        timers: this.#timers,
+        thread: servicesBehind(this.#mailbox)?.thread,
+        propose: (command) =>
+          this.#propose(begin.type === 'lock' ? { ...command, ...signature } : command),
+        onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),
+        onError: (error) => fail(this.#onLost(error, holding, begin)),
+        onReleased: (error) => this.#onReleased(holding, error),
+      })
+      const holding: Holding = {
+        kind,
+        holder,
+        fail,
+        work: new Subscription(onStopped),
+        released: new Subject(),
+        callOrder: latestCallOrder(),
+        endWait: beginStoreCall(this.#mailbox, this.#access.group, kind),
+        hasLease: false,
+        hasLock: false,
+        isRunning: false,
+      }
+      this.#subscribed.add(holding)
+      onBegun?.(holding)
+      if (this.#mayBegin(kind)) {
+        if (begin.type === 'lock' && kind === 'singleton') {
+          const { group } = this.#access
+          holding.unlist = this.#tallies?.jobs.add(begin.name, group, () => stateOf(holding))
+        }
+        this.#unreleased.add(holding)
+        holder.start()
+      } else if (kind === 'withLock' || this.#closesByItself) this.#interrupt(holding, closedError)
+      return () => {
+        holding.endWait?.()
+        this.#subscribed.delete(holding)
+        this.#stop(holding)
+      }
+    })
+  }
+
+  #mayBegin(kind: Kind): boolean {
+    if (kind === 'singleton') return this.#phase === 'open'
+    return this.#phase !== 'released' && (kind !== 'withLock' || this.#phase !== 'jobs-ended')
+  }
+
+  /** Counts a loss, and returns the error for the subscriber. */
+  #onLost(error: unknown, { hasLock }: Holding, begin: Grant): unknown {
+    if (!isClusterError(error, 'LOCK_LOST', 'LEASE_LOST')) return error
+    this.#tallies?.add(hasLock ? 'lock-lost' : 'lease-lost', this.#access.group)
+    if (hasLock || begin.type !== 'lock') return error
+    const what = `the wait for the lock ${JSON.stringify(begin.name)} has ended without getting it`
+    const reason = 'its place in the queue was not renewed in time'
+    return new ClusterError('LOCK_LOST', `${what}: ${reason}. Subscribe again to wait anew`)
+  }
+
+  #propose(command: StoreCommand): ReturnType<StoreAccess['upkeep']> {
+    const proposed = this.#access.upkeep(command)
+    // A revocation deletes keys, which earlier watches must see.
+    return command.type === 'revoke' ? this.#gate.pass(proposed) : proposed
+  }
+
+  #stop(holding: Holding): void {
+    holding.work.unsubscribe()
+    if (holding.isRunning) return
+    holding.unlist?.()
+    if (this.#unreleased.has(holding)) this.#releases.before(holding.released).subscribe()
+    holding.holder.release()
+  }
+
+  #onReleased(holding: Holding, error: unknown): void {
+    // The end of the store is reported elsewhere.
+    if (error !== undefined && this.#error === undefined && !isClusterError(error, 'CLOSED')) {
+      this.#access.warn(`a lease could not be released, and is left to expire: ${messageOf(error)}`)
+    }
+    this.#unreleased.delete(holding)
+    holding.released.complete()
+    this.#progress.next()
+  }
+}
+
+function abortedError(): ClusterError {
+  const cause = new DOMException('the job was aborted', 'AbortError')
+  return new ClusterError('CLOSED', 'the store is closed, and has aborted the job', { cause })
+}
+
+function doing(work: () => void): Observable<never> {
+  return defer(() => {
+    work()
+    return EMPTY
+  })
+}
+
+function stateOf({ hasLease, hasLock, work }: Holding): JobState {
+  if (hasLock) return work.closed ? 'stopping' : 'running'
+  return hasLease ? 'standby' : 'waiting'
+}

@@ -1,0 +1,429 @@
+/** Sends requests to the members of a group until one of them answers, and learns from replies. */
+import { Deadlines } from '../../../../common/runtime/deadlines.ts'
+import { STALE_READS } from '../../../replication/state/stale-state.ts'
+import {
+  ANSWER_MS,
+  CHANGES_MS,
+  PAGE_BYTES_MAX,
+  type PackedReply,
+  SLOW_ANSWER_MS,
+  type StoreReply,
+  type StoreRequest,
+  storeRequests,
+  unpackReply,
+} from '../shared/store-requests.ts'
+import {
+  ClusterError,
+  ERROR_CODES,
+  type ErrorCode,
+  isClusterError,
+} from '../../../../common/model/cluster-error.ts'
+import { MemberList, type Target } from './member-list.ts'
+import { type MessageLimits, messageLimitsOf } from '../../../replication/members/message-budget.ts'
+import {
+  Observable,
+  type SchedulerLike,
+  Subject,
+  type Subscriber,
+  Subscription,
+  defer,
+  filter,
+  map,
+  merge,
+  switchMap,
+  timer,
+} from 'rxjs'
+import { type RequestMailbox, request } from '../../../../services/requests/request.ts'
+import { Patience } from './patience.ts'
+import { RetryBudget } from './retry-budget.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Random } from '../../../../common/base/seeded-random.ts'
+import { servicesOf } from '../../../../common/ports/node-services.ts'
+import { messageOf } from '../../../../common/base/thrown-text.ts'
+import { type Warn, warnerOf } from '../shared/store-access.ts'
+import { unmarked } from '../../../../common/runtime/awaited-calls.ts'
+
+/** After a round of all members without an answer. */
+export const PAUSE_MS = 200
+const PAGE_BYTES_MIN = 16 * 1024
+/** A reply counts for this many times as long as the client waits before it asks elsewhere. */
+const LATE_FACTOR = 8
+const WARN_MS = 5_000
+/** A close gives a new client this long to reach its group: several round trips between continents. */
+const FIRST_CONTACT_MS = 1_000
+/** An older member holds a request for changes this long. */
+const PLAIN_CHANGES_MS = 5_000
+/** Codes of a member that cannot answer, where another one may. */
+const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'SNAPSHOT_FAILED'])
+/** Sending the same request again would not help. */
+const UNSENDABLE = new Set<unknown>(['too-large', 'too-complex', 'not-encodable'])
+const NOT_RESPONDING = 'is not responding (is it running a group with this name?)'
+const STANDINGS: Readonly<Record<string, string>> = {
+  starting: 'is starting, or is waiting for the other founding members',
+  'cut-off': 'has no leader',
+  current: 'has not caught up',
+  foreign: 'has a folder from a different group',
+}
+
+/** What a client of a group needs. */
+export interface GroupOptions {
+  readonly group: string
+  readonly members: readonly Pid[]
+  readonly scheduler: SchedulerLike
+  readonly random: Random
+}
+
+/** A member's reply. That of an older member has no `packed`. */
+export interface MemberReply {
+  readonly pid: Pid
+  readonly plain: StoreReply
+  readonly packed: PackedReply | undefined
+}
+
+/** Learns what becomes of a request to one member. A reply may follow `late`. */
+interface AttemptHandler {
+  next(reply: MemberReply): void
+  late?(): void
+  error?(error: unknown): void
+}
+
+/** The requests of one client. */
+export class GroupRequests {
+  /** The lowest limits of this node and the members that have answered. */
+  limits: MessageLimits
+  version = 1
+  readonly warn: Warn
+  /** Errors with the reason of the end. */
+  readonly ended = new Subject<never>()
+  /** Emits when a member that has served this client reports a repair since. */
+  readonly repaired = new Subject<void>()
+  /** See `StoreAccess.outOfContact`. */
+  readonly outOfContact: Observable<unknown>
+  readonly #missed = new Subject<void>()
+  readonly #repairs = new Map<Pid, number>()
+  readonly #mailbox: RequestMailbox<never>
+  readonly #options: GroupOptions
+  readonly #onMissed: () => void
+  readonly #definition: ReturnType<typeof storeRequests>
+  readonly #members: MemberList
+  /** Members whose latest reply was not packed. */
+  readonly #older = new Set<Pid>()
+  /** Members that have served this client from their snapshot, after a crash. */
+  readonly #rewound = new Set<Pid>()
+  readonly #subscribers = new Set<Subscriber<MemberReply>>()
+  readonly #attempts = new Set<Subscription>()
+  readonly #patience = new Patience()
+  readonly #retries: RetryBudget
+  readonly #deadlines = new Deadlines()
+  /** The write that each member has served last: its number among the attempts, and when. */
+  readonly #servedWrites = new Map<Pid, { readonly number: number; readonly atMs: number }>()
+  #attemptCount = 0
+  #firstAskMs: number | undefined
+  #founding: number | undefined
+  /** Follows the speed of the link, so that a page arrives well within the timeout. */
+  #pageBytes = PAGE_BYTES_MAX / 4
+  /** The pending warning, and the other peers asked, since a member last served a request. */
+  #outage:
+    | { readonly sinceMs: number; readonly warning: Subscription; readonly probed: Set<Pid> }
+    | undefined
+  #end: ClusterError | undefined
+
+  /** @param onMissed called when the outcome of a write may have been lost */
+  constructor(mailbox: RequestMailbox<never>, options: GroupOptions, onMissed: () => void) {
+    this.#mailbox = mailbox
+    this.#options = options
+    this.warn = warnerOf(mailbox, options.group)
+    this.#onMissed = onMissed
+    this.#definition = storeRequests(options.group)
+    this.#members = new MemberList(mailbox, options.members, options.random)
+    this.limits = messageLimitsOf(mailbox)
+    const { scheduler } = options
+    this.#retries = new RetryBudget(scheduler, PAUSE_MS)
+    const isNew = (): boolean => this.#servedWrites.size === 0 && this.#founding === undefined
+    const neverServed = defer(() => {
+      const waitedMs = scheduler.now() - (this.#firstAskMs ?? scheduler.now())
+      return timer(Math.max(0, FIRST_CONTACT_MS - waitedMs), scheduler).pipe(filter(isNew))
+    })
+    const lost = merge(mailbox.links, this.#missed).pipe(
+      filter(() => !this.#members.mayHaveMajority(this.#outage?.sinceMs ?? Infinity)),
+    )
+    this.outOfContact = merge(lost, neverServed)
+    // An application may answer `GROUP_REPLACED` with a new client, so `health` stops reporting it.
+    this.#endReplacedProblem()
+  }
+
+  /** See `StoreAccess.leader`. */
+  get leader(): Pid | undefined {
+    return this.#members.leader
+  }
+
+  /**
+   * Asks one member after another until one serves the request. A late reply counts too: on a slow
+   * link or disk, every reply may be late.
+   *
+   * @param target a pid has a pinned page, and gets two tries before `REVISION_COMPACTED`
+   */
+  ask(value: StoreRequest, target: Target | Pid): Observable<MemberReply> {
+    const { scheduler } = this.#options
+    return new Observable((subscriber) => {
+      if (this.#end !== undefined) throw this.#end
+      const sinceMs = scheduler.now()
+      this.#firstAskMs ??= sinceMs
+      let misses = 0
+      let timeouts = 0
+      const onMiss = (): void => {
+        if (subscriber.closed) return
+        if (typeof target === 'number' && (misses > 0 || !this.#members.isUp(target))) {
+          subscriber.error(new ClusterError('REVISION_COMPACTED', `member ${target} is gone`))
+          return
+        }
+        if (value.type === 'propose') this.#onMissed()
+        servicesOf(this.#mailbox)?.tallies?.add('member-missed', this.#options.group)
+        this.#onOutage(sinceMs)
+        const pauseMs = ++misses % this.#members.all.length === 0 ? PAUSE_MS : 0
+        const pause = timer(pauseMs, scheduler)
+        // Only writes need a budget: all reads and watches share a few requests.
+        const isBudgeted = pauseMs > 0 && value.type === 'propose'
+        const due: Observable<unknown> = isBudgeted
+          ? pause.pipe(switchMap(() => this.#retries.turnOf(value.bytes, sinceMs)))
+          : pause
+        subscriber.add(due.subscribe(attempt))
+        this.#missed.next()
+      }
+      const attempt = (): void => {
+        const pid = typeof target === 'number' ? target : this.#members.choose(target)
+        if (pid === undefined) return onMiss()
+        let isGivenUp = false
+        const giveUp = (reason?: string): void => {
+          if (isGivenUp) return
+          isGivenUp = true
+          if (reason !== undefined) this.#members.onFailure(pid, reason, scheduler.now())
+          onMiss()
+        }
+        this.#send(pid, value, timeouts, {
+          next: (reply) => {
+            if (isGivenUp && subscriber.closed) return
+            if (!this.#accept(value, reply, typeof target === 'number')) return giveUp()
+            this.#endOutage()
+            subscriber.next(reply)
+            subscriber.complete()
+            if (value.type === 'propose') this.#retries.onServed()
+          },
+          late: () => {
+            if (this.#members.isUp(pid)) timeouts++
+            giveUp(NOT_RESPONDING)
+          },
+          error: (error) => {
+            const final = finalError(error)
+            if (final === undefined) giveUp(`could not serve the request (${messageOf(error)})`)
+            else if (!isGivenUp) subscriber.error(final)
+          },
+        })
+      }
+      this.#subscribers.add(subscriber)
+      attempt()
+      return () => this.#subscribers.delete(subscriber)
+    })
+  }
+
+  /** Ends all present and future requests with an error. */
+  close(error: ClusterError): void {
+    if (this.#end?.code === 'GROUP_REPLACED' && error.code === 'CLOSED') this.#endReplacedProblem()
+    if (this.#end !== undefined) return
+    this.#end = error
+    this.#endOutage()
+    for (const attempt of this.#attempts) attempt.unsubscribe()
+    this.ended.error(error)
+    for (const subscriber of this.#subscribers) subscriber.error(error)
+  }
+
+  /** `health` reports a replaced group until the application closes its client, or connects again. */
+  #endReplacedProblem(): void {
+    servicesOf(this.#mailbox)?.tallies?.endEpisode('group-replaced', this.#options.group)
+  }
+
+  /** An attempt runs to its end even if its caller leaves: cancelling would make a dead letter. */
+  #send(pid: Pid, value: StoreRequest, timeouts: number, handler: AttemptHandler): void {
+    const waits = value.type === 'changes' && value.wait === true
+    const isOlder = this.#older.has(pid)
+    const { waitMs, end } = this.#patience.begin(value, timeouts)
+    const lateMs = waitMs + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
+    const timeoutMs = Math.min(SLOW_ANSWER_MS, LATE_FACTOR * Math.max(ANSWER_MS, lateMs))
+    const { maxMessageBytes } = this.limits
+    const client = [maxMessageBytes, this.#founding, this.#pageBytes, Math.ceil(timeoutMs)] as const
+    // `last` makes an older member answer at once, until it is known to need a longer timeout.
+    const sent = waits && isOlder ? { ...value, client, last: undefined } : { client, ...value }
+    const { scheduler } = this.#options
+    const sentMs = scheduler.now()
+    const number = ++this.#attemptCount
+    const isWrite = value.type === 'propose'
+    const attempt = new Subscription()
+    let servedMs: number | undefined
+    this.#attempts.add(attempt)
+    attempt.add(() => {
+      lateTimer.unsubscribe()
+      this.#attempts.delete(attempt)
+      end(servedMs)
+    })
+    const onLate = (): void => {
+      // A member that still serves earlier writes is working off its queue, and a copy would only
+      // lengthen it. Reads prove nothing: a member that cannot commit answers them too.
+      const served = isWrite ? this.#servedWrites.get(pid) : undefined
+      const restMs = served && served.number < number ? served.atMs + lateMs - scheduler.now() : 0
+      if (restMs >= 1) {
+        lateTimer = this.#deadlines.after(scheduler, Math.ceil(restMs), onLate)
+        return
+      }
+      this.#fitPages(Infinity)
+      handler.late?.()
+    }
+    let lateTimer = this.#deadlines.after(scheduler, Math.ceil(lateMs), onLate, sentMs)
+    const options = { timeoutMs, scheduler }
+    const replies = unmarked(request(this.#mailbox, pid, this.#definition, sent, options))
+    attempt.add(
+      replies.pipe(map(({ msg }) => replyOf(pid, msg))).subscribe({
+        next: (reply) => {
+          const tookMs = scheduler.now() - sentMs
+          const isFull = (reply.plain.packed?.length ?? 0) >= this.#pageBytes / 8
+          if (isFull && !waits) this.#fitPages(tookMs)
+          if (value.type in (reply.packed ?? reply.plain)) servedMs = tookMs
+          if (isWrite && servedMs !== undefined) {
+            this.#servedWrites.set(pid, { number, atMs: sentMs + tookMs })
+          }
+          handler.next(reply)
+        },
+        error: (error: unknown) => {
+          attempt.unsubscribe()
+          this.#fitPages(Infinity)
+          handler.error?.(error)
+        },
+        complete: () => attempt.unsubscribe(),
+      }),
+    )
+  }
+
+  #fitPages(tookMs: number): void {
+    if (tookMs < ANSWER_MS / 4) this.#pageBytes = Math.min(PAGE_BYTES_MAX, 2 * this.#pageBytes)
+    if (tookMs > ANSWER_MS / 2) this.#pageBytes = Math.max(PAGE_BYTES_MIN, this.#pageBytes / 2)
+  }
+
+  /** Learns from a reply, and returns whether it serves the request. */
+  #accept(value: StoreRequest, { pid, plain, packed }: MemberReply, isPinned: boolean): boolean {
+    const nowMs = this.#options.scheduler.now()
+    if (packed === undefined) {
+      this.#older.add(pid)
+      if (plain.leader === null) this.#members.onFailure(pid, 'has no leader', nowMs)
+      else this.#members.onAnswer(pid, plain.leader)
+      return true
+    }
+    this.#older.delete(pid)
+    const [standing, founding, version, voters, bytes, values, repairs = 0, isRewound] =
+      packed.member
+    const isCurrent = standing === 'current'
+    const isServed = value.type in packed
+    // A member without a leader may have the folder of a former group.
+    const isInGroup = isServed && (isCurrent || standing === 'behind')
+    if (isInGroup) this.#founding ??= founding
+    if (isCurrent && founding !== undefined && founding !== (this.#founding ?? founding)) {
+      servicesOf(this.#mailbox)?.tallies?.add('group-replaced', this.#options.group, Infinity)
+      this.close(replacedError(this.#options.group))
+      return false
+    }
+    if (isInGroup) this.version = Math.max(this.version, version)
+    this.limits = {
+      maxMessageBytes: Math.min(bytes, this.limits.maxMessageBytes),
+      maxMessageValues: Math.min(values, this.limits.maxMessageValues),
+    }
+    this.#members.onVoters(voters, isCurrent)
+    const isRepaired = repairs > (this.#repairs.get(pid) ?? repairs)
+    if (isServed || isRepaired) this.#repairs.set(pid, repairs)
+    if (isRepaired) this.repaired.next()
+    if (isServed && isCurrent) {
+      this.#members.onAnswer(pid, plain.leader)
+      return true
+    }
+    this.#members.onFailure(pid, STANDINGS[standing] ?? `is ${standing}`, nowMs)
+    // A stale member's local read is the last resort.
+    const mayBeStale = value.type === 'read' && value.mode === 'local' && !isPinned
+    if (!isServed || (mayBeStale && this.#members.hasAlternative(nowMs))) return false
+    if (isRewound === true && !this.#rewound.has(pid)) {
+      this.#rewound.add(pid)
+      this.warn(`member ${pid} has not found a leader since its crash, so ${STALE_READS}`)
+    }
+    return true
+  }
+
+  #onOutage(sinceMs: number): void {
+    const { scheduler } = this.#options
+    const waitedMs = scheduler.now() - sinceMs
+    const report = (): void => {
+      if (this.#subscribers.size === 0) return this.#endOutage()
+      const what = `no member has served this client for ${WARN_MS / 1_000} s`
+      const waiting = `its calls and watches are still waiting, in ${requestsOf(this.#subscribers.size)}`
+      this.warn(`${what}, so ${waiting}: ${this.#members.describe()}`)
+    }
+    this.#outage ??= {
+      sinceMs,
+      warning: timer(Math.max(PAUSE_MS, WARN_MS - waitedMs), scheduler).subscribe(report),
+      probed: new Set(this.#members.all),
+    }
+    if (waitedMs >= ANSWER_MS / 2) this.#probe(this.#outage.probed)
+  }
+
+  #endOutage(): void {
+    this.#outage?.warning.unsubscribe()
+    this.#outage = undefined
+  }
+
+  /** Looks for the group at the node's other peers: it may have moved while the client was idle. */
+  #probe(probed: Set<Pid>): void {
+    if (this.#founding === undefined || this.#members.hasAlternative(this.#options.scheduler.now()))
+      return
+    const learn = ({ packed }: MemberReply): void => {
+      const [, founding, , voters = []] = packed?.member ?? []
+      if (founding === this.#founding) this.#members.onVoters(voters, false)
+    }
+    for (const pid of this.#mailbox.peers.value.keys()) {
+      if (probed.has(pid) || !this.#members.isUp(pid)) continue
+      probed.add(pid)
+      // Most peers have no replica, so a failure is the usual answer.
+      this.#send(pid, { type: 'read', mode: 'local', queries: [] }, 0, { next: learn })
+    }
+  }
+}
+
+function requestsOf(count: number): string {
+  return count === 1 ? '1 request' : `${count} requests`
+}
+
+function replyOf(pid: Pid, plain: StoreReply): MemberReply {
+  try {
+    return { pid, plain, packed: plain.packed && unpackReply(plain.packed) }
+  } catch (cause) {
+    const message = `the reply from member ${pid} is invalid: ${messageOf(cause)}`
+    throw new ClusterError('REPLY_INVALID', message, { cause })
+  }
+}
+
+function replacedError(group: string): ClusterError {
+  const what = `the group ${JSON.stringify(group)} has been recreated`
+  const advice = "this client's revisions, leases and tokens no longer apply: connect again"
+  return new ClusterError('GROUP_REPLACED', `${what}, so ${advice}`)
+}
+
+/** Returns the error of a request that no other member would answer either. */
+function finalError(error: unknown): unknown {
+  if (isClusterError(error, 'REMOTE_ERROR')) {
+    const { code, message } = error.cause as { readonly code: unknown; readonly message: string }
+    if (GONE.has(code)) return undefined
+    const isKnown = (ERROR_CODES as readonly unknown[]).includes(code)
+    return isKnown ? new ClusterError(code as ErrorCode, message) : error
+  }
+  if (isClusterError(error, 'NOT_DELIVERED')) {
+    const { reason } = (error.cause ?? {}) as { readonly reason?: unknown }
+    return UNSENDABLE.has(reason) ? error : undefined
+  }
+  // `CLOSED` is this node's: the store follows once `takeUntil(node.closed)` has had its turn.
+  const isLost = isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT', 'DELIVERY_UNKNOWN', 'CLOSED')
+  return isLost ? undefined : error
+}

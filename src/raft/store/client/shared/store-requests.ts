@@ -1,0 +1,219 @@
+/**
+ * The requests of a store to the replicas of its group, from nodes that have none. Their form:
+ *
+ *     { request: 'rx-cluster/store orders', value: { type: 'read', mode: 'local', queries: […] } }
+ *
+ * A request with `client` gets its reply packed into one binary, which `maxMessageValues` does not
+ * limit. Older members ignore that field, and older clients lack it: both use the plain reply.
+ */
+import { isBytes } from '../../../../common/base/built-ins.ts'
+import { type Fields, isCount, isObject } from '../../../../common/base/fields.ts'
+import type { StoreQuery } from '../../state/store-query.ts'
+import type { BlockOutcome } from '../../../replication/commands/relayed-commands.ts'
+import type { Decode } from '../../../../common/handlers/decode-with.ts'
+import type { Proposal } from '../../../consensus/raft/raft-state.ts'
+import type { ReadMode } from './store-access.ts'
+import type { RequestDefinition } from '../../../../services/requests/request-definition.ts'
+import type { Revision, StoreChange, StoreEntry } from '../../state/store-command.ts'
+import type { Role } from '../../../consensus/raft/status.ts'
+import type { TypeGuard } from '../../../../common/ports/schema.ts'
+import { ClusterError } from '../../../../common/model/cluster-error.ts'
+import { type Pid, isPid } from '../../../../common/model/pid.ts'
+import { isProposal } from '../../../consensus/raft/packet.ts'
+import type { PackedRecords } from '../../state/store-record.ts'
+import { messagePack } from '../../../../common/codec/message-pack.ts'
+
+/** A client asks again after this time, maybe another member. */
+export const ANSWER_MS = 2_000
+/** A client waits this long at most for a member that is slow, and alive. */
+export const SLOW_ANSWER_MS = 60_000
+/** A request for changes waits this long for one. */
+export const CHANGES_MS = 1_000
+/** The size of a page at most: a larger one would delay the heartbeats behind it. */
+export const PAGE_BYTES_MAX = 1024 * 1024
+/** The most prefixes in one request for changes. */
+export const PREFIXES_MAX = 32
+
+/** The state of one replica of a store. */
+export interface MemberStatus {
+  readonly role: Role
+  readonly voters: readonly Pid[]
+  readonly learners: readonly Pid[]
+  /** Why it takes no part: its disk was damaged, or is not the one that the group knows. */
+  readonly isRecovering: boolean
+  readonly isExcluded: boolean
+  /** The latest change that it has. */
+  readonly revision: Revision
+  /** Keys and values, in bytes. */
+  readonly bytes: number
+}
+
+/** What a node asks a replica. */
+export type StoreRequest = {
+  readonly client?:
+    | readonly [
+        maxMessageBytes: number,
+        founding: number | undefined,
+        pageBytes: number,
+        /** How long the client may wait for the reply. Default: `ANSWER_MS`. */
+        patienceMs?: number,
+      ]
+    | undefined
+} & (
+  | ({ readonly type: 'propose' } & Proposal)
+  | { readonly type: 'read'; readonly mode: ReadMode; readonly queries: readonly StoreQuery[] }
+  | {
+      readonly type: 'changes'
+      readonly prefix: string
+      /** Replace `prefix` and `last` at members that know them. */
+      readonly prefixes?: readonly string[] | undefined
+      readonly wait?: boolean | undefined
+      readonly first: Revision
+      /** The answer comes at once when there are no changes up to here. */
+      readonly last?: Revision | undefined
+    }
+  | { readonly type: 'status' }
+  /** Hands over to this replica, or to any. */
+  | { readonly type: 'transfer'; readonly to?: Pid | undefined }
+)
+
+/** What a replica answers: of a request, the part with its type. */
+export interface StoreReply {
+  /** The leader that the replica follows. */
+  readonly leader: Pid | null
+  readonly propose?: BlockOutcome | undefined
+  readonly read?: readonly PlainAnswer[] | undefined
+  readonly changes?:
+    { readonly changes: readonly StoreChange[]; readonly next: Revision } | undefined
+  /** A `PackedReply`. */
+  readonly packed?: Uint8Array | undefined
+  readonly status?: MemberStatus | undefined
+  /** The pid of the new leader. */
+  readonly transfer?: Pid | undefined
+}
+
+/** An answer with decoded values. */
+export interface PlainAnswer {
+  readonly entries: readonly StoreEntry[]
+  readonly revision: Revision
+  /** The first key that did not fit. */
+  readonly rest?: string | undefined
+}
+
+/** An answer with encoded values; null if the member has no free pin, so the client asks again. */
+export type PackedAnswer = readonly [PackedRecords, revision: Revision, isPinned: boolean] | null
+
+/** What a member tells a client. A member that cannot serve the request sends only `member`. */
+export interface PackedReply {
+  readonly member: readonly [
+    standing: string,
+    founding: number | undefined,
+    version: number,
+    voters: readonly Pid[],
+    maxMessageBytes: number,
+    maxMessageValues: number,
+    repairs?: number,
+    mayBeStale?: boolean,
+  ]
+  readonly propose?: BlockOutcome | undefined
+  /** Answers the first queries: as many as fit. */
+  readonly read?: readonly PackedAnswer[] | undefined
+  readonly changes?: readonly [PackedRecords, next: Revision, isPartial: boolean] | undefined
+}
+
+const codec = messagePack({ maxMessageValues: 2 ** 19, lendsBinaries: true })
+
+/** Returns the `packed` field of a reply. */
+export function packReply(reply: PackedReply): Uint8Array {
+  const { memory, start, end } = codec.encode(reply, 0)
+  return memory.subarray(start, end)
+}
+
+/** @throws Error for bytes that are no reply */
+export function unpackReply(bytes: Uint8Array): PackedReply {
+  const reply = codec.decode(bytes, 0, bytes.length)
+  const { member, propose, read = [] } = isObject(reply) ? reply : ({} as Fields)
+  const hasMember = Array.isArray(member) && Array.isArray(member[3]) && member[3].every(isPid)
+  const isValid = hasMember && Array.isArray(read) && (propose === undefined || isOutcome(propose))
+  if (!isValid) throw new ClusterError('REPLY_INVALID', 'the reply is not from a store')
+  return reply as PackedReply
+}
+
+/** The maximum number of queries in one request. */
+const QUERIES_MAX = 10_000
+const MODES: readonly unknown[] = ['linearizable', 'lease', 'local'] satisfies readonly ReadMode[]
+
+/** Returns the definition of the requests to a group. */
+export function storeRequests(
+  group: string,
+): RequestDefinition<TypeGuard<StoreRequest>, TypeGuard<StoreReply>> {
+  return {
+    name: `rx-cluster/store ${group}`,
+    request: isRequest,
+    reply: isReply,
+    decodeRequest: decoderOf(isRequest),
+    decodeReply: decoderOf(isReply),
+  }
+}
+
+function decoderOf<T>(isValid: TypeGuard<T>): Decode<T> {
+  return (value) => (isValid(value) ? { value } : { issues: ['msg: not a store message'] })
+}
+
+function isRequest(value: unknown): value is StoreRequest {
+  if (!isObject(value)) return false
+  const { type, count, bytes, mode, queries, prefix, first, last, client, prefixes = [] } = value
+  if (client !== undefined && !(Array.isArray(client) && isCount(client[0]) && isCount(client[2])))
+    return false
+  switch (type) {
+    case 'propose':
+      return isCount(count) && isBytes(bytes) && isProposal(count, bytes)
+    case 'read': {
+      const isList = Array.isArray(queries) && queries.length <= QUERIES_MAX
+      return MODES.includes(mode) && isList && queries.every(isQuery)
+    }
+    case 'changes':
+      if (!Array.isArray(prefixes) || prefixes.length > PREFIXES_MAX) return false
+      if (prefixes.some((one) => typeof one !== 'string')) return false
+      return typeof prefix === 'string' && isCount(first) && (last === undefined || isCount(last))
+    case 'status':
+      return true
+    case 'transfer':
+      return value['to'] === undefined || isPid(value['to'])
+  }
+  return false
+}
+
+function isQuery(value: unknown): boolean {
+  if (!isObject(value)) return false
+  const { type, key, prefix, first, limit } = value
+  if (type === 'get') return typeof key === 'string'
+  const areTexts = typeof prefix === 'string' && typeof first === 'string'
+  return type === 'list' && areTexts && typeof limit === 'number' && limit >= 0
+}
+
+function isReply(value: unknown): value is StoreReply {
+  if (!isObject(value)) return false
+  const { leader, propose, read, changes, status, transfer } = value
+  if (leader !== null && !isPid(leader)) return false
+  if (status !== undefined) return isObject(status) && areLists(status, ['voters', 'learners'])
+  if (transfer !== undefined) return isPid(transfer)
+  if (isBytes(value['packed'])) return true
+  if (propose !== undefined) return isOutcome(propose)
+  if (read !== undefined) return Array.isArray(read) && read.every(isAnswer)
+  return isObject(changes) && isCount(changes['next']) && areLists(changes, ['changes'])
+}
+
+const OUTCOME_LISTS = ['applied', 'failed', 'expired']
+
+function isOutcome(value: unknown): boolean {
+  return isObject(value) && isCount(value['session']) && areLists(value, OUTCOME_LISTS)
+}
+
+function isAnswer(value: unknown): boolean {
+  return isObject(value) && isCount(value['revision']) && areLists(value, ['entries'])
+}
+
+function areLists(value: Fields, names: readonly string[]): boolean {
+  return names.every((name) => Array.isArray(value[name]))
+}

@@ -1,0 +1,115 @@
+/** Folds the changes of several `updateOnce` calls on one key into one transaction. */
+import { noop } from 'rxjs'
+import { isPromise } from '../../../../common/base/built-ins.ts'
+import { isPromiseLike } from '../../../../common/base/fields.ts'
+import { invalidArgument } from '../../../../common/model/check-arguments.ts'
+import { StoreRecord } from '../../state/store-record.ts'
+import { decodeValue } from '../../state/stored-value.ts'
+import { type KeySetup, decodedEntry, watchSchema } from '../keys/key-steps.ts'
+import { WRITES_MAX, encodeWritten } from '../keys/write-command.ts'
+import type { Transaction, TransactionWrite } from '../store.ts'
+import { haveOtherFingerprints } from './marker-value.ts'
+
+/** The key and each marker take a condition and a write. */
+export const BATCH_CALLS_MAX = WRITES_MAX / 2 - 1
+
+/** The result of `updateOnce`: the value that its function returned, unless the request is a repeat. */
+export type UpdateOnceResult<Value = unknown> =
+  | { readonly isRepeat: false; readonly value: Value }
+  | { readonly isRepeat: true; readonly value?: undefined }
+
+/** How a call ends. */
+export type UpdateOutcome = UpdateOnceResult | { readonly error: unknown }
+
+/** One call of `updateOnce`. */
+export interface UpdateCall {
+  /** The store handle's setup, with the decoder of this call's schema. */
+  readonly setup: KeySetup
+  readonly requestId: string
+  /** The key that exists once the request has been applied. */
+  readonly marker: string
+  readonly markerValue: string | true
+  readonly markerTtlMs: number
+  readonly change: (value: unknown) => unknown
+  readonly settle: (outcome: UpdateOutcome) => void
+}
+
+/** Returns how a call ends whose marker exists already, with the value `found`. */
+export function repeatOutcome(
+  { requestId, markerValue }: UpdateCall,
+  found: unknown,
+): UpdateOutcome {
+  if (!haveOtherFingerprints(markerValue, found)) return { isRepeat: true }
+  const problem = `requestId: ${JSON.stringify(requestId)} was used with another fingerprint`
+  const advice = 'so this call was not applied: give each request its own id'
+  return { error: invalidArgument('updateOnce', [`${problem}, ${advice}`]) }
+}
+
+/** The calls of one transaction. */
+export class UpdateBatch {
+  /** They hold only if the transaction succeeds: even a refusal may rest on an unstored value. */
+  readonly outcomes = new Map<UpdateCall, UpdateOutcome>()
+  readonly #stored: StoreRecord
+  readonly #markers = new Map<string, TransactionWrite & { readonly value: unknown }>()
+  /** Has the latest result, encoded, so that no two calls share an object. */
+  #latest: StoreRecord
+
+  constructor(key: string, stored: StoreRecord = new StoreRecord(key, 0, 0)) {
+    this.#stored = stored
+    this.#latest = stored
+  }
+
+  /** Runs the function of a call whose marker is not in the store. */
+  add(call: UpdateCall): void {
+    try {
+      const earlier = this.#markers.get(call.marker)
+      if (earlier !== undefined) this.outcomes.set(call, repeatOutcome(call, earlier.value))
+      else this.outcomes.set(call, { isRepeat: false, value: this.#apply(call) })
+    } catch (error) {
+      this.outcomes.set(call, { error })
+    }
+  }
+
+  /** Returns undefined if all calls were refused. Each has then seen the stored value. */
+  transaction(): Transaction | undefined {
+    const { value } = this.#latest
+    if (value === undefined || this.#markers.size === 0) return undefined
+    const { key, revision, lease } = this.#stored
+    const unmarked = [...this.outcomes.keys()].map(({ marker }) => ({ key: marker, ifRevision: 0 }))
+    return {
+      if: [{ key, ifRevision: revision }, ...unmarked],
+      then: [
+        { put: key, value: decodeValue(value), lease: lease === undefined ? undefined : { lease } },
+        ...this.#markers.values(),
+      ],
+    }
+  }
+
+  /** Checks the known limits here, because a refused transaction delays all other calls. */
+  #apply({ setup, marker, markerValue, markerTtlMs, change }: UpdateCall): unknown {
+    setup.expiring.checkTtl('updateOnce', markerTtlMs)
+    const present = decodedEntry(setup, this.#latest, undefined)?.value
+    const checkLoss = watchSchema(setup, 'updateOnce', this.#latest, present)
+    const value = change(present)
+    checkReturned(value)
+    const { data } = encodeWritten('updateOnce', value, setup)
+    if (data.length > setup.access.commandBytesMax) {
+      const problem = `value: its ${data.length} bytes do not fit into a message`
+      throw invalidArgument('updateOnce', [`${problem}: raise maxMessageBytes`])
+    }
+    checkLoss(value)
+    this.#latest = new StoreRecord(this.#stored.key, 0, 0, data)
+    this.#markers.set(marker, { put: marker, value: markerValue, ttlMs: markerTtlMs })
+    return value
+  }
+}
+
+function checkReturned(value: unknown): void {
+  if (value === undefined)
+    throw invalidArgument('updateOnce', ['change: the function returned no value'])
+  if (!isPromiseLike(value)) return
+  // The call fails either way, and an unhandled rejection would end the process as well.
+  if (isPromise(value)) value.catch(noop)
+  const problem = 'change: expected a synchronous function, but it returned a promise'
+  throw invalidArgument('updateOnce', [`${problem}: await what it needs before the call`])
+}

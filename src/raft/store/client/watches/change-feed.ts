@@ -1,0 +1,201 @@
+/**
+ * Serves any number of watchers with one request at a time.
+ *
+ * Watchers at the same position form a cohort. The live cohort waits for changes. Watchers that
+ * start further back catch up in cohorts of their own, taking turns with the live one, and then
+ * join it. A cohort whose request fails is halved until the watchers at fault are alone.
+ */
+import { Observable, type Subscriber, type Subscription, asapScheduler } from 'rxjs'
+import { type StoreAccess, isErrorOfPart, repairedError } from '../shared/store-access.ts'
+import { coverOf, covers } from '../shared/prefix-cover.ts'
+import type { ChangeBatch } from '../../state/store-query.ts'
+import { PREFIXES_MAX } from '../shared/store-requests.ts'
+import { PrefixIndex } from '../../state/prefix-index.ts'
+import type { Revision } from '../../state/store-command.ts'
+import type { StoreRecord } from '../../state/store-record.ts'
+
+type FeedAccess = Pick<StoreAccess, 'changes'> & Partial<Pick<StoreAccess, 'repaired'>>
+
+interface Watcher {
+  readonly prefix: string
+  readonly subscriber: Subscriber<ChangeBatch>
+  /** It needs no change before this revision, nor before its cohort's. */
+  first: Revision
+  cohort?: Cohort
+}
+
+class Cohort {
+  readonly watchers = new Set<Watcher>()
+  next: Revision = Infinity
+  cover: readonly string[] = []
+  readonly #index = new PrefixIndex<Watcher>()
+  /** Watchers that have left since the cover was built. */
+  #left = 0
+
+  constructor(watchers: readonly Watcher[] = []) {
+    for (const watcher of watchers) this.add(watcher)
+  }
+
+  add(watcher: Watcher): void {
+    watcher.cohort = this
+    this.next = Math.min(this.next, watcher.first)
+    this.watchers.add(watcher)
+    this.#index.add(watcher.prefix, watcher)
+    this.#extendCover(watcher)
+  }
+
+  delete(watcher: Watcher): void {
+    this.watchers.delete(watcher)
+    this.#index.delete(watcher.prefix, watcher)
+    this.#left++
+  }
+
+  /** Narrows the cover once half of its watchers have left. */
+  tidy(): void {
+    if (this.#left < this.watchers.size) return
+    this.#left = 0
+    this.cover = []
+    for (const watcher of this.watchers) this.#extendCover(watcher)
+  }
+
+  /** Returns the watchers, each with its own position. */
+  disband(): Watcher[] {
+    for (const watcher of this.watchers) watcher.first = Math.max(watcher.first, this.next)
+    return [...this.watchers]
+  }
+
+  rewind(next: Revision): void {
+    if (next >= this.next) return
+    this.disband()
+    this.next = next
+  }
+
+  deliver({ records, next }: ChangeBatch): void {
+    const found = new Map<Watcher, StoreRecord[]>()
+    for (const record of records) {
+      this.#index.forEachMatch(record.key, (watcher) => {
+        if (record.revision < watcher.first) return
+        if (found.get(watcher)?.push(record) === undefined) found.set(watcher, [record])
+      })
+    }
+    this.next = next
+    for (const [{ subscriber }, own] of found) subscriber.next({ records: own, next })
+  }
+
+  #extendCover({ prefix }: Watcher): void {
+    if (!covers(this.cover, prefix)) this.cover = coverOf([...this.cover, prefix], PREFIXES_MAX)
+  }
+}
+
+/** The watchers of one store handle, either of users' keys or of locks. */
+export class ChangeFeed {
+  readonly #access: FeedAccess
+  #live = new Cohort()
+  /** New watchers that are behind the live cohort, or outside the cover of its request. */
+  #arrivals = new Cohort()
+  readonly #behind: Cohort[] = []
+  #isLivesTurn = true
+  readonly #watchers = new Set<Watcher>()
+  #phase: 'idle' | 'scheduled' | 'fetching' | 'waiting' = 'idle'
+  #request: Subscription | undefined
+
+  constructor(access: FeedAccess) {
+    this.#access = access
+    // It ends with the access, which belongs to the same handle.
+    access.repaired?.subscribe(() => this.#onRepair())
+  }
+
+  get size(): number {
+    return this.#watchers.size
+  }
+
+  /** Emits the changes of a prefix from a revision on, in non-empty batches of whole commands. */
+  watch(prefix: string, first: Revision): Observable<ChangeBatch> {
+    return new Observable((subscriber) => {
+      const watcher: Watcher = { prefix, first, subscriber }
+      this.#watchers.add(watcher)
+      if (first >= this.#live.next && covers(this.#live.cover, prefix)) this.#live.add(watcher)
+      else {
+        this.#arrivals.add(watcher)
+        if (this.#phase !== 'fetching') this.#schedule()
+      }
+      return () => {
+        watcher.cohort?.delete(watcher)
+        this.#watchers.delete(watcher)
+        if (this.#watchers.size === 0) this.#schedule()
+      }
+    })
+  }
+
+  #onRepair(): void {
+    for (const { subscriber } of [...this.#watchers]) subscriber.error(repairedError())
+  }
+
+  #schedule(): void {
+    if (this.#phase === 'scheduled') return
+    this.#phase = 'scheduled'
+    this.#request?.unsubscribe()
+    asapScheduler.schedule(() => this.#step())
+  }
+
+  #step(): void {
+    if (this.#live.watchers.size === 0) this.#live = new Cohort()
+    const hasLive = this.#live.watchers.size > 0
+    const cohort = (hasLive && this.#isLivesTurn ? undefined : this.#nextBehind()) ?? this.#live
+    if (cohort.watchers.size === 0) {
+      this.#phase = 'idle'
+      return
+    }
+    const isLive = cohort === this.#live
+    const wait = isLive && this.#behind.length === 0 && this.#arrivals.watchers.size === 0
+    this.#phase = wait ? 'waiting' : 'fetching'
+    cohort.tidy()
+    this.#request = this.#access.changes(cohort.cover, cohort.next, wait).subscribe({
+      next: (batch) => {
+        // An interrupted wait is no turn, so a stream of arrivals cannot starve the live cohort.
+        this.#isLivesTurn = !isLive
+        this.#schedule()
+        // If the member has nothing newer, the live cohort waits from there.
+        if (!isLive && batch.next === cohort.next) this.#live.rewind(batch.next)
+        cohort.deliver(batch)
+        if (!isLive) this.#promote(cohort)
+      },
+      error: (error) => {
+        this.#schedule()
+        if (isLive) this.#live = new Cohort()
+        this.#fail(cohort.disband(), error)
+      },
+    })
+  }
+
+  #nextBehind(): Cohort | undefined {
+    if (this.#arrivals.next < Infinity) {
+      this.#promote(new Cohort(this.#arrivals.disband()))
+      this.#arrivals = new Cohort()
+    }
+    while (this.#behind[0]?.watchers.size === 0) this.#behind.shift()
+    return this.#behind.shift()
+  }
+
+  #promote(cohort: Cohort): void {
+    if (this.#live.watchers.size === 0) this.#live = cohort
+    else if (cohort.next < this.#live.next) this.#behind.push(cohort)
+    else for (const watcher of cohort.disband()) this.#live.add(watcher)
+  }
+
+  #fail(watchers: readonly Watcher[], error: unknown): void {
+    const [one] = watchers
+    const areAlike = watchers.every(
+      ({ prefix, first }) => prefix === one?.prefix && first === one.first,
+    )
+    // The request may have covered watchers that have left since.
+    const { cover = [], next } = one?.cohort ?? {}
+    const wasExact = areAlike && next === one?.first && cover.every((own) => own === one?.prefix)
+    if (wasExact || !isErrorOfPart(error)) {
+      for (const { subscriber } of watchers) subscriber.error(error)
+      return
+    }
+    const sorted = watchers.toSorted((a, b) => a.first - b.first || (a.prefix < b.prefix ? -1 : 1))
+    this.#behind.push(new Cohort(sorted.splice(sorted.length >> 1)), new Cohort(sorted))
+  }
+}

@@ -1,0 +1,56 @@
+/** Holds a write back until the watches subscribed before it know their first revision. */
+import { Observable } from 'rxjs'
+import { ClusterError } from '../../../../common/model/cluster-error.ts'
+
+/** Orders calls of a store handle after earlier work, such as writes after the starts of watches. */
+export class WriteGate {
+  /** Starting watches and held writes, oldest first. Only a write has `send`. */
+  readonly #queue = new Set<{ readonly send?: () => void }>()
+  #writes = 0
+
+  /** Holds later writes until `start` has ended. */
+  before<T>(start: Observable<T>): Observable<T> {
+    return new Observable((subscriber) => {
+      const place = {}
+      this.#queue.add(place)
+      start.subscribe(subscriber)
+      return () => {
+        this.#queue.delete(place)
+        if (this.#writes > 0) this.#drain()
+      }
+    })
+  }
+
+  /**
+   * @param heldMax with this many writes held, it errors with `OVERLOADED`
+   * @param onTurn called at each subscription, when the write takes its place in the order
+   */
+  pass<T>(write: Observable<T>, heldMax: number = Infinity, onTurn?: () => void): Observable<T> {
+    return new Observable((subscriber) => {
+      onTurn?.()
+      if (this.#queue.size === 0) return write.subscribe(subscriber)
+      if (this.#writes >= heldMax) {
+        const advice = 'send fewer at a time, for example by limiting the concurrency of mergeMap'
+        throw new ClusterError(
+          'OVERLOADED',
+          `too many writes (${this.#writes}) are waiting for a result: ${advice}`,
+        )
+      }
+      const place = { send: () => void write.subscribe(subscriber) }
+      this.#queue.add(place)
+      this.#writes++
+      return () => {
+        if (this.#queue.delete(place)) this.#writes--
+      }
+    })
+  }
+
+  #drain(): void {
+    for (const place of this.#queue) {
+      if (place.send === undefined) return
+      this.#queue.delete(place)
+      this.#writes--
+      place.send()
+    }
+  }
+}
