@@ -29,7 +29,7 @@ import { type Health, type HealthOptions, health } from '../observability/health
 import { TIMER_MS_MAX } from '../common/ports/long-timer.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 import { CLUSTER_NODE } from './cluster-module.ts'
-import { PING, type Packet, SERVICE_RULES, callSetup, defineService } from './service.ts'
+import { PING, type Packet, SERVICE_RULES, callSetup, defineService } from './shared/service.ts'
 
 const { node: A_NODE, ...SERVICE } = SERVICE_RULES
 const PING_OPTIONS = {

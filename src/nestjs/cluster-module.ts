@@ -25,8 +25,8 @@ import { createNode } from '../node/create-node.ts'
 import type { NodeOptions } from '../node/node-options.ts'
 import type { ClientOptions, Store } from '../raft/store/client/store.ts'
 import { ModulesContainer } from '@nestjs/core'
-import { usersOf } from './node-users.ts'
-import { OwnedNode } from './owned-node.ts'
+import { OwnedNode } from './module/owned-node.ts'
+import { usersOf } from './shared/node-users.ts'
 
 /** The injection token for `ClusterModule`'s node: `@Inject(CLUSTER_NODE) node: ClusterNode`. */
 export const CLUSTER_NODE = 'rx-cluster:node'

@@ -26,6 +26,7 @@ describe('the layers of src', () => {
   })
 
   it.each([
+    'nestjs',
     'raft/store/client',
     'services/flow/retained',
     'services/flow/topics',

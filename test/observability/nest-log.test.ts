@@ -4,7 +4,7 @@ import { Logger } from '@nestjs/common'
 import { throwError } from 'rxjs'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { ClusterError, listen, synced } from '../../src/index.ts'
-import { logToNest } from '../../src/nestjs/log-to-nest.ts'
+import { logToNest } from '../../src/nestjs/shared/log-to-nest.ts'
 import { News, cluster } from '../services/flow/cluster.ts'
 import { withBus } from '../services/flow/simulated-bus.ts'
 

@@ -12,7 +12,7 @@ import {
 } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
-import { callSetup, defineService } from '../../../../src/nestjs/service.ts'
+import { callSetup, defineService } from '../../../../src/nestjs/shared/service.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
 import type { World } from '../../../../src/testing.ts'
 import { Numbers, Work, cluster, upTo } from '../cluster.ts'

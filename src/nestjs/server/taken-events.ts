@@ -1,7 +1,7 @@
 /** Recognises an event that is sent again because its confirmation was lost. */
-import { remember } from '../common/base/remember.ts'
-import { IN_FLIGHT_MAX } from './event-window.ts'
-import type { Packet } from './service.ts'
+import { remember } from '../../common/base/remember.ts'
+import { IN_FLIGHT_MAX } from '../shared/event-window.ts'
+import type { Packet } from '../shared/service.ts'
 
 /** A sender repeats only events of its window, which may be confirmed out of order. */
 const IDS_MAX = 2 * IN_FLIGHT_MAX

@@ -2,22 +2,23 @@
 import { Logger } from '@nestjs/common'
 import { NatsRecord, type ReadPacket, type WritePacket } from '@nestjs/microservices'
 import { Subscription, first, mergeMap, take, throwError, timeout } from 'rxjs'
-import { promiseOf } from '../common/base/promise-of.ts'
-import { messageOf } from '../common/base/thrown-text.ts'
-import { ClusterError } from '../common/model/cluster-error.ts'
-import { servicesOf } from '../common/ports/node-services.ts'
+import { promiseOf } from '../../common/base/promise-of.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
 import {
   type Context,
   contextForOneRun,
   inSubscriberContext,
-} from '../common/runtime/subscriber-context.ts'
-import { defaultScheduler } from '../common/runtime/system.ts'
-import { type CallMeter, OTHER } from '../services/flow/call-meters.ts'
-import { findFlow } from '../services/flow/flow.ts'
+} from '../../common/runtime/subscriber-context.ts'
+import { defaultScheduler } from '../../common/runtime/system.ts'
+import { type CallMeter, OTHER } from '../../services/flow/call-meters.ts'
+import { findFlow } from '../../services/flow/flow.ts'
+import { PatternMeters } from '../shared/pattern-meters.ts'
+import { RouteWatch } from '../shared/route-watch.ts'
+import { PATTERN_BYTES_MAX, type Route, type Routes, canAnnounce } from '../shared/routes.ts'
+import type { Packet } from '../shared/service.ts'
 import type { Holder } from './held-events.ts'
-import { PatternMeters } from './pattern-meters.ts'
-import { RouteWatch } from './route-watch.ts'
-import { PATTERN_BYTES_MAX, type Route, type Routes, canAnnounce } from './routes.ts'
 import {
   type CallerOptions,
   EVENT,
@@ -28,7 +29,6 @@ import {
   emptyResponse,
   requestKindOf,
 } from './service-caller.ts'
-import type { Packet } from './service.ts'
 
 type Reply = (packet: WritePacket) => void
 

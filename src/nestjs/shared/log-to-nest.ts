@@ -5,14 +5,14 @@
  */
 import { Logger } from '@nestjs/common'
 import { filter, fromEvent, share, tap } from 'rxjs'
-import { messageOf } from '../common/base/thrown-text.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
-import { ALL_ARRIVED, KEPT_ARRIVED, type LogRecord } from '../observability/log-records.ts'
-import { logRecords } from '../observability/log-to.ts'
-import { simulation } from '../common/ports/stand-ins.ts'
-import { watchEvents } from '../common/runtime/watch-events.ts'
-import { describeThrown, throwSiteOf } from '../common/ports/error-reports.ts'
-import { isClusterError } from '../common/model/cluster-error.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import { ALL_ARRIVED, KEPT_ARRIVED, type LogRecord } from '../../observability/log-records.ts'
+import { logRecords } from '../../observability/log-to.ts'
+import { simulation } from '../../common/ports/stand-ins.ts'
+import { watchEvents } from '../../common/runtime/watch-events.ts'
+import { describeThrown, throwSiteOf } from '../../common/ports/error-reports.ts'
+import { isClusterError } from '../../common/model/cluster-error.ts'
 
 /** The log has these as records of the replica already. */
 const OF_REPLICA = /^node \d+: the replica of /

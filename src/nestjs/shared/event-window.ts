@@ -1,15 +1,15 @@
 /** Limits the events in flight, so that the end of a long burst does not time out while it waits. */
 import type { Observable, Observer, Unsubscribable } from 'rxjs'
-import { ChurnSet } from '../common/base/churn-map.ts'
-import { promiseOf } from '../common/base/promise-of.ts'
-import { RingQueue } from '../common/base/ring-queue.ts'
-import type { Pid } from '../common/model/pid.ts'
-import type { CallMeter } from '../services/flow/call-meters.ts'
-import type { RecordOwner } from '../services/flow/directory/record.ts'
-import type { Call } from '../services/flow/streams/call.ts'
-import { isClusterError } from '../common/model/cluster-error.ts'
-import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
-import { defaultScheduler } from '../common/runtime/system.ts'
+import { ChurnSet } from '../../common/base/churn-map.ts'
+import { promiseOf } from '../../common/base/promise-of.ts'
+import { RingQueue } from '../../common/base/ring-queue.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { CallMeter } from '../../services/flow/call-meters.ts'
+import type { RecordOwner } from '../../services/flow/directory/record.ts'
+import type { Call } from '../../services/flow/streams/call.ts'
+import { isClusterError } from '../../common/model/cluster-error.ts'
+import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
+import { defaultScheduler } from '../../common/runtime/system.ts'
 
 /** Half of the streams to one peer, which leaves room for calls. */
 export const IN_FLIGHT_MAX = 2_048

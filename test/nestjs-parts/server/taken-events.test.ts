@@ -1,7 +1,7 @@
 /** What a server remembers of its events. These tests read internals, so `check:package` cannot run them. */
 import { expect, it } from 'vitest'
-import { EventQueues } from '../../src/nestjs/event-queues.ts'
-import { TakenEvents } from '../../src/nestjs/taken-events.ts'
+import { EventQueues } from '../../../src/nestjs/server/event-queues.ts'
+import { TakenEvents } from '../../../src/nestjs/server/taken-events.ts'
 
 it('recognises a repeat among events that have come out of order', () => {
   const taken = new TakenEvents()

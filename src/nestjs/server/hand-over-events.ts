@@ -12,11 +12,11 @@ import {
   repeat,
   timer,
 } from 'rxjs'
-import { isClusterError } from '../common/model/cluster-error.ts'
-import { defaultScheduler } from '../common/runtime/system.ts'
+import { isClusterError } from '../../common/model/cluster-error.ts'
+import { defaultScheduler } from '../../common/runtime/system.ts'
+import type { RouteWatch } from '../shared/route-watch.ts'
+import { type Packet, parsePacket } from '../shared/service.ts'
 import type { EventQueues } from './event-queues.ts'
-import type { RouteWatch } from './route-watch.ts'
-import { type Packet, parsePacket } from './service.ts'
 
 const IN_FLIGHT_MAX = 256
 const PAUSE_MS = 100

@@ -1,16 +1,16 @@
 /** Servers announce their patterns in a presence, where a client without `service` looks them up. */
 import type { MessageHandler } from '@nestjs/microservices'
 import { Observable } from 'rxjs'
-import type { Pid } from '../common/model/pid.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
-import { copyOf } from '../services/flow/association/cells.ts'
-import type { PresenceDefinition } from '../services/flow/definitions.ts'
-import { RECORD_BYTES_MAX, type RecordOwner } from '../services/flow/directory/record.ts'
-import { flowOf } from '../services/flow/flow.ts'
-import { PATTERNS_PRESENCE } from '../services/flow/presence/presences.ts'
-import { notSent } from '../services/flow/streams/router.ts'
-import { SubjectTrie } from '../services/flow/topics/subjects.ts'
-import type { PresenceEntry } from '../services/flow/track.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import { copyOf } from '../../services/flow/association/cells.ts'
+import type { PresenceDefinition } from '../../services/flow/definitions.ts'
+import { RECORD_BYTES_MAX, type RecordOwner } from '../../services/flow/directory/record.ts'
+import { flowOf } from '../../services/flow/flow.ts'
+import { PATTERNS_PRESENCE } from '../../services/flow/presence/presences.ts'
+import { notSent } from '../../services/flow/streams/router.ts'
+import { SubjectTrie } from '../../services/flow/topics/subjects.ts'
+import type { PresenceEntry } from '../../services/flow/track.ts'
 
 /** The key of an entry is a service. Each text of its value is a pattern behind one of `MARKS`. */
 export const PATTERNS: PresenceDefinition<typeof isTexts> = {

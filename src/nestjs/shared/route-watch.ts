@@ -1,10 +1,10 @@
 /** Follows the announced patterns, from their first use until it is released. */
 import { Observable, Subscription, type Subscriber, auditTime, filter } from 'rxjs'
-import { closedForGood } from '../common/model/closed-error.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
-import type { Flow } from '../services/flow/flow.ts'
-import type { Reach } from '../services/flow/topics/debts.ts'
-import { type PresenceEntry, presenceList } from '../services/flow/track.ts'
+import { closedForGood } from '../../common/model/closed-error.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { Flow } from '../../services/flow/flow.ts'
+import type { Reach } from '../../services/flow/topics/debts.ts'
+import { type PresenceEntry, presenceList } from '../../services/flow/track.ts'
 import { PATTERNS, Routes } from './routes.ts'
 
 /** The best first. */

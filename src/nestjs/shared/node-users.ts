@@ -1,7 +1,7 @@
 /** What must finish before `ClusterModule` closes a node. */
 import { type Observable, type Subscription, merge } from 'rxjs'
-import { ChurnSet } from '../common/base/churn-map.ts'
-import { promiseOf } from '../common/base/promise-of.ts'
+import { ChurnSet } from '../../common/base/churn-map.ts'
+import { promiseOf } from '../../common/base/promise-of.ts'
 
 interface NodeUsers {
   /** Counts the senders of held events, which gives each a name. */

@@ -1,8 +1,8 @@
 /** Lets the handler of a decoupled client work on after its caller has left, as on a broker. */
 import { type Observable, Subscription, merge, timer } from 'rxjs'
-import { CallContext } from '../common/handlers/handler-context.ts'
-import { defaultScheduler } from '../common/runtime/system.ts'
-import type { Results } from './replies.ts'
+import { CallContext } from '../../common/handlers/handler-context.ts'
+import { defaultScheduler } from '../../common/runtime/system.ts'
+import type { Results } from '../shared/replies.ts'
 
 /** Longer than ordinary work. Without a limit, a stream that never emits would stay for ever. */
 const UNANSWERED_MS = 60_000

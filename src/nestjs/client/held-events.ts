@@ -9,23 +9,32 @@
  * `PEER_DOWN`.
  */
 import { Subscription } from 'rxjs'
-import { promiseOf } from '../common/base/promise-of.ts'
-import { messageOf } from '../common/base/thrown-text.ts'
-import { isClusterError } from '../common/model/cluster-error.ts'
-import { runTask } from '../common/ports/environment.ts'
-import { servicesOf } from '../common/ports/node-services.ts'
-import { OPERATIONS } from '../common/runtime/diagnostics.ts'
-import { ANY_CONTEXT, type Context, currentContext } from '../common/runtime/subscriber-context.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
-import type { CallMeter } from '../services/flow/call-meters.ts'
-import type { RecordOwner } from '../services/flow/directory/record.ts'
-import { type Flow, findFlow } from '../services/flow/flow.ts'
-import { withoutStack } from '../services/flow/streams/calls.ts'
-import type { Reach } from '../services/flow/topics/debts.ts'
-import { topicBufBytesOf } from '../services/flow/topics/topic-queue.ts'
+import { promiseOf } from '../../common/base/promise-of.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import { isClusterError } from '../../common/model/cluster-error.ts'
+import { runTask } from '../../common/ports/environment.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import { OPERATIONS } from '../../common/runtime/diagnostics.ts'
+import {
+  ANY_CONTEXT,
+  type Context,
+  currentContext,
+} from '../../common/runtime/subscriber-context.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import type { CallMeter } from '../../services/flow/call-meters.ts'
+import type { RecordOwner } from '../../services/flow/directory/record.ts'
+import { type Flow, findFlow } from '../../services/flow/flow.ts'
+import { withoutStack } from '../../services/flow/streams/calls.ts'
+import type { Reach } from '../../services/flow/topics/debts.ts'
+import { topicBufBytesOf } from '../../services/flow/topics/topic-queue.ts'
+import {
+  type Attempts,
+  EVENT_BYTES,
+  type EventWindow,
+  type Sending,
+} from '../shared/event-window.ts'
+import { RouteWatch } from '../shared/route-watch.ts'
 import { DroppedEvents } from './dropped-events.ts'
-import { type Attempts, EVENT_BYTES, type EventWindow, type Sending } from './event-window.ts'
-import { RouteWatch } from './route-watch.ts'
 
 /** Why an event beyond the bound is dropped. */
 export const NO_ROOM = { code: 'OVERLOADED', message: 'topicBufBytes is used up' }

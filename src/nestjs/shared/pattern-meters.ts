@@ -1,7 +1,7 @@
 /** Finds the meters of a service's patterns, without building and hashing a name for each call. */
-import type { CallMeter } from '../services/flow/call-meters.ts'
-import { flowOf } from '../services/flow/flow.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
+import type { CallMeter } from '../../services/flow/call-meters.ts'
+import { flowOf } from '../../services/flow/flow.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
 
 /** The meters of one side of a service. It holds no more than the node does. */
 export class PatternMeters {

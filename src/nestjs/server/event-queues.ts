@@ -1,9 +1,9 @@
 /** Limits the event handlers that run at once, and keeps the other events in order. */
 import { BehaviorSubject, type Observable } from 'rxjs'
-import { RingQueue } from '../common/base/ring-queue.ts'
-import { EVENT_BYTES } from './event-window.ts'
+import { RingQueue } from '../../common/base/ring-queue.ts'
+import { EVENT_BYTES } from '../shared/event-window.ts'
 import type { HandledCall } from './handled-call.ts'
-import { type Context, contextForOneRun } from '../common/runtime/subscriber-context.ts'
+import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 
 /** As a socket's buffer does, a queue takes this much before its sender has to wait. */
 const BUFFER_BYTES = 16 * 2 ** 20

@@ -1,8 +1,8 @@
 /** Logs the events that are lost after their `emit` has completed. */
 import { Logger } from '@nestjs/common'
 import { Subscription } from 'rxjs'
-import { countIn } from '../common/base/count-in.ts'
-import type { Flow } from '../services/flow/flow.ts'
+import { countIn } from '../../common/base/count-in.ts'
+import type { Flow } from '../../services/flow/flow.ts'
 
 /** Drops within this time share one line of the log. */
 const REPORT_MS = 1_000

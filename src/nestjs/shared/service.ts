@@ -2,25 +2,25 @@
  * A Nest service is one stream and one topic. The pattern travels in the request, so an unknown one
  * is answered at once. Payloads are JSON, so they are converted exactly as over Nest's TCP transport.
  */
-import { isObject } from '../common/base/fields.ts'
-import type { CallMeter } from '../services/flow/call-meters.ts'
+import { isObject } from '../../common/base/fields.ts'
+import type { CallMeter } from '../../services/flow/call-meters.ts'
 import {
   type StreamDefinition,
   type TopicDefinition,
   decoderOf,
-} from '../services/flow/definitions.ts'
+} from '../../services/flow/definitions.ts'
 import {
   ATTEMPTS_MAX,
   type CallPolicy,
   type CallSetup,
   type History,
-} from '../services/flow/streams/call-setup.ts'
-import { type ServiceId, serviceId } from '../services/flow/streams/service-id.ts'
-import { DEMAND, DEMAND_BYTES } from '../services/flow/stream-call.ts'
-import type { EnvelopeHeaders } from '../common/model/envelope.ts'
-import type { FlowRequest } from '../common/ports/flow-port.ts'
-import { type Rule, withMethods } from '../common/model/check-arguments.ts'
-import { A_TEXT } from '../common/handlers/service-rules.ts'
+} from '../../services/flow/streams/call-setup.ts'
+import { type ServiceId, serviceId } from '../../services/flow/streams/service-id.ts'
+import { DEMAND, DEMAND_BYTES } from '../../services/flow/stream-call.ts'
+import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
+import type { FlowRequest } from '../../common/ports/flow-port.ts'
+import { type Rule, withMethods } from '../../common/model/check-arguments.ts'
+import { A_TEXT } from '../../common/handlers/service-rules.ts'
 
 /** A call of `send` or `emit`. */
 export interface Packet {

@@ -3,11 +3,11 @@
  * whole batch at once, so only a pattern whose handlers have proved to be quick is batched.
  */
 import { Observable, type Subscriber, Subscription, isEmpty } from 'rxjs'
-import { invalidRequest } from '../common/handlers/reply-error.ts'
-import type { Envelope } from '../common/model/envelope.ts'
-import { isClusterError } from '../common/model/cluster-error.ts'
-import type { Environment } from '../common/ports/environment.ts'
-import { OPERATIONS } from '../common/runtime/diagnostics.ts'
+import { invalidRequest } from '../../common/handlers/reply-error.ts'
+import type { Envelope } from '../../common/model/envelope.ts'
+import { isClusterError } from '../../common/model/cluster-error.ts'
+import type { Environment } from '../../common/ports/environment.ts'
+import { OPERATIONS } from '../../common/runtime/diagnostics.ts'
 import type { Attempts } from './event-window.ts'
 import { BATCH, type Packet, parsePacket } from './service.ts'
 

@@ -1,10 +1,10 @@
 /** The nodes of `ClusterModule.forTesting` that can reach each other. */
-import type { Pid } from '../common/model/pid.ts'
-import type { ClusterNode } from '../node/cluster-node.ts'
-import { internalsOf } from '../node/node-internals.ts'
-import { openNode } from '../node/open-node.ts'
-import { systemEnvironment } from '../common/runtime/system.ts'
-import { memoryTransport } from '../node/transports/memory/memory-transport.ts'
+import type { Pid } from '../../common/model/pid.ts'
+import type { ClusterNode } from '../../node/cluster-node.ts'
+import { internalsOf } from '../../node/node-internals.ts'
+import { openNode } from '../../node/open-node.ts'
+import { systemEnvironment } from '../../common/runtime/system.ts'
+import { memoryTransport } from '../../node/transports/memory/memory-transport.ts'
 
 /** A cluster is dropped with its last node, so that the next test starts afresh. */
 const CLUSTERS = new Map<string | undefined, TestingCluster>()

@@ -4,10 +4,10 @@
  */
 import { NatsRecord, type WritePacket } from '@nestjs/microservices'
 import type { Observer } from 'rxjs'
-import { messageOf } from '../common/base/thrown-text.ts'
-import { ClusterError } from '../common/model/cluster-error.ts'
-import { runtime } from '../common/runtime/runtime.ts'
-import type { Bytes } from '../services/flow/association/cells.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import { ClusterError } from '../../common/model/cluster-error.ts'
+import { runtime } from '../../common/runtime/runtime.ts'
+import type { Bytes } from '../../services/flow/association/cells.ts'
 
 /** What Nest tells a caller about an error that no filter has handled. */
 export const INTERNAL_ERROR = { status: 'error', message: 'Internal server error' }

@@ -1,10 +1,10 @@
 /** Counts and traces the outcome of one message or event, which Nest passes on as a value. */
 import type { Subscription } from 'rxjs'
-import { messageOf } from '../common/base/thrown-text.ts'
-import { type CallMeter, codeOf } from '../services/flow/call-meters.ts'
-import type { Envelope } from '../common/model/envelope.ts'
-import type { FailOperation } from '../common/runtime/diagnostics.ts'
-import type { Results } from './replies.ts'
+import { messageOf } from '../../common/base/thrown-text.ts'
+import { type CallMeter, codeOf } from '../../services/flow/call-meters.ts'
+import type { Envelope } from '../../common/model/envelope.ts'
+import type { FailOperation } from '../../common/runtime/diagnostics.ts'
+import type { Results } from '../shared/replies.ts'
 
 /** It waits from its creation until `start`. Its duration ends with the handler's first result. */
 export class HandledCall implements Results {
