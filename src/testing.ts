@@ -80,17 +80,17 @@ export { replay, replayAsync } from './testing/explore/replay.ts'
 export type { ExploreReport } from './testing/explore/summary/explore-report.ts'
 export type { ExploreWarning } from './testing/simulation/census/counts.ts'
 export type { Scenario } from './testing/explore/scenario.ts'
-export { parsePlan, type Plan, renderPlan } from './testing/explore/plan.ts'
-export type { PlanCommand } from './testing/explore/plan.ts'
-export { chaos } from './testing/explore/chaos.ts'
+export { parsePlan, type Plan, renderPlan } from './testing/explore/shared/plan.ts'
+export type { PlanCommand } from './testing/explore/shared/plan.ts'
+export { chaos } from './testing/explore/faults/chaos.ts'
 export {
   type ChaosKind,
   type ChaosOptions,
   DEFAULT_KINDS,
   DISK_KINDS,
-} from './testing/explore/chaos-options.ts'
-export type { ShrinkOptions } from './testing/explore/shrink.ts'
-export type { PlanRun } from './testing/explore/run-plan.ts'
+} from './testing/explore/faults/chaos-options.ts'
+export type { ShrinkOptions } from './testing/explore/shrink/shrink.ts'
+export type { PlanRun } from './testing/explore/run/run-plan.ts'
 
 export {
   type RegisterCall,

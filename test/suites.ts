@@ -45,6 +45,6 @@ export const SHARED = slow([
   'raft/store/{closing,frames}',
   'services/flow/{order,record-limit,bus/*}',
   'services/flow/streams/{many-streams,max-streams,relays,starts,workloads}',
-  'testing/explore/{accidents,delivery,disk-faults,two-phase-commit}',
+  'testing/explore/{accidents,delivery,faults/disk-faults,two-phase-commit}',
   'testing/{linearizable,marbles,simulation,simulation/checks,simulation/time}/*',
 ])

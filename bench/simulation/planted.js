@@ -214,8 +214,8 @@ async function foundByError(error, passes) {
 
 /** Returns a function that says whether the plan of a failure passes in a scenario without the bug. */
 async function passesIn(correct) {
-  const { planRun } = await import(compiled('src/testing/explore/run-plan.ts'))
-  const { finishNow } = await import(compiled('src/testing/explore/runs.ts'))
+  const { planRun } = await import(compiled('src/testing/explore/run/run-plan.ts'))
+  const { finishNow } = await import(compiled('src/testing/explore/shared/runs.ts'))
   return ({ plan }) => finishNow(planRun(correct, plan)).violation === undefined
 }
 

@@ -1,7 +1,7 @@
 /** The former types of `rx-cluster/testing`. */
 import type { ExploreFailure, FailureSize } from '../testing/explore/failure.ts'
-import type { PlanCommand } from '../testing/explore/plan.ts'
-import type { PlanRun } from '../testing/explore/run-plan.ts'
+import type { PlanRun } from '../testing/explore/run/run-plan.ts'
+import type { PlanCommand } from '../testing/explore/shared/plan.ts'
 import type { MarbleOutputs } from '../testing/marbles/command.ts'
 import type { MarbleContext } from '../testing/marbles/context.ts'
 import type { MarbleDrawing, MarbleMark, MarbleSign } from '../testing/marbles/drawing.ts'

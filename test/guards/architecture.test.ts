@@ -30,6 +30,7 @@ describe('the layers of src', () => {
     'raft/store/client',
     'services/flow/retained',
     'services/flow/topics',
+    'testing/explore',
   ])('have no circle of values between the folders of %s', (name) => {
     const inside = SOURCES.filter(({ path }) => path.startsWith(`src/${name}/`))
     const folders = [...new Set(inside.map(({ path }) => posix.dirname(path)))].map((path) => ({

@@ -19,7 +19,7 @@ const ON_REAL_PROCESSES = {
   backups: 'raft/backup/how-to',
   'durable files': 'common/files/killed-process',
   recordings: 'dashboard/browser',
-  explore: 'testing/explore/stuck-worker',
+  explore: 'testing/explore/search/stuck-worker',
   NestJS: 'nestjs/processes',
   'Socket.IO': 'socket-io/processes',
   browsers: 'examples/browsers',

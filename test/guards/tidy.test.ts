@@ -40,8 +40,8 @@ const AMBIENT_ALLOWED = [
   'src/testing/simulation/time/refused-calls.ts',
   'src/testing/simulation/async/',
   // Worker threads answer with promises, and progress is reported in real time.
-  'src/testing/explore/load-scenario.ts',
-  'src/testing/explore/worker-pool.ts',
+  'src/testing/explore/search/load-scenario.ts',
+  'src/testing/explore/search/worker-pool.ts',
   'src/testing/explore/explore.ts',
 ]
 
@@ -64,8 +64,8 @@ const PLAIN_ERRORS_ALLOWED = new Set([
   // Bugs of the library itself.
   'src/common/codec/bytes/id-cache.ts',
   'src/testing/replay/replay-world.ts',
-  'src/testing/explore/shrink.ts',
-  'src/testing/explore/runs.ts',
+  'src/testing/explore/shrink/shrink.ts',
+  'src/testing/explore/shared/runs.ts',
   'src/common/keys/key-text.ts',
   'src/node/transports/zmq/sockets.ts',
 ])

@@ -1,13 +1,13 @@
 /** The program of a worker thread: runs the seeds that the main thread sends. */
 import { isError } from '../../common/base/built-ins.ts'
-import type { WorkerReply, SeedRange } from './worker-pool.ts'
+import type { WorkerReply, SeedRange } from './search/worker-pool.ts'
 import { parentPort, workerData } from 'node:worker_threads'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Scenario } from './scenario.ts'
-import { loadScenario } from './load-scenario.ts'
-import { AFTER_THE_SEARCH, rememberRun } from './check-repeatable.ts'
-import { type Runs, finish } from './runs.ts'
-import { trySeeds } from './try-seeds.ts'
+import { loadScenario } from './search/load-scenario.ts'
+import { AFTER_THE_SEARCH, rememberRun } from './search/check-repeatable.ts'
+import { type Runs, finish } from './shared/runs.ts'
+import { trySeeds } from './search/try-seeds.ts'
 
 let loading: Promise<Scenario> | undefined
 /** Repeats the first seed of this thread, which has its own copy of every module. */

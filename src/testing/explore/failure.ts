@@ -2,24 +2,29 @@
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
-import { type Runs, finishNow } from './runs.ts'
+import { type Runs, finishNow } from './shared/runs.ts'
 import type { Scenario } from './scenario.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { SimulationError, violationText } from '../simulation/checks/simulation-error.ts'
 import { renderDelay } from '../simulation/faults/fault-parts.ts'
 import { EVERY_CALL_ANSWERED } from '../log-checks/answers-every-call.ts'
-import { commandsAdvice } from './check-repeatable.ts'
-import { renderFailure } from './render-failure.ts'
-import { NodeStates } from './report/node-states.ts'
+import { commandsAdvice } from './search/check-repeatable.ts'
+import { renderFailure } from './report/render-failure.ts'
+import { NodeStates } from './run/node-states.ts'
 import { renderPage } from './report/render-page.ts'
 import type { WaitingTime } from './report/shorten.ts'
 import { storyOf } from './report/story.ts'
-import { generatePlan, isAimed } from './generate-plan.ts'
-import { type Plan, renderPlan } from './plan.ts'
-import { type PlanOutcome, type PlanRun, planRun } from './run-plan.ts'
-import { type ShrinkOptions, type ShrinkProgress, type ShrinkResult, shrink } from './shrink.ts'
-import { type CausalHistory, annotate, causalHistoryOf } from './causal-history.ts'
-import { truncateAtViolation } from './smaller-plans.ts'
+import { generatePlan, isAimed } from './run/generate-plan.ts'
+import { type Plan, renderPlan } from './shared/plan.ts'
+import { type PlanOutcome, type PlanRun, planRun } from './run/run-plan.ts'
+import {
+  type ShrinkOptions,
+  type ShrinkProgress,
+  type ShrinkResult,
+  shrink,
+} from './shrink/shrink.ts'
+import { type CausalHistory, annotate, causalHistoryOf } from './run/causal-history.ts'
+import { truncateAtViolation } from './shrink/smaller-plans.ts'
 import { describeThrown } from '../simulation/time/call-site.ts'
 
 /** The number of events in a failure, by kind. */

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterError } from '../../../src/common/model/cluster-error.ts'
 import type { ClusterNode } from '../../../src/node/cluster-node.ts'
-import { chaos } from '../../../src/testing/explore/chaos.ts'
+import { chaos } from '../../../src/testing/explore/faults/chaos.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 import { simulate } from '../../../src/testing/simulation/simulate.ts'
 

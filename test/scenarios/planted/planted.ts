@@ -4,7 +4,7 @@ import { type CounterBug, counter, counterSafety, counterLiveness } from './coun
 import { type LockBug, lock, lockSafety, lockLiveness } from './lock.ts'
 import { type RegisterBug, register, registerSafety, registerLiveness } from './register.ts'
 import type { Random } from '../../../src/common/base/seeded-random.ts'
-import type { PlanCommand, Plan } from '../../../src/testing/explore/plan.ts'
+import type { PlanCommand, Plan } from '../../../src/testing/explore/shared/plan.ts'
 import type { Pid } from '../../../src/common/model/pid.ts'
 import type { Scenario } from '../../../src/testing/explore/scenario.ts'
 import type { World } from '../../../src/testing/simulation/world.ts'

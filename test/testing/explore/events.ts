@@ -1,7 +1,7 @@
 /** Trace events and plans, written by hand. */
 import type { Incarnation } from '../../../src/common/model/envelope.ts'
 import type { ReceivedEvent, SentEvent, TraceEvent } from '../../../src/node/recording/trace-event.ts'
-import { type Plan, parsePlan } from '../../../src/testing/explore/plan.ts'
+import { type Plan, parsePlan } from '../../../src/testing/explore/shared/plan.ts'
 
 const incarnation = 'i' as Incarnation
 let lastMsgId = 0

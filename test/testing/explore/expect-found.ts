@@ -3,7 +3,7 @@ import type { ProtocolName } from '../../scenarios/planted/planted.ts'
 import { SimulationError } from '../../../src/testing/simulation/checks/simulation-error.ts'
 import { explore } from '../../../src/testing/explore/explore.ts'
 import { expect } from 'vitest'
-import { parsePlan, renderPlan } from '../../../src/testing/explore/plan.ts'
+import { parsePlan, renderPlan } from '../../../src/testing/explore/shared/plan.ts'
 import { replay } from '../../../src/testing/explore/replay.ts'
 import { plantedScenario } from '../../scenarios/planted/planted.ts'
 

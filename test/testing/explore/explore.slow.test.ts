@@ -1,14 +1,14 @@
 /** Exploring: many plans, long shrinking, and worker threads. */
 // @module-tag simulation
 import { describe, expect, it } from 'vitest'
-import { generatePlan, generateSmallPlan } from '../../../src/testing/explore/generate-plan.ts'
+import { generatePlan, generateSmallPlan } from '../../../src/testing/explore/run/generate-plan.ts'
 import { explore } from '../../../src/testing/explore/explore.ts'
-import { fewerPeers, planEventsOf, timeOf, withPlanEvents } from '../../../src/testing/explore/smaller-plans.ts'
-import { mutatePlan } from '../../../src/testing/explore/mutate-plan.ts'
-import { type Plan, parsePlan, renderPlan } from '../../../src/testing/explore/plan.ts'
+import { fewerPeers, planEventsOf, timeOf, withPlanEvents } from '../../../src/testing/explore/shrink/smaller-plans.ts'
+import { mutatePlan } from '../../../src/testing/explore/shrink/mutate-plan.ts'
+import { type Plan, parsePlan, renderPlan } from '../../../src/testing/explore/shared/plan.ts'
 import type { World } from '../../../src/testing/simulation/world.ts'
 import { ROOT } from '../../guards/sources.ts'
-import { finishNow } from '../../../src/testing/explore/runs.ts'
+import { finishNow } from '../../../src/testing/explore/shared/runs.ts'
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { replay } from '../../../src/testing/explore/replay.ts'
@@ -17,7 +17,7 @@ import { runPlan } from './run-plan.ts'
 import { plantedScenario } from '../../scenarios/planted/planted.ts'
 import { seededRandom } from '../../../src/common/base/seeded-random.ts'
 import { RELAY } from './relay.ts'
-import { shrink } from '../../../src/testing/explore/shrink.ts'
+import { shrink } from '../../../src/testing/explore/shrink/shrink.ts'
 
 describe('a plan', () => {
   it('gives the same run each time', () => {

@@ -1,7 +1,7 @@
 /** A scenario that does nothing, and the runs of its first seeds. */
 import * as rx from 'rxjs'
 import { type Scenario, type TraceEvent } from '../../../src/testing.ts'
-import { generatePlan } from '../../../src/testing/explore/generate-plan.ts'
+import { generatePlan } from '../../../src/testing/explore/run/generate-plan.ts'
 import { runPlan } from './run-plan.ts'
 
 export const idle: Scenario = { peers: 3, untilMs: 3_000, protocol: () => rx.NEVER }

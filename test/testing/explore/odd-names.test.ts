@@ -3,7 +3,7 @@ import { filter, map } from 'rxjs'
 import { expect, it } from 'vitest'
 import { systemEnvironment } from '../../../src/common/runtime/system.ts'
 import { type Scenario, explore, parsePlan, renderPlan, replay } from '../../../src/testing.ts'
-import { checkPlan } from '../../../src/testing/explore/check-scenario.ts'
+import { checkPlan } from '../../../src/testing/explore/search/check-scenario.ts'
 import { takeUnexpectedWarnings } from '../../warnings.ts'
 import { planOf } from './events.ts'
 

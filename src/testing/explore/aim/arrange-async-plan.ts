@@ -1,8 +1,8 @@
 /** What a seed of an async scenario does around its commands, where a service has work half done. */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
-import type { Plan } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'
+import type { Plan } from '../shared/plan.ts'
 import { allowedKinds } from './tactics.ts'
 
 const SEED_OFFSET = 7 * 2 ** 40

@@ -1,8 +1,8 @@
 /** The part of the tactics that is known before a run: the times of commands, and restarts. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
-import type { Plan, PlanCommand } from '../plan.ts'
 import type { Scenario } from '../scenario.ts'
+import type { Plan, PlanCommand } from '../shared/plan.ts'
 import { type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
 /** Enough for a process to read its state before its command. */

@@ -7,13 +7,13 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { type TimedFault, crashLosing } from '../../simulation/faults/fault.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
-import { shuffled } from '../chaos.ts'
-import { DEFAULT_KINDS } from '../chaos-options.ts'
-import type { Plan } from '../plan.ts'
-import { longestFaultMsOf, processTacticsOf } from '../process-faults.ts'
+import { shuffled } from '../shared/random-choice.ts'
+import { DEFAULT_KINDS } from '../faults/chaos-options.ts'
+import type { Plan } from '../shared/plan.ts'
+import { longestFaultMsOf, processTacticsOf } from '../faults/process-faults.ts'
 import type { Scenario } from '../scenario.ts'
 import { AimedFaults } from './aimed-faults.ts'
-import { oneOfFrom } from './tactics.ts'
+import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 61 * 2 ** 40
 /** A supervisor's quickest restart, an ordinary one, and none until the faults end. */

@@ -5,13 +5,14 @@
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Fault, TimedFault } from '../../simulation/faults/fault.ts'
-import { shuffled } from '../chaos.ts'
-import { targetsOf } from '../lasting-faults.ts'
-import type { Plan, PlanCommand } from '../plan.ts'
+import { shuffled } from '../shared/random-choice.ts'
+import { targetsOf } from '../faults/lasting-faults.ts'
+import type { Plan, PlanCommand } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
 import { stepMsOf } from './arrange-plan.ts'
 import { recoveryStyleOf } from './recovery-style.ts'
-import { allowedKinds, crashKindOf, oneOfFrom } from './tactics.ts'
+import { allowedKinds, crashKindOf } from './tactics.ts'
+import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SHARE_SEED_OFFSET = 23 * 2 ** 40
 const ROUNDS_SEED_OFFSET = 29 * 2 ** 40

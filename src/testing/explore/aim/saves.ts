@@ -3,7 +3,8 @@ import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Scenario } from '../scenario.ts'
 import type { AimedFaults } from './aimed-faults.ts'
-import { allowedKinds, crashKindOf, oneOfFrom } from './tactics.ts'
+import { allowedKinds, crashKindOf } from './tactics.ts'
+import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 37 * 2 ** 40
 /** The share of seeds with such crashes. The rest keep the faults of their style undisturbed. */

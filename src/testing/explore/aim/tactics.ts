@@ -4,6 +4,7 @@
  */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
+import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 
 /** The kinds that `envelopeFaults` may list. */
 export const ENVELOPE_KINDS: readonly string[] = ['drop', 'duplicate', 'delay', 'reorder', 'self']
@@ -66,13 +67,6 @@ export interface Tactics {
   readonly gap: number
   /** Processes restart just before a command. */
   readonly amnesia: number
-}
-
-/** Draws one of its arguments. */
-export type OneOf = <T>(...items: readonly T[]) => T
-
-export function oneOfFrom(random: Random): OneOf {
-  return (...items) => items[Math.floor(random() * items.length)] as never
 }
 
 /** The styles, each with its share of the seeds. */

@@ -1,7 +1,8 @@
 /** The styles that force one change of leader after another. */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
-import { type OneOf, allowedKinds, oneOfFrom } from './tactics.ts'
+import { allowedKinds } from './tactics.ts'
+import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 import { recoveryStyleOf } from './recovery-style.ts'
 import { isInRounds } from './rounds.ts'
 

@@ -6,13 +6,14 @@ import type { SentEvent, TraceEvent } from '../../../node/recording/trace-event.
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import type { EnvelopeFault, Fault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
-import { shuffled } from '../chaos.ts'
-import type { Plan } from '../plan.ts'
+import { shuffled } from '../shared/random-choice.ts'
+import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { AimedFaults, Hit } from './aimed-faults.ts'
 import { stepMsOf } from './arrange-plan.ts'
 import { Heartbeats, type News, Said, kindOf } from './news.ts'
-import { type OneOf, allowedKinds, crashKindOf, oneOfFrom } from './tactics.ts'
+import { allowedKinds, crashKindOf } from './tactics.ts'
+import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 import type { Moment, TurnoverTactics } from './turnover-tactics.ts'
 
 /** A longer plan takes too long to shrink. */

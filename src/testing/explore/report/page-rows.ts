@@ -5,7 +5,7 @@ import { fateOf } from '../../simulation/envelopes/message-name.ts'
 import type { Violation } from '../../simulation/world.ts'
 import type { TracedEnvelope } from './envelopes.ts'
 import { lossNotes, lossText } from './losses.ts'
-import { REPORTED, type StateChange } from './node-states.ts'
+import { REPORTED, type StateChange } from '../run/node-states.ts'
 import type { Message, Step } from './story.ts'
 import { isSame } from '../../values.ts'
 

@@ -6,7 +6,7 @@ import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Timer } from '../../simulation/time/virtual-clock.ts'
 import { AimedFaults, type Hit } from '../aim/aimed-faults.ts'
-import type { PlanCommand } from '../plan.ts'
+import type { PlanCommand } from '../shared/plan.ts'
 import { type Step, fingerprintOf, isCause } from './schedule.ts'
 
 /** The resolution of virtual time. */

@@ -10,8 +10,8 @@ import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { parseFault } from '../../simulation/faults/fault-syntax.ts'
 import type { Fault, TimedFault } from '../../simulation/faults/fault.ts'
 import { toMicros } from '../../simulation/time/micros.ts'
-import type { AnnotatedEvent } from '../causal-history.ts'
-import type { Plan, PlanCommand } from '../plan.ts'
+import type { AnnotatedEvent } from '../run/causal-history.ts'
+import type { Plan, PlanCommand } from '../shared/plan.ts'
 
 /** Identifies a send in another run, in which the numbers and lists of its message may differ. */
 interface Fingerprint {

@@ -1,8 +1,8 @@
 /** Finds what has happened in no seed, although the scenario seems to be about it. */
 import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
 import { isMethodOf } from '../../simulation/faults/call-faults.ts'
-import type { SeedCounts } from '../coverage.ts'
 import type { Scenario } from '../scenario.ts'
+import type { SeedCounts } from '../search/coverage.ts'
 
 /** With fewer commands or calls than this, faults alone may explain why none succeeded. */
 const ATTEMPTS_MIN = 5

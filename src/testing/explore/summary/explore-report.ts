@@ -3,12 +3,12 @@ import { stripVTControlCharacters } from 'node:util'
 import { escapeText } from '../../../common/base/escape-text.ts'
 import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
 import { hintsIn } from '../../simulation/census/hints.ts'
-import { allowedBy } from '../run-plan.ts'
+import { allowedBy } from '../run/run-plan.ts'
 import type { Scenario } from '../scenario.ts'
-import type { SeedResults } from '../try-seeds.ts'
+import type { SeedResults } from '../search/try-seeds.ts'
 import { type Outcomes, absencesIn, outcomesText, rowsOf, uncalledHandlers } from './absences.ts'
 import { notTriedLines } from './not-tried.ts'
-import { OUTAGE_ROOM_MS } from '../lasting-faults.ts'
+import { OUTAGE_ROOM_MS } from '../faults/lasting-faults.ts'
 
 /** What a search has exercised. The numbers are sums over all seeds. */
 export interface ExploreReport {

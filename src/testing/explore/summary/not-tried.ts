@@ -1,7 +1,7 @@
 /** The lines of a report that name the faults which a search has left out, or has hardly tried. */
-import { DEFAULT_EVERY_MS, DEFAULT_KINDS } from '../chaos-options.ts'
+import { DEFAULT_EVERY_MS, DEFAULT_KINDS } from '../faults/chaos-options.ts'
 import type { Scenario } from '../scenario.ts'
-import type { SeedResults } from '../try-seeds.ts'
+import type { SeedResults } from '../search/try-seeds.ts'
 
 /** With fewer seeds, chance may explain why a fault is rare. */
 const SEEDS_MIN = 100

@@ -4,7 +4,7 @@ import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-eve
 import { GRACE_MS } from '../../../services/flow/tuning.ts'
 import type { Census } from '../../simulation/census/census.ts'
 import { isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
-import type { Plan } from '../plan.ts'
+import type { Plan } from '../shared/plan.ts'
 
 /** Faults that only end others. */
 const RECOVERY =

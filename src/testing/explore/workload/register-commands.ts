@@ -2,9 +2,9 @@
 import type { Random } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { POSSIBLE_PIDS } from '../aim/rounds.ts'
-import { oneOfFrom } from '../aim/tactics.ts'
-import { shuffled } from '../chaos.ts'
-import type { Plan, PlanCommand } from '../plan.ts'
+import { oneOfFrom } from '../shared/random-choice.ts'
+import { shuffled } from '../shared/random-choice.ts'
+import type { Plan, PlanCommand } from '../shared/plan.ts'
 
 /** Bugs of elections need a quiet log, and those of pipelines a busy one. */
 const CALLS_MIN = 3

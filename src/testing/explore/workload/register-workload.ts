@@ -28,9 +28,9 @@ import { type AppliedEntry, oneEntryPerIndex } from '../../log-checks/one-entry-
 import { type CallRecord, recordCalls } from '../../log-checks/record-calls.ts'
 import { linearizableUniqueWrites } from '../../log-checks/unique-writes.ts'
 import type { AsyncWorld, SimulatedLocal } from '../../simulation/world.ts'
-import { targetsOf } from '../lasting-faults.ts'
-import type { Plan, PlanCommand } from '../plan.ts'
+import { targetsOf } from '../faults/lasting-faults.ts'
 import type { Scenario } from '../scenario.ts'
+import type { Plan, PlanCommand } from '../shared/plan.ts'
 import { registerCommands } from './register-commands.ts'
 
 /** A call of a client. Its id is unique in a run, and so is the value of a write. */

@@ -7,7 +7,7 @@ import type { Scenario } from '../../../../src/testing.ts'
 import { isInRounds } from '../../../../src/testing/explore/aim/rounds.ts'
 import { tacticsOf } from '../../../../src/testing/explore/aim/tactics.ts'
 import { turnoverOf } from '../../../../src/testing/explore/aim/turnover-tactics.ts'
-import { aimed, seeds } from '../aimed-runs.ts'
+import { aimed, seeds } from './aimed-runs.ts'
 
 const QUARTER_MS = 500
 const Beats = defineTopic({ name: 'beats', value: z.number() })

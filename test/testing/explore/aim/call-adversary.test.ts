@@ -5,7 +5,7 @@ import type { Scenario } from '../../../../src/testing/explore/scenario.ts'
 import type { Passage } from '../../../../src/testing/simulation/faults/call-faults.ts'
 import type { CallFault, TimedFault } from '../../../../src/testing/simulation/faults/fault.ts'
 import type { SimWorld } from '../../../../src/testing/simulation/sim-world.ts'
-import { seeds } from '../aimed-runs.ts'
+import { seeds } from './aimed-runs.ts'
 import { planOf } from '../events.ts'
 import { idle } from '../idle-runs.ts'
 

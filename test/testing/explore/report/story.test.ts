@@ -1,7 +1,7 @@
 /** The steps of a failure, and the legend that its marbles give them. */
 import { describe, expect, it } from 'vitest'
 import type { TraceEvent } from '../../../../src/node/recording/trace-event.ts'
-import { renderFailure } from '../../../../src/testing/explore/render-failure.ts'
+import { renderFailure } from '../../../../src/testing/explore/report/render-failure.ts'
 import { shortened } from '../../../../src/testing/explore/report/shorten.ts'
 import { oneLine, storyOf } from '../../../../src/testing/explore/report/story.ts'
 import { call, crashed, delivered, fault, hit, output, planOf, rounds, sent, started, timer } from '../events.ts'

@@ -1,0 +1,106 @@
+/** Long-lasting faults: nodes that stay down, and outages in which peers are lost. */
+import { seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TimedFault } from '../../simulation/faults/fault.ts'
+import { oneOfFrom } from '../shared/random-choice.ts'
+import { DEFAULT_KINDS } from './chaos-options.ts'
+import { randomSplit } from './chaos.ts'
+import { shuffled } from '../shared/random-choice.ts'
+import type { Plan } from '../shared/plan.ts'
+import type { Scenario } from '../scenario.ts'
+
+const DOWN_SEED_OFFSET = 17 * 2 ** 40
+const OUTAGE_SEED_OFFSET = 19 * 2 ** 40
+/** The share of seeds with either fault. Most bugs show only when all nodes meet again. */
+const SHARE = 0.25
+/** The shortest outage. Topics have a gap after 10 s, and jobs a second owner after 12 s. */
+const OUTAGE_MS = 15_000
+/** Nodes have met by this time, so that they have peers to lose. */
+const MET_MS = 1_000
+/** The time with faults that a long outage needs. */
+export const OUTAGE_ROOM_MS = MET_MS + OUTAGE_MS
+/** The start of an outage is the best of this many draws. */
+const STARTS = 8
+
+/** Returns the pids of a plan, without those that are spared. */
+export function targetsOf({ spared }: Pick<Scenario, 'spared'>, { peers }: Plan): readonly Pid[] {
+  return Array.from({ length: peers }, (_, index) => index + 1).filter(
+    (pid) => !spared?.includes(pid),
+  )
+}
+
+/** Lets some nodes of some seeds stay down. */
+export function withNodesDown(scenario: Scenario, plan: Plan): Plan {
+  const { staysDown = 0 } = scenario
+  const random = seededRandom(plan.seed + DOWN_SEED_OFFSET)
+  if (random() >= SHARE) return plan
+  const count = random() < 0.75 ? staysDown : Math.ceil(random() * staysDown)
+  const down = shuffled(random, targetsOf(scenario, plan))
+    .slice(0, count)
+    .sort((a, b) => a - b)
+  return down.length === 0 ? plan : { ...plan, down, ...(random() < 0.5 && { isCutOff: true }) }
+}
+
+/** Crashes the nodes that stay down before the last command, which the others then serve alone. */
+export function withEarlyCrashes(plan: Plan): Plan {
+  const { down, isCutOff, commands, healedMs = 0 } = plan
+  const atMs = Math.floor(commands.reduce((last, command) => Math.max(last, command.atMs), -1))
+  if (down === undefined || isCutOff || atMs < 0 || atMs >= healedMs) return plan
+  const isComeback = ({ fault, atMs: ms }: TimedFault): boolean =>
+    fault.type === 'restart' && ms >= atMs && down.includes(fault.pid)
+  const crashes = down.map((pid): TimedFault => ({ atMs, fault: { type: 'crash', pid } }))
+  return { ...plan, faults: [...plan.faults.filter((one) => !isComeback(one)), ...crashes] }
+}
+
+/** Holds a partition or a pause in some seeds, where commands come during and after it. */
+export function withLongOutage(scenario: Scenario, plan: Plan): Plan {
+  const { faults: options = {} } = scenario
+  const { healedMs = 0, commands, peers } = plan
+  if (
+    options === false ||
+    options.durationMs !== undefined ||
+    healedMs < OUTAGE_ROOM_MS ||
+    peers < 2
+  )
+    return plan
+  const random = seededRandom(plan.seed + OUTAGE_SEED_OFFSET)
+  const oneOf = oneOfFrom(random)
+  const kinds = options.kinds ?? DEFAULT_KINDS
+  const type = oneOf(
+    ...(['partition', 'partition', 'pause'] as const).filter((kind) => kinds.includes(kind)),
+  )
+  const pid = oneOf(...targetsOf(scenario, plan))
+  if (random() >= SHARE || type === undefined || (type === 'pause' && pid === undefined))
+    return plan
+  const roomMs = healedMs - OUTAGE_ROOM_MS
+  const lengthMs = OUTAGE_MS + Math.floor(random() * Math.min(roomMs / 2, 2 * OUTAGE_MS))
+  const hasCommand = (fromMs: number, toMs: number): number =>
+    Number(commands.some(({ atMs }) => atMs >= fromMs && atMs < toMs))
+  const scoreOf = (ms: number): number =>
+    2 * hasCommand(ms, ms + lengthMs) + hasCommand(ms + lengthMs, Infinity)
+  const fromMs = Array.from(
+    { length: STARTS },
+    () => MET_MS + Math.floor(random() * (healedMs - MET_MS - lengthMs)),
+  ).reduce((best, ms) => (scoreOf(ms) > scoreOf(best) ? ms : best))
+  const toMs = fromMs + lengthMs
+  const outage: readonly TimedFault[] =
+    type === 'pause'
+      ? [
+          { atMs: fromMs, fault: { type, pid } },
+          { atMs: toMs, fault: { type: 'resume', pid } },
+        ]
+      : [
+          { atMs: fromMs, fault: { type, groups: randomSplit(random, targetsOf({}, plan)) } },
+          { atMs: toMs, fault: { type: 'heal' } },
+        ]
+  // Other faults would end the outage, or wipe out the state that it has left stale.
+  const enders = new Set([
+    'crash',
+    'power-off',
+    ...(type === 'pause' ? ['pause', 'resume'] : ['partition', 'heal', 'cut', 'restore']),
+  ])
+  const others = plan.faults.filter(
+    ({ atMs, fault }) => atMs < fromMs || atMs > toMs || !enders.has(fault.type),
+  )
+  return { ...plan, faults: [...others, ...outage].sort((a, b) => a.atMs - b.atMs) }
+}

@@ -1,0 +1,82 @@
+/** The part of `processFaults` that is known before a run: late links, and the order after a pause. */
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { TimedFault } from '../../simulation/faults/fault.ts'
+import type { Scenario } from '../scenario.ts'
+import type { Plan } from '../shared/plan.ts'
+import { DEFAULT_KINDS } from './chaos-options.ts'
+import { randomSplit } from './chaos.ts'
+import { targetsOf } from './lasting-faults.ts'
+
+const TACTICS_SEED_OFFSET = 53 * 2 ** 40
+const LINKS_SEED_OFFSET = 59 * 2 ** 40
+/** Shares of the seeds. Late links have the least, because little else happens while they last. */
+const SHARES = { crashes: 0.5, lateLinks: 0.25, inboxFirst: 0.5 }
+/** The styles of `envelopeFaults` need undisturbed rounds, so they keep most seeds to themselves. */
+const SHARE_BESIDE_STYLES = 1 / 3
+/** Between real processes, traffic resumed up to about 3 s after a partition had ended. */
+const LATE_MS_MAX = 3_000
+/** Every link across a split of 16 nodes. A longer plan takes too long to run and to shrink. */
+const LATE_LINKS_MAX = 64
+
+/** Which parts of `processFaults` a seed uses. */
+interface ProcessTactics {
+  readonly hasCrashes: boolean
+  readonly hasLateLinks: boolean
+  readonly isInboxFirst: boolean
+}
+
+/** Draws the tactics of a seed. */
+export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): ProcessTactics {
+  const random = seededRandom(seed + TACTICS_SEED_OFFSET)
+  const mayDisturb = !envelopeFaults || random() < SHARE_BESIDE_STYLES
+  return {
+    hasCrashes: mayDisturb && random() < SHARES.crashes,
+    hasLateLinks: mayDisturb && random() < SHARES.lateLinks,
+    isInboxFirst: random() < SHARES.inboxFirst,
+  }
+}
+
+/** Returns how long an added fault may last. `durationMs` is a mean, and a late link takes a quarter of this. */
+export function longestFaultMsOf({ faults }: Scenario): number {
+  return 4 * ((faults || {}).durationMs ?? Infinity)
+}
+
+/** Adds late links to the plans of some seeds, and lets the pauses of some end with the inbox. */
+export function withProcessFaults(scenario: Scenario, plan: Plan): Plan {
+  const { processFaults, faults: options = {} } = scenario
+  if (!processFaults || options === false) return plan
+  const { hasLateLinks, isInboxFirst } = processTacticsOf(scenario, plan.seed)
+  const faults = plan.faults.map(({ atMs, fault }) => ({
+    atMs,
+    fault: isInboxFirst && fault.type === 'resume' ? { ...fault, isInboxFirst } : fault,
+  }))
+  const { kinds = DEFAULT_KINDS } = options
+  if (!hasLateLinks || !kinds.includes('cut')) return { ...plan, faults }
+  const random = seededRandom(plan.seed + LINKS_SEED_OFFSET)
+  const late = lateLinks(random, plan, Math.min(LATE_MS_MAX, longestFaultMsOf(scenario)))
+  return { ...plan, faults: [...faults, ...late] }
+}
+
+/** Keeps each link across a split cut for a time of its own, at the start and after each partition. */
+function* lateLinks(random: Random, plan: Plan, lateMsMax: number): Iterable<TimedFault> {
+  const { healedMs = plan.untilMs } = plan
+  const start: TimedFault = { atMs: 0, fault: { type: 'heal' } }
+  let groups = randomSplit(random, targetsOf({}, plan))
+  for (const { atMs, fault } of [start, ...plan.faults].sort((a, b) => a.atMs - b.atMs)) {
+    if (fault.type === 'partition') groups = fault.groups
+    if (fault.type !== 'heal') continue
+    for (const [from, to] of linksAcross(groups)) {
+      const lateMs = Math.floor(Math.min(lateMsMax, healedMs - atMs) * random() ** 3)
+      if (lateMs <= 0) continue
+      yield { atMs, fault: { type: 'cut', from, to, both: true } }
+      yield { atMs: atMs + lateMs, fault: { type: 'restore', from, to, both: true } }
+    }
+    groups = []
+  }
+}
+
+function linksAcross([left = [], right = []]: readonly (readonly Pid[])[]): [Pid, Pid][] {
+  const links = left.flatMap((from) => right.map((to): [Pid, Pid] => [from, to]))
+  return links.slice(0, LATE_LINKS_MAX)
+}

@@ -1,0 +1,153 @@
+/** Generates the plan of a seed. */
+import type { Plan } from '../shared/plan.ts'
+import type { Scenario } from '../scenario.ts'
+import { arrangeAsyncPlan } from '../aim/arrange-async-plan.ts'
+import { arrangePlan } from '../aim/arrange-plan.ts'
+import { recoveryStyleOf } from '../aim/recovery-style.ts'
+import { SKEW, chaos } from '../faults/chaos.ts'
+import type { Delay } from '../../simulation/faults/fault.ts'
+import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
+import { arrangeRounds, isInRounds, withStalledDisks } from '../aim/rounds.ts'
+import { withEarlyCrashes, withLongOutage, withNodesDown } from '../faults/lasting-faults.ts'
+import { withProcessFaults } from '../faults/process-faults.ts'
+
+/** A plan and its run use different random numbers, although they have the same seed. */
+const PLAN_SEED_OFFSET = 2 ** 40
+
+/** Delays are drawn apart from the faults, so that a seed keeps its faults with any delay. */
+const DELAY_SEED_OFFSET = 3 * PLAN_SEED_OFFSET
+const UNIFORM_MS_MAX = 80
+const EXPONENTIAL_MS_MAX = 30
+
+/**
+ * Draws the delay of every path: undefined (1 ms) for half of the seeds, or different for
+ * each frame, from a few milliseconds to tens. Where all frames take 1 ms, many protocols are
+ * vulnerable for 1 ms only; where they take long, little happens between two faults.
+ * Without any delay, a correct protocol that always answers at once would stop time.
+ */
+function baseDelay(random: Random): Delay | undefined {
+  const choice = random()
+  // Short times are as likely as long ones.
+  const upTo = (maxMs: number): number => Math.ceil(maxMs ** random())
+  if (choice < 0.5) return undefined
+  if (choice < 0.85) return { kind: 'uniform', fromMs: 0, toMs: upTo(UNIFORM_MS_MAX) }
+  return { kind: 'exponential', meanMs: upTo(EXPONENTIAL_MS_MAX) }
+}
+
+const DRIFT_SEED_OFFSET = 11 * PLAN_SEED_OFFSET
+
+/**
+ * Draws the rate of each clock, for two of three seeds of a scenario with `skew`. A margin that is
+ * too small shows only if one clock is as fast as it may be and another as slow, for a whole lease.
+ */
+function driftOf({ faults, spared }: Scenario, seed: number, peers: number): number[] | undefined {
+  if (!faults || faults.kinds?.includes('skew') !== true) return undefined
+  const random = seededRandom(seed + DRIFT_SEED_OFFSET)
+  const choice = random()
+  if (choice < 1 / 3) return undefined
+  const share = (): number =>
+    choice < 0.85 ? (random() < 0.5 ? -1 : 1) : Math.round(20 * random() - 10) / 10
+  const rates = Array.from({ length: peers }, (_, index) =>
+    spared?.includes(index + 1) ? 1 : Number((1 + share() * (faults.skew ?? SKEW)).toFixed(9)),
+  )
+  return rates.every((rate) => rate === 1) ? undefined : rates
+}
+
+/** Generates the plan of a seed: the same scenario and seed give the same plan. */
+export function generatePlan(scenario: Scenario, seed: number): Plan {
+  const { untilMs, faults = {}, conditions } = scenario
+  const random = seededRandom(seed + PLAN_SEED_OFFSET)
+  const [min, max] = peerRange(scenario)
+  const peers = min + Math.floor(random() * (max - min + 1))
+  const healedMs = Math.max(0, untilMs - (scenario.recoveryMs ?? Math.ceil(untilMs / 3)))
+  const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
+  // Faults on envelopes bring their own delays, and are aimed best on a steady network.
+  const hasRounds = isInRounds(scenario, seed)
+  const isOnlyAimed = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
+  const isSteady =
+    hasRounds || isOnlyAimed || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
+  const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
+  const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
+  const generated =
+    faults === false
+      ? []
+      : chaos(random, { conditions: normal, ...faults, peers, untilMs: healedMs })
+  const drift = driftOf(scenario, seed, peers)
+  const plan = withNodesDown(scenario, {
+    seed,
+    peers,
+    untilMs,
+    healedMs,
+    ...(delay === undefined ? {} : { delay }),
+    ...(drift === undefined ? {} : { drift }),
+    faults:
+      drift === undefined ? generated : generated.filter(({ fault }) => fault.type !== 'skew'),
+    commands: [],
+  })
+  const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
+  if (isOnlyAimed) return { ...commanded, faults: [] }
+  if (hasRounds) return withProcessFaults(scenario, arrangeRounds(scenario, commanded))
+  let arranged: Plan = commanded
+  if (scenario.envelopeFaults)
+    arranged = withStalledDisks(scenario, arrangePlan(scenario, arranged))
+  if (scenario.async === true) arranged = arrangeAsyncPlan(scenario, arranged)
+  return withProcessFaults(scenario, withEarlyCrashes(withLongOutage(scenario, arranged)))
+}
+
+/** Returns whether the search adds faults to a plan while it runs. */
+export function isAimed({ envelopeFaults, fakeFaults, processFaults }: Scenario): boolean {
+  return Boolean(envelopeFaults) || Boolean(fakeFaults) || Boolean(processFaults)
+}
+
+/** A service's processes have roles, so even a correct service may fail without one of them. */
+export function minPeersOf(scenario: Scenario): number {
+  // Fewer nodes may have no majority while some stay down.
+  if (scenario.staysDown) return Math.max(scenario.minPeers ?? 0, peerRange(scenario)[0])
+  return scenario.minPeers ?? (scenario.async === true ? peerRange(scenario)[0] : 2)
+}
+
+/** Minimum time with faults in a small plan, in milliseconds. */
+const FAULTS_MS_MIN = 100
+
+/** Generates a plan that may have fewer nodes and less time than the scenario. */
+export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
+  const { untilMs } = scenario
+  const maxPeers = peerRange(scenario)[1]
+  const minPeers = Math.min(maxPeers, minPeersOf(scenario))
+  const recoveryMs = scenario.recoveryMs ?? Math.ceil(untilMs / 3)
+  const random = seededRandom(seed + 2 * PLAN_SEED_OFFSET)
+  const maxRatio = Math.max(1, (untilMs - recoveryMs) / FAULTS_MS_MIN)
+  const faultsMs = Math.ceil(FAULTS_MS_MIN * maxRatio ** random())
+  const peerCount = minPeers + Math.floor(random() * (maxPeers - minPeers + 1))
+  const plan = generatePlan(
+    { ...scenario, peers: peerCount, untilMs: faultsMs + recoveryMs, recoveryMs },
+    seed,
+  )
+  // A scenario with fixed commands may address nodes that only its full size has.
+  return {
+    ...plan,
+    faults: plan.faults.filter(({ fault }) => !('pid' in fault) || Number(fault.pid) <= peerCount),
+    commands: plan.commands.filter(({ pid }) => pid <= peerCount),
+  }
+}
+
+/**
+ * Generates a plan that leaves all faults to the aimed ones, on a steady network, with earlier
+ * commands. A failure with several elections shrinks badly, because any change moves their timeouts.
+ *
+ * @param isCutShort ends the run with its faults
+ */
+export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: boolean): Plan {
+  const { delay: _, ...plan } = generatePlan(scenario, seed)
+  const { healedMs = plan.untilMs } = plan
+  if (isInRounds(scenario, seed)) return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs }
+  const haste = 2 ** (seed % 4)
+  const commands = plan.commands.map((command) =>
+    command.atMs < healedMs ? { ...command, atMs: Math.ceil(command.atMs / haste) } : command,
+  )
+  return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs, faults: [], commands }
+}
+
+function peerRange({ peers }: Scenario): readonly [number, number] {
+  return typeof peers === 'number' ? [peers, peers] : peers
+}

@@ -1,0 +1,276 @@
+/** Runs a plan in a simulation, up to its end or its first violation. */
+import { isObservable, takeUntil } from 'rxjs'
+import type { Plan, PlanCommand } from '../shared/plan.ts'
+import type { RunCoverage } from '../search/coverage.ts'
+import {
+  type CallFault,
+  type Fault,
+  type TimedFault,
+  lateStartsIn,
+} from '../../simulation/faults/fault.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type { Protocol, Violation, World } from '../../simulation/world.ts'
+import type { Scenario } from '../scenario.ts'
+import type { TraceEvent } from '../../../node/recording/trace-event.ts'
+import { SimulationError } from '../../simulation/checks/simulation-error.ts'
+import { SimWorld } from '../../simulation/sim-world.ts'
+import { AsyncSimWorld } from '../../simulation/async/async-world.ts'
+import { runAsyncWorld } from '../../simulation/async/simulate-async.ts'
+import { isPromise } from '../../../common/base/built-ins.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import { callSiteOf, describeThrown } from '../../simulation/time/call-site.ts'
+import { FaultInjector } from './fault-injector.ts'
+import { type NodeStates, hasStates } from './node-states.ts'
+import { isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
+import { renderFault } from '../../simulation/faults/fault-syntax.ts'
+import { CommandBus, copyCommands } from './command-bus.ts'
+import { aimAtCalls } from '../aim/call-adversary.ts'
+import { type Runs, running } from '../shared/runs.ts'
+import { StuckRun } from './stuck-run.ts'
+import { runWorld } from '../../simulation/simulate.ts'
+import { aimAt } from '../aim/adversary.ts'
+import { aimAtProcesses } from '../aim/process-adversary.ts'
+import type { ExploreWarning } from '../../simulation/census/counts.ts'
+
+/** The result of running a plan. */
+export interface PlanRun {
+  readonly plan: Plan
+  readonly violation: Violation | undefined
+  /** The trace of the run. Empty unless `keepTrace` is set. */
+  readonly trace: readonly TraceEvent[]
+  readonly events: number
+  readonly faults: number
+}
+
+/** A run, with what only the search needs to know. */
+export interface PlanOutcome extends PlanRun {
+  /** The error behind the violation, if there is one. */
+  readonly cause: unknown
+  /** The number of commands that no protocol received. */
+  readonly lostCommands: number
+  /** The name of each of these commands. */
+  readonly lostNames: readonly string[]
+  readonly takenCommands: number
+  /** The commands that came before their process had ever subscribed. */
+  readonly earlyCommands: readonly PlanCommand[]
+  /** The methods of fakes that processes have called. */
+  readonly methods: ReadonlySet<string>
+  /** Whether a node has saved or reported anything. Only a replay looks. */
+  readonly hasStates: boolean
+  /** Whether the run got so far that the trace of its checks completed. */
+  readonly isComplete: boolean
+  /** If the violation is that of an `eventually`, when that check began. */
+  readonly awaitedSinceMs: number | undefined
+  /** The mistake that made a strict run fail, if any. */
+  readonly mistake: ExploreWarning | undefined
+}
+
+/** Options of `planRun`. */
+export interface PlanRunOptions {
+  readonly keepTrace?: boolean
+  /**
+   * Collects the faults that the search aims at the run while it goes on.
+   * The plan of the result includes them, and gives the same run without this option.
+   */
+  readonly aims?: TimedFault[]
+  /** Called before the run, to add faults and commands while it goes on. */
+  readonly steer?: (world: SimWorld, send: (command: PlanCommand) => void) => void
+  readonly coverage?: RunCoverage
+  readonly states?: NodeStates
+  /** Names of outputs that are hidden from the checks; see `outputName`. */
+  readonly hiddenOutputs?: ReadonlySet<string>
+  /** Runs until the last deadline of `eventually`, even if all hold: saved lines rely on that. */
+  readonly isReplay?: boolean
+}
+
+/** Names an output by its process, that process's restarts, and its index there (from 0). */
+export function outputName(pid: Pid, restarts: number, index: number): string {
+  return `${pid} ${restarts} ${index}`
+}
+
+/** Runs a plan to its end, or to the first check that does not hold. */
+export function* planRun(
+  scenario: Scenario,
+  plan: Plan,
+  options: PlanRunOptions = {},
+): Runs<PlanOutcome> {
+  const { limits, flippable, strict = false } = scenario
+  const { delay, drift = [] } = plan
+  const conditions = { ...scenario.conditions, ...(delay === undefined ? {} : { delay }) }
+  const trace: TraceEvent[] = []
+  let events = 0
+  let faults = 0
+  const commandBus = new CommandBus((pid) => options.coverage?.commanded(pid))
+  const { aims, hiddenOutputs, isReplay = false } = options
+  const inTime = ({ atMs }: { readonly atMs: number }): boolean => atMs <= plan.untilMs
+  const { log } = running
+  const aimedPlan = (): Plan => (aims ? { ...plan, faults: [...plan.faults, ...aims] } : plan)
+  let endMs = plan.untilMs
+  /** Sets up what a protocol may meet as it starts. */
+  const equip = (world: SimWorld): FaultInjector => {
+    const { census } = world
+    census.allowed = allowedBy(scenario)
+    if (strict) census.onMistake = ({ name, problem }, cause) => world.violate(name, problem, cause)
+    for (const { name } of plan.commands) census.count('command', name, 'sent')
+    if (hiddenOutputs !== undefined)
+      world.cluster.hidesOutput = (...output) => hiddenOutputs.has(outputName(...output))
+    if (aims !== undefined && scenario.fakeFaults) aimAtCalls(world, scenario, plan, aims)
+    for (const { atMs, fault } of plan.faults.filter(inTime))
+      if (isForOneCall(fault)) world.calls.add(fault, atMs)
+    for (const [index, rate] of drift.entries()) world.cluster.rates.set(index + 1, rate)
+    const latePids = lateStartsIn(plan.faults.filter(inTime))
+    world.latePids = latePids.filter((pid) => !scenario.spared?.includes(pid))
+    return (world.search = new FaultInjector(world, commandBus, scenario))
+  }
+  /** @returns the result of `checks` */
+  const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
+    options.coverage?.observe(world, plan)
+    const stuck = log && new StuckRun(world, aimedPlan, log)
+    world.onEvent = () => stuck?.step()
+    world.wholeTrace.subscribe((event) => {
+      stuck?.step(event)
+      events++
+      if (event.type === 'fault' && !isLostToIsolation(event)) faults++
+      if (options.keepTrace === true) trace.push(event)
+    })
+    options.states?.observe(world, () => events)
+    const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
+    // The protocol may change its commands, and a check may compare them by identity.
+    const own = { ...plan, commands: [...copyCommands(plan.commands)] }
+    options.steer?.(world, (command) => {
+      const [copy = command] = copyCommands([command])
+      own.commands.push(copy)
+      commandBus.send(world, copy)
+    })
+    const checked = scenario.checks?.(worldForChecks(world, extendTo), own)
+    for (const [index, rate] of drift.entries()) {
+      const fault = renderFault({ type: 'skew', pid: index + 1, rate, offsetMs: 0 })
+      if (rate !== 1)
+        world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
+    }
+    if (aims !== undefined && scenario.envelopeFaults)
+      aimAt(world, scenario, plan, aims, injector.outages)
+    if (aims !== undefined && scenario.processFaults) aimAtProcesses(world, scenario, plan, aims)
+    for (const { atMs, fault } of plan.faults.filter(inTime)) {
+      // Envelopes that a protocol sends to itself at its start are already under way.
+      if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
+      else if (!isForOneCall(fault)) world.schedule(atMs, () => injector.inject(fault))
+    }
+    for (const command of own.commands.filter(inTime)) {
+      world.schedule(command.atMs, () => commandBus.send(world, command))
+    }
+    const { healedMs } = plan
+    if (healedMs !== undefined) world.schedule(healedMs, () => injector.healAll(plan))
+    return checked
+  }
+  const runAsync = (world: AsyncSimWorld): Promise<unknown> => {
+    const injector = equip(world)
+    world.endsEarly = !isReplay
+    return runAsyncWorld<unknown>(world, () => {
+      const checked = prepare(world, injector)
+      const ended = world.sleep(plan.untilMs)
+      if (!isPromise(checked)) return ended
+      return Promise.all([ended, checked.catch((error: unknown) => failAssertion(world, error))])
+    })
+  }
+  const runSync = (world: SimWorld): void => {
+    const injector = equip(world)
+    runWorld(world, () => {
+      const checked = prepare(world, injector)
+      // The run fails for the promise itself, so its rejection must not also end the process.
+      if (isPromise(checked)) checked.catch(() => undefined)
+      world.run(plan.untilMs)
+      // Deadlines of `eventually` may end after the plan: the processes still have to run.
+      const extraMs = Math.max(0, endMs - plan.untilMs)
+      if (isReplay) world.run(extraMs)
+      else world.runUntil(() => !world.isWaiting, extraMs)
+      commandBus.complete()
+    })
+  }
+  let simulated: SimWorld | undefined
+  let failed: SimulationError | undefined
+  try {
+    const setup = {
+      seed: plan.seed,
+      peers: plan.peers,
+      protocol: withCommands(scenario, commandBus),
+      ...(limits === undefined ? {} : { limits }),
+      ...(flippable === undefined ? {} : { flippable }),
+      conditions,
+      strict: strict !== false,
+    }
+    if (scenario.async === true) yield runAsync((simulated = new AsyncSimWorld(setup)))
+    else runSync((simulated = new SimWorld(setup)))
+  } catch (error) {
+    if (!(error instanceof SimulationError)) throw error
+    failed = error
+  }
+  const { violation, cause } = failed ?? {}
+  const isComplete = simulated?.traceChecks.isComplete === true
+  const mistake = violation && simulated?.census.mistakes.get(violation.check)
+  return {
+    plan: aimedPlan(),
+    violation,
+    trace,
+    events,
+    faults,
+    cause,
+    mistake,
+    isComplete,
+    awaitedSinceMs: simulated?.awaitedSinceMs,
+    lostCommands: commandBus.lost.length,
+    lostNames: commandBus.lost,
+    takenCommands: commandBus.taken,
+    earlyCommands: commandBus.early,
+    methods: simulated?.calls.seen ?? new Set(),
+    hasStates: isReplay && simulated !== undefined && hasStates(simulated),
+  }
+}
+
+/** Returns the names of the warnings that a scenario accepts. */
+export function allowedBy({ strict }: Scenario): readonly string[] {
+  return typeof strict === 'object' ? strict.allow : []
+}
+
+function isForOneCall(fault: Fault): fault is CallFault {
+  return fault.type === 'call' && fault.probability === undefined
+}
+
+/** An error of async `checks` is a failure to shrink, unless the checks have misused the world. */
+function failAssertion(world: SimWorld, error: unknown): void {
+  const code = error instanceof ClusterError ? error.code : undefined
+  if (code === 'INVALID_ARGUMENT' || code === 'FAULT_INVALID') throw error
+  world.violate('assertion', describeThrown(error), error)
+}
+
+/** Returns the protocol with the plan's commands. */
+function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol<PlanCommand> {
+  return (node, local, commands) => {
+    const result: ReturnType<Protocol> = scenario.protocol(
+      node,
+      local,
+      commandBus.watch(local.pid, commands),
+    )
+    if (scenario.async === true) return result
+    if (isObservable(result)) return result.pipe(takeUntil(commandBus.ended))
+    commandBus.ended.subscribe(() => result?.unsubscribe())
+    return result
+  }
+}
+
+/** Returns the world with its whole trace, and reports the deadline of each `eventually`. */
+function worldForChecks(world: SimWorld, onDeadline: (atMs: number) => void): World {
+  const eventually: World['eventually'] = (name, withinMs, holds) => {
+    onDeadline(world.nowMs + withinMs)
+    world.eventuallyFrom(callSiteOf(eventually), name, withinMs, holds)
+  }
+  return new Proxy(world, {
+    get: (target, key) => {
+      target.census.count('run', 'checks', 'used')
+      if (key === 'trace') return target.wholeTrace
+      if (key === 'eventually') return eventually
+      const value: unknown = Reflect.get(target, key, target)
+      return typeof value === 'function' ? (value.bind(target) as unknown) : value
+    },
+  })
+}

@@ -1,0 +1,212 @@
+/** Coverage: in how many seeds of a search each situation came up. */
+import { isLibraryChannel } from '../../../common/model/channel.ts'
+import { ClusterError } from '../../../common/model/cluster-error.ts'
+import type { MsgId } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import type {
+  ReceivedEvent,
+  TraceEvent,
+  TraceEventOf,
+} from '../../../node/recording/trace-event.ts'
+import { fateOf, isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
+import { parseCallFault } from '../../simulation/faults/call-syntax.ts'
+import { renderFault } from '../../simulation/faults/fault-syntax.ts'
+import type { SimWorld } from '../../simulation/sim-world.ts'
+import { type Counts, type ExploreWarning, sumOf } from '../../simulation/census/counts.ts'
+import { type Suspicions, joinSuspicions } from '../../simulation/census/hints.ts'
+import type { Plan } from '../shared/plan.ts'
+import { TraceCounts } from '../summary/trace-counts.ts'
+
+/** Numbers of seeds, by the name of a situation or of a check of `sometimes`. */
+export interface SeedCounts {
+  readonly situations: ReadonlyMap<string, number>
+  readonly checks: ReadonlyMap<string, number>
+  /** The seeds in which each fault that the scenario injects itself has met an envelope. */
+  readonly faults: ReadonlyMap<string, number>
+  /** The sums of what the runs have counted. */
+  readonly census: Counts
+  /** Each mistake from its lowest seed, so that the report does not depend on the threads. */
+  readonly mistakes: ReadonlyMap<string, ExploreWarning & { readonly seed: number }>
+  readonly suspicions: Suspicions
+  readonly firstErrors: Suspicions
+}
+
+/** The counts before any seed was run. */
+export const NO_COUNTS: SeedCounts = {
+  situations: new Map(),
+  checks: new Map(),
+  faults: new Map(),
+  census: new Map(),
+  mistakes: new Map(),
+  suspicions: new Map(),
+  firstErrors: new Map(),
+}
+
+/** Situations that are reported even if no seed has them. */
+const ALWAYS_LISTED = ['contention', 'restart', 'output', 'partition', 'pause', 'skew', 'peer lost']
+const SEPARATES = /^(partition|cut|isolate) \d/
+const DRIFTS = /^skew \d+ (?!x1 \+0ms)/
+const CALL_FATES: Readonly<Record<string, string>> = {
+  fail: 'failed',
+  lose: 'lost',
+  delay: 'delayed',
+}
+/** Bounds the situations, because every string message may have a name of its own. */
+const SITUATIONS_MAX = 200
+
+/** Adds the counts of two sets of seeds. */
+export function addCounts(a: SeedCounts, b: SeedCounts): SeedCounts {
+  return {
+    situations: sum(a.situations, b.situations, SITUATIONS_MAX),
+    checks: sum(a.checks, b.checks, Infinity),
+    faults: sum(a.faults, b.faults, Infinity),
+    census: sumOf(a.census, b.census),
+    mistakes: new Map([...a.mistakes, ...b.mistakes].sort(([, x], [, y]) => y.seed - x.seed)),
+    suspicions: joinSuspicions(a.suspicions, b.suspicions),
+    firstErrors: joinSuspicions(a.firstErrors, b.firstErrors),
+  }
+}
+
+function sum(
+  a: ReadonlyMap<string, number>,
+  b: ReadonlyMap<string, number>,
+  sizeMax: number,
+): ReadonlyMap<string, number> {
+  const result = new Map(a)
+  for (const [name, count] of b) {
+    if (result.size < sizeMax || result.has(name) || ALWAYS_LISTED.includes(name))
+      result.set(name, (result.get(name) ?? 0) + count)
+  }
+  return result
+}
+
+/** Returns the counts as `explore` reports them, in an order independent of the threads. */
+export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<string, number>> {
+  const entriesOf = (counts: ReadonlyMap<string, number>): (readonly [string, number])[] =>
+    [...counts].toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return Object.fromEntries([
+    ...ALWAYS_LISTED.map((name) => [name, 0] as const),
+    ...entriesOf(checks),
+    ...entriesOf(situations).filter(([name]) => !checks.has(name)),
+  ])
+}
+
+/**
+ * Checks the faults that a scenario injects itself, after a search without a failure.
+ *
+ * @throws ClusterError `FAULT_INVALID` for one that has met no envelope in any seed
+ */
+export function checkFaultsMet({ faults, situations }: SeedCounts): void {
+  const [fault] = [...faults].find(([, seeds]) => seeds === 0) ?? []
+  if (fault === undefined) return
+  if (parseCallFault(fault) !== undefined) {
+    const called = [...situations.keys()].flatMap((key) => /^(\S+) called$/.exec(key)?.[1] ?? [])
+    const found = `the methods called were: ${called.join(', ') || 'none'}`
+    throw new ClusterError('FAULT_INVALID', `"${fault}": nothing matched in any seed; ${found}`)
+  }
+  const names = [...situations.keys()].flatMap((key) => /^(\S+) received$/.exec(key)?.[1] ?? [])
+  const advice =
+    "check the fault's message name, path and time; the messages sent were: " +
+    `${names.join(', ') || 'none'}`
+  throw new ClusterError(
+    'FAULT_INVALID',
+    `"${fault}": no matching envelope arrived in any seed: ${advice}`,
+  )
+}
+
+/** The node whose command or timer has led to an envelope, and when the envelope was sent. */
+interface Cause {
+  readonly origin: Pid
+  readonly sentMs: number
+}
+
+/** Notes the situations of one run. */
+export class RunCoverage {
+  readonly #situations = new Set<string>()
+  /** For each node, the node that began the round in which it now acts. Default: itself. */
+  readonly #origins = new Map<Pid, Pid>()
+  readonly #causes = new Map<Pid, Map<MsgId, Cause>>()
+  /** When an envelope of each node's round was last received. */
+  readonly #activeMs = new Map<Pid, number>()
+
+  #world: SimWorld | undefined
+  #traceCounts: TraceCounts | undefined
+  /** Whether a partition has separated nodes that were connected. */
+  #isInterrupted = false
+
+  observe(world: SimWorld, plan: Plan): void {
+    this.#world = world
+    this.#traceCounts = new TraceCounts(world.census, plan)
+    world.wholeTrace.subscribe((event) => this.#note(event))
+  }
+
+  /** A node begins a round of its own. */
+  commanded(pid: Pid): void {
+    this.#origins.delete(pid)
+  }
+
+  /** Returns the counts of the run. Call it once, after the run. */
+  end(): SeedCounts {
+    if (this.#world === undefined) return NO_COUNTS
+    const { census, happened, envelopes, calls, seed, nowMs } = this.#world
+    census.readMeters()
+    if (this.#isInterrupted) census.count('run', 'seeds', 'partition')
+    if (this.#situations.has('pause')) census.count('run', 'seeds', 'pause')
+    if (this.#traceCounts?.end(nowMs) === true) this.#situations.add('peer lost')
+    return {
+      census: census.counts,
+      suspicions: census.suspicions.all,
+      firstErrors: census.firstErrors.all,
+      mistakes: new Map([...census.mistakes].map(([name, one]) => [name, { ...one, seed }])),
+      situations: new Map([...this.#situations].map((name) => [name, 1])),
+      checks: new Map([...happened].map(([name, holds]) => [name, Number(holds)])),
+      faults: new Map(
+        [...envelopes.met, ...calls.met].map(([fault, met]) => [renderFault(fault), Number(met)]),
+      ),
+    }
+  }
+
+  #note(event: TraceEvent): void {
+    this.#traceCounts?.note(event)
+    if (event.type === 'output') this.#situations.add('output')
+    else if (event.type === 'call') this.#situations.add(`${event.name} called`)
+    else if (event.type === 'paused') this.#situations.add('pause')
+    else if (event.type === 'timer') this.commanded(event.pid)
+    else if (event.type === 'started' && !event.isReopened) {
+      // The trace begins when all processes run.
+      this.#situations.add('restart')
+      this.commanded(event.pid)
+    } else if (event.type === 'fault' && event.envelope !== undefined) {
+      const [, , name] = event.fault.split(' ')
+      if (isLostToIsolation(event)) this.#isInterrupted = true
+      else this.#situations.add(`${name} ${fateOf(event.fault)}`)
+    } else if (event.type === 'fault') {
+      if (SEPARATES.test(event.fault)) this.#separated(event)
+      if (DRIFTS.test(event.fault)) this.#situations.add('skew')
+      const { action = '', name } = parseCallFault(event.fault) ?? {}
+      if (action in CALL_FATES) this.#situations.add(`${name} ${CALL_FATES[action]}`)
+    } else if (event.type === 'sent' && !this.#situations.has('contention')) {
+      const { pid, msgId, atMs: sentMs } = event
+      const causes = this.#causes.get(pid) ?? new Map<MsgId, Cause>()
+      this.#causes.set(pid, causes.set(msgId, { origin: this.#origins.get(pid) ?? pid, sentMs }))
+    } else if (event.type === 'received' && !isLibraryChannel(event.channel)) this.#received(event)
+  }
+
+  #separated({ atMs, fault }: TraceEventOf<'fault'>): void {
+    this.#situations.add('partition')
+    // The late links of `processFaults` are cuts at the start, which interrupt nothing. An isolation
+    // counts once it has hit an envelope.
+    this.#isInterrupted ||= fault.startsWith('partition') || (fault.startsWith('cut') && atMs > 0)
+  }
+
+  #received(event: ReceivedEvent): void {
+    this.#situations.add(`${messageName(event)} received`)
+    const cause = this.#causes.get(event.from)?.get(event.msgId)
+    if (cause === undefined || this.#situations.has('contention')) return
+    this.#origins.set(event.pid, cause.origin)
+    for (const [origin, activeMs] of this.#activeMs) {
+      if (origin !== cause.origin && activeMs > cause.sentMs) this.#situations.add('contention')
+    }
+    this.#activeMs.set(cause.origin, event.atMs)
+  }
+}

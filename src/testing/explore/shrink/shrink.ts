@@ -1,0 +1,580 @@
+/** Shrinks a failure: finds a plan with fewer events under which the same check fails. */
+import {
+  type AnnotatedEvent,
+  type CausalHistory,
+  annotate,
+  causalHistoryOf,
+} from '../run/causal-history.ts'
+import { type PlanOutcome, type PlanRun, type PlanRunOptions, planRun } from '../run/run-plan.ts'
+import type { Runs } from '../shared/runs.ts'
+import type { Scenario } from '../scenario.ts'
+import type { Violation } from '../../simulation/world.ts'
+import { ddmin } from './ddmin.ts'
+import { seedsLike } from '../aim/turnover-tactics.ts'
+import { generateCalmPlan, generateSmallPlan, isAimed, minPeersOf } from '../run/generate-plan.ts'
+import {
+  FAULT_SORTS,
+  truncateAtViolation,
+  compressTime,
+  earlierRounds,
+  fewerPeers,
+  hasEnvelopeFaults,
+  plainerEnvelopeFaults,
+  planEventsOf,
+  timeOf,
+  roundTimes,
+  simplifyFaults,
+  withPlanEvents,
+} from './smaller-plans.ts'
+import { isFair, withoutLateCommands } from './fair-plans.ts'
+import { type Plan, renderPlan } from '../shared/plan.ts'
+import { mutatePlan } from './mutate-plan.ts'
+import { scheduleOf } from '../schedule/schedule.ts'
+import { allowsSchedules, isReaction, shrinkSchedule } from './shrink-schedule.ts'
+import { defined } from '../../../common/base/defined.ts'
+import { seededRandom } from '../../../common/base/seeded-random.ts'
+import { describeThrown } from '../../simulation/time/call-site.ts'
+
+/** How much work to spend on shrinking. More runs take longer, but produce a smaller failure. */
+export interface ShrinkOptions {
+  /**
+   * Maximum number of runs of the search for a smaller plan. The final stages add as many again, but
+   * at most 500, and twice that with `schedule`. Default: 2,000.
+   */
+  readonly runs?: number | undefined
+  /** How many other seeds to try with a reduced plan. Default: 40. */
+  readonly seeds?: number | undefined
+  /** How many small plans to generate as alternative starting points. Default: 200. */
+  readonly small?: number | undefined
+  /**
+   * Maximum real time, after which the smallest failure so far is returned. The result then depends
+   * on the speed of the machine. Default: no limit.
+   */
+  readonly seconds?: number | undefined
+  /**
+   * Whether to shrink a failure of over 60 events further, by adding early timers and drops. It has
+   * no effect unless `timingFaults` and `envelopeFaults` allow those. If a check limits a rate or
+   * counts retries, the resulting plan can fail a correct program too. Default: false.
+   */
+  readonly schedule?: boolean | undefined
+}
+
+/** Watches shrinking in real time. */
+export interface ShrinkProgress {
+  nowMs(): number
+  /** Called for each run with the size of the smallest failure. Shrinking awaits the result. */
+  shrinking(runs: number, events: number): Promise<unknown> | undefined
+}
+
+/** A shrunk failure. */
+export interface ShrinkResult {
+  readonly plan: Plan
+  readonly violation: Violation
+  readonly run: PlanOutcome
+  readonly history: CausalHistory
+  /** Number of runs that shrinking took. */
+  readonly runs: number
+  /** Whether `seconds` has cut a stage short. */
+  readonly isOutOfTime: boolean
+  /** The option that has cut a stage short and left the failure long, such as `runs: 2000`. */
+  readonly spentBudget?: string | undefined
+  /** The error that has ended shrinking early. */
+  readonly error?: string
+}
+
+/** Shrinks a plan under which a check fails, always to a violation of the same check. */
+export function shrink(
+  scenario: Scenario,
+  plan: Plan,
+  violation: Violation,
+  options: ShrinkOptions = {},
+  progress: ShrinkProgress = { nowMs: () => 0, shrinking: () => undefined },
+): Runs<ShrinkResult> {
+  const shrinker = new Shrinker(scenario, violation, options, progress)
+  return shrinker.shrink(plan)
+}
+
+/** Number of failures that are shrunk: the cheapest start does not always end smallest. */
+const STARTS_MAX = 3
+/** The search ends after this many steps (plus the cost) without an improvement. */
+const IDLE_STEPS_MAX = 300
+/** Number of additional runs for polishing, and to find out which outputs matter. */
+const POLISH_RUNS_MAX = 500
+/** With at most this many faults, removing them one by one is as quick as by sort. */
+const FEW_FAULTS = 8
+/** The part of `seconds` by which each stage ends. */
+const STAGE_ENDS = { patterns: 0.1, starts: 0.25, search: 0.8, polish: 0.92, outputs: 1 }
+/** A diagram of more events than this is long: it no longer fits on a screen. */
+const READABLE_EVENTS = 60
+/** The part of `seconds` after which a failure of over twice that size is shrunk as a schedule. */
+const SCHEDULE_START = 0.35
+
+/** A run that violates the check, and its causal history. */
+interface FailingRun {
+  readonly run: PlanOutcome
+  readonly violation: Violation
+  readonly annotatedEvents: readonly AnnotatedEvent[]
+  readonly history: CausalHistory
+  /** The whole trace up to the violation. */
+  readonly fullHistory: CausalHistory
+}
+
+class Shrinker {
+  readonly #scenario: Scenario
+  readonly #identity: string
+  readonly #seeds: number
+  readonly #smallPlans: number
+  readonly #budget: number
+  readonly #wantsSchedule: boolean
+  #runsLeft: number
+  #runs = 0
+  readonly #progress: ShrinkProgress
+  readonly #startMs: number
+  readonly #seconds: number
+  /** The part of `seconds` by which this stage ends. */
+  #endPart = Infinity
+  #isOutOfTime = false
+  #isOutOfRuns = false
+  /** Whether a long failure is yet to be shrunk as a schedule. */
+  #awaitsSchedule = false
+  #fewestEvents = Infinity
+  /** The cheapest failure so far, which is the result if shrinking throws. */
+  #cheapest: FailingRun | undefined
+  readonly #cache = new Map<string, FailingRun | undefined>()
+  /** Patterns of the outputs that the check needs to fail. Undefined: not known yet. */
+  #patterns: ReadonlySet<string> | undefined
+  /** The original run, if the checks may judge the final state. Smaller runs must be as fair. */
+  #original: PlanOutcome | undefined
+  /** Set if a check of the final state fails without any command, and so may expect them all. */
+  #commandCount: number | undefined
+
+  constructor(
+    scenario: Scenario,
+    violation: Violation,
+    options: ShrinkOptions,
+    progress: ShrinkProgress,
+  ) {
+    const { runs = 2_000, seeds = 40, small = 200, seconds = Infinity } = options
+    this.#progress = progress
+    this.#startMs = progress.nowMs()
+    this.#seconds = seconds
+    this.#scenario = scenario
+    this.#identity = identityOf(violation)
+    this.#smallPlans = small
+    this.#seeds = seeds
+    this.#budget = runs
+    this.#wantsSchedule = options.schedule === true
+    // The first run is needed whatever the budget.
+    this.#runsLeft = Math.max(1, runs)
+  }
+
+  *shrink(plan: Plan): Runs<ShrinkResult> {
+    const original = yield* this.#run(plan)
+    if (original === undefined)
+      throw new Error('cannot shrink a plan that does not make the check fail')
+    try {
+      return yield* this.#shrinkFrom(original, plan)
+    } catch (error) {
+      return {
+        ...this.#resultOf(this.#cheapest ?? original, new Set()),
+        spentBudget: undefined,
+        error: describeThrown(error),
+      }
+    }
+  }
+
+  *#shrinkFrom(found: FailingRun, foundPlan: Plan): Runs<ShrinkResult> {
+    const isEventual = found.run.awaitedSinceMs !== undefined
+    const original = yield* this.#healedEarly(found, foundPlan)
+    const plan = isEventual ? original.run.plan : foundPlan
+    if (this.#scenario.async === true || original.run.isComplete || isEventual) {
+      const isFinal = isEventual || original.violation.atMs >= (plan.healedMs ?? Infinity)
+      if (isFinal && (yield* this.#run({ ...plan, faults: [], commands: [] })) !== undefined)
+        this.#commandCount = plan.commands.length
+      this.#original = { ...original.run, plan }
+      this.#cache.clear()
+      this.#cheapest = original
+    }
+    // New faults could make a correct program miss a deadline, or its final state.
+    this.#awaitsSchedule =
+      this.#wantsSchedule &&
+      this.#original === undefined &&
+      allowsSchedules(this.#scenario) &&
+      isReaction(found.run.plan, found.annotatedEvents)
+    this.#endBy(STAGE_ENDS.patterns)
+    this.#patterns = yield* this.#neededPatterns(original)
+    this.#endBy(STAGE_ENDS.starts)
+    // The patterns change the cost of a run, so that no smaller plan might beat the original's.
+    const first = isEventual ? yield* this.#run(plan) : undefined
+    const starts = yield* this.#starts(first ?? original)
+    let budget = this.#runsLeft
+    let best: FailingRun | undefined
+    for (const [index, start] of starts.entries()) {
+      // Each start gets its share of the budget, plus what earlier ones did not use.
+      const budgetShare = Math.max(1, Math.floor(budget / (starts.length - index)))
+      this.#runsLeft = budgetShare
+      // One start that is shrunk to the end is better than three that are not.
+      this.#endBy(STAGE_ENDS.search)
+      const candidate = yield* this.#search(yield* this.#minimize(start))
+      if (best === undefined || cost(candidate) < cost(best)) best = candidate
+      budget -= budgetShare - this.#runsLeft
+    }
+    this.#endBy(STAGE_ENDS.polish)
+    const polished = yield* this.#polish(best as FailingRun)
+    const result = yield* this.#finish(polished)
+    if (!this.#awaitsSchedule || eventsOf(result) <= READABLE_EVENTS) return result
+    const smaller = yield* this.#finish(yield* this.#smallerSchedule(polished, foundPlan))
+    return eventsOf(smaller) < eventsOf(result) ? smaller : { ...result, runs: this.#runs }
+  }
+
+  /** Returns a failure with the history of the outputs that the check needs, and of no others. */
+  *#finish(best: FailingRun): Runs<ShrinkResult> {
+    this.#endBy(STAGE_ENDS.outputs)
+    return this.#resultOf(best, yield* this.#neededOutputs(best))
+  }
+
+  /** Shrinks the schedule of a failure, within the period of faults of the plan that was found. */
+  *#smallerSchedule(long: FailingRun, { healedMs, untilMs }: Plan): Runs<FailingRun> {
+    const { seed, peers, delay, drift } = long.run.plan
+    const frame = {
+      seed,
+      peers,
+      ...defined({ delay, drift, healedMs }),
+      untilMs,
+      faults: [],
+      commands: [],
+    }
+    this.#awaitsSchedule = false
+    this.#cheapest = long
+    this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
+    // The last quarter of the runs, like the last part of the time, is for the resulting plan.
+    const reserve = this.#runsLeft >> 2
+    this.#runsLeft -= reserve
+    this.#endBy(STAGE_ENDS.search)
+    yield* shrinkSchedule(this.#scenario, frame, scheduleOf(long.run.plan, long.annotatedEvents), {
+      isSpent: () => this.#isSpent,
+      attempt: (plan, options) => this.#attempt(plan, options),
+      offer: (plan) => this.#run(plan),
+    })
+    this.#runsLeft += reserve
+    this.#endBy(STAGE_ENDS.polish)
+    yield* this.#minimize(this.#cheapest)
+    return this.#cheapest
+  }
+
+  *#attempt(plan: Plan, options: PlanRunOptions): Runs<PlanRun | undefined> {
+    yield* this.#countRun()
+    const run = yield* this.#tryRun(plan, options)
+    return run !== undefined && this.#isSameFailure(run) ? run : undefined
+  }
+
+  /**
+   * If an `eventually` began among the faults, bisects for an early healing with which it still fails.
+   * Otherwise a fault whose end is removed would last until the deadline, and fail a fixed program too.
+   */
+  *#healedEarly(found: FailingRun, plan: Plan): Runs<FailingRun> {
+    if ((found.run.awaitedSinceMs ?? Infinity) >= (plan.healedMs ?? 0)) return found
+    let best = found
+    let tooEarlyMs = -1
+    let failingMs = Math.ceil(Math.min(found.violation.atMs, plan.healedMs ?? 0))
+    while (failingMs - tooEarlyMs > 1) {
+      const healedMs = Math.floor((tooEarlyMs + failingMs) / 2)
+      const faults = plan.faults.filter(({ atMs }) => atMs < healedMs)
+      const failing = yield* this.#run({ ...plan, healedMs, faults })
+      if (failing?.violation.atMs === found.violation.atMs) [best, failingMs] = [failing, healedMs]
+      else tooEarlyMs = healedMs
+    }
+    return best
+  }
+
+  #resultOf(
+    { run, violation, annotatedEvents }: FailingRun,
+    roots: ReadonlySet<string>,
+  ): ShrinkResult {
+    const isRoot = ({ outputName }: AnnotatedEvent): boolean =>
+      outputName !== undefined && roots.has(outputName)
+    const history = causalHistoryOf(annotatedEvents, isRoot, violation.atMs)
+    const isCutShort =
+      (this.#isOutOfTime || this.#isOutOfRuns) && eventsOf({ run, history }) > READABLE_EVENTS
+    const budget = this.#isOutOfTime ? `seconds: ${this.#seconds}` : `runs: ${this.#budget}`
+    return {
+      plan: run.plan,
+      violation,
+      run,
+      history,
+      runs: this.#runs,
+      isOutOfTime: this.#isOutOfTime,
+      spentBudget: isCutShort ? budget : undefined,
+    }
+  }
+
+  #endBy(part: number): void {
+    this.#endPart = part
+  }
+
+  /** Whether the runs or the time of this stage are used up. */
+  get #isSpent(): boolean {
+    this.#isOutOfRuns ||= this.#runsLeft <= 0
+    if (this.#runsLeft <= 0) return true
+    const isLong = this.#awaitsSchedule && this.#fewestEvents > 2 * READABLE_EVENTS
+    const part = Math.min(this.#endPart, isLong ? SCHEDULE_START : Infinity)
+    const isLate = this.#progress.nowMs() >= this.#startMs + part * (this.#seconds * 1_000)
+    this.#isOutOfTime ||= isLate
+    return isLate
+  }
+
+  *#countRun(): Runs<void> {
+    this.#runsLeft--
+    const pause = this.#progress.shrinking(++this.#runs, this.#fewestEvents)
+    if (pause !== undefined) yield pause
+  }
+
+  /** Applies each reduction until none helps. */
+  *#minimize(start: FailingRun): Runs<FailingRun> {
+    let best = yield* this.#fewerEvents(yield* this.#fewerSorts(start))
+    for (let improved = true; improved && !this.#isSpent;) {
+      const previous = best
+      best = yield* this.#fewerPeers(best)
+      best = yield* this.#improve(best, compressTime)
+      best = yield* this.#improve(best, (plan, { trace }) => earlierRounds(plan, trace))
+      best = yield* this.#otherSeed(best)
+      best = yield* this.#fewerEvents(best)
+      best = yield* this.#improve(best, simplifyFaults)
+      improved = cost(best) < cost(previous)
+    }
+    return best
+  }
+
+  /** Random search: accepts every mutation that does not cost more. */
+  *#search(start: FailingRun): Runs<FailingRun> {
+    const random = seededRandom(start.run.plan.seed)
+    const minPeers = minPeersOf(this.#scenario)
+    let best = start
+    for (let steps = 0; !this.#isSpent && steps < IDLE_STEPS_MAX + cost(best); steps++) {
+      const failing = yield* this.#run(mutatePlan(random, best.run.plan, minPeers))
+      if (failing === undefined || cost(failing) > cost(best)) continue
+      if (cost(failing) < cost(best)) steps = 0
+      best = failing
+    }
+    return best
+  }
+
+  /** Removes what is left to remove, then rounds the times. */
+  *#polish(best: FailingRun): Runs<FailingRun> {
+    this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
+    const plainer = yield* this.#improve(yield* this.#fewerEvents(best), plainerEnvelopeFaults)
+    const rounded = yield* this.#improve(yield* this.#improve(plainer, compressTime), roundTimes)
+    // Two isolations that are now at the same time are one.
+    return rounded.run.plan.faults.some(({ fault }) => fault.type === 'isolate')
+      ? yield* this.#fewerEvents(rounded)
+      : rounded
+  }
+
+  /** Runs a plan. Returns undefined if the check does not fail, or the budget is spent. */
+  *#run(plan: Plan, hidden?: ReadonlySet<string>): Runs<FailingRun | undefined> {
+    const key = hidden === undefined ? renderPlan(plan) : undefined
+    if (key !== undefined && this.#cache.has(key)) return this.#cache.get(key)
+    if (this.#isSpent) return undefined
+    yield* this.#countRun()
+    const run = yield* this.#tryRun(plan, {
+      keepTrace: true,
+      ...(hidden && { hiddenOutputs: hidden }),
+    })
+    const violation = run?.violation
+    let failing: FailingRun | undefined
+    if (run !== undefined && violation !== undefined && this.#isSameFailure(run)) {
+      const annotatedEvents = annotate(run.trace)
+      const patterns = this.#patterns
+      const isRoot = ({ pattern }: AnnotatedEvent): boolean =>
+        pattern !== undefined && patterns?.has(pattern) !== false
+      const history = causalHistoryOf(annotatedEvents, isRoot)
+      const fullHistory = causalHistoryOf(annotatedEvents, () => false)
+      failing = {
+        run: { ...run, plan: truncateAtViolation(plan, violation, this.#scenario.async) },
+        violation,
+        annotatedEvents,
+        history,
+        fullHistory,
+      }
+      if (hidden === undefined) this.#fewestEvents = Math.min(this.#fewestEvents, eventsOf(failing))
+      if (hidden === undefined && cost(failing) <= cost(this.#cheapest ?? failing))
+        this.#cheapest = failing
+    }
+    if (key !== undefined) this.#cache.set(key, failing)
+    return failing
+  }
+
+  #isSameFailure(run: PlanOutcome): boolean {
+    if (run.violation === undefined || identityOf(run.violation) !== this.#identity) return false
+    if (run.plan.commands.length < (this.#commandCount ?? 0)) return false
+    return this.#original === undefined || isFair(run, this.#original)
+  }
+
+  /** Runs a plan with the faults that the search aims at it. */
+  *#runAimed(plan: Plan): Runs<FailingRun | undefined> {
+    if (this.#isSpent) return undefined
+    const run = yield* this.#tryRun(plan, { aims: [] })
+    if (run !== undefined && this.#isSameFailure(run)) return yield* this.#run(run.plan)
+    yield* this.#countRun()
+    return undefined
+  }
+
+  /** Returns undefined if the run throws: a check may, for a smaller plan or hidden outputs. */
+  *#tryRun(plan: Plan, options: PlanRunOptions): Runs<PlanOutcome | undefined> {
+    try {
+      return yield* planRun(this.#scenario, plan, options)
+    } catch {
+      return undefined
+    }
+  }
+
+  /** Returns the cheapest failures to start from: small plans often fail as they are generated. */
+  *#starts(original: FailingRun): Runs<readonly FailingRun[]> {
+    const starts = [original]
+    const { faults, healedMs, seed: failedSeed } = original.run.plan
+    const like = faults.some(({ fault }) => fault.type === 'isolate')
+      ? seedsLike(this.#scenario, failedSeed)
+      : undefined
+    const isCutShort = healedMs === undefined
+    for (let seed = 1; seed <= this.#smallPlans; seed++) {
+      const small =
+        like !== undefined && seed % 4 !== 0
+          ? generateCalmPlan(this.#scenario, like.next().value, isCutShort)
+          : generateSmallPlan(this.#scenario, seed)
+      const plan = this.#original ? withoutLateCommands(small, this.#original.plan) : small
+      const failing = isAimed(this.#scenario) ? yield* this.#runAimed(plan) : yield* this.#run(plan)
+      if (failing !== undefined) starts.push(failing)
+    }
+    return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)
+  }
+
+  /** Removes all faults of a sort at once: a style may add hundreds of irrelevant duplicates. */
+  *#fewerSorts(start: FailingRun): Runs<FailingRun> {
+    let best = start
+    for (const sortOf of start.run.plan.faults.length > FEW_FAULTS ? FAULT_SORTS : []) {
+      for (const sort of new Set(best.run.plan.faults.map(sortOf))) {
+        const { plan } = best.run
+        const faults = plan.faults.filter((one) => sortOf(one) !== sort)
+        best = (yield* this.#run({ ...plan, faults })) ?? best
+      }
+    }
+    return best
+  }
+
+  *#fewerEvents(best: FailingRun): Runs<FailingRun> {
+    const { plan } = best.run
+    let smallest = best
+    // A round goes away only together with the faults on its envelopes.
+    const events = hasEnvelopeFaults(plan)
+      ? planEventsOf(plan).toSorted((a, b) => timeOf(a) - timeOf(b))
+      : planEventsOf(plan)
+    const run = (subset: typeof events): Runs<FailingRun | undefined> =>
+      this.#run(withPlanEvents(plan, subset))
+    yield* ddmin(events, function* (subset) {
+      const failing = yield* run(subset)
+      if (failing !== undefined) smallest = failing
+      return failing !== undefined
+    })
+    return smallest
+  }
+
+  *#fewerPeers(best: FailingRun): Runs<FailingRun> {
+    const { peers } = best.run.plan
+    if (peers <= minPeersOf(this.#scenario)) return best
+    for (const plan of fewerPeers(best.run.plan)) {
+      const failing = yield* this.#run(plan)
+      if (failing !== undefined) return yield* this.#fewerPeers(yield* this.#fewerEvents(failing))
+    }
+    return best
+  }
+
+  /** Takes the first candidate that does not cost more, and repeats with its candidates. */
+  *#improve(
+    best: FailingRun,
+    candidates: (plan: Plan, run: PlanRun) => Iterable<Plan>,
+  ): Runs<FailingRun> {
+    // Truncation may undo a candidate's change, and a cached run uses no budget.
+    const visited = new Set([renderPlan(best.run.plan)])
+    for (let previous; previous !== best;) {
+      previous = best
+      for (const plan of candidates(best.run.plan, best.run)) {
+        if (this.#isSpent) return best
+        const failing = yield* this.#run(plan)
+        if (failing === undefined || cost(failing) > cost(best)) continue
+        if (visited.size === visited.add(renderPlan(failing.run.plan)).size) continue
+        best = failing
+        break
+      }
+    }
+    return best
+  }
+
+  *#otherSeed(best: FailingRun): Runs<FailingRun> {
+    let cheapest = best
+    for (let seed = 1; seed <= this.#seeds; seed++) {
+      const failing = yield* this.#run({ ...best.run.plan, seed })
+      if (failing !== undefined && cost(failing) < cost(cheapest)) cheapest = failing
+    }
+    return cheapest
+  }
+
+  /** Returns the patterns of outputs that the check needs to fail; none if it misses outputs. */
+  *#neededPatterns(original: FailingRun): Runs<ReadonlySet<string>> {
+    const { annotatedEvents } = original
+    const patterns = [...new Set(annotatedEvents.flatMap(({ pattern }) => pattern ?? []))]
+    const needed = yield* ddmin(patterns, (subset) => {
+      const visible = new Set(subset)
+      const hidden = annotatedEvents.flatMap(({ outputName, pattern = '' }) =>
+        outputName === undefined || visible.has(pattern) ? [] : [outputName],
+      )
+      return this.#failsWithout(original, new Set(hidden))
+    })
+    return new Set(needed)
+  }
+
+  /** Returns the outputs that the check needs to fail; none if it misses outputs. */
+  *#neededOutputs(best: FailingRun): Runs<ReadonlySet<string>> {
+    const outputNames = best.annotatedEvents.flatMap(({ outputName }) =>
+      outputName === undefined ? [] : [outputName],
+    )
+    const needed = yield* ddmin(outputNames, (subset) => {
+      const visible = new Set(subset)
+      const hidden = new Set(outputNames.filter((name) => !visible.has(name)))
+      return this.#failsWithout(best, hidden)
+    })
+    return new Set(needed)
+  }
+
+  /** Another violation does not count: with a write hidden, a correct read would be wrong. */
+  *#failsWithout({ run, violation }: FailingRun, hidden: ReadonlySet<string>): Runs<boolean> {
+    const other = (yield* this.#run(run.plan, hidden))?.violation
+    return other?.atMs === violation.atMs && other.detail === violation.detail
+  }
+}
+
+/** Every error fails the same few checks, so the line that threw it tells failures apart. */
+function identityOf({ check, detail }: Violation): string {
+  const isOfError =
+    /^(assertion|no (errors|unhandled rejections|uncaught exceptions)|\w+Error in .*)$/.test(check)
+  return isOfError ? `${check} ${/\([^()]+:\d+\)$/.exec(detail)?.[0] ?? ''}` : check
+}
+
+function eventsOf({ run, history }: Pick<ShrinkResult, 'run' | 'history'>): number {
+  const { faults, sends, timers, calls } = history
+  return run.plan.commands.length + faults + sends + timers + calls
+}
+
+/** How much a reader has to read. Faults and commands weigh more than their consequences. */
+function cost({ run, history, fullHistory }: FailingRun): number {
+  const { faults, commands, delay } = run.plan
+  const interventions = faults.length + commands.length + Number(delay !== undefined)
+  // The number of moments is the width of the drawing.
+  const moments = new Set(history.events.map(({ atMs }) => Math.floor(atMs))).size
+  return (
+    2 * interventions +
+    history.sends +
+    history.timers +
+    history.calls +
+    (fullHistory.sends + fullHistory.timers + fullHistory.calls + moments) / 4
+  )
+}
