@@ -61,11 +61,11 @@ export const FULL_ONLY = [
   'services/flow/streams/overload',
   'services/flow/streams/overload-processes',
   'services/flow/streams/workloads',
-  'testing/explore/aim/aimed',
+  'testing/explore/targeting/targeted',
   'testing/explore/async',
   'testing/explore/faults/disk-faults',
   'testing/explore/explore',
   'testing/explore/faults/process-faults',
-  'testing/explore/aim/turnover',
+  'testing/explore/targeting/turnover',
   'testing/simulation/async/packages',
 ].map((name) => `test/${name}.slow.test.ts`)

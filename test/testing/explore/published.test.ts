@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Scenario } from '../../../src/testing.ts'
 import { PUBLISHED_ERRORS } from '../../scenarios/published/published.ts'
-import { aimed } from './aim/aimed-runs.ts'
+import { aimed } from './targeting/targeted-runs.ts'
 import { runPlan } from './run-plan.ts'
 
 it.each([

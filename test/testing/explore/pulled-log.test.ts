@@ -1,7 +1,7 @@
 /** `recoveryFaults` finds the error of a log whose followers pull, and whose leader is appointed. */
 import { expect, it } from 'vitest'
 import { type Scenario, explore } from '../../../src/testing.ts'
-import { recoveryStyleOf } from '../../../src/testing/explore/aim/recovery-style.ts'
+import { recoveryStyleOf } from '../../../src/testing/explore/targeting/recovery-style.ts'
 import { kafka } from '../../scenarios/published/kafka.ts'
 import { runPlan } from './run-plan.ts'
 

@@ -1,13 +1,13 @@
 /** Generates the plan of a seed. */
 import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
-import { arrangeAsyncPlan } from '../aim/arrange-async-plan.ts'
-import { arrangePlan } from '../aim/arrange-plan.ts'
-import { recoveryStyleOf } from '../aim/recovery-style.ts'
+import { arrangeAsyncPlan } from '../targeting/arrange-async-plan.ts'
+import { arrangePlan } from '../targeting/arrange-plan.ts'
+import { recoveryStyleOf } from '../targeting/recovery-style.ts'
 import { SKEW, chaos } from '../faults/chaos.ts'
 import type { Delay } from '../../simulation/faults/fault.ts'
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
-import { arrangeRounds, isInRounds, withStalledDisks } from '../aim/rounds.ts'
+import { arrangeRounds, isInRounds, withStalledDisks } from '../targeting/rounds.ts'
 import { withEarlyCrashes, withLongOutage, withNodesDown } from '../faults/lasting-faults.ts'
 import { withProcessFaults } from '../faults/process-faults.ts'
 

@@ -5,8 +5,8 @@ import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Timer } from '../../simulation/time/virtual-clock.ts'
-import { AimedFaults, type Hit } from '../aim/aimed-faults.ts'
 import type { PlanCommand } from '../shared/plan.ts'
+import { AimedFaults, type Hit } from '../targeting/targeted-faults.ts'
 import { type Step, fingerprintOf, isCause } from './schedule.ts'
 
 /** The resolution of virtual time. */

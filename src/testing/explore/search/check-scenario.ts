@@ -10,8 +10,8 @@ import {
   invalidArgument,
   numberFrom,
 } from '../../../common/model/check-arguments.ts'
-import { recoveryStylesOf } from '../aim/recovery-style.ts'
-import { ENVELOPE_KINDS, TIMING_KINDS } from '../aim/tactics.ts'
+import { recoveryStylesOf } from '../targeting/recovery-style.ts'
+import { ENVELOPE_KINDS, TIMING_KINDS } from '../targeting/tactics.ts'
 import { checkFaultOptions } from '../faults/chaos-options.ts'
 import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'

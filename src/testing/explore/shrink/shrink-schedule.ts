@@ -1,7 +1,7 @@
 /** Searches for a part of a failure's schedule that still fails. */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
-import { stepMsOf } from '../aim/arrange-plan.ts'
-import { allowedKinds } from '../aim/tactics.ts'
+import { stepMsOf } from '../targeting/arrange-plan.ts'
+import { allowedKinds } from '../targeting/tactics.ts'
 import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 import { type AnnotatedEvent, annotate } from '../run/causal-history.ts'
 import { SEED_MAX } from './mutate-plan.ts'

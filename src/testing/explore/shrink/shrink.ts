@@ -10,7 +10,7 @@ import type { Runs } from '../shared/runs.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Violation } from '../../simulation/world.ts'
 import { ddmin } from './ddmin.ts'
-import { seedsLike } from '../aim/turnover-tactics.ts'
+import { seedsLike } from '../targeting/turnover-tactics.ts'
 import { generateCalmPlan, generateSmallPlan, isAimed, minPeersOf } from '../run/generate-plan.ts'
 import {
   FAULT_SORTS,

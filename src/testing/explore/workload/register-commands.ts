@@ -1,7 +1,7 @@
 /** Draws the reads and writes of one seed. */
 import type { Random } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { POSSIBLE_PIDS } from '../aim/rounds.ts'
+import { POSSIBLE_PIDS } from '../targeting/rounds.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 import { shuffled } from '../shared/random-choice.ts'
 import type { Plan, PlanCommand } from '../shared/plan.ts'

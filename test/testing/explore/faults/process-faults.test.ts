@@ -6,7 +6,7 @@ import { type Scenario, explore, parsePlan, renderPlan } from '../../../../src/t
 import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
 import { fewerPeers, simplifyFaults } from '../../../../src/testing/explore/shrink/smaller-plans.ts'
 import { PROCESS_BUGS } from '../../../scenarios/planted/processes.ts'
-import { aimed, seeds } from '../aim/aimed-runs.ts'
+import { aimed, seeds } from '../targeting/targeted-runs.ts'
 import { runPlan } from '../run-plan.ts'
 
 const SCENARIO = PROCESS_BUGS['a broadcast that is never relayed'].correct

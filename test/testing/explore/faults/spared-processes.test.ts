@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Scenario } from '../../../../src/testing.ts'
 import { PROCESS_BUGS } from '../../../scenarios/planted/processes.ts'
-import { aimed, seeds } from '../aim/aimed-runs.ts'
+import { aimed, seeds } from '../targeting/targeted-runs.ts'
 
 it('processFaults spends none of its few crashes on a spared process', () => {
   const { correct } = PROCESS_BUGS['a broadcast that is never relayed']

@@ -1,9 +1,9 @@
 /** What a seed makes of a scenario. */
 import { describe, expect, it } from 'vitest'
-import { arrangeAsyncPlan } from '../../../../src/testing/explore/aim/arrange-async-plan.ts'
+import { arrangeAsyncPlan } from '../../../../src/testing/explore/targeting/arrange-async-plan.ts'
 import { generateCalmPlan, generatePlan, generateSmallPlan, isAimed, minPeersOf } from '../../../../src/testing/explore/run/generate-plan.ts'
 import type { Scenario } from '../../../../src/testing/explore/scenario.ts'
-import { seeds } from '../aim/aimed-runs.ts'
+import { seeds } from '../targeting/targeted-runs.ts'
 import { planOf } from '../events.ts'
 import { idle } from '../idle-runs.ts'
 

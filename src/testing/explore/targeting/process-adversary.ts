@@ -12,7 +12,7 @@ import { DEFAULT_KINDS } from '../faults/chaos-options.ts'
 import type { Plan } from '../shared/plan.ts'
 import { longestFaultMsOf, processTacticsOf } from '../faults/process-faults.ts'
 import type { Scenario } from '../scenario.ts'
-import { AimedFaults } from './aimed-faults.ts'
+import { AimedFaults } from './targeted-faults.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 61 * 2 ** 40

@@ -3,11 +3,11 @@ import * as rx from 'rxjs'
 import { expect, it } from 'vitest'
 import { durableState } from '../../../../src/index.ts'
 import type { Scenario } from '../../../../src/testing.ts'
-import { isInRounds } from '../../../../src/testing/explore/aim/rounds.ts'
+import { isInRounds } from '../../../../src/testing/explore/targeting/rounds.ts'
 import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
 import type { TimedFault } from '../../../../src/testing/simulation/faults/fault.ts'
 import { runPlan } from '../run-plan.ts'
-import { seeds } from './aimed-runs.ts'
+import { seeds } from './targeted-runs.ts'
 
 // It sends nothing, so only its saves attract faults.
 const scenario: Scenario = {

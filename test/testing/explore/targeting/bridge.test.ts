@@ -4,10 +4,10 @@ import { expect, it } from 'vitest'
 import { z } from 'zod'
 import { broadcast, defineTopic, listen, publish, sendTo } from '../../../../src/index.ts'
 import type { Scenario } from '../../../../src/testing.ts'
-import { isInRounds } from '../../../../src/testing/explore/aim/rounds.ts'
-import { tacticsOf } from '../../../../src/testing/explore/aim/tactics.ts'
-import { turnoverOf } from '../../../../src/testing/explore/aim/turnover-tactics.ts'
-import { aimed, seeds } from './aimed-runs.ts'
+import { isInRounds } from '../../../../src/testing/explore/targeting/rounds.ts'
+import { tacticsOf } from '../../../../src/testing/explore/targeting/tactics.ts'
+import { turnoverOf } from '../../../../src/testing/explore/targeting/turnover-tactics.ts'
+import { aimed, seeds } from './targeted-runs.ts'
 
 const QUARTER_MS = 500
 const Beats = defineTopic({ name: 'beats', value: z.number() })

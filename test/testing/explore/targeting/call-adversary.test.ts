@@ -1,11 +1,11 @@
 /** The faults that the search aims at the calls of fakes. */
 import { expect, it } from 'vitest'
-import { aimAtCalls } from '../../../../src/testing/explore/aim/call-adversary.ts'
+import { aimAtCalls } from '../../../../src/testing/explore/targeting/call-adversary.ts'
 import type { Scenario } from '../../../../src/testing/explore/scenario.ts'
 import type { Passage } from '../../../../src/testing/simulation/faults/call-faults.ts'
 import type { CallFault, TimedFault } from '../../../../src/testing/simulation/faults/fault.ts'
 import type { SimWorld } from '../../../../src/testing/simulation/sim-world.ts'
-import { seeds } from './aimed-runs.ts'
+import { seeds } from './targeted-runs.ts'
 import { planOf } from '../events.ts'
 import { idle } from '../idle-runs.ts'
 

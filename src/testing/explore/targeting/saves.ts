@@ -2,7 +2,7 @@
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Scenario } from '../scenario.ts'
-import type { AimedFaults } from './aimed-faults.ts'
+import type { AimedFaults } from './targeted-faults.ts'
 import { allowedKinds, crashKindOf } from './tactics.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 

@@ -8,9 +8,9 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
-import type { AimedFaults } from './aimed-faults.ts'
 import { stepMsOf } from './arrange-plan.ts'
 import { Said } from './news.ts'
+import type { AimedFaults } from './targeted-faults.ts'
 
 const SEED_OFFSET = 79 * 2 ** 40
 /** An isolation or a calm takes this share of the time with faults, which leaves room for a few episodes. */

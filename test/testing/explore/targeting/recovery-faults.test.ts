@@ -9,11 +9,11 @@ import {
   parsePlan,
   renderPlan,
 } from '../../../../src/testing.ts'
-import { recoveryStyleOf } from '../../../../src/testing/explore/aim/recovery-style.ts'
-import { seedsLike } from '../../../../src/testing/explore/aim/turnover-tactics.ts'
+import { recoveryStyleOf } from '../../../../src/testing/explore/targeting/recovery-style.ts'
+import { seedsLike } from '../../../../src/testing/explore/targeting/turnover-tactics.ts'
 import { checkScenario } from '../../../../src/testing/explore/search/check-scenario.ts'
 import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
-import { aimed, seeds } from './aimed-runs.ts'
+import { aimed, seeds } from './targeted-runs.ts'
 import { runPlan } from '../run-plan.ts'
 
 const RECOVERY_MS = 150

@@ -1,6 +1,6 @@
 /** As much of a world as the aiming of faults needs, with a time that the test sets. */
 import type { SentEvent } from '../../../../src/node/recording/trace-event.ts'
-import { AimedFaults } from '../../../../src/testing/explore/aim/aimed-faults.ts'
+import { AimedFaults } from '../../../../src/testing/explore/targeting/targeted-faults.ts'
 import type { Route } from '../../../../src/testing/simulation/envelopes/envelope-faults.ts'
 import { messageName } from '../../../../src/testing/simulation/envelopes/message-name.ts'
 import { renderFault } from '../../../../src/testing/simulation/faults/fault-syntax.ts'

@@ -1,8 +1,8 @@
 /** Aimed faults are written down so that a plan hits the same envelopes. */
 import { describe, expect, it } from 'vitest'
-import { Arrivals } from '../../../../src/testing/explore/aim/aimed-faults.ts'
-import { Heartbeats, Said, kindOf } from '../../../../src/testing/explore/aim/news.ts'
-import { Sends } from '../../../../src/testing/explore/aim/sends.ts'
+import { Arrivals } from '../../../../src/testing/explore/targeting/targeted-faults.ts'
+import { Heartbeats, Said, kindOf } from '../../../../src/testing/explore/targeting/news.ts'
+import { Sends } from '../../../../src/testing/explore/targeting/sends.ts'
 import { sent } from '../events.ts'
 import { routeOf, stubWorld, textsOf } from './stub-world.ts'
 

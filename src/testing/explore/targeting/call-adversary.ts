@@ -12,8 +12,8 @@ import type { CallFault, TimedFault } from '../../simulation/faults/fault.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
-import { Arrivals } from './aimed-faults.ts'
 import { allowedKinds } from './tactics.ts'
+import { Arrivals } from './targeted-faults.ts'
 
 const SEED_OFFSET = 6 * 2 ** 40
 /** A longer plan takes too long to shrink. */

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Scenario, replay } from '../../../../src/testing.ts'
 import { commitScenario } from '../../../scenarios/consensus/examples.ts'
-import { aimed, seeds } from './aimed-runs.ts'
+import { aimed, seeds } from './targeted-runs.ts'
 import { RELAY } from '../relay.ts'
 
 describe('aimed faults', () => {

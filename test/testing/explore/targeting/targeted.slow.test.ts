@@ -6,7 +6,7 @@ import { runPlan } from '../run-plan.ts'
 import { explore, parsePlan, renderPlan, replay } from '../../../../src/testing.ts'
 import { commitScenario, electionScenario, paxosScenario } from '../../../scenarios/consensus/examples.ts'
 import { CONSENSUS_BUGS, type Example, consensusScenario } from '../../../scenarios/consensus/planted-bugs.ts'
-import { aimed, seeds } from './aimed-runs.ts'
+import { aimed, seeds } from './targeted-runs.ts'
 
 describe('aimed faults', () => {
   it.each([
