@@ -78,7 +78,7 @@ export { explore, type Exploration, type ExploreOptions } from './testing/explor
 export { type ExploreFailure, type FailureSize } from './testing/explore/failure.ts'
 export { replay, replayAsync } from './testing/explore/replay.ts'
 export type { ExploreReport } from './testing/explore/summary/explore-report.ts'
-export type { ExploreWarning } from './testing/simulation/census/counts.ts'
+export type { ExploreWarning } from './testing/simulation/run-stats/counts.ts'
 export type { Scenario } from './testing/explore/scenario.ts'
 export { parsePlan, type Plan, renderPlan } from './testing/explore/shared/plan.ts'
 export type { PlanCommand } from './testing/explore/shared/plan.ts'

@@ -6,7 +6,7 @@ import { z } from 'zod'
 import { defineRequest, defineStream, handle, observe, request, serve } from '../../../src/index.ts'
 import { type ExploreOptions, type Scenario, type TraceEvent, SimulationError, explore, fake, parsePlan, renderPlan } from '../../../src/testing.ts'
 import { replay, replayAsync, simulate, simulateAsync } from '../../../src/testing.ts'
-import { RunSuspicions, hintsIn, joinSuspicions } from '../../../src/testing/simulation/census/hints.ts'
+import { RunSuspicions, hintsIn, joinSuspicions } from '../../../src/testing/simulation/run-stats/hints.ts'
 import { takeUnexpectedWarnings as takeWarnings } from '../../warnings.ts'
 
 type Trace = rx.Observable<TraceEvent>

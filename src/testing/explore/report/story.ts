@@ -13,7 +13,7 @@ import { type TracedEnvelope, envelopesOf, textOf } from './envelopes.ts'
 import { firstOffersIn, foldIdleRounds } from './idle-rounds.ts'
 import { type Loss, lossesIn } from './losses.ts'
 import { jsonOf } from '../../values.ts'
-import { describeUnsent } from '../../simulation/census/unsent.ts'
+import { describeUnsent } from '../../simulation/run-stats/unsent.ts'
 
 const ERROR_LENGTH_MAX = 160
 

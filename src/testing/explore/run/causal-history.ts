@@ -9,7 +9,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
 import { outputName } from './run-plan.ts'
 import { textOf } from '../../values.ts'
-import { isUnsent } from '../../simulation/census/unsent.ts'
+import { isUnsent } from '../../simulation/run-stats/unsent.ts'
 
 const LOSING_CRASH = /^crash (\d+) losing /
 

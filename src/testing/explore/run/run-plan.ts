@@ -30,7 +30,7 @@ import { StuckRun } from './stuck-run.ts'
 import { runWorld } from '../../simulation/simulate.ts'
 import { aimAt } from '../targeting/adversary.ts'
 import { aimAtProcesses } from '../targeting/process-adversary.ts'
-import type { ExploreWarning } from '../../simulation/census/counts.ts'
+import type { ExploreWarning } from '../../simulation/run-stats/counts.ts'
 
 /** The result of running a plan. */
 export interface PlanRun {

@@ -1,9 +1,9 @@
 /** Checks the names in a saved plan, so that a renamed message, method or command is noticed. */
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
-import type { ExploreWarning } from '../../simulation/census/counts.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { isMethodOf } from '../../simulation/faults/call-faults.ts'
 import { invalidFault } from '../../simulation/faults/check-fault.ts'
+import type { ExploreWarning } from '../../simulation/run-stats/counts.ts'
 import { generatePlan } from '../run/generate-plan.ts'
 import { type PlanOutcome, planRun } from '../run/run-plan.ts'
 import type { Scenario } from '../scenario.ts'

@@ -12,8 +12,8 @@ import { fateOf, isLostToIsolation, messageName } from '../../simulation/envelop
 import { parseCallFault } from '../../simulation/faults/call-syntax.ts'
 import { renderFault } from '../../simulation/faults/fault-syntax.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
-import { type Counts, type ExploreWarning, sumOf } from '../../simulation/census/counts.ts'
-import { type Suspicions, joinSuspicions } from '../../simulation/census/hints.ts'
+import { type Counts, type ExploreWarning, sumOf } from '../../simulation/run-stats/counts.ts'
+import { type Suspicions, joinSuspicions } from '../../simulation/run-stats/hints.ts'
 import type { Plan } from '../shared/plan.ts'
 import { TraceCounts } from '../summary/trace-counts.ts'
 

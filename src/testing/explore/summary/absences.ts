@@ -1,6 +1,6 @@
 /** Finds what has happened in no seed, although the scenario seems to be about it. */
-import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
 import { isMethodOf } from '../../simulation/faults/call-faults.ts'
+import type { Counts, ExploreWarning, Subject } from '../../simulation/run-stats/counts.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedCounts } from '../search/coverage.ts'
 

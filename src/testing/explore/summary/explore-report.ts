@@ -1,8 +1,8 @@
 /** The report at the end of a search: what it has exercised, and what looks wrong. */
 import { stripVTControlCharacters } from 'node:util'
 import { escapeText } from '../../../common/base/escape-text.ts'
-import type { Counts, ExploreWarning, Subject } from '../../simulation/census/counts.ts'
-import { hintsIn } from '../../simulation/census/hints.ts'
+import type { Counts, ExploreWarning, Subject } from '../../simulation/run-stats/counts.ts'
+import { hintsIn } from '../../simulation/run-stats/hints.ts'
 import { allowedBy } from '../run/run-plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../search/try-seeds.ts'

@@ -2,8 +2,8 @@
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { GRACE_MS } from '../../../services/flow/tuning.ts'
-import type { Census } from '../../simulation/census/census.ts'
 import { isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
+import type { Census } from '../../simulation/run-stats/census.ts'
 import type { Plan } from '../shared/plan.ts'
 
 /** Faults that only end others. */

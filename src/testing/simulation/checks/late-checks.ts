@@ -1,5 +1,5 @@
 /** The hints about calls of `world.at` and `world.eventually` that come too late for their run. */
-import type { Census } from '../census/census.ts'
+import type { Census } from '../run-stats/census.ts'
 import { isOwn, placeIn } from '../time/call-site.ts'
 
 const IN_A_SIMULATION = 'Give it an earlier time, or let the run last longer'

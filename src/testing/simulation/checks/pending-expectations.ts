@@ -1,9 +1,9 @@
 /** The expectations of a simulation, which are evaluated at its end. */
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Census } from '../census/census.ts'
-import type { RunHints } from '../census/run-hints.ts'
 import { unknownNode } from '../faults/check-fault.ts'
+import type { Census } from '../run-stats/census.ts'
+import type { RunHints } from '../run-stats/run-hints.ts'
 import { toMicros } from '../time/micros.ts'
 import type { World } from '../world.ts'
 import { SimulationError } from './simulation-error.ts'

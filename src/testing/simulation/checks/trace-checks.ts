@@ -4,7 +4,7 @@ import { describeValue } from '../../../common/base/describe-value.ts'
 import { textProperty } from '../../../common/base/thrown-text.ts'
 import { AN_OBSERVABLE, checkArgument } from '../../../common/model/check-arguments.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
-import type { Census } from '../census/census.ts'
+import type { Census } from '../run-stats/census.ts'
 import { describeThrown } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
 

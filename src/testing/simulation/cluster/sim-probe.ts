@@ -9,8 +9,8 @@ import type { Probe, SentHeader } from '../../../common/ports/probe.ts'
 import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'
 import { channelField } from '../../../common/model/channel.ts'
-import type { Census } from '../census/census.ts'
-import type { RunHints } from '../census/run-hints.ts'
+import type { Census } from '../run-stats/census.ts'
+import type { RunHints } from '../run-stats/run-hints.ts'
 
 /** Where trace events and violations of a simulated cluster go. */
 export interface TraceSink {

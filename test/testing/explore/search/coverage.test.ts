@@ -7,7 +7,7 @@ import type { TraceEvent } from '../../../../src/node/recording/trace-event.ts'
 import { NO_COUNTS, RunCoverage, addCounts, coverageOf } from '../../../../src/testing/explore/search/coverage.ts'
 import type { SimWorld } from '../../../../src/testing/simulation/sim-world.ts'
 import { arrival, call, delivered, fault, hit, output, planOf, sent, started } from '../events.ts'
-import { Census } from '../../../../src/testing/simulation/census/census.ts'
+import { Census } from '../../../../src/testing/simulation/run-stats/census.ts'
 
 describe('coverage', () => {
   it('counts the faults that a scenario injects, and refuses one that meets no envelope', async () => {

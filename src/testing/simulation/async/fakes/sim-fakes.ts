@@ -8,7 +8,7 @@ import type { CallFault } from '../../faults/fault.ts'
 import type { SimWorld } from '../../sim-world.ts'
 import type { NativeTasks } from '../native-tasks.ts'
 import { type AnyFunction, copyValue } from './copy-value.ts'
-import { outcomeOf } from '../../census/census.ts'
+import { outcomeOf } from '../../run-stats/census.ts'
 import { statementOf } from './statement.ts'
 
 /** Has the fakes of the simulation that runs now. */
