@@ -44,7 +44,7 @@ export const SHARED = slow([
   'raft/storage/{every-byte,power-failures}',
   'raft/store/{closing,frames}',
   'services/flow/{order,record-limit,bus/*}',
-  'services/flow/streams/{many-streams,max-streams,relays,starts,workloads}',
+  'services/flow/streams/{many-streams,max-streams,relays,serving/starts,shedding/workloads}',
   'testing/explore/{accidents,delivery,faults/disk-faults,two-phase-commit}',
   'testing/{linearizable,marbles,simulation,simulation/checks,simulation/time}/*',
 ])

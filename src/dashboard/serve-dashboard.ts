@@ -2,9 +2,12 @@
 import { type Observable, type ObservableInput, defer, finalize, merge, share } from 'rxjs'
 import type { StreamDefinition } from '../services/flow/definitions.ts'
 import { flowOf } from '../services/flow/flow.ts'
-import { type Buffering, DEFAULT_BUFFERING } from '../services/flow/streams/served-stream.ts'
-import { serviceId } from '../services/flow/streams/service-id.ts'
-import { sourceOf } from '../services/flow/streams/source.ts'
+import {
+  type Buffering,
+  DEFAULT_BUFFERING,
+} from '../services/flow/streams/serving/served-stream.ts'
+import { serviceId } from '../services/flow/streams/shared/service-id.ts'
+import { sourceOf } from '../services/flow/streams/serving/source.ts'
 import {
   A_BOOLEAN,
   checkArgument,

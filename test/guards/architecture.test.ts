@@ -29,6 +29,7 @@ describe('the layers of src', () => {
     'nestjs',
     'raft/store/client',
     'services/flow/retained',
+    'services/flow/streams',
     'services/flow/topics',
     'testing/explore',
   ])('have no circle of values between the folders of %s', (name) => {

@@ -32,7 +32,7 @@ const AMBIENT_ALLOWED = [
   // The promise of `close` is made here.
   'src/common/base/promise-of.ts',
   // `iterate` exists to return promises.
-  'src/services/flow/streams/stream-iterator.ts',
+  'src/services/flow/streams/calling/stream-iterator.ts',
   // These replace ambient time by virtual time.
   'src/testing/simulation/time/in-virtual-time.ts',
   'src/testing/simulation/time/rx-time.ts',

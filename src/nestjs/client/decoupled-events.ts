@@ -21,7 +21,7 @@ import { type Context, contextForOneRun } from '../../common/runtime/subscriber-
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { CallMeter } from '../../services/flow/call-meters.ts'
 import { type Flow, flowOf } from '../../services/flow/flow.ts'
-import { withoutStack } from '../../services/flow/streams/calls.ts'
+import { withoutStack } from '../../services/flow/streams/calling/calls.ts'
 import { topicBufBytesOf } from '../../services/flow/topics/topic-queue.ts'
 import { RESET_MS } from '../../services/flow/tuning.ts'
 import { EVENT_BYTES, type EventWindow, type Sending } from '../shared/event-window.ts'

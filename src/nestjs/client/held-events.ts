@@ -24,7 +24,7 @@ import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { CallMeter } from '../../services/flow/call-meters.ts'
 import type { RecordOwner } from '../../services/flow/directory/record.ts'
 import { type Flow, findFlow } from '../../services/flow/flow.ts'
-import { withoutStack } from '../../services/flow/streams/calls.ts'
+import { withoutStack } from '../../services/flow/streams/calling/calls.ts'
 import type { Reach } from '../../services/flow/topics/debts.ts'
 import { topicBufBytesOf } from '../../services/flow/topics/topic-queue.ts'
 import {

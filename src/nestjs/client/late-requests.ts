@@ -1,6 +1,6 @@
 /** The class `LateRequests`. */
-import type { History } from '../../services/flow/streams/call-setup.ts'
-import { fnv1a } from '../../services/flow/streams/key-owner.ts'
+import type { History } from '../../services/flow/streams/calling/call-setup.ts'
+import { fnv1a } from '../../services/flow/streams/calling/key-owner.ts'
 
 const REMEMBERED_MAX = 65_536
 const HASHED_LENGTH = 1_024

@@ -1,7 +1,7 @@
 /** The `concurrency` of a `ClusterServer`. */
 import { Subject } from 'rxjs'
 import type { Envelope } from '../../common/model/envelope.ts'
-import type { HandlerLimit } from '../../services/flow/streams/service.ts'
+import type { HandlerLimit } from '../../services/flow/streams/serving/service.ts'
 import { BATCH, PING, parsePacket } from '../shared/service.ts'
 
 /** Slots would not do: their queue is at the callers, where events would wait behind requests. */

@@ -8,7 +8,7 @@ import type { PresenceDefinition } from '../../services/flow/definitions.ts'
 import { RECORD_BYTES_MAX, type RecordOwner } from '../../services/flow/directory/record.ts'
 import { flowOf } from '../../services/flow/flow.ts'
 import { PATTERNS_PRESENCE } from '../../services/flow/presence/presences.ts'
-import { notSent } from '../../services/flow/streams/router.ts'
+import { notSent } from '../../services/flow/streams/calling/router.ts'
 import { SubjectTrie } from '../../services/flow/topics/subjects.ts'
 import type { PresenceEntry } from '../../services/flow/track.ts'
 

@@ -14,8 +14,8 @@ import {
   type CallPolicy,
   type CallSetup,
   type History,
-} from '../../services/flow/streams/call-setup.ts'
-import { type ServiceId, serviceId } from '../../services/flow/streams/service-id.ts'
+} from '../../services/flow/streams/calling/call-setup.ts'
+import { type ServiceId, serviceId } from '../../services/flow/streams/shared/service-id.ts'
 import { DEMAND, DEMAND_BYTES } from '../../services/flow/stream-call.ts'
 import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
 import type { FlowRequest } from '../../common/ports/flow-port.ts'

@@ -17,8 +17,8 @@ import type { Mailbox } from '../../common/ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
 import type { StreamDefinition } from './definitions.ts'
 import { type ObserveOptions, streamOf } from './stream-call.ts'
-import { StreamIterator } from './streams/stream-iterator.ts'
-import { OpenValve } from './streams/valve.ts'
+import { StreamIterator } from './streams/calling/stream-iterator.ts'
+import { OpenValve } from './streams/shared/valve.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
 
 /** Options for `iterate`. */

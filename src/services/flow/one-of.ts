@@ -13,7 +13,7 @@ import type { OneOf } from '../../common/ports/flow-port.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 import { flowOf } from './flow.ts'
-import { serviceId } from './streams/service-id.ts'
+import { serviceId } from './streams/shared/service-id.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
 

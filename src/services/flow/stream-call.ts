@@ -12,10 +12,10 @@ import { GRACE_MS } from './tuning.ts'
 import { isLibraryCall } from './call-meters.ts'
 import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
 import { flowOf } from './flow.ts'
-import { ATTEMPTS_MAX } from './streams/call-setup.ts'
-import { errandOf } from './streams/errand.ts'
-import { serviceId } from './streams/service-id.ts'
-import type { OpenValve, Valve } from './streams/valve.ts'
+import { ATTEMPTS_MAX } from './streams/calling/call-setup.ts'
+import { errandOf } from './streams/shedding/errand.ts'
+import { serviceId } from './streams/shared/service-id.ts'
+import type { OpenValve, Valve } from './streams/shared/valve.ts'
 
 /** Options for `observe`. */
 export interface ObserveOptions {

@@ -2,16 +2,16 @@
 import { AsyncSubject, type Observable, type Subscriber, take } from 'rxjs'
 import { isLibraryCall } from '../flow/call-meters.ts'
 import { channelOf, findFlow } from '../flow/flow.ts'
-import type { Service } from '../flow/streams/service.ts'
-import { DEFAULT_BUFFERING } from '../flow/streams/served-stream.ts'
-import { serviceId } from '../flow/streams/service-id.ts'
+import type { Service } from '../flow/streams/serving/service.ts'
+import { DEFAULT_BUFFERING } from '../flow/streams/serving/served-stream.ts'
+import { serviceId } from '../flow/streams/shared/service-id.ts'
 import {
   type CallSlots,
   FOLLOWED_ADVICE,
   describeHolders,
   freeSlot,
   takeSlot,
-} from '../flow/streams/slots.ts'
+} from '../flow/streams/serving/slots.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import type { Envelope, OutgoingEnvelope } from '../../common/model/envelope.ts'
 import type { RejectedMessage } from '../../operators/decode-message.ts'

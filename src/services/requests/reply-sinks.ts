@@ -1,9 +1,9 @@
 /** The two ways by which replies leave: as envelopes, or as the one value of a stream. */
 import type { Observable, Unsubscribable } from 'rxjs'
 import type { CallMeter } from '../flow/call-meters.ts'
-import { replyErrorOf } from '../flow/streams/handler-error.ts'
-import type { ServedStream } from '../flow/streams/served-stream.ts'
-import { sourceOf } from '../flow/streams/source.ts'
+import { replyErrorOf } from '../flow/streams/shared/handler-error.ts'
+import type { ServedStream } from '../flow/streams/serving/served-stream.ts'
+import { sourceOf } from '../flow/streams/serving/source.ts'
 import { type Envelope, type OutgoingEnvelope, reply } from '../../common/model/envelope.ts'
 import { emitOrFail } from '../../common/handlers/sink.ts'
 import { isInput, toReplies } from '../../common/handlers/to-replies.ts'

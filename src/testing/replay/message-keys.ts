@@ -2,7 +2,7 @@
 import { type Bytes, CellCodec } from '../../services/flow/association/cells.ts'
 import { MESSAGE, type Message, tryDecode } from '../../services/flow/association/packet.ts'
 import { FETCH } from '../../services/flow/retained/rounds/fetch.ts'
-import { serviceId } from '../../services/flow/streams/service-id.ts'
+import { serviceId } from '../../services/flow/streams/shared/service-id.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 
 const FETCH_SERVICE = serviceId(FETCH.kind, FETCH.name).wire

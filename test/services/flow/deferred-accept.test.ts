@@ -1,8 +1,8 @@
 import { timer } from 'rxjs'
 import { expect, it } from 'vitest'
 import { flowOf } from '../../../src/services/flow/flow.ts'
-import { DEFAULT_BUFFERING } from '../../../src/services/flow/streams/served-stream.ts'
-import { serviceId } from '../../../src/services/flow/streams/service-id.ts'
+import { DEFAULT_BUFFERING } from '../../../src/services/flow/streams/serving/served-stream.ts'
+import { serviceId } from '../../../src/services/flow/streams/shared/service-id.ts'
 import { observe, synced } from '../../../src/index.ts'
 import { Numbers, cluster } from './cluster.ts'
 

@@ -2,7 +2,7 @@
 import { type Observable, map, merge, of, switchMap, timer } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
-import { ownerOfKey } from '../../../../src/services/flow/streams/key-owner.ts'
+import { ownerOfKey } from '../../../../src/services/flow/streams/calling/key-owner.ts'
 import type { SimWorld } from '../../../../src/testing/simulation/sim-world.ts'
 import type { Replica } from '../deployment.ts'
 import { type BusDeployment, onBus } from './on-bus.ts'

@@ -3,7 +3,7 @@ import { NEVER, Subject, finalize, interval, map, of, range, take, tap, throwErr
 import { describe, expect, it } from 'vitest'
 import { MESSAGE } from '../../../../src/services/flow/association/packet.ts'
 import { flowOf } from '../../../../src/services/flow/flow.ts'
-import { ownerOfKey } from '../../../../src/services/flow/streams/key-owner.ts'
+import { ownerOfKey } from '../../../../src/services/flow/streams/calling/key-owner.ts'
 import { boundedMergeMap, createValve, handle, metricsText, observe, oneOf, presence, request, serve, track } from '../../../../src/index.ts'
 import { Anything, News, Numbers, Online, Work, cluster, upTo, viewOf } from '../cluster.ts'
 

@@ -14,7 +14,7 @@ import type { TypeGuard } from '../../../../common/ports/schema.ts'
 import { type Unsendable, excessOf } from '../../association/cells.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import type { PresenceDefinition, StreamDefinition } from '../../definitions.ts'
-import { fnv1a } from '../../streams/key-owner.ts'
+import { fnv1a } from '../../streams/calling/key-owner.ts'
 import { A_PATTERN } from '../../topics/subjects.ts'
 import type { Entry } from '../history/entry.ts'
 

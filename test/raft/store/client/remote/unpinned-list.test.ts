@@ -1,6 +1,6 @@
 import { EMPTY, firstValueFrom as first, of, throwError } from 'rxjs'
 import { expect, it } from 'vitest'
-import { remoteError } from '../../../../../src/services/flow/streams/handler-error.ts'
+import { remoteError } from '../../../../../src/services/flow/streams/shared/handler-error.ts'
 import { unpinnedList, withSmallerPages } from '../../../../../src/raft/store/client/remote/unpinned-list.ts'
 import { StoreRecord } from '../../../../../src/raft/store/state/store-record.ts'
 

@@ -1,0 +1,226 @@
+/** Learns from the calls of one service whether it is overloaded, and which providers are outliers. */
+import { ChurnSet } from '../../../../common/base/churn-map.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Environment } from '../../../../common/ports/environment.ts'
+import type { OneOf } from '../../../../common/ports/flow-port.ts'
+import { AT_DEADLINE, type Errand } from '../shedding/errand.ts'
+import { HiddenTimeout } from '../shedding/hidden-timeout.ts'
+import { type Ending, NO_EVIDENCE, type Shedding, learn } from '../shedding/shedding.ts'
+import type { CallSetup } from './call-setup.ts'
+import type { Offer } from './offer.ts'
+import type { Outliers, Timing } from './outliers.ts'
+
+/** A stream that is still open is judged between these ages. */
+const [JUDGED_MS_MIN, JUDGED_MS_MAX] = [250, 30_000]
+const JUDGE_EVERY_MS = 50
+
+/**
+ * How a call has left its provider. `cancelled`: before any answer. `full`: it was refused, and may
+ * ask for a turn.
+ */
+export type Outcome = 'done' | 'failed' | 'timed-out' | 'cancelled' | 'refused' | 'full'
+
+/** One call at one provider. */
+export interface Placement {
+  readonly results: CallResults
+  readonly offer: Offer
+  startMs: number
+  readonly timeoutMs: number
+  /** How long the call has waited for a slot, up to its timeout; undefined if it is never shed. */
+  readonly waitedMs: number | undefined
+  readonly errand: Errand | undefined
+  readonly isKeyed: boolean
+  /** Only a stream is ever accepted. */
+  isAccepted: boolean
+  /**
+   * Whether a call with a `policy`, as those of NestJS have, has had no value yet. Only these can show
+   * a hang: any other stream may rightly be quiet, and a request is timed at its end anyway.
+   */
+  awaitsAnswer: boolean
+  /** Whether the reputation has counted the call's result, and its time to the first value. */
+  isCounted: boolean
+  isTimed: boolean
+  stopFollowing: (() => void) | undefined
+}
+
+type Clock = Pick<Environment, 'monotonicMs'>
+
+interface PlacedCall {
+  readonly setup: CallSetup
+  readonly isSheddable: boolean
+  readonly waitedMs: number
+  readonly priorMs: number
+}
+
+/** The results that one caller has seen. */
+export class CallResults {
+  shedding: Shedding = NO_EVIDENCE
+  readonly #hiddenTimeout = new HiddenTimeout()
+  readonly #offers: ReadonlyMap<Pid, Offer>
+  readonly #outliers: Outliers
+  readonly #clock: Clock
+  /** The streams that are not yet judged, oldest first. */
+  readonly #open = new ChurnSet<Placement>()
+  #judgedMs = 0
+  /** How long the recent failures have taken. */
+  #failureAgeMs = 0
+
+  constructor(offers: ReadonlyMap<Pid, Offer>, outliers: Outliers, clock: Clock) {
+    this.#clock = clock
+    this.#offers = offers
+    this.#outliers = outliers
+  }
+
+  /** Notes that a call goes to an offer. */
+  place(call: PlacedCall, offer: Offer, nowMs: number): Placement {
+    const { service, target, timeoutMs, errand, policy } = call.setup
+    // Some keys fail or take longer than others, whichever provider has them.
+    const isKeyed = (target as OneOf).key !== undefined
+    const placement: Placement = {
+      results: this,
+      offer,
+      startMs: nowMs,
+      timeoutMs,
+      waitedMs: call.isSheddable ? Math.min(call.waitedMs, timeoutMs) : undefined,
+      errand,
+      isAccepted: false,
+      awaitsAnswer: policy !== undefined,
+      isKeyed,
+      isCounted: false,
+      isTimed: false,
+      stopFollowing: undefined,
+    }
+    if (errand !== undefined && !isKeyed)
+      errand.waitedMs = Math.max(errand.waitedMs, call.priorMs + (placement.waitedMs ?? 0))
+    if (service.kind === 'stream' && !isKeyed && this.#offers.size > 1) this.#open.add(placement)
+    offer.asked(nowMs)
+    return placement
+  }
+
+  /**
+   * Returns whether a provider may be dead or frozen, which its link notices only after seconds. A
+   * living one accepts a stream at once, but answers a request only when its handler has.
+   */
+  isSilent(offer: Offer, { service }: CallSetup, nowMs: number): boolean {
+    const silenceMs = offer.silenceMs(nowMs)
+    if (silenceMs < JUDGED_MS_MIN) return false
+    return service.kind === 'stream' || silenceMs >= this.#outliers.silentMs
+  }
+
+  /** Notes that a stream is accepted, and perhaps that its first value has come. */
+  progressed(placement: Placement, hasAnswered: boolean, nowMs: number): void {
+    this.#learn(placement, 'answered', nowMs)
+    placement.isAccepted = true
+    placement.offer.answered()
+    if (!hasAnswered || placement.isKeyed) return
+    const durationMs = nowMs - placement.startMs
+    placement.awaitsAnswer = false
+    placement.offer.reputation.answered(nowMs)
+    placement.offer.reputation.lastMs = durationMs
+    if (placement.isTimed) this.#outliers.answeredLate(durationMs)
+    else this.#time(placement, durationMs, 'answered')
+  }
+
+  ended(placement: Placement, outcome: Outcome, nowMs: number): void {
+    const { offer, startMs, isAccepted } = placement
+    const ageMs = nowMs - startMs
+    if (this.#open.size > 0) this.#open.delete(placement)
+    if (!isAccepted) {
+      if (outcome === 'cancelled' || outcome === 'timed-out') offer.abandoned(startMs)
+      else offer.answered()
+    }
+    if (outcome === 'full' || outcome === 'refused') return
+    if (outcome !== 'cancelled')
+      this.#learn(placement, outcome === 'done' ? 'answered' : outcome, nowMs)
+    const hasFailed = outcome === 'failed' || outcome === 'timed-out'
+    if (hasFailed) offer.failed(nowMs)
+    if (placement.isKeyed) return
+    if (placement.awaitsAnswer) {
+      if (outcome === 'done') offer.reputation.answered(nowMs)
+      else if (outcome !== 'failed') offer.reputation.abandoned(startMs, nowMs)
+    }
+    if (hasFailed)
+      this.#failureAgeMs = Math.max(Math.min(ageMs, JUDGED_MS_MAX / 2), this.#failureAgeMs / 2)
+    // Brief streams must count too, or no provider would be healthy. A probe has to prove more.
+    const provenMs = (offer.reputation.ejectedAs === undefined ? 1 : 2) * this.#failureAgeMs
+    const hasLasted = outcome === 'done' || (isAccepted && ageMs >= provenMs)
+    if (hasFailed || (hasLasted && !placement.isCounted)) this.#count(placement, ageMs, hasFailed)
+    if (hasFailed || placement.isTimed) return
+    this.#time(placement, ageMs, outcome === 'done' ? 'answered' : 'cancelled')
+  }
+
+  /**
+   * Notes that the caller of a cancelled call has left.
+   *
+   * @param isReplaced whether another call has followed at once
+   * @returns whether the caller may have run out of time
+   */
+  left(placement: Placement, isReplaced: boolean, nowMs: number): boolean {
+    // The end of its handler counts instead.
+    if (placement.errand?.isAwaited === true) return false
+    const ageMs = (placement.waitedMs ?? 0) + nowMs - placement.startMs
+    // This node cannot see whether the caller of a handler has replaced its call.
+    const isDoubtful =
+      placement.errand === undefined ? isReplaced : ageMs < AT_DEADLINE * placement.timeoutMs
+    const isCounted = this.#hiddenTimeout.left(ageMs) || !isDoubtful
+    if (isCounted) this.#learn(placement, 'left', nowMs)
+    return isCounted
+  }
+
+  /**
+   * A stream may never end. It counts as a success once it has outlived the recent failures, and as
+   * slow once it has been silent for much longer than others take to their first value.
+   */
+  judgeOpenStreams(nowMs: number): void {
+    if (this.#open.size === 0 || nowMs - this.#judgedMs < JUDGE_EVERY_MS) return
+    this.#judgedMs = nowMs
+    const provenMs = Math.max(JUDGED_MS_MIN, 2 * this.#failureAgeMs)
+    const silentMs = Math.max(JUDGED_MS_MIN, this.#outliers.silentMs)
+    for (const placement of this.#open) {
+      const ageMs = nowMs - placement.startMs
+      if (ageMs < JUDGED_MS_MIN) break
+      if (!placement.isAccepted) continue
+      if (!placement.isCounted && ageMs >= provenMs) this.#count(placement, provenMs, false)
+      if (!placement.isTimed && ageMs >= silentMs) this.#time(placement, silentMs, 'silent')
+      if (placement.isCounted && (placement.isTimed || ageMs > JUDGED_MS_MAX))
+        this.#open.delete(placement)
+    }
+  }
+
+  #learn(placement: Placement, end: Ending['type'] | 'failed', nowMs: number): void {
+    const { waitedMs, timeoutMs, startMs, isAccepted, errand } = placement
+    if (waitedMs === undefined || isAccepted) return
+    const ranMs = nowMs - startMs
+    const isOver = end !== 'answered' && waitedMs + ranMs >= AT_DEADLINE * timeoutMs
+    const type = isOver ? 'timed-out' : end === 'failed' ? 'answered' : end
+    if (type === 'answered' && errand?.hasBegun === true) return errand.awaitEnd(this.#onErrandEnd)
+    if (type === 'answered') this.#hiddenTimeout.answered(waitedMs + ranMs)
+    this.shedding = learn(this.shedding, { type, timeoutMs, waitedMs, ranMs }, nowMs)
+  }
+
+  readonly #onErrandEnd = (ending: Ending, ageMs: number): void => {
+    if (ending.type === 'answered') this.#hiddenTimeout.answered(ageMs)
+    if (ending.type === 'left' && !this.#hiddenTimeout.left(ageMs)) return
+    this.shedding = learn(this.shedding, ending, this.#clock.monotonicMs())
+  }
+
+  #count(placement: Placement, durationMs: number, hasFailed: boolean): void {
+    const { offer, startMs } = placement
+    placement.isCounted = true
+    if (!this.#isCompared(offer)) return
+    this.#outliers.counted(offer.reputation, { startMs, durationMs }, hasFailed, this.#offers.size)
+  }
+
+  #time(placement: Placement, durationMs: number, timing: Timing): void {
+    const { offer, startMs } = placement
+    placement.isTimed = true
+    if (!this.#isCompared(offer)) return
+    this.#outliers.timed(offer.reputation, { startMs, durationMs }, timing, this.#offers.size)
+  }
+
+  #isCompared(offer: Offer): boolean {
+    if (this.#offers.get(offer.pid) !== offer) return false
+    if (this.#offers.size === 1) this.#outliers.restore(offer.reputation)
+    return this.#offers.size > 1
+  }
+}

@@ -1,0 +1,592 @@
+/** Keeps calls until a provider can take them. */
+import { Observable, Subscription, merge, race, switchMap, tap, timer } from 'rxjs'
+import { ClusterError } from '../../../../common/model/cluster-error.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import type { Association } from '../../association/association.ts'
+import type { Mesh } from '../../association/mesh.ts'
+import { MESSAGE } from '../../association/packet.ts'
+import type { Directory } from '../../directory/directory.ts'
+import type { DirectoryRecord, RecordIndex } from '../../directory/record.ts'
+import { type Availability, Balancer } from './balancer.ts'
+import type { Call } from './call.ts'
+import { CallQueue } from './call-queue.ts'
+import type { Outcome, Placement } from './call-results.ts'
+import { isChoosy } from './call-setup.ts'
+import { ownerOfKey } from './key-owner.ts'
+import { type Offer, PENALTY_MS } from './offer.ts'
+import { streamsMaxOf } from '../shared/streams-max.ts'
+import { quoteService } from '../shared/service-id.ts'
+import { isOverloaded, isStale } from '../shedding/shedding.ts'
+
+/** The first calls wait this long for all offers, or they would all go to the quickest peer. */
+const FIRST_SYNC_MS_MAX = 1_000
+
+/** Sends calls. */
+export interface CallSender {
+  hasRoom(association: Association, service: string): boolean
+  send(call: Call, association: Association): void
+  /** Returns whether this node is closing, and still answers its own calls of a service. */
+  drainsOwn(service: string): boolean
+  /** The key of a running call has another owner now. */
+  moved(call: Call, owner: Pid): void
+  /** A waiting call gives way to a later one. */
+  shed(call: Call, message: string): void
+}
+
+/** Follows the offers of all nodes. */
+export class Router implements RecordIndex {
+  readonly #mesh: Mesh
+  readonly #directory: Directory
+  readonly #sender: CallSender
+  readonly #balancers = new Map<string, Balancer>()
+  /** By service, the calls that any provider may take. */
+  readonly #queues = new Map<string, CallQueue>()
+  /** The calls that wait for one provider: of a pid, or of a key. */
+  readonly #bound = new Set<Call>()
+  /** The calls whose provider is known, and is being connected. */
+  readonly #connecting = new Set<Call>()
+  /** The offers at which this node waits in line. */
+  readonly #inLine = new Set<Offer>()
+  /** By service, what to call after its offers have changed. */
+  readonly #watchers = new Map<string, Set<() => void>>()
+  readonly #changed = new Set<string>()
+  /** Whether the first offers are in: by service on demand, and otherwise of all services. */
+  readonly #isSynced = new Map<string, boolean>()
+  /** The services for which a member on a bus still owes its offer, so that no key has an owner yet. */
+  readonly #partial = new Set<string>()
+  /** By the ref of an own offer on a bus, what stops following the other offers of its service. */
+  readonly #ownOffers = new Map<number, () => void>()
+  /** By service, its providers before the last long stall of this node. */
+  readonly #formerProviders = new Map<string, readonly Pid[]>()
+  readonly #following = new Subscription()
+  #lastSerial = 0
+  #hasJustWoken = false
+  #isScheduled = false
+  #mustRetryBound = false
+
+  constructor(mesh: Mesh, directory: Directory, sender: CallSender) {
+    this.#mesh = mesh
+    this.#directory = directory
+    this.#sender = sender
+    const waits = mesh.expected.woken.pipe(switchMap(() => this.#onWoken()))
+    this.#following.add(merge(waits, mesh.expected.ended).subscribe(() => this.retryAll()))
+  }
+
+  /** The providers that get no calls now, because they fail or are slow. */
+  get ejected(): number {
+    return [...this.#balancers.values()].reduce((sum, { ejected }) => sum + ejected, 0)
+  }
+
+  /** Sends a call now, later, or ends it with the reason why no provider will take it. */
+  route(call: Call): void {
+    const { target } = call.setup
+    const name = call.setup.service.wire
+    call.serial ||= ++this.#lastSerial
+    if (this.#mesh.holdsCalls) this.#mesh.noticeStall()
+    if (target !== this.#mesh.pid) this.#mesh.connect()
+    if (typeof target === 'number') this.#mesh.peers.get(target)?.probe()
+    else this.#awaitOffers(name)
+    if (typeof target === 'number' || target.key !== undefined) {
+      // Queue behind the calls about to be sent, so that calls to one provider keep their order.
+      if (this.#mustRetryBound || this.#mesh.isChanging || !this.#try(call)) this.#bound.add(call)
+      return
+    }
+    const queue = this.#queues.get(name)
+    if (queue === undefined && this.#try(call)) return
+    const balancer = this.#balancers.get(name)
+    const mayShed = balancer?.results.shedding.overload !== undefined
+    const hasBegun =
+      mayShed &&
+      call.setup.errand?.hasBegun === true &&
+      isOverloaded(balancer.results.shedding, this.#mesh.environment.monotonicMs()) &&
+      balancer.allowsShedding
+    this.#queues.set(name, (queue ?? new CallQueue()).add(call, hasBegun))
+    if (mayShed && !call.wasSent) queue?.arrived(call)
+    if (mayShed || queue?.hasRejected === true || this.#inLine.size > 0) this.#schedule()
+  }
+
+  /** Notes that a call waits no longer, or has left its provider. @param refusal the reason */
+  release(call: Call, outcome: Outcome, refusal?: string): void {
+    this.#dequeue(call)
+    this.#bound.delete(call)
+    this.#connecting.delete(call)
+    this.#schedule()
+    const { placement } = call
+    if (placement === undefined) return
+    const { offer } = placement
+    call.placement = undefined
+    placement.stopFollowing?.()
+    offer.pending--
+    // The reason outlasts the calls that end while this node waits in line.
+    if (refusal !== undefined || !offer.isFull) offer.refusal = refusal
+    if (outcome === 'full') {
+      offer.isFull = true
+      this.#inLine.add(offer)
+    } else if (outcome === 'refused') this.#pause(offer)
+    else if (offer.isRefusing) this.#resume(offer)
+    placement.results.ended(placement, outcome, this.#mesh.environment.monotonicMs())
+  }
+
+  /** Notes that a provider has accepted a stream, or has sent its first value. */
+  progressed({ placement }: Call, hasAnswered: boolean): void {
+    placement?.results.progressed(placement, hasAnswered, this.#mesh.environment.monotonicMs())
+  }
+
+  /** For tests, while no call is open. */
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [name, { offers }] of this.#balancers) {
+      for (const offer of offers.values()) {
+        yield [`pending calls of ${name} at ${offer.pid}`, offer.pending]
+        if (!this.#inLine.has(offer))
+          yield [`turns of ${name} at ${offer.pid}`, offer.turns + offer.askedTurns]
+      }
+    }
+  }
+
+  /** Takes turns that a provider has granted. */
+  granted(association: Association, name: string, count: number): void {
+    const offer = this.#balancers.get(name)?.offers.get(association.pid)
+    if (offer === undefined) return association.send([MESSAGE.pass, name, count])
+    offer.askedTurns = Math.max(0, offer.askedTurns - count)
+    offer.turns += count
+    this.#inLine.add(offer)
+    this.#schedule()
+  }
+
+  /** Returns the associations of the connected nodes that might take a call. */
+  candidatesFor({ setup: { service, target } }: Call): Association[] {
+    const pids =
+      typeof target === 'number'
+        ? [target]
+        : (this.#balancers.get(service.wire)?.offers.keys() ?? [])
+    return [...pids]
+      .flatMap((pid) => this.#associationWith(pid) ?? [])
+      .filter(({ carrier }) => !carrier.isAway)
+  }
+
+  /** Returns whether a member on a bus still owes its offer of a service. */
+  lacksOffers(name: string): boolean {
+    return this.#partial.has(name)
+  }
+
+  waitsFor(pid: Pid): boolean {
+    return [...this.#inLine].some((offer) => offer.pid === pid)
+  }
+
+  /** The turns at a provider end with the association, although a bus may keep its offer. */
+  lost(pid: Pid): void {
+    for (const offer of this.#inLine) {
+      if (offer.pid !== pid) continue
+      offer.askedTurns = offer.turns = 0
+      offer.isFull = false
+      this.#inLine.delete(offer)
+    }
+  }
+
+  /** Tries all waiting calls again, after this task. */
+  retryAll(): void {
+    this.#mustRetryBound ||= this.#bound.size + this.#connecting.size > 0
+    this.#schedule()
+  }
+
+  /** Emits the pids of the providers, once the first offers are in and after each change. */
+  providers(name: string): Observable<readonly Pid[]> {
+    return new Observable((subscriber) => {
+      const emit = (): void => {
+        if (!this.#hasOffers(name)) return
+        const pids = [...(this.#balancers.get(name)?.offers.keys() ?? [])]
+        subscriber.next(pids.sort((a, b) => a - b))
+      }
+      this.#awaitOffers(name)
+      subscriber.add(this.#watch(name, emit))
+      emit()
+    })
+  }
+
+  /** Returns why no provider has taken a call. */
+  timeoutError(call: Call): ClusterError {
+    const { service: id, target, timeoutMs } = call.setup
+    const service = quoteService(id)
+    const within = `within ${timeoutMs} ms`
+    if (
+      typeof target !== 'number' &&
+      target.key !== undefined &&
+      this.#lacksOwner(id.wire, target.key)
+    ) {
+      const problem = `could not find the owner of a key of ${service} ${within}`
+      return new ClusterError('REQUEST_TIMEOUT', `${problem}: not all providers have answered`)
+    }
+    const balancer = this.#balancers.get(id.wire)
+    const pid =
+      typeof target === 'number'
+        ? target
+        : (
+            call.placement?.offer ??
+            (target.key === undefined ? undefined : balancer?.ownerOf(target.key))
+          )?.pid
+    const peer = pid === undefined ? undefined : this.#mesh.peers.get(pid)
+    const reception = this.#mesh.busRoster?.reception
+    if (peer !== undefined) {
+      const code = peer.wasLost || peer.association !== undefined ? 'PEER_DOWN' : 'REQUEST_TIMEOUT'
+      const state = peer.state === 'up' ? 'connected, but not ready for calls' : peer.state
+      const reason = (reception?.isDisconnected ? undefined : peer.reason) ?? `it is ${state}`
+      return new ClusterError(
+        code,
+        `could not reach peer ${pid} for ${service} ${within}: ${reason}`,
+      )
+    }
+    const full = this.#describeFull(balancer)
+    if (full !== undefined && !this.#hasOffers(id.wire)) {
+      const problem = `the first search for the providers of ${service} did not end ${within}`
+      return new ClusterError('OVERLOADED', `${problem}: retry, or raise timeoutMs`)
+    }
+    if (full !== undefined && this.#awaitsOthers(call)) {
+      const problem = `a call of ${service} was not sent ${within}`
+      const reason = 'after a stall of this process, not all providers have answered'
+      return new ClusterError('OVERLOADED', `${problem}: ${reason}`)
+    }
+    if (full !== undefined) {
+      return new ClusterError(
+        'OVERLOADED',
+        `no provider of ${service} had a free slot ${within}: ${full}`,
+      )
+    }
+    const advice =
+      id.kind === 'request'
+        ? ': check that a node calls handle() with { offer: true } and subscribes to it, and is not draining'
+        : ': check that a node calls serve() and subscribes to it'
+    const problem = `no reachable node offered ${service} ${within}`
+    const isInOutage = reception?.outage !== undefined
+    return new ClusterError('NOT_SERVED', isInOutage ? problem : problem + advice)
+  }
+
+  close(): void {
+    this.#following.unsubscribe()
+  }
+
+  added(record: DirectoryRecord): void {
+    const balancer = this.#balancers.get(record.name) ?? new Balancer(this.#mesh.environment)
+    this.#balancers.set(record.name, balancer)
+    balancer.add(record)
+    this.#mesh.peers.get(record.owner.pid)?.probe()
+    // A provider's first call may come during an outage, when it could no longer learn its keys.
+    if (this.#isOwnOnBus(record) && !this.#ownOffers.has(record.ref))
+      this.#ownOffers.set(record.ref, this.#directory.follow('offer', record.name, this))
+    this.#onChanged(record.name)
+  }
+
+  removed(record: DirectoryRecord): void {
+    const balancer = this.#balancers.get(record.name)
+    balancer?.remove(record)
+    if (balancer?.offers.size === 0) this.#balancers.delete(record.name)
+    this.#onChanged(record.name)
+    if (!this.#isOwnOnBus(record)) return
+    this.#ownOffers.get(record.ref)?.()
+    this.#ownOffers.delete(record.ref)
+  }
+
+  /** After a long stall, the providers return one by one, and the first must not get all calls. */
+  #onWoken(): Observable<unknown> {
+    for (const [name, { offers }] of this.#balancers)
+      this.#formerProviders.set(name, [...offers.keys()])
+    this.#hasJustWoken = true
+    return this.#mesh.clock.after(FIRST_SYNC_MS_MAX).pipe(tap(() => (this.#hasJustWoken = false)))
+  }
+
+  #isOwnOnBus({ owner }: DirectoryRecord): boolean {
+    return this.#mesh.busRoster !== undefined && owner.pid === this.#mesh.pid
+  }
+
+  #onChanged(name: string): void {
+    if (this.#watchers.has(name)) this.#changed.add(name)
+    this.retryAll()
+  }
+
+  /** @returns stops watching */
+  #watch(name: string, watcher: () => void): () => void {
+    const watchers = this.#watchers.get(name) ?? new Set()
+    this.#watchers.set(name, watchers.add(watcher))
+    return () => {
+      if (watchers.delete(watcher) && watchers.size === 0) this.#watchers.delete(name)
+    }
+  }
+
+  #hasOffers(name: string): boolean {
+    return this.#isSynced.get(this.#mesh.isOnDemand ? name : '') === true
+  }
+
+  #awaitOffers(name: string): void {
+    const scope = this.#mesh.isOnDemand ? name : ''
+    if (this.#isSynced.has(scope)) return
+    this.#isSynced.set(scope, false)
+    this.#following.add(this.#directory.follow('offer', name, this))
+    const patience = timer(FIRST_SYNC_MS_MAX, this.#mesh.environment.scheduler)
+    const synced = this.#directory.synced({ kind: 'offer', name })
+    if (this.#mesh.busRoster !== undefined) {
+      this.#partial.add(name)
+      this.#following.add(synced.subscribe(() => this.#partial.delete(name) && this.retryAll()))
+    }
+    const first = race(synced, patience).subscribe(() => {
+      this.#isSynced.set(scope, true)
+      for (const watched of this.#watchers.keys()) this.#changed.add(watched)
+      this.retryAll()
+    })
+    this.#following.add(first)
+  }
+
+  #schedule(): void {
+    const waiting = this.#queues.size + this.#inLine.size + this.#changed.size
+    if (this.#isScheduled || (!this.#mustRetryBound && waiting === 0)) return
+    this.#isScheduled = true
+    this.#mesh.environment.microtask(() => {
+      this.#isScheduled = false
+      if (this.#mustRetryBound) this.#retryBound()
+      for (const [name, queue] of this.#queues) this.#sendWaiting(queue, this.#balancers.get(name))
+      for (const offer of this.#inLine) this.#settleTurns(offer)
+      for (const name of this.#changed) {
+        this.#changed.delete(name)
+        for (const watcher of [...(this.#watchers.get(name) ?? [])]) watcher()
+      }
+    })
+  }
+
+  /** Tries the calls that wait for one provider, or for the connection to it. */
+  #retryBound(): void {
+    this.#mustRetryBound = false
+    const calls = [...this.#connecting, ...this.#bound]
+    // A call whose provider was being connected must not pass an earlier call to that pid.
+    if (this.#connecting.size > 0) calls.sort((one, other) => one.serial - other.serial)
+    for (const call of calls) {
+      if (this.#connecting.delete(call)) this.#sendAgain(call)
+      else if (this.#bound.has(call) && this.#try(call)) this.#bound.delete(call)
+    }
+  }
+
+  /** Sends the calls of a queue in order. One that waits for particular providers holds up no other. */
+  #sendWaiting(queue: CallQueue, balancer: Balancer | undefined): void {
+    if (queue.refusals > 0 && balancer?.results.shedding.overload) this.#shedStale(queue, balancer)
+    for (const call of queue) {
+      if (this.#try(call)) {
+        queue.sent(call)
+        this.#dequeue(call)
+      } else if (!isChoosy(call.setup)) return
+    }
+  }
+
+  /** Sheds stale calls from the front while a fresh one waits, and leaves a call for each free slot. */
+  #shedStale(queue: CallQueue, balancer: Balancer): void {
+    if (!balancer.allowsShedding) return
+    let free = 0
+    for (const offer of balancer.offers.values()) {
+      const isUsable =
+        this.#availability(offer) === 'ready' && offer.reputation.ejectedAs !== 'failing'
+      if (isUsable)
+        free += Math.min(offer.freeSlots, streamsMaxOf(this.#mesh.limits) - offer.pending)
+    }
+    const nowMs = this.#mesh.environment.monotonicMs()
+    const isLate = ({ waitedMs, setup }: Call): boolean =>
+      isStale(balancer.results.shedding, waitedMs, setup.timeoutMs, nowMs)
+    if (queue.latest?.state !== 'waiting' || isLate(queue.latest)) return
+    for (const calls of queue.parts) {
+      for (const call of calls) {
+        // A call that may have run must not end as refused.
+        if (!call.isSheddable || call.loss !== undefined || !isLate(call)) break
+        const full = this.#describeFull(balancer)
+        if (full === undefined || queue.size <= free || queue.refusals === 0) return
+        queue.refusals--
+        this.#sender.shed(
+          call,
+          `no provider of ${quoteService(call.setup.service)} had a free slot within ` +
+            `${Math.round(call.waitedMs)} ms, and calls that waited so long have run out of time: ${full}`,
+        )
+      }
+    }
+  }
+
+  #dequeue(call: Call): void {
+    const name = call.setup.service.wire
+    const queue = this.#queues.get(name)
+    queue?.delete(call)
+    if (queue?.size === 0) this.#queues.delete(name)
+  }
+
+  /** Gives back the turns that no call has used, and asks for one per call that still waits. */
+  #settleTurns(offer: Offer): void {
+    const { name } = offer.record
+    const isOffered = this.#balancers.get(name)?.offers.get(offer.pid) === offer
+    const association = this.#associationWith(offer.pid)
+    if (offer.turns > 0) {
+      association?.send([MESSAGE.pass, name, offer.turns])
+      offer.turns = 0
+      offer.isFull = false
+    }
+    const waiting = isOffered && offer.isFull ? (this.#queues.get(name)?.size ?? 0) : 0
+    const count = Math.min(waiting, offer.concurrency - offer.pending) - offer.askedTurns
+    if (count > 0 && association !== undefined) {
+      association.send([MESSAGE.wait, name, count])
+      offer.askedTurns += count
+    }
+    if (offer.askedTurns > 0 && isOffered) return
+    offer.isFull = false
+    this.#inLine.delete(offer)
+  }
+
+  #pause(offer: Offer): void {
+    if (offer.isRefusing) return
+    offer.isRefusing = true
+    this.#mesh.environment.scheduler.schedule(() => this.#resume(offer), PENALTY_MS)
+  }
+
+  #resume(offer: Offer): void {
+    offer.isRefusing = false
+    this.retryAll()
+  }
+
+  /** @returns false if the call has to wait */
+  #try(call: Call): boolean {
+    const { target } = call.setup
+    const name = call.setup.service.wire
+    if (typeof target === 'number') return this.#tryPid(call, target)
+    if (!this.#hasOffers(name)) return false
+    const balancer = this.#balancers.get(name)
+    if (balancer === undefined) {
+      return this.#sender.drainsOwn(name) && this.#tryPid(call, this.#mesh.pid)
+    }
+    const nowMs = this.#mesh.environment.monotonicMs()
+    const { key } = target
+    if (key === undefined ? this.#awaitsOthers(call) : this.#lacksOwner(name, key)) return false
+    const offer =
+      key === undefined
+        ? balancer.choose(this.#availability, nowMs, call.setup)
+        : balancer.ownerOf(key)
+    if (offer === undefined || offer.isRefusing || !this.#isReachable(offer)) return false
+    offer.pending++
+    const placement = (call.placement = balancer.results.place(call, offer, nowMs))
+    if (key !== undefined && call.setup.followKey === true) this.#follow(call, placement, key)
+    this.#sendTo(call, offer)
+    return true
+  }
+
+  #returningProviders(name: string): Pid[] | undefined {
+    if (this.#mesh.expected.isEmpty) return undefined
+    return this.#formerProviders.get(name)?.filter((pid) => {
+      if (!this.#mesh.expected.has(pid)) return false
+      const association = this.#associationWith(pid)
+      return association ? this.#directory.mayBeLost(association) : this.#mesh.absences.all.has(pid)
+    })
+  }
+
+  /** Returns whether a call has the time to wait for further providers, so that a burst spreads. */
+  #awaitsOthers({ setup: { service, timeoutMs } }: Call): boolean {
+    if (!this.#hasJustWoken || timeoutMs <= 2 * FIRST_SYNC_MS_MAX) return false
+    return Boolean(this.#returningProviders(service.wire)?.length)
+  }
+
+  /** Returns whether a key may belong to a provider whose offer is yet to come. */
+  #lacksOwner(name: string, key: string): boolean {
+    if (this.#partial.has(name)) return true
+    const returning = this.#returningProviders(name)
+    if (!returning?.length) return false
+    const offering = [...(this.#balancers.get(name)?.offers.keys() ?? [])]
+    return !offering.includes(ownerOfKey(key, [...offering, ...returning]) as Pid)
+  }
+
+  #follow(call: Call, placement: Placement, key: string): void {
+    const { record } = placement.offer
+    placement.stopFollowing = this.#watch(record.name, () => {
+      const owner = this.#balancers.get(record.name)?.ownerOf(key)?.record
+      if (owner === undefined || call.placement !== placement) return
+      const isSame =
+        owner.ref === record.ref && owner.owner.incarnation === record.owner.incarnation
+      if (!isSame) this.#sender.moved(call, owner.owner.pid)
+    })
+  }
+
+  #sendTo(call: Call, offer: Offer): void {
+    const association = this.#connectionTo(offer)
+    if (association !== undefined) return this.#sender.send(call, association)
+    this.#connecting.add(call)
+    this.#mesh.reach(offer.pid)
+  }
+
+  #sendAgain(call: Call): void {
+    const placement = call.placement as Placement
+    const { offer } = placement
+    const isOffered = this.#balancers.get(offer.record.name)?.offers.get(offer.pid) === offer
+    placement.startMs = this.#mesh.environment.monotonicMs()
+    if (isOffered && this.#isReachable(offer)) return this.#sendTo(call, offer)
+    this.release(call, 'failed')
+    this.route(call)
+  }
+
+  #associationWith(pid: Pid): Association | undefined {
+    return pid === this.#mesh.pid ? this.#mesh.self : this.#mesh.peers.get(pid)?.association
+  }
+
+  /** Returns undefined unless the provider is connected, and its calls are not held after a stall. */
+  #connectionTo({ pid }: { readonly pid: Pid }): Association | undefined {
+    const association = this.#associationWith(pid)
+    if (association === undefined || association.carrier.isAway) return undefined
+    return this.#mesh.holdsCalls && this.#directory.mayBeLost(association) ? undefined : association
+  }
+
+  #isReachable(offer: Offer): boolean {
+    if (this.#connectionTo(offer) !== undefined) return true
+    const peer = this.#mesh.peers.get(offer.pid)
+    return this.#mesh.isOnDemand && (!peer || peer.isReachable || peer.state === 'idle')
+  }
+
+  readonly #availability: Availability = (offer) => {
+    const { pid, busRoster } = this.#mesh
+    // Idle links notice a hanging server late, and this node can answer the call itself.
+    const isInOutage = busRoster?.reception.outage !== undefined && offer.pid !== pid
+    if (isInOutage && this.#balancers.get(offer.record.name)?.offers.has(pid)) return 'away'
+    const association = this.#connectionTo(offer)
+    if (association === undefined) return this.#isReachable(offer) ? 'ready' : 'away'
+    return this.#sender.hasRoom(association, offer.record.name) ? 'ready' : 'full'
+  }
+
+  /** Returns why the providers take no call; undefined if none is reachable. */
+  #describeFull(balancer: Balancer | undefined): string | undefined {
+    const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
+    const reasons = reachable.slice(0, 3).map((one) => this.#whyFull(one))
+    return reasons.length === 0 ? undefined : reasons.join('; ')
+  }
+
+  #whyFull(offer: Offer): string {
+    const { pid, pending, refusal, reputation } = offer
+    if (reputation.ejectedAs === 'failing')
+      return `node ${pid} is being avoided because calls to it are failing`
+    if (this.#availability(offer) === 'full') {
+      return (
+        `this node has too many open calls (${pending}) to node ${pid}: ` +
+        'raise maxStreams on both nodes'
+      )
+    }
+    return refusal ?? `node ${pid} is busy (open calls from this node: ${pending})`
+  }
+
+  #tryPid(call: Call, pid: Pid): boolean {
+    const { service } = call.setup
+    const peer = pid === this.#mesh.pid ? undefined : this.#mesh.reach(pid)
+    const association = peer && this.#connectionTo(peer)
+    if (pid === this.#mesh.pid) this.#sender.send(call, this.#mesh.self)
+    else if (peer === undefined)
+      call.end(notSent(quoteService(service), 'unknown-pid', `node ${pid} is not a peer`))
+    else if (peer.state === 'unsupported')
+      call.end(notSent(quoteService(service), 'unsupported', `peer ${pid}: ${peer.reason}`))
+    else if (peer.state === 'unopened')
+      call.end(
+        new ClusterError('NOT_SERVED', `node ${pid} does not serve ${quoteService(service)}`),
+      )
+    else if (association === undefined || this.#mesh.owesMessages(pid)) return false
+    else this.#sender.send(call, association)
+    return true
+  }
+}
+
+/** Returns the error for something that never left this node. */
+export function notSent(what: string, reason: string, detail: string): ClusterError {
+  const cause = { reason, outcome: 'not-delivered', detail }
+  return new ClusterError('NOT_DELIVERED', `${what} was not sent: ${reason} (${detail})`, { cause })
+}

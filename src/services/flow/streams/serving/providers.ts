@@ -1,0 +1,632 @@
+/** The services of a node: accepts or refuses streams, and drains them. */
+import { NEVER, Observable, type Subscriber, take } from 'rxjs'
+import { ChurnMap, ChurnSet } from '../../../../common/base/churn-map.ts'
+import { countIn } from '../../../../common/base/count-in.ts'
+import { isCount } from '../../../../common/base/fields.ts'
+import { NotDecodableError } from '../../../../common/ports/codec.ts'
+import { runTask } from '../../../../common/ports/environment.ts'
+import { invalidArgument } from '../../../../common/model/check-arguments.ts'
+import type { Envelope } from '../../../../common/model/envelope.ts'
+import { currentContext } from '../../../../common/runtime/subscriber-context.ts'
+import { type Association, type Feature, patienceMs } from '../../association/association.ts'
+import { describeAbsence } from '../../association/flow-peer.ts'
+import type { Mesh } from '../../association/mesh.ts'
+import { MESSAGE, type Message, isHeaders, tryDecode } from '../../association/packet.ts'
+import type { CallMeter } from '../../call-meters.ts'
+import type { FlowCounters } from '../../counters.ts'
+import type { Directory } from '../../directory/directory.ts'
+import { NEVER_SHED, NO_EVIDENCE, type Shedding } from '../shedding/shedding.ts'
+import { type ServiceId, quoteService } from '../shared/service-id.ts'
+import { Lane, type Start, Starts } from './starts.ts'
+import { type ServedPeer, ServedStream } from './served-stream.ts'
+import { emitOrFail } from '../../../../common/handlers/sink.ts'
+import type { Pid } from '../../../../common/model/pid.ts'
+import { Line, describeHolders, freeSlot, takeSlot } from './slots.ts'
+import { AbandonedCalls } from './abandoned-calls.ts'
+import type { Service } from './service.ts'
+import { streamsMaxOf } from '../shared/streams-max.ts'
+
+/** Longer than a usual database query. */
+const ACCEPT_DELAY_MS = 20
+
+interface Provider {
+  readonly service: Service
+  readonly subscriber: Subscriber<never>
+  /** The unfinished calls: those that are open, and those whose handler has not settled. */
+  readonly streams: ChurnSet<ServedStream>
+  /** The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's. */
+  readonly context: ReturnType<typeof currentContext>
+  shedding: Shedding
+  readonly abandoned: AbandonedCalls
+  /** The calls that wait for the service's `limit`, where they hold up no others. */
+  readonly limited: { readonly starts: Starts; readonly lanes: WeakMap<Caller, Lane> } | undefined
+  ref: number
+}
+
+interface Caller extends ServedPeer {
+  /** The caller's handlers start in the order of its calls. */
+  readonly lane: Lane
+  /** The stream that the caller has cancelled since its last `open`, if the handler went on. */
+  cancelled: ServedStream | undefined
+  postponed: Message[] | undefined
+}
+
+type Refusal = readonly [code: string, message: string, mayWait?: true]
+
+/** The provider's side of streams. */
+export class Providers implements Feature {
+  /** The wire names of the streams that a closing node serves to its end, without waiting for them. */
+  readonly lasting = new Set<string>()
+  readonly #mesh: Mesh
+  readonly #directory: Directory
+  readonly #counters: FlowCounters
+  readonly #starts: Starts
+  readonly #callers = new Map<Association, Caller>()
+  /**
+   * The providers that take new calls, by name; the offered one first. While the node closes, they
+   * take only the requests of this node, which its running handlers may need.
+   */
+  readonly #active = new Map<string, readonly Provider[]>()
+  readonly #all = new Set<Provider>()
+  /** The providers whose `until` has emitted. */
+  readonly #draining = new Set<Provider>()
+  /** The requests that were running when the node began to close. */
+  readonly #awaited = new Set<ServedStream>()
+  readonly #unaccepted: ServedStream[] = []
+  /** The providers whose offers are withdrawn until the node has caught up. */
+  readonly #withheld = new Set<Provider>()
+  #isBehind = false
+  /** The calls that have arrived since then wait. Infinity without a pause. */
+  #pausedMs = Infinity
+  #isClosing = false
+  #onDrained: (() => void) | undefined
+
+  constructor(mesh: Mesh, directory: Directory, counters: FlowCounters) {
+    this.#mesh = mesh
+    this.#directory = directory
+    this.#counters = counters
+    this.#starts = new Starts(mesh.environment, mesh.pace)
+    directory.answers.subscribe(() => this.release())
+  }
+
+  /** The services that take new calls. */
+  get services(): readonly Service[] {
+    return this.#isClosing ? [] : [...this.#active.values()].flat().map(({ service }) => service)
+  }
+
+  /** Whether `close` would wait for a handler. */
+  get hasCallsToDrain(): boolean {
+    return this.#drained().length > 0
+  }
+
+  /** The number of calls for each service that `close` waits for. */
+  get undrained(): string[] {
+    const textOf = ({ service }: Provider): string =>
+      `${service.slots.running} for ${quoteService(service.id)}`
+    return this.#drained().map(textOf)
+  }
+
+  /** The `CallContext.order` of the oldest call that `close` waits for, or Infinity. */
+  get oldestToDrain(): number {
+    const contexts = this.#drained().flatMap((provider) => [
+      ...[...provider.streams].map(({ context }) => context),
+      ...(this.#draining.has(provider) ? (provider.service.slots.ofInbox?.values() ?? []) : []),
+    ])
+    return contexts.reduce((oldest, { order }) => Math.min(oldest, order), Infinity)
+  }
+
+  /** Returns whether a request is handled on a channel, or with '' on the node itself. */
+  handles({ wire }: ServiceId, channel: string): boolean {
+    return this.#find(wire, channel) !== undefined
+  }
+
+  drainsOwn(name: string): boolean {
+    return this.#isClosing && this.#find(name)?.service.offer === true
+  }
+
+  lastOpened(association: Association): number {
+    return this.#callers.get(association)?.lastOpened ?? 0
+  }
+
+  /** Serves while subscribed, and completes once drained. */
+  provide(service: Service): Observable<never> {
+    return new Observable((subscriber) => {
+      if (this.#refuses(service.id.wire)) return this.#mesh.late.end(() => subscriber.complete())
+      const { id, offer, slots, limit, until = NEVER } = service
+      const name = id.wire
+      const others = this.#active.get(name) ?? []
+      if (offer && others[0]?.service.offer === true) {
+        const problem =
+          `${quoteService(id)} is already served on node ${this.#mesh.pid}: ` +
+          'subscribe only once, and if a dev server has reloaded this module, close the former ' +
+          'node and open a new one'
+        throw invalidArgument(id.kind === 'request' ? 'handle' : 'serve', [problem])
+      }
+      const { environment, pace } = this.#mesh
+      const starts = limit && new Starts(environment, pace, limit.hasRoom)
+      subscriber.add(limit?.freed.subscribe(() => starts?.wake()))
+      const provider: Provider = {
+        service,
+        subscriber,
+        streams: new ChurnSet(),
+        context: currentContext(),
+        shedding: NO_EVIDENCE,
+        abandoned: new AbandonedCalls(service, subscriber, this.#mesh),
+        limited: starts && { starts, lanes: new WeakMap() },
+        ref: 0,
+      }
+      this.#active.set(name, offer ? [provider, ...others] : [...others, provider])
+      this.#all.add(provider)
+      subscriber.add(() => this.#stop(provider))
+      if (service.isUnlisted === true) this.#mesh.listen()
+      else if (offer) {
+        this.#offer(provider)
+        if (slots.concurrency < Infinity) slots.line = new Line(name, slots, environment.scheduler)
+      }
+      return until.pipe(take(1)).subscribe({
+        next: () => this.#drain(provider),
+        error: (error: unknown) => subscriber.error(error),
+      })
+    })
+  }
+
+  /** While a node is behind, no call of an offered service starts, unless that is `lasting`. */
+  setBehind(isBehind: boolean): void {
+    this.#isBehind = isBehind
+    if (!isBehind) this.release()
+  }
+
+  /** While subscribed, new calls wait as if the node were behind. It takes one subscriber at a time. */
+  readonly pause = new Observable<never>(() => {
+    this.#pausedMs = this.#mesh.environment.monotonicMs()
+    return () => {
+      this.#pausedMs = Infinity
+      this.release()
+    }
+  })
+
+  /** Lets the calls of a returning peer start. */
+  welcome(association: Association): void {
+    association.isReturning = false
+    this.release()
+  }
+
+  /** Withdraws the offers until `offerAgain`. Open calls go on. */
+  withholdOffers(): void {
+    for (const provider of this.#all) {
+      if (provider.ref === 0 || this.lasting.has(provider.service.id.wire)) continue
+      this.#directory.remove(provider.ref)
+      provider.ref = 0
+      this.#withheld.add(provider)
+    }
+  }
+
+  /** @returns whether an offer was withheld */
+  offerAgain(): boolean {
+    const withheld = [...this.#withheld]
+    this.#withheld.clear()
+    for (const one of withheld) emitOrFail(one.subscriber, () => this.#offer(one), undefined)
+    return withheld.length > 0
+  }
+
+  /** Refuses new calls, and calls back once requests and draining services have finished. */
+  close(onDrained: () => void): void {
+    this.#isClosing = true
+    for (const provider of [...this.#active.values()].flat()) {
+      if (this.lasting.has(provider.service.id.wire)) continue
+      if (provider.service.id.kind === 'request') {
+        this.#stopOffering(provider)
+        for (const stream of provider.streams) this.#awaited.add(stream)
+        continue
+      }
+      // A stream may be endless: only `until` makes a node wait for it.
+      this.#withdraw(provider)
+      for (const stream of provider.streams) stream.stopSource('it is closing')
+    }
+    this.#onDrained = onDrained
+    this.#checkDrained()
+  }
+
+  /** Names the handlers that `close` has waited for in vain. */
+  warnOfUndrained(): void {
+    const calls = this.undrained.join(', ')
+    if (calls === '') return
+    const { pid, environment } = this.#mesh
+    const advice = 'raise closeTimeoutMs, or end the calls when the node starts closing'
+    environment.warn?.(`node ${pid} closed while calls were still running (${calls}): ${advice}`)
+  }
+
+  /** Completes all services: the node has closed. */
+  complete(): void {
+    this.#isClosing = true
+    for (const { subscriber } of this.#all) subscriber.complete()
+  }
+
+  opened(association: Association): void {
+    const { codec, pace } = this.#mesh
+    this.#callers.set(association, {
+      association,
+      codec,
+      pace,
+      counters: this.#counters,
+      streams: new ChurnMap(),
+      counts: new Map(),
+      lane: new Lane(),
+      cancelled: undefined,
+      postponed: undefined,
+      bytes: 0,
+      lastOpened: 0,
+    })
+  }
+
+  received(association: Association, message: Message): boolean {
+    const { 0: type, 1: id, 2: limit, 3: byteLimit } = message.fields
+    const caller = this.#callers.get(association)
+    if (caller !== undefined && this.#postpones(caller, message)) return true
+    if (typeof id === 'string' && isCount(limit)) return this.#onTurns(association, type, id, limit)
+    if (caller === undefined || !isCount(id)) return false
+    if (type === MESSAGE.open) return this.#open(caller, id, message)
+    const stream = caller.streams.get(id)
+    if (type === MESSAGE.cancel) {
+      if (stream?.hasSent !== true) this.#starts.cancelled(caller.lane, id, message.fields[2])
+      stream?.release()
+      if (stream?.hasSettled === false) caller.cancelled = stream
+    } else if (type !== MESSAGE.demand) return false
+    else if (isCount(limit) && isCount(byteLimit)) stream?.demand(limit, byteLimit)
+    else {
+      const problem = 'the request for more values is malformed'
+      stream?.abort({ code: 'REQUEST_INVALID', message: problem })
+    }
+    return true
+  }
+
+  uses(_: Pid, association: Association | undefined): boolean {
+    if (association === undefined) return false
+    if ((this.#callers.get(association)?.streams.size ?? 0) > 0) return true
+    return [...this.#all].some(({ service }) => service.slots.line?.has(association))
+  }
+
+  away(association: Association, awayMs: number): number {
+    let nextMs = Infinity
+    for (const stream of this.#callers.get(association)?.streams.values() ?? []) {
+      const { id, graceMs, waitsIfBusy } = stream.setup
+      const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
+      if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
+      else stream.release([MESSAGE.abort, id, describeAbsence(association.pid, awayMs)])
+    }
+    return nextMs
+  }
+
+  lost(association: Association): void {
+    const caller = this.#callers.get(association)
+    this.#callers.delete(association)
+    for (const { service } of this.#all) service.slots.line?.dismiss(association)
+    for (const stream of caller?.streams.values() ?? []) stream.release()
+    this.release()
+  }
+
+  *idleCounters(): Iterable<readonly [string, number]> {
+    for (const [{ pid }, { streams, bytes, counts }] of this.#callers) {
+      if (streams.size > 0) continue
+      yield [`bytes buffered for ${pid}`, bytes]
+      yield [`services called by ${pid}`, counts.size]
+    }
+    for (const { service, streams } of this.#all) {
+      const { running, ofInbox, abandoned = 0, line } = service.slots
+      yield [`turns of ${service.id.wire}`, line?.unaccounted ?? 0]
+      if (streams.size > 0) continue
+      yield [`slots of ${service.id.wire}`, running - (ofInbox?.size ?? 0)]
+      yield [`abandoned calls of ${service.id.wire}`, abandoned]
+    }
+  }
+
+  /** For tests: names each invariant of the waiting calls that does not hold. */
+  *violations(): Iterable<string> {
+    yield* this.#starts.violations()
+    for (const { limited } of this.#all) yield* limited?.starts.violations() ?? []
+  }
+
+  #offer(provider: Provider): void {
+    const { id, slots, shed } = provider.service
+    const record = { kind: 'offer', name: id.wire, key: `${slots.concurrency}` } as const
+    provider.ref = this.#directory.add(shed === false ? { ...record, headers: NEVER_SHED } : record)
+  }
+
+  /** Starts the held calls that may start now. */
+  release(): void {
+    this.#starts.release()
+    for (const { limited } of this.#all) limited?.starts.release()
+  }
+
+  #drained(): Provider[] {
+    const hasRequests = ({ service, streams }: Provider): boolean =>
+      service.id.kind === 'request' && streams.size > 0
+    return [...this.#all].filter((one) => this.#draining.has(one) || hasRequests(one))
+  }
+
+  #refuses(name: string): boolean {
+    return this.#isClosing && !this.lasting.has(name)
+  }
+
+  #find(name: string, channel?: unknown): Provider | undefined {
+    const all = this.#active.get(name)
+    return channel === undefined
+      ? all?.[0]
+      : all?.find(({ service }) => service.channel === channel)
+  }
+
+  #onTurns(association: Association, type: unknown, name: string, count: number): boolean {
+    const line = this.#find(name)?.service.slots.line
+    if (type === MESSAGE.pass) line?.pass(association, count)
+    else if (type !== MESSAGE.wait) return false
+    else if (line === undefined) association.send([MESSAGE.turn, name, count])
+    else line.wait(association, count)
+    return true
+  }
+
+  #open(caller: Caller, id: number, { fields, values }: Message): boolean {
+    if (id <= caller.lastOpened) return false
+    caller.lastOpened = id
+    const { association } = caller
+    const { pid, incarnation } = association
+    const { 2: limit, 3: byteLimit, 4: name, 5: graceMs, 6: headers, 7: extra, 8: isRetry } = fields
+    const msg = tryDecode(caller.codec, values[0])
+    const hasCounts = isCount(limit) && isCount(byteLimit) && isCount(graceMs)
+    const isUndecodable = msg instanceof NotDecodableError
+    if (!hasCounts || typeof name !== 'string' || !isHeaders(headers) || isUndecodable) {
+      association.send([MESSAGE.end, id, 0, 'REQUEST_INVALID', 'the request is malformed'])
+      return false
+    }
+    const provider = this.#admit(caller, name, typeof extra === 'string' ? extra : undefined)
+    if (!('service' in provider)) {
+      this.#counters.streamsRefused++
+      association.send([MESSAGE.refuse, id, ...provider])
+      return true
+    }
+    const { service } = provider
+    const request = { pid, incarnation, msgId: id, ...(headers && { headers }), msg }
+    const budget =
+      isCount(extra) && service.shed !== false
+        ? { ms: extra, isRetry: isRetry === true, service: provider }
+        : undefined
+    const arrivedMs = this.#mesh.environment.monotonicMs()
+    const limited = service.limit?.appliesTo(request) === true ? provider.limited : undefined
+    const starts = limited?.starts ?? this.#starts
+    const lane = limited ? (limited.lanes.get(caller) ?? new Lane(caller.lane)) : caller.lane
+    limited?.lanes.set(caller, lane)
+    service.meter?.start(arrivedMs)
+    const stream = this.#createStream(provider, caller, request, graceMs, () => {
+      const endMs = this.#mesh.environment.monotonicMs()
+      if (service.meter !== undefined) countEnd(service.meter, start, endMs, request)
+      starts.ended(start, endMs)
+    })
+    // The timeout of a stream ends when it is accepted.
+    if (isCount(extra) && service.id.kind === 'request')
+      stream.context.setDeadline(this.#mesh.environment, arrivedMs + extra)
+    const start: Start = {
+      stream,
+      lane,
+      arrivedMs,
+      budget,
+      startMs: undefined,
+      unreadMs: 0,
+      isHeld: (nowMs) => {
+        this.#mesh.noticeStall(nowMs)
+        if (this.#directory.isInDoubt(association)) return true
+        // A request to the own pid names its channel.
+        const isToPid = typeof extra === 'string' && service.id.kind === 'request'
+        const isBehind = this.#isBehind || arrivedMs >= this.#pausedMs
+        if (!isBehind && !association.isReturning) return false
+        if (!service.offer || isToPid || this.lasting.has(name)) return false
+        return isBehind || association.mayStartEarly?.(name, id) !== true
+      },
+      run: () => {
+        // Until then, the caller's timeout limits the wait.
+        if (limited) this.#deferAccept(stream)
+        runHandler(provider, request, stream)
+      },
+      shed: (waitedMs) => this.#shed(service, stream, waitedMs),
+    }
+    stream.demand(limit, byteLimit)
+    if (service.defersAccept === true) {
+      if (!limited) this.#deferAccept(stream)
+    } else if (service.id.kind === 'stream') stream.accept()
+    service.meter?.wait(1)
+    starts.push(start)
+    return true
+  }
+
+  /**
+   * A promise that obeys its signal settles only after the packet with its `cancel`. The call that
+   * replaces it, as with `switchMap`, waits that long for the slot, and so do the later messages.
+   */
+  #postpones(caller: Caller, message: Message): boolean {
+    if (caller.postponed !== undefined) return caller.postponed.push(message) > 0
+    const { association, cancelled } = caller
+    if (cancelled === undefined || message.fields[0] !== MESSAGE.open) return false
+    caller.cancelled = undefined
+    const slots = this.#find(message.fields[4] as string)?.service.slots
+    if (cancelled.hasSettled || slots === undefined || slots.running < slots.concurrency)
+      return false
+    const postponed = (caller.postponed = [message])
+    runTask(this.#mesh.environment, () => {
+      caller.postponed = undefined
+      for (const one of postponed) {
+        if (association.isEnded || this.received(association, one)) continue
+        this.#mesh.reportMalformed(association.pid, one.fields[0])
+      }
+    })
+    return true
+  }
+
+  #shed({ id }: Service, stream: ServedStream, waitedMs: number): void {
+    const message =
+      `node ${this.#mesh.pid} is overloaded: a call to ${quoteService(id)} waited there for ` +
+      `${Math.round(waitedMs)} ms, and calls that waited so long have run out of time`
+    this.#counters.streamsRefused++
+    stream.outcome = { error: { code: 'OVERLOADED', message } }
+    stream.release([MESSAGE.refuse, stream.setup.id, 'OVERLOADED', message, false, true])
+  }
+
+  #deferAccept(stream: ServedStream): void {
+    if (this.#unaccepted.push(stream) > 1) return
+    this.#mesh.environment.scheduler.schedule(() => {
+      for (const one of this.#unaccepted.splice(0)) one.accept()
+    }, ACCEPT_DELAY_MS)
+  }
+
+  /** Takes a slot for a call, or returns why it is refused. */
+  #admit({ association, counts }: Caller, name: string, channel: unknown): Provider | Refusal {
+    const { pid, limits } = this.#mesh
+    const isOwn = association.pid === pid
+    const provider = this.#find(name, isOwn ? channel : undefined)
+    if (provider === undefined || (!isOwn && (this.#refuses(name) || !provider.service.offer))) {
+      // Only the service's wire name is known.
+      const service = name
+        .slice(0, 300)
+        .toWellFormed()
+        .replace(/^(stream|request) (.*)$/s, '$1 "$2"')
+      return ['NOT_SERVED', `node ${pid} does not serve ${service}`]
+    }
+    const { id, slots } = provider.service
+    const open = counts.get(name) ?? 0
+    if (open >= streamsMaxOf(limits)) {
+      return [
+        'OVERLOADED',
+        `node ${pid} accepts at most ${streamsMaxOf(limits)} open calls to ${quoteService(id)} ` +
+          `from each node: raise maxStreams on node ${pid}`,
+      ]
+    }
+    if (takeSlot(slots, association)) return provider
+    const full = `${quoteService(id)} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
+    const message = full + describeHolders(slots)
+    return slots.line === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
+  }
+
+  #createStream(
+    provider: Provider,
+    caller: Caller,
+    request: Envelope,
+    graceMs: number,
+    onSettled: () => void,
+  ): ServedStream {
+    const { service, streams } = provider
+    // A drain waits for the handler and for its reply, which may end in either order.
+    let left = 2
+    let endAbandonment: (() => void) | undefined
+    const ended = (): void => {
+      if (--left > 0) return
+      streams.delete(stream)
+      service.slots.onFreed?.()
+      if (this.#awaited.delete(stream)) this.#checkDrained()
+    }
+    const stream: ServedStream = new ServedStream(caller, {
+      id: request.msgId,
+      graceMs,
+      waitsIfBusy: service.id.kind === 'request' || service.waitsIfBusy === true,
+      kind: service.id.kind,
+      buffering: service.buffering,
+      context: provider.context,
+      onReleased: () => {
+        this.#counters.streamsServed--
+        countIn(caller.counts, service.id.wire, -1)
+        ended()
+      },
+      onSettled: () => {
+        onSettled()
+        endAbandonment?.()
+        freeSlot(service.slots)
+        ended()
+      },
+      onAbandoned: () => {
+        endAbandonment = provider.abandoned.add(stream)
+      },
+    })
+    this.#counters.streamsServed++
+    countIn(caller.counts, service.id.wire, 1)
+    streams.add(stream)
+    caller.streams.set(request.msgId, stream)
+    return stream
+  }
+
+  #stopOffering(provider: Provider): void {
+    const { slots } = provider.service
+    this.#directory.remove(provider.ref)
+    provider.ref = 0
+    this.#withheld.delete(provider)
+    slots.line?.close()
+    slots.line = undefined
+  }
+
+  #withdraw(provider: Provider): void {
+    const name = provider.service.id.wire
+    const others = this.#active.get(name)?.filter((other) => other !== provider) ?? []
+    if (others.length > 0) this.#active.set(name, others)
+    else this.#active.delete(name)
+    this.#stopOffering(provider)
+  }
+
+  #drain(provider: Provider): void {
+    const { subscriber, service } = provider
+    if (subscriber.closed) return
+    this.#draining.add(provider)
+    this.#withdraw(provider)
+    service.slots.onFreed = () => {
+      if (service.slots.running + provider.streams.size === 0) subscriber.complete()
+    }
+    service.slots.onFreed()
+  }
+
+  #stop(provider: Provider): void {
+    this.#all.delete(provider)
+    this.#draining.delete(provider)
+    this.#withdraw(provider)
+    const message = `node ${this.#mesh.pid} stopped serving ${quoteService(provider.service.id)}`
+    for (const stream of provider.streams) {
+      this.#awaited.delete(stream)
+      stream.abort({ code: 'NOT_SERVED', message })
+    }
+    this.#checkDrained()
+  }
+
+  #checkDrained(): void {
+    const onDrained = this.#onDrained
+    if (onDrained === undefined || this.#draining.size + this.#awaited.size > 0) return
+    this.#onDrained = undefined
+    onDrained()
+  }
+}
+
+function countEnd(
+  meter: CallMeter,
+  { arrivedMs, stream: { isStarted, outcome } }: Start,
+  endMs: number,
+  { pid, msgId }: Envelope,
+): void {
+  if (!isStarted) meter.wait(-1)
+  if (outcome === 'succeeded') meter.succeed(arrivedMs, endMs)
+  else if (outcome === 'cancelled') meter.cancel(arrivedMs, endMs)
+  else {
+    meter.fail(arrivedMs, outcome.error, endMs)
+    meter.onFailedAnswer(pid, msgId, outcome.error)
+  }
+}
+
+function runHandler(provider: Provider, request: Envelope, stream: ServedStream): void {
+  const { service, subscriber, context } = provider
+  const guarded = (work: () => void): void => emitOrFail(subscriber, work, undefined)
+  stream.isStarted = true
+  service.meter?.wait(-1)
+  // The handler may end its own call, before it has returned its promise.
+  const returned = stream.hold()
+  context.runInAsyncScope(() => {
+    let values: Observable<unknown> | undefined
+    try {
+      values = service.run(request, stream, guarded)
+    } catch (error) {
+      stream.fail(error)
+    }
+    if (values !== undefined) stream.start(values)
+  })
+  returned()
+}

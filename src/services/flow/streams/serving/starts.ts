@@ -1,0 +1,324 @@
+/**
+ * Starts the handlers of a node as its thread has time, and sheds the calls that wait too long.
+ *
+ * All handlers share one thread. If each call started as it arrived, a burst would keep timers and
+ * sockets waiting, and peers would take the node for dead. So calls wait here, and start a slice at
+ * a time. But a single queue would let one caller delay all others, and under overload every call
+ * would start just as its caller gives up. So each caller has a lane, the lanes take turns, and a
+ * stale call gives way to a fresh one. `shedding.ts` decides what is stale, and `intake.ts` when the
+ * sockets must be read first.
+ *
+ *     push ──► a lane, or the retries ──► its turn ──┬──► start ──► ended
+ *                                                    ├──► shed
+ *                                                    └──► held, until `release` queues it again
+ */
+import { RingQueue } from '../../../../common/base/ring-queue.ts'
+import { type Environment, TASK_MS_MAX } from '../../../../common/ports/environment.ts'
+import {
+  STARTS_PER_SLICE,
+  LOOP_TURN_MS_MAX,
+  sliceMsAfter,
+} from '../../../../common/ports/extra-time.ts'
+import type { Pace } from '../../pace.ts'
+import {
+  type Ending,
+  OVERTAKES_MAX,
+  REFUSALS_PER_ARRIVAL,
+  type Shedding,
+  isLongWait,
+  isOverloaded,
+  isStale,
+  learn,
+} from '../shedding/shedding.ts'
+import { Intake } from './intake.ts'
+import type { ServedStream } from './served-stream.ts'
+
+/** Replies that a `cancel` may still cross: those of a round trip of 100 ms, at 2,500 per second. */
+const LATE_MAX = 256
+/** Callers of 0.5.0 give no reason for `cancel`. After this share of the budget it is a timeout. */
+const NEAR_DEADLINE = 0.9
+
+/** The time that a call has, counted from its arrival: no clocks of two hosts are compared. */
+export interface Budget {
+  readonly ms: number
+  readonly isRetry: boolean
+  readonly service: { shedding: Shedding }
+}
+
+/** A call that has a slot. */
+export interface Start {
+  readonly stream: ServedStream
+  readonly lane: Lane
+  readonly arrivedMs: number
+  /** Undefined if the call must not be shed. */
+  readonly budget: Budget | undefined
+  /** When the handler was called, if the call has a budget. */
+  startMs: number | undefined
+  /** The call's estimated wait in its socket. It counts only if the call runs out of time. */
+  unreadMs: number
+  /** Returns whether the call must not start yet, because the node has stalled. */
+  isHeld?(nowMs: number): boolean
+  run(): void
+  shed(waitedMs: number): void
+}
+
+/** A call that has started after a long wait. */
+interface LateStart {
+  readonly budget: Budget
+  readonly waitedMs: number
+  readonly startMs: number
+  endMs: number | undefined
+}
+
+type Queue = RingQueue<Start>
+
+/** The calls of one caller. */
+export class Lane {
+  /** The calls that have not started, in their order. Retries wait in `Starts` instead. */
+  readonly waiting: Queue = new RingQueue()
+  /** By id, the latest calls that started after a long wait. Only their `cancel` shows a miss. */
+  readonly late: Map<number, LateStart>
+
+  /** @param sibling a lane of the same caller in other `Starts`: a `cancel` names only its call */
+  constructor(sibling?: Lane) {
+    this.late = sibling?.late ?? new Map()
+  }
+}
+
+/**
+ * Callers take turns, so one that sends too much loses only its own calls. The invariants at the
+ * fields hold between tasks.
+ */
+export class Starts {
+  readonly #environment: Environment
+  readonly #pace: Pace
+  readonly #intake: Intake
+  readonly #hasRoom: (() => boolean) | undefined
+  /** The lanes' queues, in the order of their turns. Invariant: none is empty, or here twice. */
+  readonly #queues = new RingQueue<Queue>()
+  /** The retries of all callers. They go last, or they would keep an overload alive. */
+  readonly #retries: Queue = new RingQueue()
+  /** The calls that have left their queues because of `isHeld`, in their order. */
+  readonly #held: Start[] = []
+  /** The starts since a retry last had its turn. Invariant: at most `OVERTAKES_MAX`. */
+  #overtakes = 0
+  /** How many stale calls may still be shed in favour of newer calls. Invariant: 0 unless busy. */
+  #refusals = 0
+  /** Whether `#run` is running, due, or waits for `wake`. Invariant: exactly while a call waits. */
+  #isBusy = false
+  /** Whether calls wait for `hasRoom`, and so for `wake`. Invariant: only while busy. */
+  #isFull = false
+  /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
+  #deferredMs = 0
+  #extra = 0
+
+  /** @param hasRoom limits the starts further; call `wake` when it may have become true */
+  constructor(environment: Environment, pace: Pace, hasRoom?: () => boolean) {
+    this.#hasRoom = hasRoom
+    this.#environment = environment
+    this.#pace = pace
+    this.#intake = new Intake(environment)
+  }
+
+  push(start: Start): void {
+    const { arrivedMs } = start
+    const queue = this.#enqueue(start)
+    start.unreadMs = this.#intake.arrived(arrivedMs)
+    if (!this.#isBusy) this.#run(start)
+    else if (isOfOverloaded(start, arrivedMs)) {
+      // Calls of one burst never cause each other to be shed.
+      const isBehind = [queue, this.#nextQueue()].some((one) =>
+        hasWaitedLong(one?.at(0), arrivedMs),
+      )
+      if (isBehind) this.#refusals += REFUSALS_PER_ARRIVAL
+    }
+    // Calls that have ended leave the queue, even while all handlers hang.
+    this.wake()
+  }
+
+  wake(): void {
+    if (!this.#isFull) return
+    this.#isFull = false
+    this.#environment.microtask(() => this.#run(undefined))
+  }
+
+  /** Gives the held calls another turn, in front of those that have come since. */
+  release(): void {
+    if (this.#held.length === 0) return
+    const later = [...this.#queues.drain(), this.#retries].flatMap((queue) => queue.drain())
+    for (const start of [...this.#held.splice(0), ...later]) this.#enqueue(start)
+    if (this.#isBusy) return this.wake()
+    this.#isBusy = true
+    this.#pace.defer(() => this.#run(undefined))
+  }
+
+  /** Notes that a handler has settled, or that its call has ended before it started. */
+  ended({ stream, lane, arrivedMs, budget, startMs }: Start, nowMs: number): void {
+    if (budget === undefined || startMs === undefined) return
+    this.#intake.settled(startMs, nowMs)
+    if (stream.outcome === 'cancelled') return
+    const late = lane.late.get(stream.setup.id)
+    if (late !== undefined) late.endMs = nowMs
+    note('answered', { budget, waitedMs: startMs - arrivedMs, startMs, endMs: nowMs }, nowMs)
+  }
+
+  /** Notes a caller's `cancel`. Behind a blocking handler, it is read only after the reply has left. */
+  cancelled(lane: Lane, id: number, reason: unknown): void {
+    const late = lane.late.get(id)
+    if (late === undefined) return
+    const nowMs = this.#environment.monotonicMs()
+    const isOver = late.waitedMs + nowMs - late.startMs > NEAR_DEADLINE * late.budget.ms
+    const hasTimedOut = reason === 'timed-out' || isOver
+    if (!hasTimedOut && reason !== 'left') return
+    lane.late.delete(id)
+    note(hasTimedOut ? 'timed-out' : 'left', late, nowMs)
+  }
+
+  /** For tests: names each invariant of the fields that does not hold. */
+  *violations(): Iterable<string> {
+    const queues = Array.from({ length: this.#queues.length }, (_, at) => this.#queues.at(at))
+    if (queues.some((queue) => queue?.length === 0)) yield 'an empty lane waits for a turn'
+    if (new Set(queues).size < queues.length) yield 'a lane has two turns'
+    if (this.#overtakes > OVERTAKES_MAX) yield 'a retry has missed its turn'
+    const hasCalls = this.#nextQueue() !== undefined
+    if (hasCalls && !this.#isBusy) yield 'a call waits, but no run is due'
+    if (!hasCalls && this.#isBusy) yield 'it is busy while no call waits'
+    if (!this.#isBusy && this.#refusals > 0) yield 'it keeps refusals while no call waits'
+    if (!this.#isBusy && this.#isFull) yield 'it waits for room while no call waits'
+  }
+
+  /**
+   * Other work can make turns so rare that one slice in each starves cheap handlers. A backlog then
+   * gets twice as many starts in each turn, in its first slice. If a busy process gives it
+   * further slices in the same turn, those have the usual length and number of starts.
+   */
+  readonly #resume = (): void => {
+    const nowMs = this.#environment.monotonicMs()
+    const turnMs = nowMs - this.#deferredMs
+    if (this.#pace.thread.isExtra(turnMs)) return this.#run(undefined)
+    if (turnMs <= TASK_MS_MAX || turnMs > LOOP_TURN_MS_MAX || this.#intake.isBlocking)
+      this.#extra = 0
+    else this.#extra ||= STARTS_PER_SLICE
+    this.#run(undefined, nowMs + sliceMsAfter(turnMs))
+  }
+
+  /** @param arrived a call that has just arrived, and so has not waited */
+  #run(arrived: Start | undefined, extraUntilMs = -Infinity): void {
+    let extra = 0
+    let hasStarted = false
+    this.#isBusy = true
+    let mustRead = false
+    try {
+      for (let queue = this.#nextQueue(); queue !== undefined; queue = this.#nextQueue()) {
+        const start = queue.at(0) as Start
+        const nowMs = start !== arrived ? this.#environment.monotonicMs() : start.arrivedMs
+        if (hasExpired(start, nowMs) || this.#givesWay(queue, nowMs))
+          start.shed(nowMs - start.arrivedMs)
+        const isHeld = start.stream.isRunning && start.isHeld?.(nowMs) === true
+        if (isHeld) this.#held.push(start)
+        if (isHeld || !start.stream.isRunning) {
+          queue.shift()
+          if (queue.length === 0 && queue !== this.#retries) this.#queues.shift()
+          continue
+        }
+        this.#isFull = this.#hasRoom?.() === false
+        if (this.#isFull) break
+        const hasTime = hasStarted && nowMs < extraUntilMs
+        mustRead = !hasTime && start.budget !== undefined && this.#intake.isDue(nowMs)
+        if (mustRead) break
+        if (!this.#pace.begin()) {
+          if (extra >= this.#extra || nowMs >= extraUntilMs) break
+          extra++
+        }
+        this.#takeTurn(queue)
+        this.#start(start, nowMs)
+        hasStarted = true
+        // Async handlers that start together would queue in microtasks, where none can be shed,
+        // and their replies would leave only after the last of them.
+        const isUrgent = isOfOverloaded(start, nowMs) || hasWaitedLong(start, nowMs)
+        if (this.#intake.isBlocking && isUrgent) break
+      }
+    } finally {
+      this.#isBusy = this.#nextQueue() !== undefined
+      if (extra === this.#extra) this.#extra *= 2
+      if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
+      else this.#refusals = 0
+      if (mustRead) this.#intake.whenRead(this.#resume)
+      else if (this.#isBusy && !this.#isFull) this.#pace.defer(this.#resume)
+    }
+  }
+
+  #enqueue(start: Start): Queue {
+    const queue = start.budget?.isRetry === true ? this.#retries : start.lane.waiting
+    if (queue.length === 0 && queue !== this.#retries) this.#queues.push(queue)
+    queue.push(start)
+    return queue
+  }
+
+  #nextQueue(): Queue | undefined {
+    const isDue = this.#queues.length === 0 || this.#overtakes >= OVERTAKES_MAX
+    return isDue && this.#retries.length > 0 ? this.#retries : this.#queues.at(0)
+  }
+
+  #takeTurn(queue: Queue): void {
+    queue.shift()
+    const retries = this.#retries
+    this.#overtakes = queue === retries || retries.length === 0 ? 0 : this.#overtakes + 1
+    if (queue === retries) return
+    this.#queues.shift()
+    if (queue.length > 0) this.#queues.push(queue)
+  }
+
+  #start(start: Start, nowMs: number): void {
+    const { stream, lane, budget, arrivedMs } = start
+    if (budget !== undefined) {
+      start.startMs = nowMs
+      const waitedMs = Math.min(budget.ms, nowMs - arrivedMs + start.unreadMs)
+      if (isLongWait(waitedMs, budget.ms)) {
+        lane.late.set(stream.setup.id, { budget, waitedMs, startMs: nowMs, endMs: undefined })
+        if (lane.late.size > LATE_MAX) lane.late.delete(lane.late.keys().next().value as number)
+      }
+    }
+    start.run()
+    if (stream.hasSettled) this.#pace.refund()
+    this.#pace.spend()
+    this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
+  }
+
+  /** Spends a refusal on the first call of a queue, if it is stale and a fresh one waits behind it. */
+  #givesWay(queue: Queue, nowMs: number): boolean {
+    if (this.#refusals === 0 || stateOf(queue.at(0), nowMs) !== 'stale') return false
+    const rivals = [queue, this.#queues.at(this.#queues.length - 1) ?? queue]
+    if (!rivals.some((one) => stateOf(one.at(one.length - 1), nowMs) === 'fresh')) return false
+    this.#refusals--
+    return true
+  }
+}
+
+function isOfOverloaded({ budget }: Start, nowMs: number): boolean {
+  return budget !== undefined && isOverloaded(budget.service.shedding, nowMs)
+}
+
+function hasWaitedLong(start: Start | undefined, nowMs: number): boolean {
+  return start?.budget !== undefined && isLongWait(nowMs - start.arrivedMs, start.budget.ms)
+}
+
+function stateOf(start: Start | undefined, nowMs: number): 'fresh' | 'stale' | 'gone' {
+  if (start?.stream.isRunning !== true) return 'gone'
+  const { budget, arrivedMs } = start
+  return budget && isStale(budget.service.shedding, nowMs - arrivedMs, budget.ms, nowMs)
+    ? 'stale'
+    : 'fresh'
+}
+
+/** A NestJS call is accepted while it waits, which stops the timer of its caller. */
+function hasExpired({ stream, budget, arrivedMs }: Start, nowMs: number): boolean {
+  if (budget === undefined || stream.setup.kind !== 'stream') return false
+  return stream.isRunning && nowMs - arrivedMs > budget.ms
+}
+
+function note(type: Ending['type'], call: LateStart, nowMs: number): void {
+  const { budget, waitedMs, startMs, endMs = nowMs } = call
+  const ending = { type, timeoutMs: budget.ms, waitedMs, ranMs: endMs - startMs }
+  budget.service.shedding = learn(budget.service.shedding, ending, nowMs)
+}
