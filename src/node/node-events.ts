@@ -3,10 +3,14 @@ import { Observable } from 'rxjs'
 import { EventLimit, isBounded } from './event-limit.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import { publishEvent } from '../common/runtime/diagnostics.ts'
-import { Tallies } from '../common/ports/tallies.ts'
+import { Tallies } from '../common/ports/facilities/tallies.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
 import { inSubscriberContext } from '../common/runtime/subscriber-context.ts'
-import { ErrorReports, describeThrown, throwSiteOf } from '../common/ports/error-reports.ts'
+import {
+  ErrorReports,
+  describeThrown,
+  throwSiteOf,
+} from '../common/ports/facilities/error-reports.ts'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 import type { Pid } from '../common/model/pid.ts'

@@ -7,7 +7,7 @@ import { AsyncSubject, Observable } from 'rxjs'
 import type { Channels } from './channels/channels.ts'
 import { warnOfSlowClose } from './sending/slow-close.ts'
 import { type Environment, runTask } from '../common/ports/environment.ts'
-import { RunningWork } from '../common/ports/running-work.ts'
+import { RunningWork } from '../common/ports/facilities/running-work.ts'
 
 /** How long `close` waits for the folders of replicas, in case a disk has stalled. */
 const RELEASE_MS_MAX = 5_000

@@ -2,7 +2,7 @@
 import { isBug } from '../common/handlers/failure-reports.ts'
 import type { DeadLetter } from '../common/model/dead-letter.ts'
 import type { CallMeter } from '../services/flow/call-meters.ts'
-import type { TallyType } from '../common/ports/tallies.ts'
+import type { TallyType } from '../common/ports/facilities/tallies.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import { GROUP_CHANNELS, channelField } from '../common/model/channel.ts'
 import type { ReplicaNews } from '../raft/replication/admin/node-replicas.ts'

@@ -2,8 +2,8 @@
 import type { Link } from '../common/model/peer.ts'
 import type { ReplicaReport } from '../raft/replication/admin/report.ts'
 import type { CallStats, Stats } from '../common/model/stats.ts'
-import type { JobReport } from '../common/ports/job-subscribers.ts'
-import type { TallyReport } from '../common/ports/tallies.ts'
+import type { JobReport } from '../common/ports/facilities/job-subscribers.ts'
+import type { TallyReport } from '../common/ports/facilities/tallies.ts'
 
 /** One value of a metric, and the labels that distinguish it. */
 export interface Sample {

@@ -1,7 +1,7 @@
 /** Bounds the records that repeat: a peer that is down can yield thousands in a second. */
 import { type SchedulerLike, type Subscription, timer } from 'rxjs'
 import type { LogRecord } from './log-records.ts'
-import { throwSiteOf } from '../common/ports/error-reports.ts'
+import { throwSiteOf } from '../common/ports/facilities/error-reports.ts'
 
 /** The repetitions of one record in the present interval. */
 interface Repetitions {

@@ -1,5 +1,5 @@
 /** The metrics of what fails, is dropped or restarts. Most have no values until the first case. */
-import type { TallyType } from '../common/ports/tallies.ts'
+import type { TallyType } from '../common/ports/facilities/tallies.ts'
 import type { Metric, Snapshot } from './metric.ts'
 
 /** Each metric has one label, or two for rejected values. */

@@ -4,8 +4,8 @@ import type { DeadReason, Outcome } from '../common/model/dead-letter.ts'
 import type { LinkState, Peer } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import type { LookUpFailure, MissingMember } from '../common/ports/instance-view.ts'
-import type { JobReport } from '../common/ports/job-subscribers.ts'
-import type { TallyReport } from '../common/ports/tallies.ts'
+import type { JobReport } from '../common/ports/facilities/job-subscribers.ts'
+import type { TallyReport } from '../common/ports/facilities/tallies.ts'
 import type { LockReport, ReplicaReport, ReplicaWarning } from '../raft/replication/admin/report.ts'
 
 /** How often a node reports its status. */

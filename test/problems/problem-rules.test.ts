@@ -1,6 +1,6 @@
 /** When each problem of the manual's table begins and ends, and whom it is about. */
 import { describe, expect, it } from 'vitest'
-import type { TallyType } from '../../src/common/ports/tallies.ts'
+import type { TallyType } from '../../src/common/ports/facilities/tallies.ts'
 import type { NodeStatus } from '../../src/status/node-status.ts'
 import { ProblemLog } from '../../src/problems/problem-log.ts'
 import { allProblems } from '../../src/problems/find-problems.ts'

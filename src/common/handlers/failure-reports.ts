@@ -3,7 +3,7 @@ import { type MonoTypeOperatorFunction, identity, isObservable, tap } from 'rxjs
 import { isObject } from '../base/fields.ts'
 import { textProperty } from '../base/thrown-text.ts'
 import { excuse, isDurableResult } from '../runtime/awaited-calls.ts'
-import { describeThrown, throwSiteOf } from '../ports/error-reports.ts'
+import { describeThrown, throwSiteOf } from '../ports/facilities/error-reports.ts'
 import { servicesBehind } from '../ports/node-services.ts'
 
 /** The functions of `replyWith` that have failed. */

@@ -1,12 +1,7 @@
 /** What an instance of `joinCluster` knows of the members beyond its links. */
 import type { BehaviorSubject } from 'rxjs'
-import { remember } from '../base/remember.ts'
-import { PORT_MAX, parseHostEndpoint } from '../model/endpoint.ts'
-import type { Peer } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
-
-/** Former members are remembered too, so this is several times the size of a large cluster. */
-export const REMEMBERED_MEMBERS_MAX = 1_024
+import type { Hosts } from './facilities/hosts.ts'
 
 /** An address that DNS, the seeds or a member lists, and that has no peer. */
 export interface MissingMember {
@@ -34,35 +29,4 @@ export interface InstanceView {
   lookUp(): LookUpFailure | undefined
   /** The addresses of `missing`, and those that have been silent since the start, in order. */
   readonly unreached: BehaviorSubject<readonly string[]>
-}
-
-/** The hosts of instances whose pids are hashes, and so tell an operator nothing. */
-export class Hosts {
-  readonly #places = new Map<Pid, { readonly host: string; readonly suffix: string }>()
-
-  /** @param name the host name that the process has given, if any */
-  add({ pid, endpoint }: Peer, name: string | undefined): void {
-    const place = pid > PORT_MAX ? parseHostEndpoint(endpoint) : undefined
-    if (place === undefined) return
-    const host = name || (this.#places.get(pid)?.host ?? place.host)
-    remember(this.#places, pid, { host, suffix: `:${place.port}` }, REMEMBERED_MEMBERS_MAX)
-  }
-
-  /** Notes the host of an instance that has no port. The last digits of its pid stand for that. */
-  name(pid: Pid, host: string): void {
-    const suffix = `#${String(pid).slice(-4)}`
-    if (pid > PORT_MAX) remember(this.#places, pid, { host, suffix }, REMEMBERED_MEMBERS_MAX)
-  }
-
-  /** Returns the host of each pid, with the port if that host has had instances on several. */
-  names(): Map<Pid, string> {
-    const places = [...this.#places.values()]
-    const last = new Map(places.map(({ host, suffix }) => [host, suffix]))
-    const shared = new Set(places.map(({ host, suffix }) => last.get(host) !== suffix && host))
-    const names = new Map<Pid, string>()
-    for (const [pid, { host, suffix }] of this.#places) {
-      names.set(pid, shared.has(host) ? host + suffix : host)
-    }
-    return names
-  }
 }

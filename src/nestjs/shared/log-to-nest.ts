@@ -11,7 +11,7 @@ import { ALL_ARRIVED, KEPT_ARRIVED, type LogRecord } from '../../observability/l
 import { logRecords } from '../../observability/log-to.ts'
 import { simulation } from '../../common/ports/stand-ins.ts'
 import { watchEvents } from '../../common/runtime/watch-events.ts'
-import { describeThrown, throwSiteOf } from '../../common/ports/error-reports.ts'
+import { describeThrown, throwSiteOf } from '../../common/ports/facilities/error-reports.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 
 /** The log has these as records of the replica already. */

@@ -3,7 +3,7 @@ import {
   type ThreadEnvironment,
   type ThreadShare,
   threadShareOf,
-} from '../../common/ports/thread-share.ts'
+} from '../../common/ports/facilities/thread-share.ts'
 import type { Subscription } from 'rxjs'
 import type { InboundSession } from '../protocol/session/inbound-session.ts'
 import type { PendingBatch } from './pending-batch.ts'

@@ -1,6 +1,6 @@
 /** Measures the time that one task uses, while it reads the clock as rarely as possible. */
 import { type Environment, TASK_MS_MAX } from '../../common/ports/environment.ts'
-import { sliceMsAfter } from '../../common/ports/extra-time.ts'
+import { sliceMsAfter } from '../../common/ports/facilities/extra-time.ts'
 
 /** The longest slice, which the inbox gets after it has waited for half a second. */
 const SLICE_MS_MAX = 50

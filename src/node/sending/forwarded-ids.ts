@@ -2,7 +2,7 @@
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Environment } from '../../common/ports/environment.ts'
-import { ErrorReports } from '../../common/ports/error-reports.ts'
+import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 
 /** @returns a function to call with the first sender of each forwarded envelope */
 export function watchForwardedIds(

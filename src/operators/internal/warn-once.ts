@@ -1,5 +1,5 @@
 /** The warnings of operators, which know no node. */
-import { ErrorReports } from '../../common/ports/error-reports.ts'
+import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
 
 const reports = new ErrorReports(systemEnvironment)

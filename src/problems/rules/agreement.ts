@@ -1,7 +1,7 @@
 /** Compares nodes that should agree: on who the members are, and on who runs each job. */
 import type { Pid } from '../../common/model/pid.ts'
+import type { JobReport, JobState } from '../../common/ports/facilities/job-subscribers.ts'
 import type { MissingMember } from '../../common/ports/instance-view.ts'
-import type { JobReport, JobState } from '../../common/ports/job-subscribers.ts'
 import { type NodeReport, groupBy, hasFailed, jobRuns } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 

@@ -1,7 +1,7 @@
 /** Judges a group by its replicas' reports, for `store status`, the dashboard and `health`. */
 import { areForeign } from '../../raft/consensus/raft/origin.ts'
 import type { Pid } from '../../common/model/pid.ts'
-import type { TallyReport } from '../../common/ports/tallies.ts'
+import type { TallyReport } from '../../common/ports/facilities/tallies.ts'
 import {
   NEARLY_FULL,
   type ReplicaReport,

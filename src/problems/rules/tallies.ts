@@ -1,6 +1,6 @@
 /** Finds the problems that come and go: restarts, lost links and locks, failed jobs, bad values. */
 import type { Pid } from '../../common/model/pid.ts'
-import type { TallyReport, TallyType } from '../../common/ports/tallies.ts'
+import type { TallyReport, TallyType } from '../../common/ports/facilities/tallies.ts'
 import { groupBy } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 

@@ -69,7 +69,7 @@ import type { Storage } from '../consensus/log/storage.ts'
 import { closedForOthers } from './closed-for-others.ts'
 import { outOfContact } from './members/out-of-contact.ts'
 import { workWithin } from '../../common/handlers/run-job.ts'
-import { RunningWork, type Work } from '../../common/ports/running-work.ts'
+import { RunningWork, type Work } from '../../common/ports/facilities/running-work.ts'
 import { handOver } from './members/hand-over.ts'
 import { passLeadOn } from './members/pass-lead-on.ts'
 import {

@@ -7,12 +7,12 @@
  */
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { TASK_MS_MAX } from '../../common/ports/environment.ts'
-import { STARTS_PER_SLICE } from '../../common/ports/extra-time.ts'
+import { STARTS_PER_SLICE } from '../../common/ports/facilities/extra-time.ts'
 import {
   type ThreadEnvironment,
   type ThreadShare,
   threadShareOf,
-} from '../../common/ports/thread-share.ts'
+} from '../../common/ports/facilities/thread-share.ts'
 
 /** The gap between clock reads doubles, up to this many values. */
 const VALUES_PER_READ_MAX = 16

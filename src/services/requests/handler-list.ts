@@ -1,5 +1,5 @@
 /** Notices a second handler of one name on one inbox, where both would run each request. */
-import { ErrorReports } from '../../common/ports/error-reports.ts'
+import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { servicesBehind } from '../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'

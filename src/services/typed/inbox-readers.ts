@@ -1,7 +1,7 @@
 /** Warns of a message that all typed mailboxes of an inbox reject. */
 import { Observable } from 'rxjs'
 import type { Envelope } from '../../common/model/envelope.ts'
-import { ErrorReports } from '../../common/ports/error-reports.ts'
+import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { servicesBehind } from '../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'

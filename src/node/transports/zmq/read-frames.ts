@@ -1,7 +1,7 @@
 /** Reads the frames of a socket until the socket is closed. */
 import type { Dealer, Router } from 'zeromq'
 import { TASK_MS_MAX } from '../../../common/ports/environment.ts'
-import { threadShareOf } from '../../../common/ports/thread-share.ts'
+import { threadShareOf } from '../../../common/ports/facilities/thread-share.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { systemEnvironment } from '../../../common/runtime/system.ts'
 

@@ -2,8 +2,8 @@
 import type { GroupMembers, MemberChange, ReplicaEvent } from '../replica.ts'
 import type { CompactionReport, LockReport, ReplicaReport, StoreReport } from './report.ts'
 import { type Observable, Subject } from 'rxjs'
+import type { RunningWork } from '../../../common/ports/facilities/running-work.ts'
 import { nodePart } from '../../../common/ports/node-services.ts'
-import type { RunningWork } from '../../../common/ports/running-work.ts'
 
 /** What can be seen of a replica, and done to it, from outside. */
 export interface ManagedReplica {

@@ -12,7 +12,7 @@ import {
   takeWhile,
 } from 'rxjs'
 import { nextCallOrder } from '../../../common/handlers/handler-context.ts'
-import type { Work } from '../../../common/ports/running-work.ts'
+import type { Work } from '../../../common/ports/facilities/running-work.ts'
 import type { LateGuard } from '../../../common/runtime/late-subscriptions.ts'
 import type { StoreAccess } from './shared/store-access.ts'
 

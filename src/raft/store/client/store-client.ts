@@ -41,7 +41,7 @@ import { storeTracing } from '../../../common/runtime/store-calls.ts'
 import { ExpiringWrites } from './keys/expiring-writes.ts'
 import { pendingWrites } from './pending-writes.ts'
 import { workWithin } from '../../../common/handlers/run-job.ts'
-import type { RunningWork } from '../../../common/ports/running-work.ts'
+import type { RunningWork } from '../../../common/ports/facilities/running-work.ts'
 
 const JOB_TTL_MS = 5_000
 const TTL_OPTIONS = { ttlMs: numberFrom({ min: 1 }) }

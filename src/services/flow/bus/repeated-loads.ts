@@ -7,7 +7,7 @@
  */
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import { ErrorReports } from '../../../common/ports/error-reports.ts'
+import { ErrorReports } from '../../../common/ports/facilities/error-reports.ts'
 import type { Mesh } from '../association/mesh.ts'
 import { isLibraryCall } from '../call-meters.ts'
 import type { Definition } from '../directory/lookup.ts'

@@ -15,7 +15,7 @@ import {
 } from 'rxjs'
 import { A_FUNCTION, checkArgument } from '../../../common/model/check-arguments.ts'
 import { A_TEXT } from '../../../common/handlers/service-rules.ts'
-import type { JobState } from '../../../common/ports/job-subscribers.ts'
+import type { JobState } from '../../../common/ports/facilities/job-subscribers.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { type NodeServices, servicesOf } from '../../../common/ports/node-services.ts'
 import { currentContext } from '../../../common/runtime/subscriber-context.ts'

@@ -2,7 +2,7 @@
 import { type DeadLetter, MISTAKEN_REASONS } from '../../../common/model/dead-letter.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { type Environment, runTask } from '../../../common/ports/environment.ts'
-import { ErrorReports } from '../../../common/ports/error-reports.ts'
+import { ErrorReports } from '../../../common/ports/facilities/error-reports.ts'
 import type { FlowChannel } from '../../../common/ports/flow-port.ts'
 
 /**

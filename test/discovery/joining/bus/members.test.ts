@@ -2,7 +2,7 @@
 import { NEVER, interval, map, mergeMap, of, startWith, take } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
-import { Hosts } from '../../../../src/common/ports/instance-view.ts'
+import { Hosts } from '../../../../src/common/ports/facilities/hosts.ts'
 import { parseNote } from '../../../../src/discovery/joining/bus/notes.ts'
 import { joinSettings } from '../../../../src/discovery/joining/join-options.ts'
 import { internalsOf } from '../../../../src/node/node-internals.ts'

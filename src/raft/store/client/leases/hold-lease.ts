@@ -11,7 +11,7 @@ import type { LeaseId, StoreCommand, StoreResult } from '../../state/store-comma
 import { type Observable, Subscription, type Unsubscribable, defer } from 'rxjs'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
-import type { ThreadShare } from '../../../../common/ports/thread-share.ts'
+import type { ThreadShare } from '../../../../common/ports/facilities/thread-share.ts'
 import type { LeaseTimers } from './lease-timers.ts'
 import { retryAfter } from '../shared/store-access.ts'
 import { invalidArgument } from '../../../../common/model/check-arguments.ts'

@@ -1,7 +1,7 @@
 /** The warnings and metrics that tell when a retained topic loses a value, or is about to. */
+import { type Tallies, Tally } from '../../../../common/ports/facilities/tallies.ts'
 import { servicesOf } from '../../../../common/ports/node-services.ts'
 import { simulation } from '../../../../common/ports/stand-ins.ts'
-import { type Tallies, Tally } from '../../../../common/ports/tallies.ts'
 import { systemEnvironment } from '../../../../common/runtime/system.ts'
 import type { TopicDefinition } from '../../definitions.ts'
 import { LATE_MS } from '../../tuning.ts'

@@ -5,7 +5,7 @@
  * uses that up. Calls would then arrive one by one, each seeming fresh, and ever later.
  */
 import { type Environment, TASK_MS_MAX } from '../../../../common/ports/environment.ts'
-import { threadShareOf } from '../../../../common/ports/thread-share.ts'
+import { threadShareOf } from '../../../../common/ports/facilities/thread-share.ts'
 
 /** A hardened ZeroMQ socket needs one turn to wake up, and another to deliver. */
 const READ_TURNS_MIN = 2

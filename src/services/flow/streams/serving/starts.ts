@@ -18,7 +18,7 @@ import {
   STARTS_PER_SLICE,
   LOOP_TURN_MS_MAX,
   sliceMsAfter,
-} from '../../../../common/ports/extra-time.ts'
+} from '../../../../common/ports/facilities/extra-time.ts'
 import type { Pace } from '../../pace.ts'
 import {
   type Ending,

@@ -8,7 +8,7 @@
  * turns later. So the number of calls and replies that a turn starts doubles only once per second,
  * and not at all while a replica, a lease or `maxTurnMs` asks for short turns.
  */
-import { TASK_MS_MAX } from './environment.ts'
+import { TASK_MS_MAX } from '../environment.ts'
 
 /**
  * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends

@@ -11,7 +11,7 @@
  *     ── other work ──┤ A B │ A B │ A B │ A ├── other work ──
  *                           └ extra rounds ─┘
  */
-import { type Environment, TASK_MS_MAX, runTask } from './environment.ts'
+import { type Environment, TASK_MS_MAX, runTask } from '../environment.ts'
 import { ExtraTime } from './extra-time.ts'
 
 export type ThreadEnvironment = Omit<Environment, 'random'>

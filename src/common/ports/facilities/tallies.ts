@@ -1,10 +1,10 @@
 /** Counts what happens at a node, by type and name, for its metrics and its list of problems. */
 import { Subject } from 'rxjs'
-import { remember } from '../base/remember.ts'
-import type { NodeEvent } from '../model/node-event.ts'
-import type { Pid } from '../model/pid.ts'
+import { remember } from '../../base/remember.ts'
+import type { NodeEvent } from '../../model/node-event.ts'
+import type { Pid } from '../../model/pid.ts'
 import { JobSubscribers } from './job-subscribers.ts'
-import { textProperty } from '../base/thrown-text.ts'
+import { textProperty } from '../../base/thrown-text.ts'
 
 /** The kinds of tallies. Each comment says what the tallies below it are named after. */
 export type TallyType =

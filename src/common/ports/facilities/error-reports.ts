@@ -1,8 +1,8 @@
 /** Makes sure that a crash or a mistake reaches the user: in the node's log, or as a warning. */
 import { Subject } from 'rxjs'
-import { remember } from '../base/remember.ts'
-import { messageOf, textProperty } from '../base/thrown-text.ts'
-import type { Environment } from './environment.ts'
+import { remember } from '../../base/remember.ts'
+import { messageOf, textProperty } from '../../base/thrown-text.ts'
+import type { Environment } from '../environment.ts'
 
 /** Keys may be made from data. One that has been forgotten may cause its warning again. */
 const KEYS_MAX = 1_024

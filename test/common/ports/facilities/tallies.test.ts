@@ -1,8 +1,8 @@
 /** What a node counts, and how occurrences form episodes. */
 import { expect, it } from 'vitest'
-import { seededRandom } from '../../../src/common/base/seeded-random.ts'
-import type { NodeEvent } from '../../../src/common/model/node-event.ts'
-import { Tallies, type TallyType } from '../../../src/common/ports/tallies.ts'
+import { seededRandom } from '../../../../src/common/base/seeded-random.ts'
+import type { NodeEvent } from '../../../../src/common/model/node-event.ts'
+import { Tallies, type TallyType } from '../../../../src/common/ports/facilities/tallies.ts'
 
 const GAP_MS = 120_000
 

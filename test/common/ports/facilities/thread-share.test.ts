@@ -1,15 +1,15 @@
 /** How backlogs and other work divide a thread, on clocks that only work moves. */
 import { NEVER, Observable } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { servicesOf } from '../../../src/common/ports/node-services.ts'
-import { threadShareOf } from '../../../src/common/ports/thread-share.ts'
-import * as rx from '../../../src/index.ts'
-import { ZMQ_TRAITS } from '../../../src/node/transports/net/on-demand.ts'
-import { connectStore, openStore } from '../../../src/raft.ts'
-import { Thread, openHosts, runThreads } from '../../busy-hosts.ts'
-import { memoryStorage, newDisk } from '../../raft/replication/memory-storage.ts'
-import { News, Numbers, Work, upTo } from '../../services/flow/cluster.ts'
-import { manualTime } from '../../services/flow/manual-time.ts'
+import { servicesOf } from '../../../../src/common/ports/node-services.ts'
+import { threadShareOf } from '../../../../src/common/ports/facilities/thread-share.ts'
+import * as rx from '../../../../src/index.ts'
+import { ZMQ_TRAITS } from '../../../../src/node/transports/net/on-demand.ts'
+import { connectStore, openStore } from '../../../../src/raft.ts'
+import { Thread, openHosts, runThreads } from '../../../busy-hosts.ts'
+import { memoryStorage, newDisk } from '../../../raft/replication/memory-storage.ts'
+import { News, Numbers, Work, upTo } from '../../../services/flow/cluster.ts'
+import { manualTime } from '../../../services/flow/manual-time.ts'
 
 /** Starts a backlog that never ends, and counts its slices. */
 function backlog(thread: Thread, slice: () => unknown = () => thread.work(5)) {
