@@ -3,11 +3,10 @@ import { type Bytes, CellCodec } from '../../services/flow/association/cells.ts'
 import { MESSAGE, type Message, tryDecode } from '../../services/flow/association/packet.ts'
 import { FETCH } from '../../services/flow/retained/rounds/fetch.ts'
 import { serviceId } from '../../services/flow/streams/shared/service-id.ts'
+import { tryFieldsOf, withoutStamps } from '../../services/flow/topics/topic-cell.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 
 const FETCH_SERVICE = serviceId(FETCH.kind, FETCH.name).wire
-/** The two stamps of a retained message follow its topic, subject, value and headers. */
-const STAMPS_AT = 4
 
 /** The keys of what is sent to one peer. They leave out stamps, which come from the clock. */
 export class MessageKeys {
@@ -39,9 +38,8 @@ export class MessageKeys {
   }
 
   #ofPublished(cell: Bytes): string {
-    const fields = tryDecode(this.#codec, cell, false)
-    const isStamped = Array.isArray(fields) && fields.length > STAMPS_AT
-    return keyOf(isStamped ? this.#codec.encode(fields.toSpliced(STAMPS_AT, 2)) : cell)
+    const unstamped = withoutStamps(tryFieldsOf(this.#codec, cell, false))
+    return keyOf(unstamped === undefined ? cell : this.#codec.encode(unstamped))
   }
 
   /** Leaves out the checksums, which cover stamps. */

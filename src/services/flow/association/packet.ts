@@ -44,8 +44,8 @@ export const MESSAGE = {
   /** version */
   confirm: 9,
   /**
-   * true for retained ones that pass a replay; values `[topic, subject, msg, headers?]`, or
-   * `[topic, count]` for dropped ones
+   * true for retained messages that pass a replay; each value has one of the layouts in
+   * `topics/topic-cell.ts`
    */
   publish: 10,
   /** the last id of `open` that was read: the node closes */

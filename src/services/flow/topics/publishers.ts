@@ -12,6 +12,7 @@ import type { DirectoryRecord } from '../directory/record.ts'
 import type { Published, Rendezvous, TopicSender } from './rendezvous.ts'
 import { SubjectTrie } from './subjects.ts'
 import { type Unsent, reportUnsent } from './topic-carrier.ts'
+import { messageFields } from './topic-cell.ts'
 import { TopicQueue } from './topic-queue.ts'
 import { Confirmations } from './when-published/confirmations.ts'
 
@@ -113,9 +114,7 @@ export class Publishers implements Feature, TopicSender {
       this.#counters.unheard++
       return
     }
-    const fields =
-      headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
-    const cell = codec.tryEncode(fields, limits)
+    const cell = codec.tryEncode(messageFields(topic, subject, value, headers), limits)
     if ('reason' in cell) return this.refuse(cell, { topic, subject, value })
     if (!isFinding) return this.#queueFor(nodes, topic, subject, cell)
     this.#keep({ topic, subject, cell, number }, value)

@@ -6,6 +6,7 @@ import type { DeadLetter } from '../../../common/model/dead-letter.ts'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
 import { BROADCAST, type Pid } from '../../../common/model/pid.ts'
 import type { Mesh } from '../association/mesh.ts'
+import { VALUE_PATH } from './topic-cell.ts'
 
 /** A message published to a topic, as emitted by `listen`. */
 export interface TopicMessage<T = unknown> {
@@ -50,6 +51,11 @@ export interface Listener {
   missed(gap: Missed): void
   /** Whether the application has given no `missed` sink. */
   readonly ignoresGaps?: boolean
+  /**
+   * Whether this listener stands for the feed of a retained topic. It takes only gaps, because the
+   * feed gets its messages from the topic's tap in `Listeners`.
+   */
+  readonly isFeed?: boolean
   readonly ready?: (() => void) | undefined
 }
 
@@ -90,7 +96,7 @@ export function reportUnsent(
   { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>,
   msg: Unsent,
 ): void {
-  const fate = { reason, detail: detail?.replace('msg[2]', 'msg.value') }
+  const fate = { reason, detail: detail?.replace(VALUE_PATH, 'msg.value') }
   mesh.losses.warnIfRefused(msg.topic, fate)
   mesh.losses.report({ outcome: 'not-delivered', ...fate }, () => ({ pid: BROADCAST, msg }))
 }

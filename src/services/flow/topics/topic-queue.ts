@@ -19,6 +19,14 @@ import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE, PACKET_BYTES, type PacketWriter } from '../association/packet.ts'
 import { CELL_BYTES, HOLD_BYTES, LAST_BYTES } from './backlog.ts'
 import { SentCells } from './sent-cells.ts'
+import {
+  dropCountFields,
+  dropCountIn,
+  fieldsOf,
+  subjectIn,
+  topicIn,
+  valueIn,
+} from './topic-cell.ts'
 import { Receipts, type Wish } from './when-published/receipts.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
@@ -247,11 +255,12 @@ export class TopicQueue implements OrderedWriter {
   fail({ reason, message: detail }: Loss, isDebt: boolean): void {
     const keeps = (topic: string): boolean => isDebt && !this.#retained.has(topic)
     const report = (cell: Bytes, hasLeft: boolean): void => {
-      const fields = this.#mesh.codec.decode(cell) as string[]
+      const fields = fieldsOf(this.#mesh.codec, cell)
       const isKept = keeps(topicIn(fields))
       if (isKept && hasLeft) this.#possiblyLost.add(topicIn(fields))
       const outcome = hasLeft || isKept ? 'unknown' : 'not-delivered'
-      if (fields.length > 2) this.#deadLetter({ reason, outcome, detail }, cell, isKept)
+      if (dropCountIn(fields) === undefined)
+        this.#deadLetter({ reason, outcome, detail }, cell, isKept)
     }
     this.receipts.clear()
     // A loss during a replay reports nothing, because these messages became dead letters at the
@@ -272,8 +281,8 @@ export class TopicQueue implements OrderedWriter {
   *failInFlight(): Iterable<string> {
     const detail = `node ${this.#mesh.pid} was closed`
     for (const cell of this.#inFlight()) {
-      const fields = this.#mesh.codec.decode(cell) as unknown[]
-      if (fields.length <= 2) continue
+      const fields = fieldsOf(this.#mesh.codec, cell)
+      if (dropCountIn(fields) !== undefined) continue
       this.#deadLetter({ reason: 'closed', outcome: 'unknown', detail }, cell)
       yield topicIn(fields)
     }
@@ -343,7 +352,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   #topicOf(cell: Bytes): string {
-    return topicIn(this.#mesh.codec.decode(cell) as unknown[])
+    return topicIn(fieldsOf(this.#mesh.codec, cell))
   }
 
   *#drain(): Iterable<readonly [topic: string, cell: Bytes]> {
@@ -433,20 +442,18 @@ export class TopicQueue implements OrderedWriter {
   /** Queues the count of one topic's dropped messages, in front of its next one. */
   #queueDropped(topic: string): void {
     const count = this.#dropped.get(topic)
-    if (this.#dropped.delete(topic)) this.#enqueue(topic, this.#mesh.codec.encode([topic, count]))
+    if (count === undefined) return
+    this.#dropped.delete(topic)
+    this.#enqueue(topic, this.#mesh.codec.encode(dropCountFields(topic, count)))
   }
 
   #deadLetter(fate: Omit<DeadLetter, 'envelope'>, cell: Bytes, isKept = false): void {
     const { pid } = this.#association
     const envelope = (): DeadLetter['envelope'] => {
-      const [topic, subject, value, , , , cleared] = this.#mesh.codec.decode(cell) as unknown[]
-      return { pid, msg: { topic: cleared ?? topic, subject, value } }
+      const fields = fieldsOf(this.#mesh.codec, cell)
+      const msg = { topic: topicIn(fields), subject: subjectIn(fields), value: valueIn(fields) }
+      return { pid, msg }
     }
     this.#mesh.losses.report(fate, envelope, pid, isKept)
   }
-}
-
-/** Returns the name of the topic among a cell's fields. It is the first field, but the last of a clearing. */
-export function topicIn(fields: readonly unknown[]): string {
-  return (fields[6] ?? fields[0]) as string
 }

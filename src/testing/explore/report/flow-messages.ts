@@ -8,6 +8,14 @@ import {
   tryDecode,
 } from '../../../services/flow/association/packet.ts'
 import { KINDS } from '../../../services/flow/directory/record.ts'
+import {
+  type TopicFields,
+  dropCountIn,
+  headersIn,
+  listenedTopicIn,
+  subjectIn,
+  valueIn,
+} from '../../../services/flow/topics/topic-cell.ts'
 import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
 import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -105,7 +113,12 @@ class FlowReader {
 }
 
 function publicationOf(cell: unknown): object {
-  const [topic, subject, value, headers] = cell as unknown[]
-  if (typeof subject === 'number') return { topic, dropped: subject }
+  const fields = cell as TopicFields
+  const topic = listenedTopicIn(fields)
+  const dropped = dropCountIn(fields)
+  if (dropped !== undefined) return { topic, dropped }
+  const subject = subjectIn(fields)
+  const value = valueIn(fields)
+  const headers = headersIn(fields)
   return { topic, ...(subject ? { subject } : {}), value, ...(headers ? { headers } : {}) }
 }

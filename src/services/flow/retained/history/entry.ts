@@ -5,6 +5,14 @@ import type { Pid } from '../../../../common/model/pid.ts'
 import { type Bytes, copyOf } from '../../association/cells.ts'
 import { isHeaders } from '../../association/packet.ts'
 import { A_SUBJECT } from '../../topics/subjects.ts'
+import {
+  type TopicFields,
+  headersIn,
+  isTombstoneIn,
+  previousStampIn,
+  stampIn,
+  subjectIn,
+} from '../../topics/topic-cell.ts'
 
 /** The bytes that an entry is counted as against `retainBytes`, in addition to its encoded message. */
 const ENTRY_BYTES = 512
@@ -36,13 +44,15 @@ export interface Entry extends Origin {
 /** Makes an entry of a published cell and its decoded fields. Returns undefined if they are malformed. */
 export function entryOf(
   { pid, incarnation }: Origin,
-  [, subject, , headers, stamp = 0, previous = 0, cleared]: readonly unknown[],
+  fields: TopicFields,
   cell: Bytes,
   bornMs: number,
 ): Entry | undefined {
-  if (!A_SUBJECT.accepts(subject) || !isHeaders(headers)) return undefined
+  const subject = subjectIn(fields)
+  const [stamp = 0, previous = 0] = [stampIn(fields), previousStampIn(fields)]
+  if (!A_SUBJECT.accepts(subject) || !isHeaders(headersIn(fields))) return undefined
   if (!isCount(stamp) || !isCount(previous)) return undefined
-  const isClearing = cleared !== undefined
+  const isClearing = isTombstoneIn(fields)
   if (isClearing && stamp === 0) return undefined
   return {
     pid,

@@ -4,6 +4,7 @@ import type { Decode } from '../../../../common/handlers/decode-with.ts'
 import { type Sink, emitOrFail } from '../../../../common/handlers/sink.ts'
 import { type Context, currentContext } from '../../../../common/runtime/subscriber-context.ts'
 import type { RejectedMessage } from '../../../../operators/decode-message.ts'
+import { fieldsOf, valueIn } from '../../topics/topic-cell.ts'
 import type { Entry } from '../history/entry.ts'
 import type { Cause } from '../history/history.ts'
 import type { RetainedTopic, Watcher } from '../retained-topic.ts'
@@ -110,7 +111,7 @@ export class MapView implements Watcher {
     if (last === undefined || last.isClearing)
       return { type: 'remove', subject, reason: cause === 'added' ? 'cleared' : cause }
     const { shared } = this.#topic
-    const [, , msg] = shared.flow.mesh.codec.decode(last.cell) as unknown[]
+    const msg = valueIn(fieldsOf(shared.flow.mesh.codec, last.cell))
     const decoded = this.#decode(msg)
     if ('value' in decoded) return { type: 'set', subject, value: decoded.value }
     const { pid, incarnation } = last

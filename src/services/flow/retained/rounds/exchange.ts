@@ -17,7 +17,7 @@ import {
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Mesh } from '../../association/mesh.ts'
-import { tryDecode } from '../../association/packet.ts'
+import { tryFieldsOf } from '../../topics/topic-cell.ts'
 import { GRACE_MS } from '../../tuning.ts'
 import { type Entry, entryOf } from '../history/entry.ts'
 import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
@@ -150,11 +150,9 @@ export class Exchange {
   #read(sender: Pid, [pid, incarnation, ageMs, memory]: Fetched): void {
     const { codec, pace } = this.#mesh
     const cell = memory && { memory, start: 0, end: memory.length }
-    const fields = tryDecode(codec, cell, false)
     const entry =
-      cell && Array.isArray(fields)
-        ? entryOf({ pid, incarnation }, fields, cell, pace.nowMs - ageMs)
-        : undefined
+      cell &&
+      entryOf({ pid, incarnation }, tryFieldsOf(codec, cell, false), cell, pace.nowMs - ageMs)
     if (entry !== undefined && entry.stamp > 0)
       this.#onEntry(entry.isClearing ? { ...entry, isFetched: true } : entry)
     else this.#mesh.listen().badMessage(sender, 'a retained message is malformed')

@@ -16,6 +16,7 @@ import type { Mesh } from '../../association/mesh.ts'
 import type { PresenceDefinition, StreamDefinition } from '../../definitions.ts'
 import { fnv1a } from '../../streams/calling/key-owner.ts'
 import { A_PATTERN } from '../../topics/subjects.ts'
+import type { TopicFields } from '../../topics/topic-cell.ts'
 import type { Entry } from '../history/entry.ts'
 
 const BUCKETS_MAX = 64
@@ -99,7 +100,7 @@ export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = 
 /** Encodes the fields of an entry, or says why it cannot. It must stay so small that an answer can carry it. */
 export function retainableCell(
   { codec, limits }: Mesh,
-  fields: readonly unknown[],
+  fields: TopicFields,
 ): EncodedMessage | Unsendable {
   const cell = codec.tryEncode(fields, limits)
   if ('reason' in cell) return cell

@@ -9,9 +9,10 @@
 import { isCount } from '../../../../common/base/fields.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Association } from '../../association/association.ts'
-import { type Bytes, LENGTH_BYTES } from '../../association/cells.ts'
-import { FEATURE, tryDecode } from '../../association/packet.ts'
+import type { Bytes } from '../../association/cells.ts'
+import { FEATURE } from '../../association/packet.ts'
 import type { Flow } from '../../flow.ts'
+import { stampIn, topicMatcher, tryFieldsOf } from '../../topics/topic-cell.ts'
 import type { Origin } from '../history/entry.ts'
 
 /** At the publisher: returns the oldest stamp among a topic's messages that have yet to leave for a peer. */
@@ -44,17 +45,13 @@ function isOlder({ mesh }: Flow, pid: Pid): boolean {
   return features !== 0 && (features & FEATURE.queued) === 0
 }
 
-/**
- * Returns the stamp of the first retained cell of a topic. To be quick, it compares the bytes of
- * the name, which follow the array's header of one byte, and decodes only the cells that match.
- */
+/** Returns the stamp of the first retained cell of a topic. It decodes only that topic's cells. */
 function firstStamp({ mesh }: Flow, topic: string, cells: Iterable<Bytes>): number | undefined {
-  const { memory, start, end } = mesh.codec.encode(topic)
-  const name = memory.subarray(start + LENGTH_BYTES, end)
+  const isOfTopic = topicMatcher(mesh.codec, topic)
   for (const cell of cells) {
-    if (name.some((byte, at) => byte !== cell.memory[cell.start + LENGTH_BYTES + 1 + at])) continue
-    const fields = tryDecode(mesh.codec, cell, false)
-    if (Array.isArray(fields) && isCount(fields[4])) return fields[4]
+    if (!isOfTopic(cell)) continue
+    const stamp = stampIn(tryFieldsOf(mesh.codec, cell, false))
+    if (isCount(stamp)) return stamp
   }
   return undefined
 }
