@@ -13,6 +13,7 @@ import type { ReceivedEvent, SentEvent } from '../../node/recording/trace-event.
 import type { Association } from '../../services/flow/association/association.ts'
 import { MESSAGE } from '../../services/flow/association/packet.ts'
 import type { Flow } from '../../services/flow/flow.ts'
+import type { EarlyRule } from '../../services/flow/streams/serving/call-gate.ts'
 import { PacketReader, beginsAssociation } from './flow-content.ts'
 
 /** Follows the recorded packets, and ends the waits that the recorded node did not have. */
@@ -22,7 +23,7 @@ export class RecordedReturns {
   readonly #owed = new Map<Pid, unknown>()
   /** The ids of the calls of a returning peer that the recorded node has answered. */
   readonly #answered = new WeakMap<Association, Set<unknown>>()
-  /** The rules of `mayStartEarly` that already include these calls. */
+  /** The early rules of `CallGate` that already include these calls. */
   readonly #extended = new WeakSet<object>()
   #hasSeenReturn = false
 
@@ -70,13 +71,13 @@ export class RecordedReturns {
     if (association?.isReturning !== true) return false
     const answered = this.#answered.get(association) ?? new Set()
     this.#answered.set(association, answered.add(id))
-    const own = association.mayStartEarly
+    const own = providers.gate.earlyRuleOf(association)
     if (own === undefined || !this.#extended.has(own)) {
-      association.mayStartEarly = (service, one) =>
-        answered.has(one) || own?.(service, one) === true
-      this.#extended.add(association.mayStartEarly)
+      const rule: EarlyRule = (service, one) => answered.has(one) || own?.(service, one) === true
+      providers.gate.setEarlyRule(association, rule)
+      this.#extended.add(rule)
     }
-    providers.release()
+    providers.gate.release()
     return true
   }
 }

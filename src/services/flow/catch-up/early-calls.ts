@@ -24,6 +24,7 @@ export function serveEarly(
   fetch: Observable<never>,
   hasWriter: () => boolean,
 ): Observable<never> {
+  const { gate } = providers
   return defer(() => {
     const stops = new Subject<void>()
     const batches = new Subject<Set<number>>()
@@ -31,29 +32,29 @@ export function serveEarly(
     let waiting: Set<number> | undefined
     /** By call id, whether the fetch of retained values for which that call waits has ended. */
     const isFetched = new Map<number, boolean>()
-    association.mayStartEarly = (service, id) => {
+    gate.setEarlyRule(association, (service, id) => {
       if (rivalled.has(service)) return false
       if (isFetched.has(id)) return isFetched.get(id) === true
       isFetched.set(id, false)
       const batch = (waiting ??= new Set())
       if (batch.add(id).size === 1) mesh.environment.microtask(() => batches.next(batch))
       return false
-    }
+    })
     const fetchFor = (batch: ReadonlySet<number>): Observable<never> => {
       waiting = undefined
       const complete = (): void => {
         if (hasWriter()) return stops.next()
         for (const id of batch) isFetched.set(id, true)
-        providers.release()
+        gate.release()
       }
       return fetch.pipe(tap({ complete }))
     }
     directory.showOffers(association, rivalled)
-    providers.release()
+    gate.release()
     return batches.pipe(
       concatMap(fetchFor),
       takeUntil(stops),
-      finalize(() => (association.mayStartEarly = undefined)),
+      finalize(() => gate.setEarlyRule(association, undefined)),
     )
   })
 }

@@ -58,7 +58,7 @@ export class Reunion {
     this.#topics = topics
     // Calls pause briefly during a fetch, because callers on this node's side still see its offers.
     // Only one pause runs at a time, so that pauses do not add up.
-    const pause = providers.pause.pipe(
+    const pause = providers.gate.pause.pipe(
       takeUntil(this.#when(() => this.#fetching.size === 0)),
       takeUntil(mesh.clock.after(PAUSE_MS)),
     )
@@ -76,12 +76,12 @@ export class Reunion {
   }
 
   opened(association: Association): void {
-    const { mesh, directory } = this.#shared.flow
+    const { mesh, directory, providers } = this.#shared.flow
     const absence = mesh.absences.of(association)
     if (absence === undefined || this.#topics.size === 0) return
     // A member on a bus that was never given up needs no reunion, because its keys have not moved.
     if (mesh.busRoster?.wasApartFrom(association.pid) === false) return
-    association.isReturning = true
+    providers.gate.holdReturning(association)
     this.#unfetched.set(association, absence)
     this.#returns.set(association, absence)
     const steps = concat(
@@ -110,7 +110,7 @@ export class Reunion {
     if (association === undefined || this.#topics.size === 0) return
     if (association.isReturning) return this.#changes.next()
     if (state !== 'away' || !wasSilent) return
-    association.isReturning = true
+    providers.gate.holdReturning(association)
     const limit = this.heard.pipe(
       filter((one) => one === association),
       exhaustMap(() => mesh.clock.after(PING_MS)),
@@ -125,7 +125,7 @@ export class Reunion {
           this.#when(() => association.isEnded),
         ),
       ),
-      finalize(() => providers.welcome(association)),
+      finalize(() => providers.gate.welcome(association)),
     )
     this.#shared.life.add(steps.subscribe())
   }
@@ -285,7 +285,7 @@ export class Reunion {
   }
 
   #welcome(association: Association): void {
-    this.#shared.flow.providers.welcome(association)
+    this.#shared.flow.providers.gate.welcome(association)
     this.#shared.flow.debts?.replays.admit(association)
   }
 

@@ -59,7 +59,7 @@ export class WakeUp {
     const { mesh, providers } = this.#flow
     this.#known ??= new Set()
     for (const { pid } of [...mesh.associations, ...lost]) this.#known.add(pid)
-    providers.setBehind(true)
+    providers.gate.setBehind(true)
     this.#stalls.next()
   }
 
@@ -152,6 +152,6 @@ export class WakeUp {
     providers.offerAgain()
     // Calls resume in a microtask, because the stall may have been noticed while a call was about
     // to start.
-    mesh.environment.microtask(() => providers.setBehind(this.#known !== undefined))
+    mesh.environment.microtask(() => providers.gate.setBehind(this.#known !== undefined))
   }
 }

@@ -23,6 +23,7 @@ import { emitOrFail } from '../../../../common/handlers/sink.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import { Line, describeHolders, freeSlot, takeSlot } from './slots.ts'
 import { AbandonedCalls } from './abandoned-calls.ts'
+import { CallGate } from './call-gate.ts'
 import type { Service } from './service.ts'
 import { streamsMaxOf } from '../shared/streams-max.ts'
 
@@ -57,6 +58,7 @@ type Refusal = readonly [code: string, message: string, mayWait?: true]
 export class Providers implements Feature {
   /** The wire names of the streams that a closing node serves to its end, without waiting for them. */
   readonly lasting = new Set<string>()
+  readonly gate: CallGate
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
@@ -75,9 +77,6 @@ export class Providers implements Feature {
   readonly #unaccepted: ServedStream[] = []
   /** The providers whose offers are withdrawn until the node has caught up. */
   readonly #withheld = new Set<Provider>()
-  #isBehind = false
-  /** The calls that have arrived since then wait. Infinity without a pause. */
-  #pausedMs = Infinity
   #isClosing = false
   #onDrained: (() => void) | undefined
 
@@ -86,7 +85,7 @@ export class Providers implements Feature {
     this.#directory = directory
     this.#counters = counters
     this.#starts = new Starts(mesh.environment, mesh.pace)
-    directory.answers.subscribe(() => this.release())
+    this.gate = new CallGate(mesh, directory, this.lasting, () => this.#release())
   }
 
   /** The services that take new calls. */
@@ -168,27 +167,6 @@ export class Providers implements Feature {
         error: (error: unknown) => subscriber.error(error),
       })
     })
-  }
-
-  /** While a node is behind, no call of an offered service starts, unless that is `lasting`. */
-  setBehind(isBehind: boolean): void {
-    this.#isBehind = isBehind
-    if (!isBehind) this.release()
-  }
-
-  /** While subscribed, new calls wait as if the node were behind. It takes one subscriber at a time. */
-  readonly pause = new Observable<never>(() => {
-    this.#pausedMs = this.#mesh.environment.monotonicMs()
-    return () => {
-      this.#pausedMs = Infinity
-      this.release()
-    }
-  })
-
-  /** Lets the calls of a returning peer start. */
-  welcome(association: Association): void {
-    association.isReturning = false
-    this.release()
   }
 
   /** Withdraws the offers until `offerAgain`. Open calls go on. */
@@ -302,7 +280,7 @@ export class Providers implements Feature {
     this.#callers.delete(association)
     for (const { service } of this.#all) service.slots.line?.dismiss(association)
     for (const stream of caller?.streams.values() ?? []) stream.release()
-    this.release()
+    this.#release()
   }
 
   *idleCounters(): Iterable<readonly [string, number]> {
@@ -333,7 +311,7 @@ export class Providers implements Feature {
   }
 
   /** Starts the held calls that may start now. */
-  release(): void {
+  #release(): void {
     this.#starts.release()
     for (const { limited } of this.#all) limited?.starts.release()
   }
@@ -403,6 +381,9 @@ export class Providers implements Feature {
     // The timeout of a stream ends when it is accepted.
     if (isCount(extra) && service.id.kind === 'request')
       stream.context.setDeadline(this.#mesh.environment, arrivedMs + extra)
+    // A request to the own pid names its channel.
+    const isToPid = typeof extra === 'string' && service.id.kind === 'request'
+    const call = { association, service, id, arrivedMs, isToPid }
     const start: Start = {
       stream,
       lane,
@@ -410,16 +391,7 @@ export class Providers implements Feature {
       budget,
       startMs: undefined,
       unreadMs: 0,
-      isHeld: (nowMs) => {
-        this.#mesh.noticeStall(nowMs)
-        if (this.#directory.isInDoubt(association)) return true
-        // A request to the own pid names its channel.
-        const isToPid = typeof extra === 'string' && service.id.kind === 'request'
-        const isBehind = this.#isBehind || arrivedMs >= this.#pausedMs
-        if (!isBehind && !association.isReturning) return false
-        if (!service.offer || isToPid || this.lasting.has(name)) return false
-        return isBehind || association.mayStartEarly?.(name, id) !== true
-      },
+      isHeld: (nowMs) => this.gate.holds(call, nowMs),
       run: () => {
         // Until then, the caller's timeout limits the wait.
         if (limited) this.#deferAccept(stream)
