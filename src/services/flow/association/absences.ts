@@ -23,7 +23,7 @@ interface Entry {
   readonly silentMs: number | undefined
   /** `Absences.writes` at the loss. */
   readonly writes: number
-  /** Whether this node has been without any peer since, and has not caught up. */
+  /** Whether this node has been without any peer since, and has not caught up. See `Isolation`. */
   wasAlone: boolean
   /** The services that the process had offered. Only a node with retained topics notes them. */
   offers: readonly string[] | undefined
@@ -53,13 +53,6 @@ export class Absences {
       ({ carrier }) => carrier.isAway && carrier.wasSilent,
     )
     return [...new Set([...lost.map(([pid]) => pid), ...away.map(({ pid }) => pid)])]
-  }
-
-  /** Whether this node reaches no peer, although some may be running. */
-  get isCutOff(): boolean {
-    for (const { pid, carrier } of this.#associations)
-      if (pid !== this.#pid && !carrier.isAway) return false
-    return this.silent.length > 0
   }
 
   of({ pid, incarnation }: Association): Absence | undefined {

@@ -82,7 +82,7 @@ export class AbsentListeners {
     if (standing === 'dismissed') return false
     // A listener with a debt also counts while this node is cut off, which makes it forget even
     // running peers.
-    if (standing === 'owed') return mesh.listen().isPeer(pid) || mesh.reachesNobody
+    if (standing === 'owed') return mesh.listen().isPeer(pid) || mesh.isolation.reachesNobody
     const peer = mesh.peers.get(pid)
     if (peer?.isReachable === true) return true
     // A member that is away after an outage still counts, because it may need longer to reconnect
