@@ -13,7 +13,7 @@ import type { Channel } from '../../common/ports/mailbox.ts'
 import { otherCopyAdvice, servicesOf } from '../../common/ports/node-services.ts'
 import type { RunningWork } from '../../common/ports/facilities/running-work.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
-import type { Association } from './association/association.ts'
+import type { Association, Feature } from './association/association.ts'
 import { Mesh, type MeshParts } from './association/mesh.ts'
 import { busFabric } from './bus/bus-fabric.ts'
 import { CallMeters } from './call-meters.ts'
@@ -96,11 +96,29 @@ export class Flow {
     this.#fanOut = fabric.fanOut ?? this.#topics
     this.presences = directory.indexes.presence = new Presences(mesh, counters)
     mesh.emitters.push(directory, listeners, this.presences)
-    // A debt takes the queue and the records of a lost peer before their owners drop them.
-    if (this.debts) mesh.features.push(this.debts)
-    // Listeners need the publishers of a lost peer, which the directory then removes.
-    mesh.features.push(publishers, listeners, directory, this.calls, this.providers)
+    this.orderFeatures(undefined)
     handlers.observer?.flowOpened?.(this)
+  }
+
+  /**
+   * Sets the order in which the features learn of an event. They learn of a stall in reverse order.
+   *
+   * @param retained the retained topics, which a node creates at their first use
+   */
+  orderFeatures(retained: Feature | undefined): void {
+    this.mesh.features = [
+      // The handover counts a lost peer's queue before `publishers` empties it. And `Reunion` marks
+      // a new association as returning before `debts` and `directory` read that.
+      retained,
+      // A debt takes the queue and the records of a lost peer before their owners drop them.
+      this.debts,
+      this.publishers,
+      // Listeners need the publishers of a lost peer, which the directory then removes.
+      this.listeners,
+      this.directory,
+      this.calls,
+      this.providers,
+    ].filter((feature) => feature !== undefined)
   }
 
   /** Whether the node has closed, or is sending its last messages. */

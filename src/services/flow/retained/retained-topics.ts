@@ -71,9 +71,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.#reunion = new Reunion(this, this.#topics)
     flow.whileOpen(() => this.life).subscribe()
     flow.mesh.emitters.push(this)
-    // This feature learns of a lost peer first, so that the handover can count its queue before
-    // that is emptied.
-    flow.mesh.features.unshift(this)
+    flow.orderFeatures(this)
   }
 
   topicOf(call: string, definition: TopicDefinition): RetainedTopic {
