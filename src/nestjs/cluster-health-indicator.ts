@@ -16,7 +16,7 @@ import {
 } from 'rxjs'
 import { messageOf } from '../common/base/thrown-text.ts'
 import { flowOf } from '../services/flow/flow.ts'
-import { providers } from '../services/flow/one-of.ts'
+import { providers } from '../services/flow/providers.ts'
 import {
   A_STRING,
   checkArgument,

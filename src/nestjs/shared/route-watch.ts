@@ -4,7 +4,7 @@ import { closedForGood } from '../../common/model/closed-error.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Flow } from '../../services/flow/flow.ts'
 import type { Reach } from '../../services/flow/topics/debts.ts'
-import { type PresenceEntry, presenceList } from '../../services/flow/track.ts'
+import { type PresenceEntry, presenceList } from '../../services/flow/presence.ts'
 import { PATTERNS, Routes } from './routes.ts'
 
 /** The best first. */

@@ -10,7 +10,7 @@ import { flowOf } from '../../services/flow/flow.ts'
 import { PATTERNS_PRESENCE } from '../../services/flow/presence/presences.ts'
 import { notSent } from '../../services/flow/streams/calling/router.ts'
 import { SubjectTrie } from '../../services/flow/topics/subjects.ts'
-import type { PresenceEntry } from '../../services/flow/track.ts'
+import type { PresenceEntry } from '../../services/flow/presence.ts'
 
 /** The key of an entry is a service. Each text of its value is a pattern behind one of `MARKS`. */
 export const PATTERNS: PresenceDefinition<typeof isTexts> = {

@@ -16,7 +16,7 @@ import {
   type History,
 } from '../../services/flow/streams/calling/call-setup.ts'
 import { type ServiceId, serviceId } from '../../services/flow/streams/shared/service-id.ts'
-import { DEMAND, DEMAND_BYTES } from '../../services/flow/stream-call.ts'
+import { DEMAND, DEMAND_BYTES } from '../../services/flow/streams/stream-call.ts'
 import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
 import type { FlowRequest } from '../../common/ports/flow-port.ts'
 import { type Rule, withMethods } from '../../common/model/check-arguments.ts'

@@ -1,4 +1,4 @@
-/** The functions `observe` and `iterate`. */
+/** The creation function `observe`. */
 import type { Observable } from 'rxjs'
 import {
   A_BOOLEAN,
@@ -16,22 +16,16 @@ import { TIMER_MS_MAX } from '../../common/ports/long-timer.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import type { AnySchema, InputOf, OutputOf } from '../../common/ports/schema.ts'
 import type { StreamDefinition } from './definitions.ts'
-import { type ObserveOptions, streamOf } from './stream-call.ts'
-import { StreamIterator } from './streams/calling/stream-iterator.ts'
+import { type ObserveOptions, streamOf } from './streams/stream-call.ts'
 import { OpenValve } from './streams/shared/valve.ts'
 import { marked } from '../../common/runtime/awaited-calls.ts'
-
-/** Options for `iterate`. */
-export interface IterateOptions extends Omit<ObserveOptions, 'valve'> {
-  /** Cancels the stream. The `for await` loop then throws the signal's reason. */
-  readonly signal?: AbortSignal | undefined
-}
 
 const A_VALVE: Rule = {
   expected: 'a valve returned by createValve',
   accepts: (value) => value instanceof OpenValve,
 }
-const SHARED = {
+/** The rules of the options that `observe` and `iterate` share. */
+export const STREAM_RULES = {
   timeoutMs: numberFrom({ min: 0 }),
   graceMs: integerFrom({ min: 0, max: TIMER_MS_MAX }),
   demand: integerFrom({ min: 1, max: 2 ** 31 }),
@@ -42,8 +36,7 @@ const SHARED = {
   headers: SOME_HEADERS,
   signal: A_SIGNAL,
 }
-const OBSERVE = { optional: { ...SHARED, valve: A_VALVE } }
-const ITERATE = { optional: SHARED }
+const OBSERVE = { optional: { ...STREAM_RULES, valve: A_VALVE } }
 
 /**
  * Returns a stream that is served by another node, or by this one. The stream is cold: each
@@ -74,26 +67,4 @@ export function observe<Request extends AnySchema, Value extends AnySchema>(
   checkOptions('observe', options, OBSERVE)
   const values = streamOf('observe', node, target, definition, request, options)
   return marked('observe', untilAborted(values, options.signal))
-}
-
-/**
- * Returns a remote stream as an async iterator. The stream opens on the first call to `next`. The
- * provider is slowed to the pace of the loop, and leaving the loop cancels the stream. The iterator
- * fails with the same errors as `observe`.
- *
- *     for await (const row of iterate(node, oneOf(), Rows, 'users')) await save(row)
- */
-export function iterate<Request extends AnySchema, Value extends AnySchema>(
-  node: Mailbox<unknown, never>,
-  target: Pid | OneOf,
-  definition: StreamDefinition<Request, Value>,
-  request: InputOf<Request>,
-  options: IterateOptions = {},
-): AsyncIterableIterator<OutputOf<Value>> {
-  checkOptions('iterate', options, ITERATE)
-  const valve = new OpenValve()
-  // A loop may outlive the handler whose signal it has, so it does not inherit the deadline.
-  const { signal, ...rest } = options
-  const values = streamOf('iterate', node, target, definition, request, { ...rest, valve })
-  return new StreamIterator(values, valve, signal)
 }

@@ -1,7 +1,7 @@
 /** The line of the nodes that want to run one job, after Lamport's bakery algorithm. */
 import { type PresenceDefinition, definePresence } from '../definitions.ts'
 import type { TypeGuard } from '../../../common/ports/schema.ts'
-import type { PresenceUpdate } from '../track.ts'
+import type { PresenceUpdate } from '../presence.ts'
 import { JOBS_PRESENCE } from './presences.ts'
 
 /** The place of one subscriber in the line. */

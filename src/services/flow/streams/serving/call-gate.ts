@@ -42,7 +42,9 @@ export class CallGate {
   readonly #lasting: ReadonlySet<string>
   readonly #earlyRules = new WeakMap<Association, EarlyRule | undefined>()
   #isBehind = false
-  /** When the current pause began. Calls that have arrived since then wait. Infinity without one. */
+  /**
+   * When the current pause began. Calls that have arrived since then wait. Infinity without one.
+   */
   #pausedMs = Infinity
 
   constructor(mesh: Mesh, directory: Directory, lasting: ReadonlySet<string>, release: () => void) {

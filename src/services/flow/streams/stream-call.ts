@@ -1,21 +1,26 @@
 /** Opens a stream, for `observe` and `iterate`. */
 import type { Observable } from 'rxjs'
-import { A_PID, anyOf, checkArgument, invalidArgument } from '../../common/model/check-arguments.ts'
-import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
-import type { Pid } from '../../common/model/pid.ts'
-import { timeoutWithin } from '../../common/handlers/call-signal.ts'
-import { isOneOf } from '../../common/handlers/service-rules.ts'
-import { traceCall } from '../../common/handlers/trace-calls.ts'
-import type { OneOf } from '../../common/ports/flow-port.ts'
-import type { AnySchema, OutputOf } from '../../common/ports/schema.ts'
-import { GRACE_MS } from './tuning.ts'
-import { isLibraryCall } from './call-meters.ts'
-import { type StreamDefinition, checkDefinition, decoderOf } from './definitions.ts'
-import { flowOf } from './flow.ts'
-import { ATTEMPTS_MAX } from './streams/calling/call-setup.ts'
-import { errandOf } from './streams/shedding/errand.ts'
-import { serviceId } from './streams/shared/service-id.ts'
-import type { OpenValve, Valve } from './streams/shared/valve.ts'
+import {
+  A_PID,
+  anyOf,
+  checkArgument,
+  invalidArgument,
+} from '../../../common/model/check-arguments.ts'
+import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
+import type { Pid } from '../../../common/model/pid.ts'
+import { timeoutWithin } from '../../../common/handlers/call-signal.ts'
+import { isOneOf } from '../../../common/handlers/service-rules.ts'
+import { traceCall } from '../../../common/handlers/trace-calls.ts'
+import type { OneOf } from '../../../common/ports/flow-port.ts'
+import type { AnySchema, OutputOf } from '../../../common/ports/schema.ts'
+import { GRACE_MS } from '../tuning.ts'
+import { isLibraryCall } from '../call-meters.ts'
+import { type StreamDefinition, checkDefinition, decoderOf } from '../definitions.ts'
+import { flowOf } from '../flow.ts'
+import { ATTEMPTS_MAX } from './calling/call-setup.ts'
+import { errandOf } from './shedding/errand.ts'
+import { serviceId } from './shared/service-id.ts'
+import type { OpenValve, Valve } from './shared/valve.ts'
 
 /** Options for `observe`. */
 export interface ObserveOptions {

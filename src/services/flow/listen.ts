@@ -1,0 +1,99 @@
+/** The creation function `listen`. */
+import { type Observable, of } from 'rxjs'
+import { A_SINK, checkArgument, checkOptions } from '../../common/model/check-arguments.ts'
+import type { RejectedMessage } from '../../operators/decode-message.ts'
+import { traceHandler } from '../../common/handlers/trace-calls.ts'
+import { type Sink, emitOrFail } from '../../common/handlers/sink.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { servicesOf } from '../../common/ports/node-services.ts'
+import type { AnySchema, OutputOf } from '../../common/ports/schema.ts'
+import { currentContext } from '../../common/runtime/subscriber-context.ts'
+import { type TopicDefinition, checkDefinition, decoderOf } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import { carrierOf } from './retained/retained-topics.ts'
+import { A_PATTERN } from './topics/subjects.ts'
+import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
+
+/** Options for `listen`. */
+export interface ListenOptions {
+  /**
+   * Called once, when every reachable peer knows about this listener, and after the retained
+   * messages have been replayed. A silent peer may have more, which only `retainedMap` reports.
+   * With `via: 'bus'`, it means only that this node's own NATS server knows the listener.
+   */
+  readonly ready?: Sink<void> | undefined
+  /**
+   * Notified of each gap in the messages, caused by dropped messages or a lost publisher. A node
+   * that keeps running reports a lost publisher at once, and without a count, even with
+   * `maxStallMs`. The end of that gap may go unreported, so a cache that reloads only here can stay
+   * stale.
+   */
+  readonly missed?: Sink<Missed> | undefined
+  /**
+   * Receives each message that does not match the schema. If omitted, the first such message causes
+   * a warning.
+   */
+  readonly rejected?: Sink<RejectedMessage> | undefined
+}
+
+const LISTEN = { optional: { ready: A_SINK, missed: A_SINK, rejected: A_SINK } }
+
+/**
+ * Emits a topic's messages whose subjects match a pattern. If the topic has `retain`, the retained
+ * messages come first, with `replayed: true`. Otherwise, earlier messages are not replayed.
+ *
+ *     listen(node, Orders, 'eu.*', { ready, missed }).subscribe(({ pid, subject, msg }) => {})
+ *
+ * @param pattern a subject in which `*` stands for one token, and a final `>` for one or more.
+ *   Default: `>`
+ * @returns an Observable that completes when the node closes. It errors with `OVERLOADED` if the
+ *   node would have more than 10,000 patterns
+ */
+export function listen<Value extends AnySchema>(
+  node: Mailbox<unknown, never>,
+  definition: TopicDefinition<Value>,
+  pattern = '>',
+  options: ListenOptions = {},
+): Observable<TopicMessage<OutputOf<Value>>> {
+  const flow = flowOf('listen', node)
+  checkDefinition('listen', definition, 'topic')
+  checkArgument('listen', 'pattern', pattern, A_PATTERN)
+  checkOptions('listen', options, LISTEN)
+  const { ready, missed, rejected = flow.warnOfRejected(definition) } = options
+  const decode = decoderOf(definition.value)
+  return flow.whileOpen<TopicMessage>((subscriber) => {
+    const tallies = servicesOf(node)?.tallies
+    const heard = tallies?.of('heard', definition.name)
+    tallies?.of('rejected', `topic ${definition.name}`)
+    const next = (envelope: TopicMessage): void => {
+      const decoded = decode(envelope.msg)
+      if (!('value' in decoded)) {
+        tallies?.add('rejected', `topic ${definition.name}`)
+        return emitOrFail(subscriber, rejected, { envelope, ...decoded })
+      }
+      if (heard !== undefined) heard.total++
+      const message =
+        decoded.value === envelope.msg ? envelope : { ...envelope, msg: decoded.value }
+      if (message.headers === undefined) return subscriber.next(message)
+      const traced = traceHandler(node, message, () => of(message), undefined, definition.name)
+      traced.subscribe((one) => subscriber.next(one))
+    }
+    // A local packet has the `AsyncLocalStorage` of its first publisher.
+    const context = currentContext()
+    const run = (work: () => void): void => {
+      // A message or a gap may have waited for longer than its listener.
+      if (!subscriber.closed) context.runInAsyncScope(work)
+    }
+    const listener = {
+      next: (envelope: TopicMessage) => {
+        if (!subscriber.closed) context.runInAsyncScope(() => next(envelope))
+      },
+      missed: (gap: Missed) => run(() => emitOrFail(subscriber, missed, gap)),
+      ignoresGaps: missed === undefined,
+      ready: ready && (() => run(() => emitOrFail(subscriber, ready, undefined))),
+    }
+    subscriber.add(
+      carrierOf('listen', node, flow, definition).listen(definition.name, pattern, listener),
+    )
+  }) as Observable<TopicMessage<OutputOf<Value>>>
+}

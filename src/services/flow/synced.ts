@@ -1,0 +1,27 @@
+/** The creation function `synced`. */
+import { type Observable, throwIfEmpty } from 'rxjs'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
+import { flowOf } from './flow.ts'
+import { closedForGood } from '../../common/model/closed-error.ts'
+import { marked } from '../../common/runtime/awaited-calls.ts'
+
+/**
+ * Emits once and completes when this node has received the listeners, offers and presence entries
+ * of every reachable peer.
+ *
+ *     await firstValueFrom(synced(node))
+ *
+ * It does not wait for peers that are down; use `node.ready()` for that. It errors with `CLOSED` if
+ * the node closes first.
+ */
+export function synced(node: Mailbox<unknown, never>): Observable<void> {
+  const flow = flowOf('synced', node)
+  const whenSynced = flow
+    .whileOpen<void>((subscriber) => flow.directory.synced().subscribe(subscriber))
+    .pipe(
+      throwIfEmpty(() => closedForGood(`node ${node.pid} was closed`)),
+      inSubscriberContext,
+    )
+  return marked('synced', whenSynced)
+}

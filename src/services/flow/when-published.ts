@@ -1,0 +1,72 @@
+/** The creation function `whenPublished`. */
+import { Observable, defaultIfEmpty, take } from 'rxjs'
+import { checkOptions, invalidArgument } from '../../common/model/check-arguments.ts'
+import { delayOf } from '../../common/ports/long-timer.ts'
+import type { Mailbox } from '../../common/ports/mailbox.ts'
+import { awaitable } from '../../common/runtime/awaitable.ts'
+import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
+import type { TopicDefinition } from './definitions.ts'
+import { flowOf } from './flow.ts'
+import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
+
+/**
+ * Emits true once the listeners on every node, including this one, have been given what this node
+ * has published on a topic so far. Subscribe to the result, or await it.
+ *
+ *     const unheardBefore = node.stats().flow?.unheard ?? 0
+ *     for (const row of rows) publishOne(node, Rows, 'row', row)
+ *     const isDelivered = await whenPublished(node, Rows)
+ *     const isHeard = node.stats().flow?.unheard === unheardBefore
+ *
+ * Call it directly after publishing. A loop that awaits it after each batch runs at the pace of its
+ * slowest synchronous listener. True does not mean stored: it waits for no async work of a
+ * listener, and a message that fails the schema counts as given. Without listeners, it emits true.
+ * `unheard` counts such messages for all topics of the node, but none that any node listens to.
+ *
+ * In doubt it emits false, although the messages may have arrived: at the timeout, if this node
+ * closes, after a dead letter of the topic, and in the events below. A doubt lasts until a call has
+ * reported it and this node publishes again.
+ *
+ * | Event | Calls are false | With `maxStallMs` |
+ * | --- | --- | --- |
+ * | A listener closes | If it has yet to confirm a message | The same |
+ * | It crashes, on TLS or ZeroMQ | For 5 s | The same |
+ * | It crashes, on NATS | For 5 s | Until it leaves `peers` |
+ * | It pauses or is cut off, or its host vanishes | For 8 to 11 s | Until it leaves `peers` |
+ * | This node is cut off from all others, on TLS or ZeroMQ | For 8 to 11 s | Until this node is back, or `maxStallMs` has passed |
+ * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until this node is back | The same |
+ *
+ * After that, calls are true although the listener lacks the messages. But while `maxStallMs` keeps
+ * them, it still counts if it has a fixed pid, or if this node reaches nobody. With `createNode` on
+ * NATS, that option has no effect, and a hanging server counts as down only after about 10 s.
+ *
+ * A silent peer that may listen makes the first call of a topic false, or on direct connections the
+ * first calls of this node. A listener does not count if this node has never met its node, has
+ * forgotten it before the topic's first message, or was out of reach when it subscribed.
+ *
+ * With `createNode` on NATS, the first call of a topic asks every peer. It is false if a peer sends
+ * nothing within 2 s of the topic's first message, falls silent for 4 s, or has not answered after
+ * 15 s.
+ *
+ * @param options `timeoutMs` is how long to wait, in milliseconds, or Infinity. Default: 5,000
+ * @throws ClusterError `INVALID_ARGUMENT` for a topic with `retain`, or with `via: 'bus'`
+ */
+export function whenPublished(
+  node: Mailbox<unknown, never>,
+  definition: TopicDefinition,
+  options: { readonly timeoutMs?: number | undefined } = {},
+): Observable<boolean> & PromiseLike<boolean> {
+  const call = 'whenPublished'
+  const flow = flowOf(call, node)
+  checkTopic(call, definition)
+  checkOptions(call, options, WAIT_OPTIONS)
+  const topic = `definition: topic "${definition.name}"`
+  if (definition.retain !== undefined)
+    throw invalidArgument(call, [`${topic} has retain: use whenShared`])
+  if (definition.via === 'bus')
+    throw invalidArgument(call, [`${topic} has via: 'bus', whose listeners confirm nothing`])
+  const timeout = delayOf(options.timeoutMs ?? WAIT_TIMEOUT_MS, flow.mesh.environment.scheduler)
+  const confirmed = flow.publishers.confirmations.wait(definition.name, timeout)
+  const outcome = flow.whileOpen<boolean>((subscriber) => confirmed.subscribe(subscriber))
+  return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))
+}
