@@ -69,27 +69,27 @@ export class Inputs {
         this.command(pid, valueOf(letter, values ?? {})),
       )
     }
-    const { census, cluster } = this.#host
+    const { runStats, cluster } = this.#host
     const { protocol } = cluster.options
     if (protocol === undefined || !takesCommands(protocol)) {
       const remedy = 'Declare it by name, without a default'
-      census.hint('world.commands', 'the protocol has no third parameter for them', remedy)
+      runStats.hint('world.commands', 'the protocol has no third parameter for them', remedy)
     }
   }
 
   /** Gives a command to a process now, or after its pause. */
   command(pid: Pid, command: unknown): void {
-    const { census, cluster } = this.#host
+    const { runStats, cluster } = this.#host
     const process = cluster.instances.get(pid)?.process
     // A fault may cost a node some of its commands, but is hardly meant to cost it all.
     const name = `node ${pid} took no command`
     const remedy = 'Send one while its process is running'
-    census.suspicions.raise(name, () => ({ name, problem: 'it was down or paused', remedy }))
+    runStats.suspicions.raise(name, () => ({ name, problem: 'it was down or paused', remedy }))
     process?.receive(() => {
-      census.suspicions.clear(name)
+      runStats.suspicions.clear(name)
       if (process.commands.observed) return process.commands.next(command)
       const problem = 'no protocol was subscribed to it'
-      census.hint(`node ${pid} lost a command`, problem, 'Send it later, or subscribe earlier')
+      runStats.hint(`node ${pid} lost a command`, problem, 'Send it later, or subscribe earlier')
     })
   }
 
@@ -97,10 +97,10 @@ export class Inputs {
   noteUnused(): void {
     const [first, ...others] = [...this.#waiting].sort((a, b) => a.atMs - b.atMs)
     if (first === undefined) return
-    const { census, nowMs } = this.#host
+    const { runStats, nowMs } = this.#host
     const more = others.length === 0 ? '' : `, and ${others.length} more after it`
     const problem = `${first.what} was due ${toMicros(first.atMs - nowMs)} ms later${more}`
-    census.hint('the run ended too early', problem, 'Move it, or let the run last longer')
+    runStats.hint('the run ended too early', problem, 'Move it, or let the run last longer')
   }
 
   /** Reads the marbles of any input lane. A final `|` is ignored, because an input never ends. */

@@ -48,7 +48,7 @@ import { worldTime } from './time/world-time.ts'
 import { seededRandom } from '../../common/base/seeded-random.ts'
 import { currentFault, currentSimulationOptions } from '../../common/compat/simulation.ts'
 import { withTestPlace } from './run-stats/test-place.ts'
-import { Census } from './run-stats/census.ts'
+import { RunStats } from './run-stats/run-stats.ts'
 import { callSiteOf, harmlessly } from './time/call-site.ts'
 import { Replacements } from './time/replacements.ts'
 import { TraceChecks } from './checks/trace-checks.ts'
@@ -85,7 +85,7 @@ export class SimWorld implements World {
   readonly cluster: SimCluster
   readonly envelopes: EnvelopeFaults
   readonly calls: CallFaults
-  readonly census: Census
+  readonly runStats: RunStats
   readonly hints: RunHints
   readonly inputs: Inputs
   readonly traceChecks: TraceChecks
@@ -144,8 +144,8 @@ export class SimWorld implements World {
     )
     this.network = new SimNetwork(this.clock, this.conditions, seededRandom(seed))
     this.#checks = new Checks(this)
-    this.census = new Census(this.pids, seed)
-    this.hints = new RunHints(this.census)
+    this.runStats = new RunStats(this.pids, seed)
+    this.hints = new RunHints(this.runStats)
     this.inputs = new Inputs(this, frameMs)
     this.traceChecks = new TraceChecks(this, options.strict === true)
     const timer = (pid: Pid): void => this.cluster.timer(pid)
@@ -169,7 +169,7 @@ export class SimWorld implements World {
         return trace.observed
       },
       trace: (event) => this.emit(event),
-      census: this.census,
+      runStats: this.runStats,
       envelopes: this.hints.envelopes,
       violated: (check, detail, cause) => this.#checks.fail(check, detail, cause),
     })
@@ -394,8 +394,8 @@ export class SimWorld implements World {
       problem: 'the condition held at time 0, which ended the check',
       remedy: 'Add the check once the work has begun, with world.at',
     }
-    if (isWaiting || this.nowMs > 0) this.census.suspicions.clear(hint.name)
-    else if (this.search !== undefined) this.census.suspicions.raise(hint.name, () => hint)
+    if (isWaiting || this.nowMs > 0) this.runStats.suspicions.clear(hint.name)
+    else if (this.search !== undefined) this.runStats.suspicions.raise(hint.name, () => hint)
     // Ensures that there is an event at the deadline. A closure would keep `holds` in memory until then.
     this.schedule(this.nowMs + withinMs, noop)
   }
@@ -548,7 +548,7 @@ export class SimWorld implements World {
   warn(prefix?: string): void {
     if (this.search !== undefined) return
     const hints = this.traceChecks.isComplete ? 'all' : 'certain'
-    this.census.warn(this.#options.strict === false ? 'none' : hints, (text) =>
+    this.runStats.warn(this.#options.strict === false ? 'none' : hints, (text) =>
       prefix === undefined ? withTestPlace(text, this.#origin) : prefix + text,
     )
   }

@@ -50,7 +50,7 @@ export function simulate<T = void>(options: SimulationOptions, body: (world: Wor
 /** Starts a world, runs `body`, and ends the world. */
 export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
   const { observer } = handlers
-  handlers.observer = world.census
+  handlers.observer = world.runStats
   try {
     return inVirtualTime(world.time, () => {
       world.start()

@@ -5,7 +5,7 @@
 
 /** Calls `observe` with the text of each warning of a node, at the time of the warning. */
 export function observeWarnings(world, observe) {
-  world.census.hint = (_, text) => observe(text)
+  world.runStats.hint = (_, text) => observe(text)
 }
 
 /** Calls `observe(from, to, frame)` for each frame that leaves a process. A dial has no frame. */

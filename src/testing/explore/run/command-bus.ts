@@ -44,7 +44,7 @@ export class CommandBus {
       const subject = world.cluster.instances.get(pid)?.process.commands
       if (subject?.observed === true) {
         this.taken++
-        world.census.count('command', name, 'taken')
+        world.runStats.count('command', name, 'taken')
         world.as(pid, () => subject.next(command))
       } else {
         this.lost.push(name)

@@ -108,10 +108,11 @@ export function* planRun(
   let endMs = plan.untilMs
   /** Sets up what a protocol may meet as it starts. */
   const equip = (world: SimWorld): FaultInjector => {
-    const { census } = world
-    census.allowed = allowedBy(scenario)
-    if (strict) census.onMistake = ({ name, problem }, cause) => world.violate(name, problem, cause)
-    for (const { name } of plan.commands) census.count('command', name, 'sent')
+    const { runStats } = world
+    runStats.allowed = allowedBy(scenario)
+    if (strict)
+      runStats.onMistake = ({ name, problem }, cause) => world.violate(name, problem, cause)
+    for (const { name } of plan.commands) runStats.count('command', name, 'sent')
     if (hiddenOutputs !== undefined)
       world.cluster.hidesOutput = (...output) => hiddenOutputs.has(outputName(...output))
     if (aims !== undefined && scenario.fakeFaults) aimAtCalls(world, scenario, plan, aims)
@@ -207,7 +208,7 @@ export function* planRun(
   }
   const { violation, cause } = failed ?? {}
   const isComplete = simulated?.traceChecks.isComplete === true
-  const mistake = violation && simulated?.census.mistakes.get(violation.check)
+  const mistake = violation && simulated?.runStats.mistakes.get(violation.check)
   return {
     plan: aimedPlan(),
     violation,
@@ -266,7 +267,7 @@ function worldForChecks(world: SimWorld, onDeadline: (atMs: number) => void): Wo
   }
   return new Proxy(world, {
     get: (target, key) => {
-      target.census.count('run', 'checks', 'used')
+      target.runStats.count('run', 'checks', 'used')
       if (key === 'trace') return target.wholeTrace
       if (key === 'eventually') return eventually
       const value: unknown = Reflect.get(target, key, target)

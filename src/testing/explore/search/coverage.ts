@@ -24,7 +24,7 @@ export interface SeedCounts {
   /** The seeds in which each fault that the scenario injects itself has met an envelope. */
   readonly faults: ReadonlyMap<string, number>
   /** The sums of what the runs have counted. */
-  readonly census: Counts
+  readonly runStats: Counts
   /** Each mistake from its lowest seed, so that the report does not depend on the threads. */
   readonly mistakes: ReadonlyMap<string, ExploreWarning & { readonly seed: number }>
   readonly suspicions: Suspicions
@@ -36,7 +36,7 @@ export const NO_COUNTS: SeedCounts = {
   situations: new Map(),
   checks: new Map(),
   faults: new Map(),
-  census: new Map(),
+  runStats: new Map(),
   mistakes: new Map(),
   suspicions: new Map(),
   firstErrors: new Map(),
@@ -60,7 +60,7 @@ export function addCounts(a: SeedCounts, b: SeedCounts): SeedCounts {
     situations: sum(a.situations, b.situations, SITUATIONS_MAX),
     checks: sum(a.checks, b.checks, Infinity),
     faults: sum(a.faults, b.faults, Infinity),
-    census: sumOf(a.census, b.census),
+    runStats: sumOf(a.runStats, b.runStats),
     mistakes: new Map([...a.mistakes, ...b.mistakes].sort(([, x], [, y]) => y.seed - x.seed)),
     suspicions: joinSuspicions(a.suspicions, b.suspicions),
     firstErrors: joinSuspicions(a.firstErrors, b.firstErrors),
@@ -136,7 +136,7 @@ export class RunCoverage {
 
   observe(world: SimWorld, plan: Plan): void {
     this.#world = world
-    this.#traceCounts = new TraceCounts(world.census, plan)
+    this.#traceCounts = new TraceCounts(world.runStats, plan)
     world.wholeTrace.subscribe((event) => this.#note(event))
   }
 
@@ -148,16 +148,16 @@ export class RunCoverage {
   /** Returns the counts of the run. Call it once, after the run. */
   end(): SeedCounts {
     if (this.#world === undefined) return NO_COUNTS
-    const { census, happened, envelopes, calls, seed, nowMs } = this.#world
-    census.readMeters()
-    if (this.#isInterrupted) census.count('run', 'seeds', 'partition')
-    if (this.#situations.has('pause')) census.count('run', 'seeds', 'pause')
+    const { runStats, happened, envelopes, calls, seed, nowMs } = this.#world
+    runStats.readMeters()
+    if (this.#isInterrupted) runStats.count('run', 'seeds', 'partition')
+    if (this.#situations.has('pause')) runStats.count('run', 'seeds', 'pause')
     if (this.#traceCounts?.end(nowMs) === true) this.#situations.add('peer lost')
     return {
-      census: census.counts,
-      suspicions: census.suspicions.all,
-      firstErrors: census.firstErrors.all,
-      mistakes: new Map([...census.mistakes].map(([name, one]) => [name, { ...one, seed }])),
+      runStats: runStats.counts,
+      suspicions: runStats.suspicions.all,
+      firstErrors: runStats.firstErrors.all,
+      mistakes: new Map([...runStats.mistakes].map(([name, one]) => [name, { ...one, seed }])),
       situations: new Map([...this.#situations].map((name) => [name, 1])),
       checks: new Map([...happened].map(([name, holds]) => [name, Number(holds)])),
       faults: new Map(

@@ -51,7 +51,7 @@ export function* absencesIn(
   scenario: Scenario,
   seeds: number,
 ): Iterable<Finding> {
-  const { census: counts } = seedCounts
+  const { runStats: counts } = seedCounts
   if (scenario.commands !== undefined && !counts.has('command'))
     yield warning(
       'no commands',
@@ -93,7 +93,7 @@ export function* absencesIn(
 
 /** Yields the work that was never done. Faults can cause each of these in a single run. */
 function* missingWork(
-  { census: counts, firstErrors }: SeedCounts,
+  { runStats: counts, firstErrors }: SeedCounts,
   scenario: Scenario,
 ): Iterable<ExploreWarning & { readonly attempts?: number }> {
   const neverAnswered = (name: string, outcomes: Outcomes, whose: string, remedy: string) => {

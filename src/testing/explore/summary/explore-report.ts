@@ -62,9 +62,11 @@ export function reportOf(
   hint?: ExploreWarning,
 ): ExploreReport {
   const { seeds, failedSeed, coverage } = results
-  const { census, mistakes, situations } = coverage
+  const { runStats, mistakes, situations } = coverage
   const table = <T>(subject: Subject, project: (outcomes: Outcomes) => T): Record<string, T> =>
-    Object.fromEntries(rowsOf(census, subject).map(([name, outcomes]) => [name, project(outcomes)]))
+    Object.fromEntries(
+      rowsOf(runStats, subject).map(([name, outcomes]) => [name, project(outcomes)]),
+    )
   // A search that a failure has cut short proves no absence.
   const absences = failedSeed === undefined ? [...absencesIn(coverage, scenario, seeds)] : []
   const warnings = [
@@ -87,7 +89,7 @@ export function reportOf(
     found
       .filter(({ name }) => !named.has(name) && named.add(name))
       .map(({ name, problem, remedy }) => ({ name, problem, remedy }))
-  const calls = callsOf(census)
+  const calls = callsOf(runStats)
   const report = {
     seeds,
     ...(calls && { calls }),
@@ -100,7 +102,7 @@ export function reportOf(
     warnings: shown(warnings),
     hints: shown(hints),
   }
-  const uncalledNames = uncalledHandlers(census)
+  const uncalledNames = uncalledHandlers(runStats)
   const uncalled = Object.entries(report.handlers).filter(([name]) => uncalledNames.includes(name))
   const called = Object.entries(report.handlers).filter(([name]) => !uncalledNames.includes(name))
   const lines = [
@@ -113,7 +115,7 @@ export function reportOf(
     ...row('outputs', report.outputs, (name, count) => `${count} ${name}`),
     ...(called.length > 0 ? row('handlers', Object.fromEntries(called), callsText) : []),
     ...(uncalled.length > 0 ? row('uncalled', Object.fromEntries(uncalled), (name) => name) : []),
-    ...(census.has('method') ? row('fakes', report.fakes, callsText) : []),
+    ...(runStats.has('method') ? row('fakes', report.fakes, callsText) : []),
     ...(calls
       ? [
           `  calls     ${calls.answered} of ${calls.made} answered; median latency ${calls.medianMs} ms; ${calls.messagesPerCall} messages per call`,
@@ -123,7 +125,7 @@ export function reportOf(
     `  peer lost in ${report.seedsWithLostPeer} of ${seeds} seeds`,
     ...(failedSeed === undefined &&
     report.seedsWithLostPeer === 0 &&
-    census.get('run')?.has('presence')
+    runStats.get('run')?.has('presence')
       ? HOW_TO_LOSE_A_PEER
       : []),
     ...notTriedLines(scenario, results),
@@ -171,9 +173,9 @@ export function listLines(
   ].map(escapeText)
 }
 
-function callsOf(census: Counts): ExploreReport['calls'] {
+function callsOf(runStats: Counts): ExploreReport['calls'] {
   const { calls: { made = 0, messages = 0 } = {}, latency } = Object.fromEntries(
-    rowsOf(census, 'run'),
+    rowsOf(runStats, 'run'),
   )
   if (latency === undefined) return undefined
   const histogram = Object.entries(latency).sort(([a], [b]) => Number(a) - Number(b))

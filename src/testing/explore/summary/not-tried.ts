@@ -19,7 +19,7 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
   if (results.seeds < SEEDS_MIN) return
   const outages = rareOutages(scenario, results)
   if (outages !== '') yield `  not tried ${outages}, in nearly all seeds: ${remedyFor(scenario)}`
-  if (envelopeFaults && results.coverage.census.get('run')?.has('envelopes') !== true)
+  if (envelopeFaults && results.coverage.runStats.get('run')?.has('envelopes') !== true)
     yield '  not tried envelopeFaults, which hit no message: they spare topics, streams, Raft and the store'
 }
 
@@ -28,7 +28,7 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
  * own, because `staysDown` and aimed isolations make partitions at any rate of faults.
  */
 function rareOutages(scenario: Scenario, { seeds, coverage }: SeedResults): string {
-  const counts = coverage.census.get('run')?.get('seeds')
+  const counts = coverage.runStats.get('run')?.get('seeds')
   // At the advised rate, the limit does not grow with the seeds, so that more seeds are a remedy.
   const limit = (hasAdvisedRate(scenario) ? SEEDS_MIN : seeds) * RARE_SHARE
   const isRare = (kind: string): boolean => (counts?.get(kind) ?? 0) < limit

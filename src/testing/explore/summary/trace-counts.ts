@@ -3,7 +3,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { GRACE_MS } from '../../../services/flow/tuning.ts'
 import { isLostToIsolation, messageName } from '../../simulation/envelopes/message-name.ts'
-import type { Census } from '../../simulation/run-stats/census.ts'
+import type { RunStats } from '../../simulation/run-stats/run-stats.ts'
 import type { Plan } from '../shared/plan.ts'
 
 /** Faults that only end others. */
@@ -13,7 +13,7 @@ const OF_FRAMES = /^(drop|duplicate|reorder|delay) [\d~]/
 
 /** Follows the trace of one run. */
 export class TraceCounts {
-  readonly #census: Census
+  readonly #runStats: RunStats
   readonly #untilMs: number
   /** The links that have been up between running processes. `sinceMs` is when a link failed. */
   readonly #links = new Map<string, { readonly ends: readonly Pid[]; sinceMs?: number }>()
@@ -23,8 +23,8 @@ export class TraceCounts {
   #hasLostPeer = false
   #usesPresence = false
 
-  constructor(census: Census, { untilMs }: Plan) {
-    this.#census = census
+  constructor(runStats: RunStats, { untilMs }: Plan) {
+    this.#runStats = runStats
     this.#untilMs = untilMs
   }
 
@@ -32,12 +32,12 @@ export class TraceCounts {
     if (event.type === 'sent' && event.to !== event.pid) this.#messages++
     else if (event.type === 'output') {
       this.#noteCall(event)
-      this.#census.count('output', outputKindOf(event.value), 'all')
-      this.#usesPresence ||= this.#census.usesPresence
+      this.#runStats.count('output', outputKindOf(event.value), 'all')
+      this.#usesPresence ||= this.#runStats.usesPresence
     } else if (event.type === 'fault') {
-      if (event.envelope !== undefined) this.#census.count('run', 'envelopes', 'hit')
+      if (event.envelope !== undefined) this.#runStats.count('run', 'envelopes', 'hit')
       if (!isLostToIsolation(event) && !RECOVERY.test(event.fault))
-        this.#census.count('fault', faultKindOf(event.fault), 'all')
+        this.#runStats.count('fault', faultKindOf(event.fault), 'all')
     } else if (event.type === 'link') {
       const { pid, peer, state, atMs } = event
       const link = this.#links.get(`${pid} ${peer}`)
@@ -51,9 +51,9 @@ export class TraceCounts {
   /** @returns whether a node was cut off from a running peer for long enough to give it up */
   end(nowMs: number): boolean {
     this.#endLinks(nowMs)
-    this.#census.count('run', 'calls', 'messages', this.#messages)
-    if (this.#usesPresence || this.#census.usesPresence)
-      this.#census.count('run', 'presence', 'used')
+    this.#runStats.count('run', 'calls', 'messages', this.#messages)
+    if (this.#usesPresence || this.#runStats.usesPresence)
+      this.#runStats.count('run', 'presence', 'used')
     return this.#hasLostPeer
   }
 
@@ -61,12 +61,12 @@ export class TraceCounts {
     const { call, answer } = Object(value) as { readonly call?: unknown; readonly answer?: unknown }
     if (typeof call === 'number') {
       this.#calledMs.set(`${pid} ${call}`, atMs)
-      this.#census.count('run', 'calls', 'made')
+      this.#runStats.count('run', 'calls', 'made')
     }
     const calledMs = typeof answer === 'number' ? this.#calledMs.get(`${pid} ${answer}`) : undefined
     // Two digits keep the histogram small.
     if (calledMs !== undefined)
-      this.#census.count('run', 'latency', Math.round(atMs - calledMs).toPrecision(2))
+      this.#runStats.count('run', 'latency', Math.round(atMs - calledMs).toPrecision(2))
   }
 
   #endLinks(atMs: number, pid?: Pid): void {

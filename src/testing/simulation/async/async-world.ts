@@ -101,8 +101,8 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
       return true
     }
     running.fakes = this.#fakes
-    handlers.observer = this.census
-    this.census.isInjected = (error) => this.#fakes.isInjected(error)
+    handlers.observer = this.runStats
+    this.runStats.isInjected = (error) => this.#fakes.isInjected(error)
     simulation.standIns = standInsOf(this)
     replacements.onRestore(() => {
       simulation.standIns = undefined

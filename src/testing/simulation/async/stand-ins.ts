@@ -110,14 +110,14 @@ class AppNodes {
   }
 
   #hintAtDropped(wanted: LimitOptions, applied: NodeConfig): void {
-    const { cluster, census } = this.#world
+    const { cluster, runStats } = this.#world
     for (const key of LIMIT_KEYS) {
       const value = wanted[key]
       const isOverridden = cluster.options.limits?.[key] !== undefined
       if (value === undefined || value === (applied[key] ?? WHEN_UNSET[key]) || isOverridden)
         continue
       const remedy = `Add ${key}: ${JSON.stringify(value)} to the simulation's limits`
-      census.hint(`${key} is not applied`, 'a simulated createNode ignores this setting', remedy)
+      runStats.hint(`${key} is not applied`, 'a simulated createNode ignores this setting', remedy)
     }
   }
 

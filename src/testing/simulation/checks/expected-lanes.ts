@@ -150,7 +150,7 @@ export class ExpectedLanes {
     const silence = frameAt(endMs, lane.fromMs, this.#frameMs) - (frames.at(-1) ?? 0)
     if (frames.some((frame, at) => at > 0 && frame - (frames[at - 1] ?? 0) >= silence)) return
     const more = others.length === 0 ? '' : `, and ${others.length} more after it`
-    this.#host.census.hint(
+    this.#host.runStats.hint(
       `${queryName(lane.query)} has values after its marbles`,
       `${truncate(inspect(first.value, { breakLength: Infinity }))} came in frame ${first.frame}${more}`,
       'If that is right, draw it, or end the run before it',

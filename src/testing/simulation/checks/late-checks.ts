@@ -1,5 +1,5 @@
 /** The hints about calls of `world.at` and `world.eventually` that come too late for their run. */
-import type { Census } from '../run-stats/census.ts'
+import type { RunStats } from '../run-stats/run-stats.ts'
 import { isOwn, placeIn } from '../time/call-site.ts'
 
 const IN_A_SIMULATION = 'Give it an earlier time, or let the run last longer'
@@ -9,7 +9,7 @@ const IN_A_SEARCH =
 /** The part of a world that the hints need. */
 interface Host {
   readonly isOver: boolean
-  readonly census: Census
+  readonly runStats: RunStats
 }
 
 /**
@@ -39,12 +39,12 @@ export class LateChecks {
 
   /** Notes that a function of `at` begins, or that an `eventually` holds. */
   noteReached(site: string): void {
-    if (!this.#host.isOver) this.#host.census.suspicions.clear(site)
+    if (!this.#host.isOver) this.#host.runStats.suspicions.clear(site)
   }
 
   /** Suspects each site that was not reached in time. Call it once, after the nodes have closed. */
   raiseHints(isSearch: boolean): void {
-    const { suspicions } = this.#host.census
+    const { suspicions } = this.#host.runStats
     const remedy = isSearch ? IN_A_SEARCH : IN_A_SIMULATION
     for (const [site, atMs] of this.#timesOfAt)
       suspicions.raise(site, () => ({

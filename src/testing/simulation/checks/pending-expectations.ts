@@ -2,8 +2,8 @@
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { unknownNode } from '../faults/check-fault.ts'
-import type { Census } from '../run-stats/census.ts'
 import type { RunHints } from '../run-stats/run-hints.ts'
+import type { RunStats } from '../run-stats/run-stats.ts'
 import { toMicros } from '../time/micros.ts'
 import type { World } from '../world.ts'
 import { SimulationError } from './simulation-error.ts'
@@ -14,7 +14,7 @@ export interface ExpectationHost extends Pick<
   'alive' | 'as' | 'nowMs' | 'pids' | 'seed' | 'trace'
 > {
   readonly schedule: World['at']
-  readonly census: Census
+  readonly runStats: RunStats
   readonly hints: RunHints
 }
 
@@ -105,10 +105,14 @@ export class PendingExpectations {
         'this expectation is incomplete: call toBe(marbles) on it, or remove it',
       ])
     }
-    const { nowMs: atMs, census } = this.#host
+    const { nowMs: atMs, runStats } = this.#host
     const early = this.#pending.find(({ untilMs }) => toMicros(untilMs - atMs) > 0)
     if (early !== undefined)
-      census.hint(early.name, 'the run ended before its marbles', 'Call it before the body returns')
+      runStats.hint(
+        early.name,
+        'the run ended before its marbles',
+        'Call it before the body returns',
+      )
     const failed = this.#pending.find(({ evaluate }) => evaluate() !== undefined)
     if (failed === undefined) return undefined
     const { evaluate, isShort = NEVER_SHORT } = failed

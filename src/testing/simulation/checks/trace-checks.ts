@@ -4,7 +4,7 @@ import { describeValue } from '../../../common/base/describe-value.ts'
 import { textProperty } from '../../../common/base/thrown-text.ts'
 import { AN_OBSERVABLE, checkArgument } from '../../../common/model/check-arguments.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
-import type { Census } from '../run-stats/census.ts'
+import type { RunStats } from '../run-stats/run-stats.ts'
 import { describeThrown } from '../time/call-site.ts'
 import type { Replacements } from '../time/replacements.ts'
 
@@ -32,7 +32,7 @@ interface Host {
   readonly isOver: boolean
   readonly trace: Observable<TraceEvent>
   readonly wholeTrace: Observable<TraceEvent>
-  readonly census: Census
+  readonly runStats: RunStats
   violate(check: string, detail: string, cause?: unknown): void
 }
 
@@ -53,13 +53,13 @@ export class TraceChecks {
   }
 
   add(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {
-    const { trace: later, wholeTrace, census, nowMs } = this.#host
+    const { trace: later, wholeTrace, runStats, nowMs } = this.#host
     const ended = new Subject<void>()
     // The events of the start are hot too, or `repeat` would get the same ones for ever.
     const early = new Subject<TraceEvent>()
     let isAdded = false
     const trace = defer(() => (isAdded ? wholeTrace : merge(early, later))).pipe(takeUntil(ended))
-    READ_COUNTERS.set(trace, (by) => census.count('check', name, 'read', by))
+    READ_COUNTERS.set(trace, (by) => runStats.count('check', name, 'read', by))
     const found = violations(trace)
     checkArgument('check', `the result of "${name}"`, found, AN_OBSERVABLE)
     /** What the check emits in stages that begin only as its trace completes. */
@@ -85,7 +85,7 @@ export class TraceChecks {
     // A check that is added at the end of a run may still see the rest of that moment.
     wholeTrace
       .pipe(first(({ atMs }) => nowMs === 0 || atMs > nowMs))
-      .subscribe(() => this.#host.isOver || census.suspicions.clear(`${name} saw no event`))
+      .subscribe(() => this.#host.isOver || runStats.suspicions.clear(`${name} saw no event`))
     this.#completers.push(() => {
       ended.next()
       late = []
@@ -110,7 +110,7 @@ export class TraceChecks {
       const name = `${check} saw no event`
       const problem = 'nothing happened after the check was added'
       const remedy = 'Add it before time passes, and before the first await'
-      this.#host.census.suspicions.raise(name, () => ({ name, problem, remedy }))
+      this.#host.runStats.suspicions.raise(name, () => ({ name, problem, remedy }))
     }
   }
 
@@ -136,12 +136,12 @@ export class TraceChecks {
   #noteLoop(check: string, detail: string): void {
     const problem = `it kept subscribing after the end of the run, so "${detail}" was ignored`
     const remedy = 'If that is a violation, use mergeMap in place of concatMap or repeat'
-    this.#host.census.hint(`${check} never ended`, problem, remedy)
+    this.#host.runStats.hint(`${check} never ended`, problem, remedy)
   }
 
   #noteEnd(check: string, type: string): void {
     const name = `${check} ended in ${type}`
-    this.#host.census.suspicions.raise(name, () => ({
+    this.#host.runStats.suspicions.raise(name, () => ({
       name,
       problem: 'the check still waited for an event as its trace completed',
       remedy: 'If the event must come, use defaultIfEmpty to emit a violation; if not, use take(1)',
@@ -149,11 +149,11 @@ export class TraceChecks {
   }
 
   #fail(check: string, detail: string, cause?: unknown): void {
-    const { census } = this.#host
+    const { runStats } = this.#host
     const name = `${check} at completion`
-    if (!this.isComplete || (this.#isStrict && !census.allowed.includes(name)))
+    if (!this.isComplete || (this.#isStrict && !runStats.allowed.includes(name)))
       return this.#host.violate(check, detail, cause)
     const problem = `the check passed, but emits "${detail}" once its trace completes`
-    census.noteHidden({ name, problem, remedy: 'Set strict: true to make that a violation' })
+    runStats.noteHidden({ name, problem, remedy: 'Set strict: true to make that a violation' })
   }
 }

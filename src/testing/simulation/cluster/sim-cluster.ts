@@ -271,7 +271,7 @@ export class SimCluster {
       return close()
     }
     this.#open.add(node)
-    this.#sink.census.watch(node)
+    this.#sink.runStats.watch(node)
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'started', incarnation, ...started })
     // Not a subscription of `node.events`: it would hide errors that nothing else sees.
     probe.onEvent = (event) => {

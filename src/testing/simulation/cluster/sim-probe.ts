@@ -9,7 +9,7 @@ import type { Probe, SentHeader } from '../../../common/ports/probe.ts'
 import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import type { VirtualClock } from '../time/virtual-clock.ts'
 import { channelField } from '../../../common/model/channel.ts'
-import type { Census } from '../run-stats/census.ts'
+import type { RunStats } from '../run-stats/run-stats.ts'
 import type { RunHints } from '../run-stats/run-hints.ts'
 
 /** Where trace events and violations of a simulated cluster go. */
@@ -17,7 +17,7 @@ export interface TraceSink {
   /** False while nothing observes the trace: then no event need be built. */
   readonly traced: boolean
   trace(event: TraceEvent): void
-  readonly census: Pick<Census, 'dead' | 'watch'>
+  readonly runStats: Pick<RunStats, 'dead' | 'watch'>
   readonly envelopes: RunHints['envelopes']
   violated(check: string, detail: string, cause?: unknown): void
 }
@@ -76,7 +76,7 @@ export class SimProbe implements Probe {
   #traceDead(fields: Omit<TraceEventOf<'dead'>, 'atMs' | 'pid' | 'type'>): void {
     const event = { atMs: this.#clock.nowMs, pid: this.#pid, type: 'dead', ...fields } as const
     if (this.#sink.traced) this.#sink.trace(event)
-    this.#sink.census.dead(event)
+    this.#sink.runStats.dead(event)
     this.#sink.envelopes.isSettled = true
   }
 

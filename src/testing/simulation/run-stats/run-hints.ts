@@ -2,7 +2,7 @@
 import { type DeadReason, MISTAKEN_REASONS } from '../../../common/model/dead-letter.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
-import type { Census } from './census.ts'
+import type { RunStats } from './run-stats.ts'
 
 /** Follows what a test does and watches, to tell its mistakes from its intentions. */
 export class RunHints {
@@ -10,20 +10,20 @@ export class RunHints {
   hasFault = false
   /** How many envelopes have been sent, and whether any has arrived or become a dead letter. */
   readonly envelopes = { sent: 0, isSettled: false }
-  readonly #census: Census
+  readonly #runStats: RunStats
   readonly #watchedDead = new Set<Pid>()
   /** Whether the test has ended. What the nodes say as they close is not about the test. */
   #isOver = false
 
-  constructor(census: Census) {
-    this.#census = census
+  constructor(runStats: RunStats) {
+    this.#runStats = runStats
   }
 
   /** @internal Returns the part of a node's environment that makes its warnings hints. */
   warningsOf(pid: Pid): Pick<Environment, 'warn' | 'expectsDeadLetter'> {
     return {
       warn: (text) => {
-        if (!this.#isOver) this.#census.hint(`a real node ${pid} would warn`, text, '', text)
+        if (!this.#isOver) this.#runStats.hint(`a real node ${pid} would warn`, text, '', text)
       },
       expectsDeadLetter: (reason) => this.#expects(pid, reason),
     }
@@ -36,7 +36,7 @@ export class RunHints {
   /** Call it if a test without a protocol watches outputs. */
   lacksProtocol(): void {
     const remedy = 'Give the test a protocol, or watch the inbox instead'
-    this.#census.hint('no protocol', 'the test watches outputs, but nothing can emit any', remedy)
+    this.#runStats.hint('no protocol', 'the test watches outputs, but nothing can emit any', remedy)
   }
 
   /** @param lastedMs the virtual time for which the test has run */
@@ -44,13 +44,13 @@ export class RunHints {
     this.#isOver = true
     const { sent, isSettled } = this.envelopes
     const remedy = 'Let the run last longer, with world.run or world.sleep'
-    if (lastedMs === 0) this.#census.hint('no time passed', 'the test ended as it began', remedy)
+    if (lastedMs === 0) this.#runStats.hint('no time passed', 'the test ended as it began', remedy)
     else if (sent > 0 && !isSettled && !this.hasFault)
-      this.#census.hint('no envelope arrived', 'all were still under way at the end', remedy)
+      this.#runStats.hint('no envelope arrived', 'all were still under way at the end', remedy)
   }
 
   #expects(pid: Pid, reason: DeadReason): boolean {
-    // The census has its own warning for these.
+    // `RunStats` has its own warning for these.
     if (MISTAKEN_REASONS.has(reason)) return true
     // No fault makes a node address itself.
     return this.#watchedDead.has(pid) || (this.hasFault && reason !== 'self')

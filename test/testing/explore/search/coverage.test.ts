@@ -7,7 +7,7 @@ import type { TraceEvent } from '../../../../src/node/recording/trace-event.ts'
 import { NO_COUNTS, RunCoverage, addCounts, coverageOf } from '../../../../src/testing/explore/search/coverage.ts'
 import type { SimWorld } from '../../../../src/testing/simulation/sim-world.ts'
 import { arrival, call, delivered, fault, hit, output, planOf, sent, started } from '../events.ts'
-import { Census } from '../../../../src/testing/simulation/run-stats/census.ts'
+import { RunStats } from '../../../../src/testing/simulation/run-stats/run-stats.ts'
 
 describe('coverage', () => {
   it('counts the faults that a scenario injects, and refuses one that meets no envelope', async () => {
@@ -50,7 +50,7 @@ describe('the situations of a run', () => {
     [[put, arrival(put), ...delivered(2, 2, 1, 'ok')], ['put received', 'ok received']],
   ])('are told from its events (%#)', (events, situations) => {
     const [coverage, wholeTrace] = [new RunCoverage(), new Subject<TraceEvent>()]
-    coverage.observe({ wholeTrace, census: new Census([], 1), happened: new Map(), envelopes: { met: new Map() }, calls: { met: new Map() } } as unknown as SimWorld, planOf('until 100'))
+    coverage.observe({ wholeTrace, runStats: new RunStats([], 1), happened: new Map(), envelopes: { met: new Map() }, calls: { met: new Map() } } as unknown as SimWorld, planOf('until 100'))
     for (const event of events) wholeTrace.next(event)
     expect([...coverage.end().situations.keys()]).toEqual(situations)
   })

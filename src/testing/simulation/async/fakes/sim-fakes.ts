@@ -8,7 +8,7 @@ import type { CallFault } from '../../faults/fault.ts'
 import type { SimWorld } from '../../sim-world.ts'
 import type { NativeTasks } from '../native-tasks.ts'
 import { type AnyFunction, copyValue } from './copy-value.ts'
-import { outcomeOf } from '../../run-stats/census.ts'
+import { outcomeOf } from '../../run-stats/run-stats.ts'
 import { statementOf } from './statement.ts'
 
 /** Has the fakes of the simulation that runs now. */
@@ -79,14 +79,14 @@ export class SimFakes {
 
   /** Makes a fake known to the report, which says if no process calls it. */
   noteFake(name: string): void {
-    this.#world.census.count('fake', name, 'calls', 0)
+    this.#world.runStats.count('fake', name, 'calls', 0)
   }
 
   /** Notes that a fake could not be created. Its caller takes that for a call that has failed. */
   noteBroken(fake: string, error: unknown): void {
     const name = `${fake} cannot be created`
     const remedy = 'Fix the function that you pass to fake()'
-    this.#world.census.suspicions.raise(name, () => ({ name, problem: toText(error), remedy }))
+    this.#world.runStats.suspicions.raise(name, () => ({ name, problem: toText(error), remedy }))
   }
 
   /** Notes an unwrapped instance in a field that a process has read. Checks skip the search. */
@@ -94,7 +94,7 @@ export class SimFakes {
     const path = this.#world.microtasks.process && findPath()
     if (path === undefined) return
     const field = path.slice(path.lastIndexOf('.') + 1)
-    this.#world.census.noteHidden({
+    this.#world.runStats.noteHidden({
       name: `${path} escapes its fake`,
       problem: 'it is an instance of a class, so its calls get no waits, faults or trace events',
       remedy: `Wrap it as { ${field}: fake('${path}', instance) }, and await its methods`,
@@ -121,7 +121,7 @@ export class SimFakes {
   callNow(settings: FakeSettings, name: string, effect: AnyFunction, args: unknown[]): unknown {
     const process = this.#world.microtasks.process as SimProcess | undefined
     if (process === undefined) return effect(...args)
-    this.#world.census.count('fake', settings.name, 'calls')
+    this.#world.runStats.count('fake', settings.name, 'calls')
     const sent = this.#toFake({ process, settings, name, args: [] }, args)
     return this.#tasks.as('fake', () => effect(...sent))
   }
@@ -133,9 +133,9 @@ export class SimFakes {
     args: unknown[],
   ): Promise<unknown> {
     const process = this.#world.microtasks.process as SimProcess | undefined
-    const { census } = this.#world
+    const { runStats } = this.#world
     // The calls of the checks do not show that the application uses the fake.
-    if (this.#tasks.owner !== 'test') census.count('fake', settings.name, 'calls')
+    if (this.#tasks.owner !== 'test') runStats.count('fake', settings.name, 'calls')
     if (process === undefined) return new Promise((resolve) => resolve(effect(...args)))
     const call: Call = { process, settings, name, args: shown(args) }
     const site = {}
@@ -145,7 +145,7 @@ export class SimFakes {
       const callbacks = new Set<AnyFunction>()
       const sent = this.#toFake(call, args, callbacks)
       const fail = (outcome: string) => (): void => {
-        census.count('method', name, outcome)
+        runStats.count('method', name, outcome)
         reject(this.#errorFor(call, site))
       }
       const answer = (
@@ -166,17 +166,17 @@ export class SimFakes {
       }
       const statement = statementOf(call.args)
       const onResult = (value: unknown): void => {
-        census.succeeded(name, statement)
+        runStats.succeeded(name, statement)
         const received = this.#toProcess(call, value)
         answer({ result: shown(value) }, () => {
-          census.count('method', name, 'ok')
+          runStats.count('method', name, 'ok')
           resolve(received)
         })
       }
       const onError = (error: unknown): void => {
-        census.threw(name, error, statement)
+        runStats.threw(name, error, statement)
         answer({ error: toText(error) }, () => {
-          census.count('method', name, outcomeOf(error))
+          runStats.count('method', name, outcomeOf(error))
           reject(error)
         })
       }
@@ -314,7 +314,7 @@ export class SimFakes {
                 (value) => process.alive && resolve(this.#toFake(call, value)),
                 (error) => {
                   if (!process.alive) return
-                  this.#world.census.noteError(`a callback of ${call.name}`, error)
+                  this.#world.runStats.noteError(`a callback of ${call.name}`, error)
                   reject(error)
                 },
               )

@@ -27,8 +27,8 @@ const MISTAKEN_CODES = new Set(['REQUEST_INVALID', 'REPLY_INVALID', 'REPLY_NOT_S
 const ERROR_LENGTH_MAX = 400
 const STATEMENT_LENGTH_MAX = 100
 
-/** The census of one run. */
-export class Census implements HandlerObserver {
+/** The statistics of one run, from which its warnings and the report of a search are made. */
+export class RunStats implements HandlerObserver {
   readonly counts: Counts = new Map()
   /** The first mistake of each name. */
   readonly mistakes = new Map<string, ExploreWarning>()
