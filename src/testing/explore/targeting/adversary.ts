@@ -61,8 +61,8 @@ interface SendFate {
   readonly endsAt?: Pid | undefined
 }
 
-/** One arriving envelope. */
-interface Turn {
+/** An envelope that the adversary has intercepted as it arrives, and may add faults to. */
+interface Interception {
   readonly route: Route
   /** Draws whether a fault happens; less often for a frequent message. */
   chance(probability: number): boolean
@@ -165,25 +165,25 @@ class Adversary {
     this.#counts.set(kind, count)
     const damping = Math.min(1, this.#tactics.patience / count)
     const hits: Hit[] = []
-    const turn: Turn = {
+    const interception: Interception = {
       route,
       chance: (probability) => probability > 0 && this.#random() < probability * damping,
       add: (...fault) => hits[hits.push(add(...fault)) - 1] as Hit,
     }
     const { from, to } = route
     if (send === undefined) this.#noteAnswer(to)
-    const fate = send && this.#fateOf(send, turn)
+    const fate = send && this.#fateOf(send, interception)
     const isMissed = fate?.reached ? !fate.reached.includes(to) : this.#isIsolated(route)
     const isAnswerStalled = !send && this.#world.nowMs < (this.#stalledUntilMs.get(to) ?? 0)
-    const isStruck = from !== to && turn.chance(ofName.strike)
+    const isStruck = from !== to && interception.chance(ofName.strike)
     const victim = fate?.endsAt === to ? from : isStruck ? this.#victimOf(route) : undefined
     if (!this.#canHit(from, to)) this.#releaseHolds(route)
-    else if (isMissed || this.#isAcrossBridge(route) || turn.chance(ofName.withhold))
-      this.#withhold(turn)
-    else if (fate?.isStalled || isAnswerStalled) this.#hold(turn, 'delay', 'after-round')
+    else if (isMissed || this.#isAcrossBridge(route) || interception.chance(ofName.withhold))
+      this.#withhold(interception)
+    else if (fate?.isStalled || isAnswerStalled) this.#hold(interception, 'delay', 'after-round')
     // A receiver that is hit mostly gets the envelope afterwards, as a new process.
-    else this.#letPass(turn, victim === to && this.#random() < 0.75 ? RESTART_MS + 2 : 0)
-    if (victim !== undefined) this.#strike(turn, victim)
+    else this.#letPass(interception, victim === to && this.#random() < 0.75 ? RESTART_MS + 2 : 0)
+    if (victim !== undefined) this.#strike(interception, victim)
     return hits.map(({ fault }) => fault)
   }
 
@@ -203,13 +203,13 @@ class Adversary {
   }
 
   /** Decides about a send when its first envelope arrives. */
-  #fateOf(send: Send, turn: Turn): SendFate {
-    const fate = this.#fates.get(send) ?? this.#drawFate(send, turn)
+  #fateOf(send: Send, interception: Interception): SendFate {
+    const fate = this.#fates.get(send) ?? this.#drawFate(send, interception)
     this.#fates.set(send, fate)
     return fate
   }
 
-  #drawFate({ from, receivers }: Send, { chance }: Turn): SendFate {
+  #drawFate({ from, receivers }: Send, { chance }: Interception): SendFate {
     const { cut, stall, trickle, isolate, interrupt } = this.#tactics
     const { nowMs, pids } = this.#world
     const random = this.#random
@@ -280,23 +280,23 @@ class Adversary {
     return this.#world.nowMs < untilMs && from !== to && (from === pid || (to === pid && !hears))
   }
 
-  #withhold(turn: Turn): void {
+  #withhold(interception: Interception): void {
     const canHold = this.#allowed.has('delay') || this.#allowed.has('reorder')
     if (this.#allowed.has('drop') && (!canHold || this.#random() < this.#tactics.drop))
-      turn.add('drop')
-    else this.#hold(turn, 'delay', this.#tactics.release)
+      interception.add('drop')
+    else this.#hold(interception, 'delay', this.#tactics.release)
   }
 
-  #letPass(turn: Turn, minMs: number): void {
+  #letPass(interception: Interception, minMs: number): void {
     const { jitter, duplicate, repeat } = this.#tactics
-    const isOvertaken = this.#releaseHolds(turn.route)
+    const isOvertaken = this.#releaseHolds(interception.route)
     const jitterMs = Math.ceil(this.#random() * jitter * this.#stepMs)
     const lateMs = Math.max(minMs, jitterMs, Number(isOvertaken))
-    if (lateMs > 0 && this.#allowed.has('delay')) turn.add('delay', lateMs)
-    if (turn.chance(duplicate)) this.#hold(turn, 'duplicate', repeat)
+    if (lateMs > 0 && this.#allowed.has('delay')) interception.add('delay', lateMs)
+    if (interception.chance(duplicate)) this.#hold(interception, 'duplicate', repeat)
   }
 
-  #hold({ route, add }: Turn, action: 'delay' | 'duplicate', release: Release): void {
+  #hold({ route, add }: Interception, action: 'delay' | 'duplicate', release: Release): void {
     const canDelay = this.#allowed.has('delay')
     const swaps =
       action === 'delay' &&
@@ -343,7 +343,7 @@ class Adversary {
     return strikesBridgeOnly && this.#sides.has(pid) ? undefined : pid
   }
 
-  #strike({ add }: Turn, pid: Pid): void {
+  #strike({ add }: Interception, pid: Pid): void {
     const crash = crashKindOf(this.#allowed)
     const isLong = crash === undefined || this.#random() < this.#tactics.outage
     const pauses = isLong && this.#allowed.has('pause') && (!crash || this.#random() < 0.5)
