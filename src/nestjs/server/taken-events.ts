@@ -25,14 +25,14 @@ export class TakenEvents {
   /** Notes an event. @returns false if it has come before */
   take({ id, from }: Packet): boolean {
     if (typeof id !== 'number' || typeof from !== 'string') return true
-    const taken = this.#last?.from === from ? this.#last : this.#turnTo(from)
+    const taken = this.#last?.from === from ? this.#last : this.#switchSender(from)
     if (id <= taken.highest && taken.ids.includes(id)) return false
     taken.ids[taken.count++ % IDS_MAX] = id
     taken.highest = Math.max(taken.highest, id)
     return true
   }
 
-  #turnTo(from: string): Taken {
+  #switchSender(from: string): Taken {
     this.#last = this.#senders.get(from) ?? { from, ids: [], count: 0, highest: 0 }
     remember(this.#senders, from, this.#last, SENDERS_MAX)
     return this.#last

@@ -144,7 +144,7 @@ describe.each([simulate, simulateAsync])('a check in %o', (run) => {
 
   it.each([19, 20, 200])('looks at %i keys in turn, and finds the last one twice', async (size) => {
     const keys = Array.from({ length: size }, (_, key) => `key ${key}`)
-    const inTurn = (trace: Trace) => {
+    const inSequence = (trace: Trace) => {
       const all = outputs(trace).pipe(rx.shareReplay())
       const twice = (key: unknown) => all.pipe(rx.filter((one) => one === key), rx.skip(1))
       const distinct = all.pipe(rx.distinct(), rx.toArray(), rx.mergeAll())
@@ -153,7 +153,7 @@ describe.each([simulate, simulateAsync])('a check in %o', (run) => {
     const protocol = () => rx.from([...keys, keys.at(-1)])
     const test = async () =>
       run({ peers: 1, strict: true, protocol }, (world) => {
-        world.check('once', inTurn)
+        world.check('once', inSequence)
         world.run(10)
       })
     await expect(test()).rejects.toThrow(`once: key ${size - 1}`)

@@ -25,9 +25,12 @@ const GAP = 3
 const HEAD = { length: 8, halfWidth: 4 }
 /** How far arrows bend to pass other marbles, in pixels; the first that passes all is drawn. */
 const BENDS = [0, 14, -14, 28, -28, 42, -42, 60, -60, 80, -80, 100, -100]
-/** Others fall first, and turn at these parts of the way in time and of that in height. */
-const TURNS = [0.3, 0.2, 0.1]
-const TURN_DEPTH = 0.85
+/**
+ * Other curves fall first, and then level off at a knee. Its position is given as fractions of the
+ * horizontal and the vertical distance.
+ */
+const KNEES = [0.3, 0.2, 0.1]
+const KNEE_DEPTH = 0.85
 const SAMPLES = 24
 const CLEARANCE = MARBLE_RADIUS + 2
 
@@ -79,7 +82,7 @@ export function renderArrows(
     const others = marbles.filter((one) => one !== message.from && one !== message.to)
     const curves = [
       ...BENDS.map((bend) => curveOf(message, bentControl(message, bend, leftX))),
-      ...TURNS.map((part) => curveOf(message, turningControl(message, part))),
+      ...KNEES.map((part) => curveOf(message, kneeControl(message, part))),
     ]
     const faults = (curve: Curve): number => {
       const points = pointsOf(curve)
@@ -119,8 +122,8 @@ function bentControl({ from, to }: Message, bend: number, leftX: number): Point 
 }
 
 /** The control point of a curve that falls first, and ends almost along the lane of its end. */
-function turningControl({ from, to }: Message, part: number): Point {
-  return [from.x + (to.x - from.x) * part, from.y + (to.y - from.y) * TURN_DEPTH]
+function kneeControl({ from, to }: Message, part: number): Point {
+  return [from.x + (to.x - from.x) * part, from.y + (to.y - from.y) * KNEE_DEPTH]
 }
 
 function curveOf({ from, to }: Message, control: Point): Curve {
