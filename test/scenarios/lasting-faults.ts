@@ -7,7 +7,7 @@ import { type World, raftSafety, simStorage, simulate } from '../../src/testing.
 /** The defaults: the longest election timeout, `diskStallMs`, and a client's wait for one member. */
 const ELECTION_MS = 2_000
 const DISK_STALL_MS = 2_000
-const PATIENCE_MS = 2_000
+const MEMBER_TIMEOUT_MS = 2_000
 const ELECTIONS = 2
 /** An election has two writes in a row, and each may wait for another. So may the entries after it. */
 const SYNCS = 16
@@ -31,7 +31,7 @@ const WATCH_MS = 8_000
 
 /** Returns how long a write may take, from its start or the last fault. */
 function boundMs(majoritySyncMs: number): number {
-  return ELECTIONS * ELECTION_MS + DISK_STALL_MS + PATIENCE_MS + SYNCS * majoritySyncMs
+  return ELECTIONS * ELECTION_MS + DISK_STALL_MS + MEMBER_TIMEOUT_MS + SYNCS * majoritySyncMs
 }
 
 type AnyStore = Store & Partial<Pick<ReturnType<typeof openStore>, 'replica'>>

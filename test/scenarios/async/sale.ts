@@ -25,13 +25,13 @@ export const saleScenario = asyncScenario({
       })
     type Buy = (
       buyer: number,
-      patienceMs: number,
+      timeoutMs: number,
     ) => ReturnType<typeof order> | Promise<Awaited<ReturnType<typeof order>>>
 
-    async function buyAndCheck(buy: Buy, buyer: number, patienceMs: number) {
+    async function buyAndCheck(buy: Buy, buyer: number, timeoutMs: number) {
       let tickets = 1
       try {
-        const { isRepeat, value } = await buy(buyer, patienceMs)
+        const { isRepeat, value } = await buy(buyer, timeoutMs)
         if (!isRepeat) output({ counted: buyer, noted: `${value},` })
       } catch (error) {
         if (error instanceof TimeoutError) return

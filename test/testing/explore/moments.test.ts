@@ -12,14 +12,14 @@ const search = (scenario: Scenario, seeds: number) =>
 
 describe('late-start', () => {
   const Hello = defineTopic({ name: 'hello', value: z.string() })
-  const hello = (isPatient: boolean): Scenario => ({
+  const hello = (awaitsSync: boolean): Scenario => ({
     peers: 2,
     untilMs: 1_000,
     faults: { kinds: ['late-start'] },
     protocol: (node) =>
       node.pid === 2
         ? listen(node, Hello, 'all')
-        : (isPatient ? node.ready().pipe(rx.switchMap(() => synced(node))) : rx.of(undefined)).pipe(
+        : (awaitsSync ? node.ready().pipe(rx.switchMap(() => synced(node))) : rx.of(undefined)).pipe(
             rx.map(() => 'here'),
             publish(node, Hello, 'all'),
             rx.ignoreElements(),

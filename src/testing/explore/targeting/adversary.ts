@@ -163,7 +163,7 @@ class Adversary {
     const ofName = this.#tacticsFor(route.name)
     const count = (this.#counts.get(kind) ?? 0) + 1
     this.#counts.set(kind, count)
-    const damping = Math.min(1, this.#tactics.patience / count)
+    const damping = Math.min(1, this.#tactics.undampedMax / count)
     const hits: Hit[] = []
     const interception: Interception = {
       route,

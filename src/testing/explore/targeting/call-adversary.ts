@@ -20,8 +20,11 @@ const SEED_OFFSET = 6 * 2 ** 40
 const FAULTS_MAX = 200
 /** Longer than the usual timeouts and leases. */
 const STALL_MS_MAX = 8_000
-/** After so many calls of a method, faults on it become rarer: polling would take them all. */
-const PATIENCE = 12
+/**
+ * The number of calls of one method that are hit at the full rate. Faults on later calls get rarer,
+ * because polling would otherwise take all the faults.
+ */
+const UNDAMPED_CALLS_MAX = 12
 
 type Move = Pick<CallFault, 'action' | 'leg'>
 
@@ -58,7 +61,7 @@ export function aimAtCalls(
     const key = `${action} ${leg} ${kindOf(passage)}`
     const target = targets.get(key) ?? { isChosen: random() < reach, count: 0 }
     targets.set(key, target)
-    const damping = Math.min(1, PATIENCE / ++target.count)
+    const damping = Math.min(1, UNDAMPED_CALLS_MAX / ++target.count)
     // A process that crashes at every other call gets nothing done.
     return target.isChosen && random() < rate * damping * (action === 'crash' ? 0.5 : 1)
   }

@@ -57,8 +57,11 @@ export interface Tactics {
   readonly outage: number
   /** `withhold` and `strike` apply to the messages of a name. */
   readonly names: number
-  /** Faults get rarer after this many messages of a kind, or heartbeats would take them all. */
-  readonly patience: number
+  /**
+   * The number of messages of one kind that are hit at the full rate. Faults on later ones get
+   * rarer, because heartbeats would otherwise take all the faults.
+   */
+  readonly undampedMax: number
   /** Whether the first commands of two nodes are moved together. */
   readonly hasRivals: boolean
   /** Any other command is moved up to the one before it. */
@@ -88,7 +91,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
         { strike: oneOf(0, 0.1, 0.3), names: 0.7, duplicate: 1, repeat: 'ahead-of-next' },
       ),
       strikesSender: oneOf(0, 1),
-      patience: 256,
+      undampedMax: 256,
     }),
   ],
   // A round stops halfway, and goes on after a rival round with another majority.
@@ -172,7 +175,7 @@ export function tacticsOf(seed: number): { readonly tactics: Tactics; readonly r
     strikesBridgeOnly: false,
     outage: 0,
     names: 0.4,
-    patience: oneOf(16, 64),
+    undampedMax: oneOf(16, 64),
     hasRivals: false,
     crowd: oneOf(0, 0.5),
     gap: 30,

@@ -20,8 +20,8 @@ import type { Moment, TurnoverTactics } from './turnover-tactics.ts'
 const FAULTS_MAX = 200
 /** A round trip, with a save at each end, takes at most this many network delays. */
 const ROUND_STEPS = 10
-/** After so many news of one kind, they count for less. */
-const PATIENCE = 24
+/** The number of novel messages of one kind after which their senders are hit less often. */
+const UNDAMPED_MESSAGES_MAX = 24
 /** The chance that any other news gets its sender hit. */
 const RARE = 0.02
 const STEPS: Readonly<Record<Moment, number>> = {
@@ -161,7 +161,10 @@ export class Turnover {
       count: 0,
     }
     this.#kinds.set(kind, ofKind)
-    if (random() >= (ofKind.fatal ?? (usual || RARE)) * Math.min(1, PATIENCE / ++ofKind.count))
+    if (
+      random() >=
+      (ofKind.fatal ?? (usual || RARE)) * Math.min(1, UNDAMPED_MESSAGES_MAX / ++ofKind.count)
+    )
       return
     const type = crashKindOf(this.#allowed)
     const restarts: readonly Fault[] =

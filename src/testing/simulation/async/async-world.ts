@@ -34,7 +34,7 @@ import { handlers } from '../../../common/ports/handler-observer.ts'
 const KEPT_MAX = 1_000
 
 /** For how long a body may wait for anything but its own timers, in virtual milliseconds. */
-const PATIENCE_MS = 600_000
+const BODY_TIMEOUT_MS = 600_000
 
 /** Yields whenever Node.js has to run its ticks and microtasks. */
 export type Pauses<T> = Generator<void, T, void>
@@ -124,8 +124,8 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     )
     this.#mayBlock = false
     const hasResult = (): boolean => result !== undefined
-    while (!(yield* this.#passTime(this.#testMs + PATIENCE_MS, hasResult))) {
-      if (this.nowMs >= this.#testMs + PATIENCE_MS) {
+    while (!(yield* this.#passTime(this.#testMs + BODY_TIMEOUT_MS, hasResult))) {
+      if (this.nowMs >= this.#testMs + BODY_TIMEOUT_MS) {
         this.waits.check()
         throw unfinishedError()
       }
@@ -273,7 +273,7 @@ function waitError(call: string, when: string): ClusterError {
 }
 
 function unfinishedError(): ClusterError {
-  const found = `the test has waited for ${PATIENCE_MS / 60_000} minutes of virtual time`
+  const found = `the test has waited for ${BODY_TIMEOUT_MS / 60_000} minutes of virtual time`
   const advice =
     'is it awaiting a crashed process, or real I/O? To wait longer on purpose, use world.sleep'
   return new ClusterError('CHECK_FAILED', `${found}: ${advice}`)
