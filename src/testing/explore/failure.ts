@@ -205,16 +205,16 @@ function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
 }
 
 /** Something that has happened in no seed. */
-export interface Absence extends Omit<Violation, 'atMs'> {
+export interface CoverageGap extends Omit<Violation, 'atMs'> {
   /** The text that follows the detail. */
   readonly evidence: string
 }
 
-/** Returns the failure for an absence. `seed` is the example. */
+/** Returns the failure for a coverage gap, with the run of `seed` as its example. */
 export function* missedFailure(
   scenario: Scenario,
   seed: number,
-  { check, detail, evidence }: Absence,
+  { check, detail, evidence }: CoverageGap,
 ): Runs<ExploreFailure> {
   const run = yield* planRun(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
   const { plan, trace } = run

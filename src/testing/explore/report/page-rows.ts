@@ -161,10 +161,10 @@ function wordsOf(
     const to = envelopes.map((one) => one.sent.to).join(', ')
     const rest = `${more}${fieldsOf(envelope)}`
     const only = envelopes.length === 1 ? envelope.loss : undefined
-    const absence = only ? lossText(only) : lossNotes(envelopes).join('; ')
+    const lossNote = only ? lossText(only) : lossNotes(envelopes).join('; ')
     const mayBeLate = only?.isInFlight === false && only.reason === undefined
-    const title = `${node} sends ${name} to ${to}${absence && `, which ${absence}`}${mayBeLate ? ' in time' : ''}${folded}`
-    const note = only ? `to ${to}, ${absence}` : absence
+    const title = `${node} sends ${name} to ${to}${lossNote && `, which ${lossNote}`}${mayBeLate ? ' in time' : ''}${folded}`
+    const note = only ? `to ${to}, ${lossNote}` : lossNote
     return { label: [name, note ? `(${note}) ${rest}` : rest], title, json }
   }
   const origin = `${name} from ${sent.pid}`

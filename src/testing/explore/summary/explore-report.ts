@@ -6,7 +6,13 @@ import { hintsIn } from '../../simulation/run-stats/hints.ts'
 import { allowedBy } from '../run/run-plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../search/try-seeds.ts'
-import { type Outcomes, absencesIn, outcomesText, rowsOf, uncalledHandlers } from './absences.ts'
+import {
+  type Outcomes,
+  coverageGapsIn,
+  outcomesText,
+  rowsOf,
+  uncalledHandlers,
+} from './coverage-gaps.ts'
 import { notTriedLines } from './not-tried.ts'
 import { OUTAGE_ROOM_MS } from '../faults/lasting-faults.ts'
 
@@ -67,8 +73,8 @@ export function reportOf(
     Object.fromEntries(
       rowsOf(runStats, subject).map(([name, outcomes]) => [name, project(outcomes)]),
     )
-  // A search that a failure has cut short proves no absence.
-  const absences = failedSeed === undefined ? [...absencesIn(coverage, scenario, seeds)] : []
+  // Report no coverage gaps if a failure has cut the search short: later seeds might fill them.
+  const gaps = failedSeed === undefined ? [...coverageGapsIn(coverage, scenario, seeds)] : []
   const warnings = [
     ...[...mistakes.values()]
       .sort((a, b) => a.seed - b.seed || (a.name < b.name ? -1 : 1))
@@ -77,12 +83,12 @@ export function reportOf(
         problem: `${problem}, first in seed ${seed}`,
         remedy,
       })),
-    ...absences.filter(({ isHint }) => !isHint),
+    ...gaps.filter(({ isHint }) => !isHint),
   ]
   const hints = [
     ...(hint ? [hint] : []),
     ...(failedSeed === undefined ? hintsIn(coverage.suspicions) : []),
-    ...absences.filter(({ isHint }) => isHint),
+    ...gaps.filter(({ isHint }) => isHint),
   ]
   const named = new Set(allowedBy(scenario))
   const shown = (found: readonly ExploreWarning[]): readonly ExploreWarning[] =>

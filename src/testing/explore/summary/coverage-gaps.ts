@@ -45,8 +45,8 @@ export function uncalledHandlers(counts: Counts): readonly string[] {
     .map(([name]) => name)
 }
 
-/** Yields each absence in the counts of a whole search. */
-export function* absencesIn(
+/** Yields each coverage gap in the counts of a whole search. */
+export function* coverageGapsIn(
   seedCounts: SeedCounts,
   scenario: Scenario,
   seeds: number,
