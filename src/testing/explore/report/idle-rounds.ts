@@ -2,7 +2,7 @@
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import { fateOf, isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
-import { kindOf } from '../targeting/news.ts'
+import { kindOf } from '../targeting/novel-messages.ts'
 import type { PlanCommand } from '../shared/plan.ts'
 import type { TracedEnvelope } from './envelopes.ts'
 import { jsonOf, keyOf } from '../../values.ts'

@@ -57,31 +57,31 @@ export function shortened(
 
 /**
  * Finds the wait: it begins with the check, but not before the last fault, and earlier if nothing new
- * happens any more. It keeps a stretch at its start, one on each side of the last news, and the last
- * output of each node. A wait that is no longer than these stretches is kept whole.
+ * happens any more. It keeps a stretch at its start, one on each side of the last novel step, and
+ * the last output of each node. A wait that is no longer than these stretches is kept whole.
  */
 function waitIn(all: readonly Step[], { fromMs, toMs }: WaitingTime): Wait {
-  const newsMs = lastNewsMs(all, (fromMs + toMs) / 2)
+  const novelMs = lastNovelMs(all, (fromMs + toMs) / 2)
   const causeMs = momentsOf(all.filter(isCause)).at(-1) ?? 0
-  const afterMs = Math.min(newsMs, Math.max(fromMs, causeMs))
+  const afterMs = Math.min(novelMs, Math.max(fromMs, causeMs))
   const moments = momentsOf(all).filter((atMs) => atMs > afterMs)
   if (moments.length <= 3 * STRETCH) return { afterMs, kept: moments }
   const outputs = all.filter(({ kind }) => kind === 'output')
   const lastOutputs = new Map(outputs.map((step) => [step.pids[0], momentOf(step)]))
   const kept = [
     ...moments.slice(0, STRETCH),
-    ...moments.filter((atMs) => atMs <= newsMs).slice(-STRETCH),
-    ...moments.filter((atMs) => atMs > newsMs).slice(0, STRETCH),
+    ...moments.filter((atMs) => atMs <= novelMs).slice(-STRETCH),
+    ...moments.filter((atMs) => atMs > novelMs).slice(0, STRETCH),
     ...lastOutputs.values(),
   ]
   return { afterMs, kept }
 }
 
 /**
- * Returns the last moment with news. Timers are none. A message is news only if it is its sender's
- * first of that name, or the last before a silence that lasts from `silentMs` on.
+ * Returns the last moment with a novel step. A timer is never novel. A message is novel only if it
+ * is its sender's first of that name, or the last before a silence that lasts from `silentMs` on.
  */
-function lastNewsMs(all: readonly Step[], silentMs: number): number {
+function lastNovelMs(all: readonly Step[], silentMs: number): number {
   const sends = all.filter((step) => step.kind === 'send')
   const keyed = sends.map(
     (step) => [`${step.pids[0]} ${step.message.envelopes[0].name}`, step] as const,

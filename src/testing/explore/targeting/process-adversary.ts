@@ -18,7 +18,7 @@ import { oneOfFrom } from '../shared/random-choice.ts'
 const SEED_OFFSET = 61 * 2 ** 40
 /** A supervisor's quickest restart, an ordinary one, and none until the faults end. */
 const DOWN_MS = [30, 300, Infinity]
-/** The chance that the only receiver of a cut send dies too, as it passes the news on. */
+/** The chance that the only receiver of a cut send dies too, as it passes the message on. */
 const RELAY_CHANCE = 0.5
 /** A resume comes this long before the one that it replaces: the grain of aimed times. */
 const RESUME_LEAD_MS = 0.1

@@ -3,7 +3,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
-import { kindOf } from './news.ts'
+import { kindOf } from './novel-messages.ts'
 
 /** Messages of one name that a node has sent in a row, each to another receiver. */
 export interface Send {

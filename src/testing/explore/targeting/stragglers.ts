@@ -19,7 +19,7 @@ import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { AimedFaults, Hit } from './targeted-faults.ts'
 import { stepMsOf } from './arrange-plan.ts'
-import { Said } from './news.ts'
+import { SeenMessages } from './novel-messages.ts'
 import { ROUND_STEPS } from './rounds.ts'
 import { type Send, Sends } from './sends.ts'
 import { allowedKinds, crashKindOf } from './tactics.ts'
@@ -75,9 +75,9 @@ export function aimStragglers(
   }
   const commandTimes = plan.commands.map(({ atMs }) => atMs).sort((a, b) => a - b)
   const sends = new Sends()
-  const said = new Said()
+  const seen = new SeenMessages()
   /** When each node last sent something that it had not sent before. */
-  const newsMs = new Map<Pid, number>()
+  const novelMs = new Map<Pid, number>()
   let episode: Episode | undefined
   let cue = cueAfter(oneOf(0, roundMs, (random() * faults.endMs) / 2))
   world.trace.subscribe(note)
@@ -101,8 +101,8 @@ export function aimStragglers(
 
   function note(event: TraceEvent): void {
     sends.note(event)
-    if (event.type === 'sent' && said.note(event.pid, event.msg)) newsMs.set(event.pid, event.atMs)
-    if (event.type === 'started') said.forget(event.pid)
+    if (event.type === 'sent' && seen.note(event.pid, event.msg)) novelMs.set(event.pid, event.atMs)
+    if (event.type === 'started') seen.forget(event.pid)
     if (episode === undefined || event.atMs >= faults.endMs) return
     if (event.type === 'started' && event.pid === episode.victim) episode.phase = 'restarted'
     if (outages.isDown(episode.victim)) return
@@ -132,9 +132,9 @@ export function aimStragglers(
     if (nowMs < cue.atMs || faults.count >= FAULTS_MAX) return undefined
     if (cue.actor !== undefined && nowMs > cue.atMs + roundMs) cue = cueAfter(0)
     if (nowMs < cue.atMs) return undefined
-    const isNews = nowMs - (newsMs.get(sender) ?? -Infinity) < roundMs / 2
+    const isNovel = nowMs - (novelMs.get(sender) ?? -Infinity) < roundMs / 2
     const chance = cue.actor === undefined ? odds.hold : Number(sender === cue.actor)
-    if (random() >= chance * (isNews ? 1 : RARE)) return undefined
+    if (random() >= chance * (isNovel ? 1 : RARE)) return undefined
     const send = sends.of(route)
     const receivers = send?.receivers.filter((pid) => pid !== sender) ?? []
     const victims = sender === cue.actor || random() < odds.sender ? [sender] : receivers
@@ -158,7 +158,7 @@ export function aimStragglers(
     episode = undefined
     const receivers = shuffled(random, [...new Set(held.map(({ to }) => to))])
     const count = oneOf(1, 1, Math.ceil(random() * receivers.length))
-    // A former victim gets the answers to what it no longer knows that it has said.
+    // A former victim gets the answers to what it no longer knows that it has sent.
     const former = receivers.find((pid) => pid === cue.former)
     const witnesses = former === undefined ? receivers.slice(0, count) : [former]
     const isChained = former === undefined && random() < odds.chain

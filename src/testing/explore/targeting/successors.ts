@@ -1,6 +1,7 @@
 /**
- * Isolates a node while only some have its news, and then a node that sends a kind of message that is
- * new to it, as a successor does. It suits logs whose followers pull, where a leader has no broadcast to cut.
+ * Isolates a node while only some nodes have its latest novel message, and then a node that sends a
+ * kind of message that is new to it, as a successor does. It suits logs whose followers pull, where
+ * a leader has no broadcast to cut.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import { isLibraryChannel } from '../../../common/model/channel.ts'
@@ -9,7 +10,7 @@ import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
 import { stepMsOf } from './arrange-plan.ts'
-import { Said } from './news.ts'
+import { SeenMessages } from './novel-messages.ts'
 import type { AimedFaults } from './targeted-faults.ts'
 
 const SEED_OFFSET = 79 * 2 ** 40
@@ -28,7 +29,7 @@ export function aimAtSuccessors(
   aimed: AimedFaults,
 ): void {
   const random = seededRandom(plan.seed + SEED_OFFSET)
-  const said = new Said()
+  const seen = new SeenMessages()
   const kinds = new Set<string>()
   const aWhileMs = (): number => (0.5 + random()) * aimed.endMs * WHILE_SHARE
   const isolate = (pids: readonly Pid[], inMs: number): number =>
@@ -36,17 +37,17 @@ export function aimAtSuccessors(
   /** The node that is isolated first in this episode, from `fromMs` on. */
   let leader: Pid | undefined
   let fromMs = aWhileMs() / 2
-  /** Until a message has cargo, entries may be in flat fields, so any news counts. */
+  /** Until a message has cargo, entries may be in flat fields, so any novel message counts. */
   let isFlat = true
   world.trace.subscribe((event) => {
     if (event.type !== 'sent' || event.to === event.pid || isLibraryChannel(event.channel)) return
     const { pid, msg, atMs } = event
-    const news = said.note(pid, msg)
-    if (news === undefined || scenario.spared?.includes(pid)) return
-    isFlat &&= !news.hasCargo
-    const isNewKind = kinds.size < kinds.add(`${pid} ${news.kind}`).size
+    const novel = seen.note(pid, msg)
+    if (novel === undefined || scenario.spared?.includes(pid)) return
+    isFlat &&= !novel.hasCargo
+    const isNewKind = kinds.size < kinds.add(`${pid} ${novel.kind}`).size
     if (atMs < fromMs || pid === leader) return
-    if (leader === undefined && (news.hasCargo || isFlat)) {
+    if (leader === undefined && (novel.hasCargo || isFlat)) {
       leader = pid
       fromMs = isolate([pid], LEAD_STEPS * stepMsOf(scenario, plan))
     } else if (leader !== undefined && isNewKind && random() < SUCCESSOR_CHANCE) {

@@ -8,20 +8,26 @@ import { isInRounds } from './rounds.ts'
 
 const SEED_OFFSET = 13 * 2 ** 40
 
-/** When a node is isolated: before its news arrives, before the answers do, or just after them. */
+/**
+ * When a node is isolated: before its novel message arrives, before the answers do, or just after
+ * them.
+ */
 export type Moment = 'unheard' | 'unanswered' | 'answered'
 
 /** The tactics of a seed. A number is a probability unless it says otherwise. */
 export interface TurnoverTactics {
   /** Whether the seed follows its other style until a node sends heartbeats, as a leader does. */
   readonly needsLeader: boolean
-  /** News with cargo gets its sender hit. */
+  /** A novel message with cargo gets its sender hit. */
   readonly cargo: number
   /** A new answer to cargo gets its sender hit. */
   readonly answers: number
-  /** Any other kind of news is among those that get their sender hit. */
+  /** Any other kind of novel message is among those that get their sender hit. */
   readonly kinds: number
-  /** The sender loses power while its news is in flight, and the isolation moves to a receiver. */
+  /**
+   * The sender loses power while its novel message is in flight, and the isolation moves to a
+   * receiver.
+   */
   readonly forget: number
   /** Otherwise the isolation moves to the sender, at one of these moments. */
   readonly moments: readonly Moment[]
@@ -46,9 +52,9 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<TurnoverTact
     0.09,
     (oneOf) => ({ cargo: 1, kinds: oneOf(0, 0.3), moments: ['answered'], restart: 0, dwell: 1 }),
   ],
-  // Some kinds of news are fatal: which ones matter is not known.
+  // Random kinds of novel messages get their sender hit, since it is not known which ones matter.
   [0.09, (oneOf) => ({ cargo: oneOf(0, 0.5), kinds: oneOf(0.2, 0.4), echo: oneOf(0, 0, 1) })],
-  // A node forgets what it has just said, and the one who heard it is cut off.
+  // A node forgets what it has just sent, and the node that received it is cut off.
   [
     0.1,
     (oneOf) => ({

@@ -11,7 +11,7 @@ import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
 import type { AimedFaults, Hit } from './targeted-faults.ts'
 import { stepMsOf } from './arrange-plan.ts'
-import { Heartbeats, type News, Said, kindOf } from './news.ts'
+import { Heartbeats, type NovelMessage, SeenMessages, kindOf } from './novel-messages.ts'
 import { allowedKinds, crashKindOf } from './tactics.ts'
 import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 import type { Moment, TurnoverTactics } from './turnover-tactics.ts'
@@ -22,7 +22,7 @@ const FAULTS_MAX = 200
 const ROUND_STEPS = 10
 /** The number of novel messages of one kind after which their senders are hit less often. */
 const UNDAMPED_MESSAGES_MAX = 24
-/** The chance that any other news gets its sender hit. */
+/** The chance that any other novel message gets its sender hit. */
 const RARE = 0.02
 const STEPS: Readonly<Record<Moment, number>> = {
   unheard: 0,
@@ -51,7 +51,7 @@ export class Turnover {
   readonly #targets: readonly Pid[]
   readonly #stepMs: number
   readonly #endMs: number
-  readonly #said = new Said()
+  readonly #seen = new SeenMessages()
   readonly #kinds = new Map<string, { readonly fatal: number | undefined; count: number }>()
   /** Until when a move of the isolation is under way. */
   #busyUntilMs = 0
@@ -84,12 +84,12 @@ export class Turnover {
   note(event: TraceEvent): void {
     if (event.atMs >= this.#endMs || this.#faults.count >= FAULTS_MAX) return
     if ('channel' in event && isLibraryChannel(event.channel)) return
-    if (event.type === 'started') this.#said.forget(event.pid)
+    if (event.type === 'started') this.#seen.forget(event.pid)
     else if (event.type === 'received') this.#heard.set(`${event.from} ${event.pid}`, event)
     else if (event.type === 'sent' && event.to !== event.pid) this.#sent(event)
     else if (event.type === 'output' && this.isActive) {
-      const news = this.#said.note(event.pid, event.value)
-      if (news !== undefined) this.#react(event.pid, `output ${news.kind}`, 0)
+      const novel = this.#seen.note(event.pid, event.value)
+      if (novel !== undefined) this.#react(event.pid, `output ${novel.kind}`, 0)
     }
   }
 
@@ -110,7 +110,7 @@ export class Turnover {
   #sent(event: SentEvent): void {
     const { pid, to, msgId, msg, atMs } = event
     const { cargo, answers, kinds, startsIsolated } = this.#tactics
-    const news = this.#said.note(pid, msg)
+    const novel = this.#seen.note(pid, msg)
     const heard = this.#heard.get(`${to} ${pid}`)
     const isAnswer = heard !== undefined && atMs - heard.atMs <= ROUND_STEPS * this.#stepMs
     const isBeat = this.#heartbeats.note(event, isAnswer)
@@ -120,25 +120,25 @@ export class Turnover {
       return
     }
     // A heartbeat with a counter is always new.
-    if (news === undefined || (isBeat && !news.hasCargo)) return
+    if (novel === undefined || (isBeat && !novel.hasCargo)) return
     const question = isAnswer ? kindOf(heard.msg) : undefined
     const answersCargo = question !== undefined && this.#hasCargo(question)
     if (question !== undefined && (answersCargo || kinds > 0))
       this.#questions.set(`${pid} ${to} ${msgId}`, question.kind)
-    if (this.#releaseEchoes(pid, news)) {
+    if (this.#releaseEchoes(pid, novel)) {
       if (this.#targets.includes(pid)) this.#isolate(pid, 0)
       return
     }
-    const usual = Math.max(this.#hasCargo(news) ? cargo : 0, answersCargo ? answers : 0)
-    this.#react(pid, answersCargo ? `${news.kind} to cargo` : news.kind, usual, to)
+    const usual = Math.max(this.#hasCargo(novel) ? cargo : 0, answersCargo ? answers : 0)
+    this.#react(pid, answersCargo ? `${novel.kind} to cargo` : novel.kind, usual, to)
   }
 
-  #hasCargo({ kind, hasCargo }: News): boolean {
+  #hasCargo({ kind, hasCargo }: NovelMessage): boolean {
     return hasCargo || this.#heartbeats.isWork(kind)
   }
 
   /** @returns whether an old answer is on its way */
-  #releaseEchoes(pid: Pid, { kind }: News): boolean {
+  #releaseEchoes(pid: Pid, { kind }: NovelMessage): boolean {
     const oldMs = this.#world.nowMs - 4 * ROUND_STEPS * this.#stepMs
     const due = this.#echoes.filter(
       ({ hit, to, question }) => to === pid && question === kind && hit.sinceMs < oldMs,

@@ -1,7 +1,7 @@
 /** Aimed faults are written down so that a plan hits the same envelopes. */
 import { describe, expect, it } from 'vitest'
 import { Arrivals } from '../../../../src/testing/explore/targeting/targeted-faults.ts'
-import { Heartbeats, Said, kindOf } from '../../../../src/testing/explore/targeting/news.ts'
+import { Heartbeats, SeenMessages, kindOf } from '../../../../src/testing/explore/targeting/novel-messages.ts'
 import { Sends } from '../../../../src/testing/explore/targeting/sends.ts'
 import { sent } from '../events.ts'
 import { routeOf, stubWorld, textsOf } from './stub-world.ts'
@@ -67,13 +67,13 @@ describe('the kind of a message', () => {
   })
 })
 
-it('a value is news once for each process, and never if it is no JSON', () => {
-  const said = new Said()
+it('a value is novel once for each process, and never if it is no JSON', () => {
+  const seen = new SeenMessages()
   const circular: unknown[] = []
   circular.push(circular)
-  expect([said.note(1, 'a'), said.note(1, 'a'), said.note(2, 'a'), said.note(1, circular)].map((news) => news?.kind)).toEqual(['a ', undefined, 'a ', undefined])
-  said.forget(1)
-  expect([said.note(1, 'a')?.kind, said.note(2, 'a')]).toEqual(['a ', undefined])
+  expect([seen.note(1, 'a'), seen.note(1, 'a'), seen.note(2, 'a'), seen.note(1, circular)].map((novel) => novel?.kind)).toEqual(['a ', undefined, 'a ', undefined])
+  seen.forget(1)
+  expect([seen.note(1, 'a')?.kind, seen.note(2, 'a')]).toEqual(['a ', undefined])
 })
 
 describe('heartbeats', () => {

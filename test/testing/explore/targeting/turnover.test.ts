@@ -33,7 +33,7 @@ function aiming(tactics: Partial<TurnoverTactics>, more: Partial<Scenario> & { p
   return { ...parts, turnover, after }
 }
 
-describe('news with cargo', () => {
+describe('a novel message with cargo', () => {
   it.each([['unheard', 10.1], ['unanswered', 13.1], ['answered', 30.1]] as const)('isolates its sender %s at %d ms', (moment, atMs) => {
     expect(aiming({ cargo: 1, moments: [moment] }).after(put(10, 2, 1))).toEqual([`${atMs} isolate 2`])
   })
@@ -100,7 +100,7 @@ describe('news with cargo', () => {
   })
 })
 
-it('other news is fatal for some kinds, and otherwise rarely', () => {
+it('any other novel message is fatal for some kinds, and otherwise rarely', () => {
   expect(aiming({ kinds: 1 }).after(output(10, 1, 'a'), output(20, 1, 'a'), sent(30, 2, 1, 'b'))).toEqual(['10.1 isolate 1', '30.1 isolate 2'])
   expect([0.019, 0.02].map((draw) => aiming({}, {}, draw).after(output(10, 1, 'a')).length)).toEqual([1, 0])
 })

@@ -6,7 +6,7 @@ import type { SentEvent } from '../../../node/recording/trace-event.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 
 /** A message or an output that its process has not given before. */
-export interface News {
+export interface NovelMessage {
   /** Its name, with its flags and whether each of its lists is empty. */
   readonly kind: string
   /** Whether it has an object, a list or bytes inside, as entries of a log usually are. */
@@ -14,7 +14,7 @@ export interface News {
 }
 
 /** Returns the kind of a message or an output. */
-export function kindOf(msg: unknown): News {
+export function kindOf(msg: unknown): NovelMessage {
   const marks =
     typeof msg === 'object' && msg !== null && !isBytes(msg)
       ? Object.values(msg).map(markOf).join('')
@@ -29,12 +29,12 @@ function markOf(field: unknown): string {
   return size > 0 ? '+' : ''
 }
 
-/** Remembers what each process has said. */
-export class Said {
+/** Remembers the messages and outputs of each process, to tell novel ones from repeats. */
+export class SeenMessages {
   readonly #texts = new Map<Pid, Set<string>>()
 
-  /** Returns undefined if the process has said this before. */
-  note(pid: Pid, value: unknown): News | undefined {
+  /** Returns undefined if the process has sent or output this value before. */
+  note(pid: Pid, value: unknown): NovelMessage | undefined {
     const texts = this.#texts.get(pid) ?? new Set<string>()
     this.#texts.set(pid, texts)
     try {
