@@ -10,7 +10,7 @@ export interface NovelMessage {
   /** Its name, with its flags and whether each of its lists is empty. */
   readonly kind: string
   /** Whether it has an object, a list or bytes inside, as entries of a log usually are. */
-  readonly hasCargo: boolean
+  readonly hasPayload: boolean
 }
 
 /** Returns the kind of a message or an output. */
@@ -19,7 +19,7 @@ export function kindOf(msg: unknown): NovelMessage {
     typeof msg === 'object' && msg !== null && !isBytes(msg)
       ? Object.values(msg).map(markOf).join('')
       : ''
-  return { kind: `${messageName({ msg })} ${marks}`, hasCargo: marks.includes('+') }
+  return { kind: `${messageName({ msg })} ${marks}`, hasPayload: marks.includes('+') }
 }
 
 function markOf(field: unknown): string {
@@ -79,7 +79,10 @@ export class Heartbeats {
     return isRegular
   }
 
-  /** Returns whether leaders send this kind between heartbeats: it has cargo, even in flat fields. */
+  /**
+   * Returns whether leaders send this kind between heartbeats: it then has a payload, even if its
+   * fields are flat.
+   */
   isWork(kind: string): boolean {
     return this.#leaderKinds.has(kind) && !this.#beatKinds.has(kind)
   }

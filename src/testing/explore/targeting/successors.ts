@@ -37,17 +37,17 @@ export function aimAtSuccessors(
   /** The node that is isolated first in this episode, from `fromMs` on. */
   let leader: Pid | undefined
   let fromMs = aWhileMs() / 2
-  /** Until a message has cargo, entries may be in flat fields, so any novel message counts. */
+  /** Until a message has a payload, entries may be in flat fields, so any novel message counts. */
   let isFlat = true
   world.trace.subscribe((event) => {
     if (event.type !== 'sent' || event.to === event.pid || isLibraryChannel(event.channel)) return
     const { pid, msg, atMs } = event
     const novel = seen.note(pid, msg)
     if (novel === undefined || scenario.spared?.includes(pid)) return
-    isFlat &&= !novel.hasCargo
+    isFlat &&= !novel.hasPayload
     const isNewKind = kinds.size < kinds.add(`${pid} ${novel.kind}`).size
     if (atMs < fromMs || pid === leader) return
-    if (leader === undefined && (novel.hasCargo || isFlat)) {
+    if (leader === undefined && (novel.hasPayload || isFlat)) {
       leader = pid
       fromMs = isolate([pid], LEAD_STEPS * stepMsOf(scenario, plan))
     } else if (leader !== undefined && isNewKind && random() < SUCCESSOR_CHANCE) {

@@ -18,9 +18,9 @@ export type Moment = 'unheard' | 'unanswered' | 'answered'
 export interface TurnoverTactics {
   /** Whether the seed follows its other style until a node sends heartbeats, as a leader does. */
   readonly needsLeader: boolean
-  /** A novel message with cargo gets its sender hit. */
-  readonly cargo: number
-  /** A new answer to cargo gets its sender hit. */
+  /** A novel message with a payload gets its sender hit. */
+  readonly payload: number
+  /** A new answer to a message with a payload gets its sender hit. */
   readonly answers: number
   /** Any other kind of novel message is among those that get their sender hit. */
   readonly kinds: number
@@ -44,16 +44,16 @@ export interface TurnoverTactics {
 /** The styles, each with its share of the seeds. The other seeds have none of them. */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<TurnoverTactics>])[] = [
   // Each leader is cut off with entries that few or none of the others have.
-  [0.14, (oneOf) => ({ cargo: oneOf(0.5, 1, 1) })],
+  [0.14, (oneOf) => ({ payload: oneOf(0.5, 1, 1) })],
   // The same, and a leader that comes back gets the answers to what it sent in its earlier term.
-  [0.14, (oneOf) => ({ cargo: 1, echo: 1, forget: oneOf(0, 0.5, 0.5), startsIsolated: true })],
+  [0.14, (oneOf) => ({ payload: 1, echo: 1, forget: oneOf(0, 0.5, 0.5), startsIsolated: true })],
   // A leader is cut off after its work, and believes for long that it still leads.
   [
     0.09,
-    (oneOf) => ({ cargo: 1, kinds: oneOf(0, 0.3), moments: ['answered'], restart: 0, dwell: 1 }),
+    (oneOf) => ({ payload: 1, kinds: oneOf(0, 0.3), moments: ['answered'], restart: 0, dwell: 1 }),
   ],
   // Random kinds of novel messages get their sender hit, since it is not known which ones matter.
-  [0.09, (oneOf) => ({ cargo: oneOf(0, 0.5), kinds: oneOf(0.2, 0.4), echo: oneOf(0, 0, 1) })],
+  [0.09, (oneOf) => ({ payload: oneOf(0, 0.5), kinds: oneOf(0.2, 0.4), echo: oneOf(0, 0, 1) })],
   // A node forgets what it has just sent, and the node that received it is cut off.
   [
     0.1,
@@ -91,7 +91,7 @@ export function turnoverOf(
   const oneOf = oneOfFrom(random)
   const tactics: TurnoverTactics = {
     needsLeader: true,
-    cargo: 0,
+    payload: 0,
     answers: 0,
     kinds: 0,
     forget: 0,

@@ -109,7 +109,7 @@ export class Turnover {
 
   #sent(event: SentEvent): void {
     const { pid, to, msgId, msg, atMs } = event
-    const { cargo, answers, kinds, startsIsolated } = this.#tactics
+    const { payload, answers, kinds, startsIsolated } = this.#tactics
     const novel = this.#seen.note(pid, msg)
     const heard = this.#heard.get(`${to} ${pid}`)
     const isAnswer = heard !== undefined && atMs - heard.atMs <= ROUND_STEPS * this.#stepMs
@@ -120,21 +120,21 @@ export class Turnover {
       return
     }
     // A heartbeat with a counter is always new.
-    if (novel === undefined || (isBeat && !novel.hasCargo)) return
+    if (novel === undefined || (isBeat && !novel.hasPayload)) return
     const question = isAnswer ? kindOf(heard.msg) : undefined
-    const answersCargo = question !== undefined && this.#hasCargo(question)
-    if (question !== undefined && (answersCargo || kinds > 0))
+    const answersPayload = question !== undefined && this.#hasPayload(question)
+    if (question !== undefined && (answersPayload || kinds > 0))
       this.#questions.set(`${pid} ${to} ${msgId}`, question.kind)
     if (this.#releaseEchoes(pid, novel)) {
       if (this.#targets.includes(pid)) this.#isolate(pid, 0)
       return
     }
-    const usual = Math.max(this.#hasCargo(novel) ? cargo : 0, answersCargo ? answers : 0)
-    this.#react(pid, answersCargo ? `${novel.kind} to cargo` : novel.kind, usual, to)
+    const usual = Math.max(this.#hasPayload(novel) ? payload : 0, answersPayload ? answers : 0)
+    this.#react(pid, answersPayload ? `${novel.kind} to payload` : novel.kind, usual, to)
   }
 
-  #hasCargo({ kind, hasCargo }: NovelMessage): boolean {
-    return hasCargo || this.#heartbeats.isWork(kind)
+  #hasPayload({ kind, hasPayload }: NovelMessage): boolean {
+    return hasPayload || this.#heartbeats.isWork(kind)
   }
 
   /** @returns whether an old answer is on its way */

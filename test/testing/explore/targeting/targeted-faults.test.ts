@@ -55,8 +55,8 @@ describe('the kind of a message', () => {
     [{ type: 'put', term: 1, last: null, entries: [], bytes: Buffer.alloc(0) }, 'put ', false],
     [{ type: 'put', ok: true, entries: [1], done: false }, 'put y+n', true],
     [{ type: 'put', bytes: Buffer.from('a'), value: { a: 1 } }, 'put ++', true],
-  ])('%j is "%s"', (msg, kind, hasCargo) => {
-    expect(kindOf(msg)).toEqual({ kind, hasCargo })
+  ])('%j is "%s"', (msg, kind, hasPayload) => {
+    expect(kindOf(msg)).toEqual({ kind, hasPayload })
   })
 
   it('is known for an envelope that was sent, and otherwise its name', () => {

@@ -14,7 +14,7 @@ import { arrival, output, planOf, rounds, sent, started } from '../events.ts'
 import { idle } from '../idle-runs.ts'
 import { routeOf, stubWorld, textsOf } from './stub-world.ts'
 
-const CALM: TurnoverTactics = { needsLeader: false, cargo: 0, answers: 0, kinds: 0, forget: 0, moments: ['unheard'], restart: 0, dwell: 0, startsIsolated: false, echo: 0 }
+const CALM: TurnoverTactics = { needsLeader: false, payload: 0, answers: 0, kinds: 0, forget: 0, moments: ['unheard'], restart: 0, dwell: 0, startsIsolated: false, echo: 0 }
 const put = (atMs: number, pid: number, to: number, entry = atMs) => sent(atMs, pid, to, { type: 'put', entries: [entry] })
 
 /** A network delay is 2 ms, and every random number is `draw`. */
@@ -33,44 +33,44 @@ function aiming(tactics: Partial<TurnoverTactics>, more: Partial<Scenario> & { p
   return { ...parts, turnover, after }
 }
 
-describe('a novel message with cargo', () => {
+describe('a novel message with a payload', () => {
   it.each([['unheard', 10.1], ['unanswered', 13.1], ['answered', 30.1]] as const)('isolates its sender %s at %d ms', (moment, atMs) => {
-    expect(aiming({ cargo: 1, moments: [moment] }).after(put(10, 2, 1))).toEqual([`${atMs} isolate 2`])
+    expect(aiming({ payload: 1, moments: [moment] }).after(put(10, 2, 1))).toEqual([`${atMs} isolate 2`])
   })
 
   it.each<[string, TraceEvent]>([
-    ['a message without cargo', sent(10, 1, 2, 'vote')],
+    ['a message without a payload', sent(10, 1, 2, 'vote')],
     ['a message to the sender', put(10, 1, 1)],
     ['a message of the library', { ...put(10, 1, 2), channel: FLOW_CHANNEL }],
     ['an output', output(10, 1, [[1]])],
     ['a message of a spared node', put(10, 3, 1)],
     ['a message of an isolated node', put(10, 2, 1)],
   ])('is not %s', (_, event) => {
-    const { after, isolated } = aiming({ cargo: 1 }, { spared: [3] })
+    const { after, isolated } = aiming({ payload: 1 }, { spared: [3] })
     isolated.push(2)
     expect(after(event)).toEqual([])
   })
 
   it('is new again after a restart', () => {
-    expect(aiming({ cargo: 1 }).after(put(10, 1, 2, 7), put(20, 1, 3, 7), started(25, 1), put(37, 1, 2, 7))).toEqual(['10.1 isolate 1', '37.1 isolate 1'])
+    expect(aiming({ payload: 1 }).after(put(10, 1, 2, 7), put(20, 1, 3, 7), started(25, 1), put(37, 1, 2, 7))).toEqual(['10.1 isolate 1', '37.1 isolate 1'])
   })
 
   it('waits for the move that is under way, and for the dwell after it', () => {
-    const { after } = aiming({ cargo: 1, moments: ['answered'], dwell: 0.5 })
+    const { after } = aiming({ payload: 1, moments: ['answered'], dwell: 0.5 })
     expect(after(put(10, 1, 2), put(380, 2, 1), put(381, 3, 1))).toEqual(['30.1 isolate 1', '401.1 isolate 3'])
   })
 
   it('counts for less after 24 of its kind', () => {
-    expect(aiming({ cargo: 1 }).after(...rounds(60, (atMs) => put(atMs, 1, 2)))).toHaveLength(47)
+    expect(aiming({ payload: 1 }).after(...rounds(60, (atMs) => put(atMs, 1, 2)))).toHaveLength(47)
   })
 
   it('is left alone after 200 faults', () => {
-    expect(aiming({ cargo: 1 }, {}, 0).after(...rounds(210, (atMs) => put(atMs / 10, 1, 2)))).toHaveLength(200)
+    expect(aiming({ payload: 1 }, {}, 0).after(...rounds(210, (atMs) => put(atMs / 10, 1, 2)))).toHaveLength(200)
   })
 
   it('includes what a leader sends between its heartbeats, but not their counters', () => {
     const beats = rounds(4, (atMs, count) => sent(atMs, 1, 2, { type: 'beat', count }))
-    expect(aiming({ cargo: 1 }).after(...beats, sent(45, 1, 2, 'flat'))).toEqual(['45.1 isolate 1'])
+    expect(aiming({ payload: 1 }).after(...beats, sent(45, 1, 2, 'flat'))).toEqual(['45.1 isolate 1'])
     expect(aiming({ kinds: 1 }).after(...beats)).toEqual(['10.1 isolate 1', '20.1 isolate 1'])
   })
 
@@ -79,12 +79,12 @@ describe('a novel message with cargo', () => {
     [{ kinds: ['crash'] }, ['10.1 crash 1', '10.1 restart 1']],
     [false, []],
   ])('restarts its sender as hard as %j allows', (faults, restart) => {
-    expect(aiming({ cargo: 1, restart: 1 }, { faults }).after(put(10, 1, 2))).toEqual(['10.1 isolate 1', ...restart])
+    expect(aiming({ payload: 1, restart: 1 }, { faults }).after(put(10, 1, 2))).toEqual(['10.1 isolate 1', ...restart])
   })
 
   it('may be forgotten by its sender, while a node that can hear it is isolated', () => {
     const restart = ['10.1 power-off 1', '10.1 restart 1']
-    const tactics = { cargo: 1, forget: 1 }
+    const tactics = { payload: 1, forget: 1 }
     expect(aiming(tactics).after(put(10, 1, 2))).toEqual([...restart, '70.1 isolate 2'])
     const { after, isolated } = aiming(tactics, {}, 0)
     isolated.push(2)
@@ -93,7 +93,7 @@ describe('a novel message with cargo', () => {
   })
 
   it.each([[4, 1], [5, 2], [7, 3]])('of one of %i nodes isolates %i, which leaves a majority', (peers, count) => {
-    const { after, faults } = aiming({ cargo: 1 }, { peers })
+    const { after, faults } = aiming({ payload: 1 }, { peers })
     after(put(10, peers, 1))
     const { pids } = faults[0]!.fault as { pids: readonly number[] }
     expect([new Set(pids).size, pids.at(-1)]).toEqual([count, peers])
@@ -126,7 +126,7 @@ describe('the start', () => {
     expect([after(output(1, 1, 'a'), ...beats.slice(0, 2)), turnover.isActive]).toEqual([[], false])
     expect([after(...beats.slice(2)), turnover.isActive]).toEqual([['30.1 isolate 3'], true])
     expect(aiming({ needsLeader: true, startsIsolated: true }, { spared: [3] }).after(...beats)).toEqual([])
-    expect(aiming({ needsLeader: true, cargo: 1 }).after(...beats)).toEqual([])
+    expect(aiming({ needsLeader: true, payload: 1 }).after(...beats)).toEqual([])
   })
 })
 
@@ -141,7 +141,7 @@ describe('an echo', () => {
     return parts
   }
 
-  it('is a copy of an answer to cargo, or the answer itself across an isolation', () => {
+  it('is a copy of an answer to a payload, or the answer itself across an isolation', () => {
     expect(echoing().after()).toEqual(['0 duplicate next ok 2>1 990ms'])
     expect(echoing({}, [1]).after()).toEqual(['0 delay next ok 2>1 990ms'])
     expect(echoing({}, [], 0.5).after()).toEqual([])
@@ -182,7 +182,7 @@ describe('the seeds', () => {
     for (const seed of seeds(8)) {
       const { plan, trace } = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
       const isIsolated = plan.faults.some(({ fault }) => fault.type === 'isolate')
-      if (tacticsOf(seed)?.cargo === 1 || tacticsOf(seed) === undefined) expect(isIsolated).toBe(tacticsOf(seed) !== undefined)
+      if (tacticsOf(seed)?.payload === 1 || tacticsOf(seed) === undefined) expect(isIsolated).toBe(tacticsOf(seed) !== undefined)
       expect(effects(runPlan(scenario, parsePlan(renderPlan(plan)), { keepTrace: true }).trace)).toEqual(effects(trace))
     }
   })
