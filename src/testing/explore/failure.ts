@@ -14,7 +14,7 @@ import { NodeStates } from './run/node-states.ts'
 import { renderPage } from './report/render-page.ts'
 import type { WaitingTime } from './report/shorten.ts'
 import { storyOf } from './report/story.ts'
-import { generatePlan, isAimed } from './run/generate-plan.ts'
+import { generatePlan, hasTargetedFaults } from './run/generate-plan.ts'
 import { type Plan, renderPlan } from './shared/plan.ts'
 import { type PlanOutcome, type PlanRun, planRun } from './run/run-plan.ts'
 import {
@@ -199,9 +199,11 @@ function withDelay(plan: Plan, { conditions }: Scenario): Plan {
   return { ...plan, delay: plan.delay ?? conditions?.delay }
 }
 
-/** Returns a generated plan with the faults that the search aims at its run. */
+/** Returns a generated plan with the targeted faults that the search adds during its run. */
 function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
-  return isAimed(scenario) ? (yield* planRun(scenario, plan, { aims: [] })).plan : plan
+  return hasTargetedFaults(scenario)
+    ? (yield* planRun(scenario, plan, { targetedFaults: [] })).plan
+    : plan
 }
 
 /** Something that has happened in no seed. */
@@ -216,7 +218,10 @@ export function* missedFailure(
   seed: number,
   { check, detail, evidence }: CoverageGap,
 ): Runs<ExploreFailure> {
-  const run = yield* planRun(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
+  const run = yield* planRun(scenario, generatePlan(scenario, seed), {
+    keepTrace: true,
+    targetedFaults: [],
+  })
   const { plan, trace } = run
   const violation = { atMs: plan.untilMs, check, detail }
   const size = fullSize(run, violation)

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Scenario } from '../../../src/testing.ts'
 import { PUBLISHED_ERRORS } from '../../scenarios/published/published.ts'
-import { aimed } from './targeting/targeted-runs.ts'
+import { targetedRun } from './targeting/targeted-runs.ts'
 import { runPlan } from './run-plan.ts'
 
 it.each([
@@ -19,7 +19,7 @@ it.each([
   { tags: 'slow' },
   (error, seed, check) => {
     const scenarioOf = PUBLISHED_ERRORS[error]
-    const { plan, violation } = aimed(scenarioOf('published') as Scenario, seed)
+    const { plan, violation } = targetedRun(scenarioOf('published') as Scenario, seed)
     expect(violation?.check).toBe(check)
     expect(runPlan(scenarioOf('corrected') as Scenario, plan).violation).toBeUndefined()
   },

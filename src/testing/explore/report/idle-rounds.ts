@@ -35,7 +35,7 @@ interface Item {
 
 /**
  * Folds each series of equal messages on a path, or of equal outputs, to its first and its last. A
- * message stays if a fault was aimed at it, or if its receiver has done something new with it.
+ * message stays if a targeted fault has hit it, or if its receiver has done something new with it.
  */
 export function foldIdleRounds(
   events: readonly TraceEvent[],
@@ -124,8 +124,10 @@ function streamsOf(
       !commands.some((one) => one.pid === pid && one.atMs >= sinceMs && one.atMs <= atMs)
     if (isTimed) timed.add(event)
     const { hits = [], arrivals = [] } = envelope ?? {}
-    const isAimed = hits.some((hit) => !isLostToIsolation(hit) && !standing.has(fateOf(hit.fault)))
-    const fate = isAimed
+    const isTargeted = hits.some(
+      (hit) => !isLostToIsolation(hit) && !standing.has(fateOf(hit.fault)),
+    )
+    const fate = isTargeted
       ? `${position}`
       : `${hits.map(({ fault }) => fateOf(fault))} ${arrivals.length}`
     const json = event.type === 'output' ? jsonOf(event.value) : envelope?.json

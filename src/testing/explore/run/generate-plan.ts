@@ -61,11 +61,11 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const peers = min + Math.floor(random() * (max - min + 1))
   const healedMs = Math.max(0, untilMs - (scenario.recoveryMs ?? Math.ceil(untilMs / 3)))
   const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
-  // Faults on envelopes bring their own delays, and are aimed best on a steady network.
+  // Faults on envelopes bring their own delays, and targeting them works best on a steady network.
   const hasRounds = isInRounds(scenario, seed)
-  const isOnlyAimed = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
+  const isOnlyTargeted = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
   const isSteady =
-    hasRounds || isOnlyAimed || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
+    hasRounds || isOnlyTargeted || (Boolean(scenario.envelopeFaults) && delayRandom() < 0.7)
   const delay = conditions?.delay === undefined && !isSteady ? baseDelay(delayRandom) : undefined
   const normal = { ...conditions, ...(delay === undefined ? {} : { delay }) }
   const generated =
@@ -85,7 +85,7 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
     commands: [],
   })
   const commanded = { ...plan, commands: scenario.commands?.(random, plan) ?? [] }
-  if (isOnlyAimed) return { ...commanded, faults: [] }
+  if (isOnlyTargeted) return { ...commanded, faults: [] }
   if (hasRounds) return withProcessFaults(scenario, arrangeRounds(scenario, commanded))
   let arranged: Plan = commanded
   if (scenario.envelopeFaults)
@@ -95,7 +95,11 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
 }
 
 /** Returns whether the search adds faults to a plan while it runs. */
-export function isAimed({ envelopeFaults, fakeFaults, processFaults }: Scenario): boolean {
+export function hasTargetedFaults({
+  envelopeFaults,
+  fakeFaults,
+  processFaults,
+}: Scenario): boolean {
   return Boolean(envelopeFaults) || Boolean(fakeFaults) || Boolean(processFaults)
 }
 
@@ -132,7 +136,7 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
 }
 
 /**
- * Generates a plan that leaves all faults to the aimed ones, on a steady network, with earlier
+ * Generates a plan that has no faults but the targeted ones, on a steady network, with earlier
  * commands. A failure with several elections shrinks badly, because any change moves their timeouts.
  *
  * @param isCutShort ends the run with its faults

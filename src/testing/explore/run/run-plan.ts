@@ -24,12 +24,12 @@ import { type NodeStates, hasStates } from './node-states.ts'
 import { isLostToIsolation } from '../../simulation/envelopes/message-name.ts'
 import { renderFault } from '../../simulation/faults/fault-syntax.ts'
 import { CommandBus, copyCommands } from './command-bus.ts'
-import { aimAtCalls } from '../targeting/call-adversary.ts'
+import { targetCalls } from '../targeting/call-adversary.ts'
 import { type Runs, running } from '../shared/runs.ts'
 import { StuckRun } from './stuck-run.ts'
 import { runWorld } from '../../simulation/simulate.ts'
-import { aimAt } from '../targeting/adversary.ts'
-import { aimAtProcesses } from '../targeting/process-adversary.ts'
+import { targetSavesAndEnvelopes } from '../targeting/adversary.ts'
+import { targetProcesses } from '../targeting/process-adversary.ts'
 import type { ExploreWarning } from '../../simulation/run-stats/counts.ts'
 
 /** The result of running a plan. */
@@ -69,10 +69,10 @@ export interface PlanOutcome extends PlanRun {
 export interface PlanRunOptions {
   readonly keepTrace?: boolean
   /**
-   * Collects the faults that the search aims at the run while it goes on.
+   * Turns on targeted fault injection, and collects the faults that it adds during the run.
    * The plan of the result includes them, and gives the same run without this option.
    */
-  readonly aims?: TimedFault[]
+  readonly targetedFaults?: TimedFault[]
   /** Called before the run, to add faults and commands while it goes on. */
   readonly steer?: (world: SimWorld, send: (command: PlanCommand) => void) => void
   readonly coverage?: RunCoverage
@@ -101,10 +101,11 @@ export function* planRun(
   let events = 0
   let faults = 0
   const commandBus = new CommandBus((pid) => options.coverage?.commanded(pid))
-  const { aims, hiddenOutputs, isReplay = false } = options
+  const { targetedFaults, hiddenOutputs, isReplay = false } = options
   const inTime = ({ atMs }: { readonly atMs: number }): boolean => atMs <= plan.untilMs
   const { log } = running
-  const aimedPlan = (): Plan => (aims ? { ...plan, faults: [...plan.faults, ...aims] } : plan)
+  const planSoFar = (): Plan =>
+    targetedFaults ? { ...plan, faults: [...plan.faults, ...targetedFaults] } : plan
   let endMs = plan.untilMs
   /** Sets up what a protocol may meet as it starts. */
   const equip = (world: SimWorld): FaultInjector => {
@@ -115,7 +116,8 @@ export function* planRun(
     for (const { name } of plan.commands) runStats.count('command', name, 'sent')
     if (hiddenOutputs !== undefined)
       world.cluster.hidesOutput = (...output) => hiddenOutputs.has(outputName(...output))
-    if (aims !== undefined && scenario.fakeFaults) aimAtCalls(world, scenario, plan, aims)
+    if (targetedFaults !== undefined && scenario.fakeFaults)
+      targetCalls(world, scenario, plan, targetedFaults)
     for (const { atMs, fault } of plan.faults.filter(inTime))
       if (isForOneCall(fault)) world.calls.add(fault, atMs)
     for (const [index, rate] of drift.entries()) world.cluster.rates.set(index + 1, rate)
@@ -126,7 +128,7 @@ export function* planRun(
   /** @returns the result of `checks` */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world, plan)
-    const stuck = log && new StuckRun(world, aimedPlan, log)
+    const stuck = log && new StuckRun(world, planSoFar, log)
     world.onEvent = () => stuck?.step()
     world.wholeTrace.subscribe((event) => {
       stuck?.step(event)
@@ -149,9 +151,10 @@ export function* planRun(
       if (rate !== 1)
         world.schedule(0, () => world.emit({ atMs: world.nowMs, type: 'fault', fault }))
     }
-    if (aims !== undefined && scenario.envelopeFaults)
-      aimAt(world, scenario, plan, aims, injector.outages)
-    if (aims !== undefined && scenario.processFaults) aimAtProcesses(world, scenario, plan, aims)
+    if (targetedFaults !== undefined && scenario.envelopeFaults)
+      targetSavesAndEnvelopes(world, scenario, plan, targetedFaults, injector.outages)
+    if (targetedFaults !== undefined && scenario.processFaults)
+      targetProcesses(world, scenario, plan, targetedFaults)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
       // Envelopes that a protocol sends to itself at its start are already under way.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
@@ -210,7 +213,7 @@ export function* planRun(
   const isComplete = simulated?.traceChecks.isComplete === true
   const mistake = violation && simulated?.runStats.mistakes.get(violation.check)
   return {
-    plan: aimedPlan(),
+    plan: planSoFar(),
     violation,
     trace,
     events,

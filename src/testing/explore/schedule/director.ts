@@ -6,7 +6,7 @@ import type { EnvelopeFault, TimedFault } from '../../simulation/faults/fault.ts
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Timer } from '../../simulation/time/virtual-clock.ts'
 import type { PlanCommand } from '../shared/plan.ts'
-import { AimedFaults, type Hit } from '../targeting/targeted-faults.ts'
+import { TargetedFaults, type Hit } from '../targeting/targeted-faults.ts'
 import { type Step, fingerprintOf, isCause } from './schedule.ts'
 
 /** The resolution of virtual time. */
@@ -37,7 +37,7 @@ export class Director {
   readonly #world: SimWorld
   readonly #send: (command: PlanCommand) => void
   readonly #direction: Direction
-  readonly #aimed: AimedFaults
+  readonly #targeted: TargetedFaults
   #open: readonly Step[]
   /** The sends that have happened, by their path and `msgId`. */
   readonly #sends = new Map<string, Step>()
@@ -53,8 +53,8 @@ export class Director {
     this.#send = send
     this.#direction = direction
     this.#open = direction.steps
-    this.#aimed = new AimedFaults(world, this.faults, direction.endMs)
-    world.envelopes.aim = (route) => this.#onArrival(route)
+    this.#targeted = new TargetedFaults(world, this.faults, direction.endMs)
+    world.envelopes.targetedFaultsFor = (route) => this.#onArrival(route)
     world.wholeTrace.subscribe((event) => event.type === 'sent' && this.#onSent(event))
     world.clock.at(direction.endMs, () => this.#end())
     this.#advanceSoon()
@@ -78,7 +78,7 @@ export class Director {
 
   #onArrival(route: Route): readonly EnvelopeFault[] {
     const { dropsOthers, mayDelay, endMs } = this.#direction
-    const hit = this.#aimed.arrived(route)
+    const hit = this.#targeted.arrived(route)
     const send = this.#sends.get(`${route.from} ${route.to} ${route.msgId}`)
     if (route.from === route.to || (send === undefined && !dropsOthers)) return []
     const arrivals = this.#open.filter((step) => step.type === 'arrival' && step.send === send)
@@ -128,7 +128,7 @@ export class Director {
     if (isQuiet && (pid === undefined || !spared.includes(pid))) {
       if (step === undefined) return this.#end()
       this.#tries++
-      if (pid !== undefined) this.#aimed.injectAt([{ type: 'timeout', pid }], nowMs + TICK_MS)
+      if (pid !== undefined) this.#targeted.injectAt([{ type: 'timeout', pid }], nowMs + TICK_MS)
     }
     this.#quiet = clock.at(Math.ceil(nowMs + quietMs) - TICK_MS, () => this.#advance(true))
   }
@@ -151,7 +151,9 @@ export class Director {
     const inMs = Math.max(TICK_MS, gapMs)
     const held = this.#held.get(step)
     const faults = step.type === 'fault' ? [step.fault] : []
-    const atMs = held ? this.#aimed.release(held, inMs) : this.#aimed.injectAt(faults, nowMs + inMs)
+    const atMs = held
+      ? this.#targeted.release(held, inMs)
+      : this.#targeted.injectAt(faults, nowMs + inMs)
     this.#isActing = true
     clock.at(atMs, () => {
       this.#isActing = false

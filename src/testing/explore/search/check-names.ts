@@ -31,7 +31,7 @@ export function* checkNames(scenario: Scenario, run: PlanOutcome): Runs<ExploreW
   let seed = 0
   function* sample(): Runs<void> {
     const plan = generatePlan(scenario, ++seed)
-    const other = yield* planRun(scenario, plan, { keepTrace: true, aims: [] })
+    const other = yield* planRun(scenario, plan, { keepTrace: true, targetedFaults: [] })
     for (const name of namesIn(other.trace)) names.add(name)
     for (const method of other.methods) methods.add(method)
   }

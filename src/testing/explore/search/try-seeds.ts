@@ -70,12 +70,12 @@ export function* trySeeds(
 /** Runs the plan of a seed. @throws as `trySeeds` does */
 export function* seedRun(scenario: Scenario, seed: number, options: PlanRunOptions): Runs<PlanRun> {
   const plan = generatePlan(scenario, seed)
-  const aims: TimedFault[] = []
+  const targetedFaults: TimedFault[] = []
   try {
     checkPlan(plan)
-    return yield* planRun(scenario, plan, { ...options, aims })
+    return yield* planRun(scenario, plan, { ...options, targetedFaults })
   } catch (error) {
-    const line = renderPlan({ ...plan, faults: [...plan.faults, ...aims] })
+    const line = renderPlan({ ...plan, faults: [...plan.faults, ...targetedFaults] })
     const message = isError(error) ? error.message : String(error)
     const code = error instanceof ClusterError ? error.code : 'CHECK_FAILED'
     throw new ClusterError(

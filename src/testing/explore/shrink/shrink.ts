@@ -11,7 +11,12 @@ import type { Scenario } from '../scenario.ts'
 import type { Violation } from '../../simulation/world.ts'
 import { ddmin } from './ddmin.ts'
 import { seedsLike } from '../targeting/turnover-tactics.ts'
-import { generateCalmPlan, generateSmallPlan, isAimed, minPeersOf } from '../run/generate-plan.ts'
+import {
+  generateCalmPlan,
+  generateSmallPlan,
+  hasTargetedFaults,
+  minPeersOf,
+} from '../run/generate-plan.ts'
 import {
   FAULT_SORTS,
   truncateAtViolation,
@@ -410,10 +415,10 @@ class Shrinker {
     return this.#original === undefined || isFair(run, this.#original)
   }
 
-  /** Runs a plan with the faults that the search aims at it. */
-  *#runAimed(plan: Plan): Runs<FailingRun | undefined> {
+  /** Runs a plan with targeted fault injection. */
+  *#runTargeted(plan: Plan): Runs<FailingRun | undefined> {
     if (this.#isSpent) return undefined
-    const run = yield* this.#tryRun(plan, { aims: [] })
+    const run = yield* this.#tryRun(plan, { targetedFaults: [] })
     if (run !== undefined && this.#isSameFailure(run)) return yield* this.#run(run.plan)
     yield* this.#countRun()
     return undefined
@@ -442,7 +447,9 @@ class Shrinker {
           ? generateCalmPlan(this.#scenario, like.next().value, isCutShort)
           : generateSmallPlan(this.#scenario, seed)
       const plan = this.#original ? withoutLateCommands(small, this.#original.plan) : small
-      const failing = isAimed(this.#scenario) ? yield* this.#runAimed(plan) : yield* this.#run(plan)
+      const failing = hasTargetedFaults(this.#scenario)
+        ? yield* this.#runTargeted(plan)
+        : yield* this.#run(plan)
       if (failing !== undefined) starts.push(failing)
     }
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)

@@ -25,7 +25,7 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
 
 /**
  * Names the partitions and pauses that a scenario turns on, and that were rare. Each is judged on its
- * own, because `staysDown` and aimed isolations make partitions at any rate of faults.
+ * own, because `staysDown` and targeted isolations make partitions at any rate of faults.
  */
 function rareOutages(scenario: Scenario, { seeds, coverage }: SeedResults): string {
   const counts = coverage.runStats.get('run')?.get('seeds')

@@ -1,4 +1,7 @@
-/** Aims faults at a run while it goes on, by the tactics of its seed. It knows no field of a message. */
+/**
+ * Injects targeted faults into a run while it goes on, by the tactics of its seed. It knows no
+ * field of a message.
+ */
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { isLibraryChannel } from '../../../common/model/channel.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -10,17 +13,17 @@ import { shuffled } from '../shared/random-choice.ts'
 import type { Outages } from '../faults/outages.ts'
 import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
-import { AimedFaults, type Hit } from './targeted-faults.ts'
+import { TargetedFaults, type Hit } from './targeted-faults.ts'
 import { rivalsOf, startMsOf, stepMsOf } from './arrange-plan.ts'
 import { Heartbeats } from './novel-messages.ts'
 import { Turnover } from './turnover.ts'
 import { turnoverOf } from './turnover-tactics.ts'
 import { recoveryStyleOf } from './recovery-style.ts'
 import { isInRounds } from './rounds.ts'
-import { aimAtSaves } from './saves.ts'
+import { targetSaves } from './saves.ts'
 import { type Send, Sends } from './sends.ts'
-import { aimStragglers } from './stragglers.ts'
-import { aimAtSuccessors } from './successors.ts'
+import { targetStragglers } from './stragglers.ts'
+import { targetSuccessors } from './successors.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
 /** A longer plan takes too long to shrink. */
@@ -69,32 +72,37 @@ interface Interception {
   add(action: EnvelopeFault['action'], ms?: number, pid?: Pid): Hit
 }
 
-/** Aims faults at the saves and envelopes of a world. @param faults receives them, as a plan would have them */
-export function aimAt(
+/**
+ * Targets the saves and envelopes of a world with faults.
+ *
+ * @param faults receives the injected faults, in the form that a plan has
+ */
+export function targetSavesAndEnvelopes(
   world: SimWorld,
   scenario: Scenario,
   plan: Plan,
   faults: TimedFault[],
   outages: Outages,
 ): void {
-  const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
+  const targeted = new TargetedFaults(world, faults, plan.healedMs ?? plan.untilMs)
   const recoveryStyle = recoveryStyleOf(scenario, plan.seed)
-  if (recoveryStyle === 'stragglers') return aimStragglers(world, scenario, plan, aimed, outages)
-  if (recoveryStyle === 'successors') return aimAtSuccessors(world, scenario, plan, aimed)
-  aimAtSaves(world, scenario, aimed)
+  if (recoveryStyle === 'stragglers')
+    return targetStragglers(world, scenario, plan, targeted, outages)
+  if (recoveryStyle === 'successors') return targetSuccessors(world, scenario, plan, targeted)
+  targetSaves(world, scenario, targeted)
   // Rounds have their own faults on envelopes.
   if (isInRounds(scenario, plan.seed)) return
   const style = turnoverOf(scenario, plan.seed)
-  const turnover = style && new Turnover(world, scenario, plan, aimed, style)
+  const turnover = style && new Turnover(world, scenario, plan, targeted, style)
   const sends = new Sends()
-  const adversary = new Adversary(world, scenario, plan, aimed)
+  const adversary = new Adversary(world, scenario, plan, targeted)
   world.trace.subscribe((event) => {
     turnover?.note(event)
     if (turnover?.isActive === true) return
     sends.note(event)
     if (event.type === 'sent') adversary.noteSent(event)
   })
-  world.envelopes.aim = (route) =>
+  world.envelopes.targetedFaultsFor = (route) =>
     turnover?.isActive === true
       ? turnover.faultsFor(route)
       : adversary.faultsFor(route, sends.of(route), sends.kindOf(route))
@@ -102,7 +110,7 @@ export function aimAt(
 
 class Adversary {
   readonly #world: SimWorld
-  readonly #faults: AimedFaults
+  readonly #faults: TargetedFaults
   readonly #tactics: Tactics
   readonly #random: Random
   readonly #allowed: ReadonlySet<string>
@@ -128,7 +136,7 @@ class Adversary {
   #isolated: { readonly pid: Pid; readonly untilMs: number; readonly hears: boolean } | undefined
   #holds: Hold[] = []
 
-  constructor(world: SimWorld, scenario: Scenario, plan: Plan, faults: AimedFaults) {
+  constructor(world: SimWorld, scenario: Scenario, plan: Plan, faults: TargetedFaults) {
     const { tactics, random } = tacticsOf(plan.seed)
     this.#world = world
     this.#faults = faults

@@ -1,5 +1,6 @@
 /**
- * Aims faults at the calls of fakes. Of a call it reads only its name, and the words of a statement.
+ * Targets the calls of fakes with faults. It reads only the name of a call, and the words of a
+ * statement.
  *
  * A bug of a service needs one or two faults at the right call, and enough calm to show its effect. So
  * each seed picks a few kinds of faults, a few methods to apply them to, and a rate.
@@ -39,8 +40,12 @@ const MOVES: readonly Move[] = [
   { action: 'pause', leg: 'answer' },
 ]
 
-/** Aims faults at the fakes of a world. @param faults receives them, as a plan would have them */
-export function aimAtCalls(
+/**
+ * Targets the fakes of a world with faults.
+ *
+ * @param faults receives the injected faults, in the form that a plan has
+ */
+export function targetCalls(
   world: SimWorld,
   scenario: Scenario,
   plan: Plan,
@@ -65,7 +70,7 @@ export function aimAtCalls(
     // A process that crashes at every other call gets nothing done.
     return target.isChosen && random() < rate * damping * (action === 'crash' ? 0.5 : 1)
   }
-  world.calls.aim = (passage) => {
+  world.calls.targetedFaultsFor = (passage) => {
     const { leg, name, pid } = passage
     const { nowMs } = world
     const { atMs, nth } = arrivals.note(`${leg} ${name} ${pid}`, nowMs)

@@ -1,6 +1,6 @@
 /**
- * The part of `processFaults` that is aimed at a run while it goes on. A message is on its way for
- * about a millisecond, so a crash at a random time hardly ever meets one.
+ * The part of `processFaults` that injects targeted faults during a run. A message is on its way
+ * for about a millisecond, so a crash at a random time hardly ever meets one.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -12,7 +12,7 @@ import { DEFAULT_KINDS } from '../faults/chaos-options.ts'
 import type { Plan } from '../shared/plan.ts'
 import { longestFaultMsOf, processTacticsOf } from '../faults/process-faults.ts'
 import type { Scenario } from '../scenario.ts'
-import { AimedFaults } from './targeted-faults.ts'
+import { TargetedFaults } from './targeted-faults.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 61 * 2 ** 40
@@ -20,33 +20,42 @@ const SEED_OFFSET = 61 * 2 ** 40
 const DOWN_MS = [30, 300, Infinity]
 /** The chance that the only receiver of a cut send dies too, as it passes the message on. */
 const RELAY_CHANCE = 0.5
-/** A resume comes this long before the one that it replaces: the grain of aimed times. */
+/** How long a resume comes before the one that it replaces: the resolution of targeted faults. */
 const RESUME_LEAD_MS = 0.1
 
-/** Aims faults at the processes of a world. @param faults receives them, as a plan would have them */
-export function aimAtProcesses(
+/**
+ * Targets the processes of a world with faults.
+ *
+ * @param faults receives the injected faults, in the form that a plan has
+ */
+export function targetProcesses(
   world: SimWorld,
   scenario: Scenario,
   plan: Plan,
   faults: TimedFault[],
 ): void {
-  const aimed = new AimedFaults(world, faults, plan.healedMs ?? plan.untilMs)
+  const targeted = new TargetedFaults(world, faults, plan.healedMs ?? plan.untilMs)
   const { hasCrashes, isInboxFirst } = processTacticsOf(scenario, plan.seed)
   const kinds = scenario.faults === false ? [] : (scenario.faults?.kinds ?? DEFAULT_KINDS)
-  if (hasCrashes && kinds.includes('crash')) aimCrashes(world, scenario, plan, aimed)
-  if (isInboxFirst) aimResumes(world, faults, aimed)
+  if (hasCrashes && kinds.includes('crash')) injectCrashes(world, scenario, plan, targeted)
+  if (isInboxFirst) injectResumes(world, faults, targeted)
 }
 
 /** Crashes up to three processes just after a send or an arrival, and loses some of what they sent. */
-function aimCrashes(world: SimWorld, scenario: Scenario, plan: Plan, aimed: AimedFaults): void {
+function injectCrashes(
+  world: SimWorld,
+  scenario: Scenario,
+  plan: Plan,
+  targeted: TargetedFaults,
+): void {
   const { spared } = scenario
-  const downMsMax = Math.min(longestFaultMsOf(scenario), aimed.endMs)
+  const downMsMax = Math.min(longestFaultMsOf(scenario), targeted.endMs)
   const random = seededRandom(plan.seed + SEED_OFFSET)
   const oneOf = oneOfFrom(random)
   const moment = oneOf('sent', 'sent', 'received')
   const commandMs = plan.commands[Math.floor(random() * plan.commands.length)]?.atMs ?? 0
   // Without a later beginning, the messages of the start would use up the crashes.
-  let fromMs = oneOf(0, commandMs, commandMs, random() * aimed.endMs)
+  let fromMs = oneOf(0, commandMs, commandMs, random() * targeted.endMs)
   // `maxDown` does not count the nodes that have yet to start.
   for (const { atMs, fault } of plan.faults)
     if (fault.type === 'restart' && fault.isLate) fromMs = Math.max(fromMs, atMs)
@@ -64,8 +73,8 @@ function aimCrashes(world: SimWorld, scenario: Scenario, plan: Plan, aimed: Aime
     const losing = others.slice(reached).sort((a, b) => a - b)
     relay = reached === 1 ? others[0] : undefined
     crashesLeft--
-    fromMs = aimed.inject([crashLosing(pid, losing)], 0)
-    aimed.inject([{ type: 'restart', pid }], Math.min(oneOf(...DOWN_MS), downMsMax))
+    fromMs = targeted.inject([crashLosing(pid, losing)], 0)
+    targeted.inject([{ type: 'restart', pid }], Math.min(oneOf(...DOWN_MS), downMsMax))
   }
   const senders = new Set<Pid>()
   world.wholeTrace.subscribe((event) => {
@@ -79,8 +88,15 @@ function aimCrashes(world: SimWorld, scenario: Scenario, plan: Plan, aimed: Aime
   })
 }
 
-/** A pause that is aimed at an envelope or a call would end with the timers, so this ends it first. */
-function aimResumes(world: SimWorld, faults: readonly TimedFault[], aimed: AimedFaults): void {
+/**
+ * Ends each pause that targets an envelope or a call just before it is due, so that the process
+ * reads its inbox first. It would otherwise resume with its timers.
+ */
+function injectResumes(
+  world: SimWorld,
+  faults: readonly TimedFault[],
+  targeted: TargetedFaults,
+): void {
   let seen = 0
   world.trace.subscribe((event) => {
     if (event.type !== 'paused') return
@@ -88,8 +104,9 @@ function aimResumes(world: SimWorld, faults: readonly TimedFault[], aimed: Aimed
     for (const { fault } of faults.slice(seen)) {
       const isItsPause = 'action' in fault && fault.action === 'pause' && fault.pid === pid
       if (!isItsPause || fault.delay?.kind !== 'fixed') continue
-      const resumeMs = Math.min(atMs + fault.delay.ms, aimed.endMs) - RESUME_LEAD_MS
-      if (resumeMs > atMs) aimed.injectAt([{ type: 'resume', pid, isInboxFirst: true }], resumeMs)
+      const resumeMs = Math.min(atMs + fault.delay.ms, targeted.endMs) - RESUME_LEAD_MS
+      if (resumeMs > atMs)
+        targeted.injectAt([{ type: 'resume', pid, isInboxFirst: true }], resumeMs)
     }
     seen = faults.length
   })

@@ -152,9 +152,9 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
   const sorted = plan.commands.toSorted((a, b) => a.atMs - b.atMs)
   const commands = sorted.map((command) => {
     if (command.atMs >= healedMs) return command
-    const isAimed =
+    const goesToLeader =
       leader !== undefined && POSSIBLE_PIDS.get(command)?.includes(leader) && random() < 0.6
-    const pid = isAimed ? (leader as Pid) : command.pid
+    const pid = goesToLeader ? (leader as Pid) : command.pid
     return { ...command, pid, atMs: Math.min(round(pid), Math.ceil(healedMs) - 1) }
   })
   for (let left = commands.length === 0 ? EMPTY_ROUNDS : 0; left > 0; left--)

@@ -1,8 +1,8 @@
-/** Aims crashes at the end of a save, which no message marks: the next save may be under way. */
+/** Injects crashes at the end of a save, which no message marks: the next save may be under way. */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Scenario } from '../scenario.ts'
-import type { AimedFaults } from './targeted-faults.ts'
+import type { TargetedFaults } from './targeted-faults.ts'
 import { allowedKinds, crashKindOf } from './tactics.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 
@@ -17,7 +17,7 @@ const PARTS = 8
 const DELAYS_MS = [0.001, 0.1]
 
 /** In some seeds, restarts a process just after some syncs of its disk. */
-export function aimAtSaves(world: SimWorld, scenario: Scenario, aimed: AimedFaults): void {
+export function targetSaves(world: SimWorld, scenario: Scenario, targeted: TargetedFaults): void {
   const type = crashKindOf(allowedKinds(scenario))
   const random = seededRandom(world.seed + SEED_OFFSET)
   if (type === undefined || random() >= SHARE) return
@@ -26,14 +26,14 @@ export function aimAtSaves(world: SimWorld, scenario: Scenario, aimed: AimedFaul
   let [part, left] = [0, CRASHES_MAX]
   for (const pid of world.pids) {
     world.cluster.disks.of(pid).onSync = () => {
-      const present = Math.floor((PARTS * world.nowMs) / aimed.endMs)
+      const present = Math.floor((PARTS * world.nowMs) / targeted.endMs)
       if (present > part) [part, left] = [present, CRASHES_MAX]
       if (random() >= chance || left-- <= 0) return
       const faults = [
         { type, pid },
         { type: 'restart', pid },
       ] as const
-      aimed.injectAt(faults, world.nowMs + oneOf(...DELAYS_MS))
+      targeted.injectAt(faults, world.nowMs + oneOf(...DELAYS_MS))
     }
   }
 }

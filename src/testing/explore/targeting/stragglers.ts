@@ -17,7 +17,7 @@ import { targetsOf } from '../faults/lasting-faults.ts'
 import type { Outages } from '../faults/outages.ts'
 import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
-import type { AimedFaults, Hit } from './targeted-faults.ts'
+import type { TargetedFaults, Hit } from './targeted-faults.ts'
 import { stepMsOf } from './arrange-plan.ts'
 import { SeenMessages } from './novel-messages.ts'
 import { ROUND_STEPS } from './rounds.ts'
@@ -53,12 +53,12 @@ interface Cue {
   readonly former?: Pid
 }
 
-/** Aims the faults of a seed with the style `stragglers`. */
-export function aimStragglers(
+/** Injects the faults of a seed with the style `stragglers`. */
+export function targetStragglers(
   world: SimWorld,
   scenario: Scenario,
   plan: Plan,
-  faults: AimedFaults,
+  faults: TargetedFaults,
   outages: Outages,
 ): void {
   const random = seededRandom(plan.seed + SEED_OFFSET)
@@ -81,7 +81,7 @@ export function aimStragglers(
   let episode: Episode | undefined
   let cue = cueAfter(oneOf(0, roundMs, (random() * faults.endMs) / 2))
   world.trace.subscribe(note)
-  world.envelopes.aim = faultsFor
+  world.envelopes.targetedFaultsFor = faultsFor
 
   /** Returns the time until the first command after `minMs` from now, or else `minMs`. */
   function untilCommandMs(minMs: number): number {

@@ -11,7 +11,7 @@ import type { Scenario } from '../scenario.ts'
 import type { Plan } from '../shared/plan.ts'
 import { stepMsOf } from './arrange-plan.ts'
 import { SeenMessages } from './novel-messages.ts'
-import type { AimedFaults } from './targeted-faults.ts'
+import type { TargetedFaults } from './targeted-faults.ts'
 
 const SEED_OFFSET = 79 * 2 ** 40
 /** An isolation or a calm takes this share of the time with faults, which leaves room for a few episodes. */
@@ -21,19 +21,21 @@ const LEAD_STEPS = 1.5
 /** Not every new kind ends an episode, because followers also send new kinds. */
 const SUCCESSOR_CHANCE = 0.4
 
-/** Aims the faults of a seed in which one leader after another is lost with its work half done. */
-export function aimAtSuccessors(
+/**
+ * Injects the faults of a seed in which one leader after another is lost with its work half done.
+ */
+export function targetSuccessors(
   world: SimWorld,
   scenario: Scenario,
   plan: Plan,
-  aimed: AimedFaults,
+  targeted: TargetedFaults,
 ): void {
   const random = seededRandom(plan.seed + SEED_OFFSET)
   const seen = new SeenMessages()
   const kinds = new Set<string>()
-  const aWhileMs = (): number => (0.5 + random()) * aimed.endMs * WHILE_SHARE
+  const aWhileMs = (): number => (0.5 + random()) * targeted.endMs * WHILE_SHARE
   const isolate = (pids: readonly Pid[], inMs: number): number =>
-    aimed.inject([{ type: 'isolate', pids }], inMs)
+    targeted.inject([{ type: 'isolate', pids }], inMs)
   /** The node that is isolated first in this episode, from `fromMs` on. */
   let leader: Pid | undefined
   let fromMs = aWhileMs() / 2
@@ -57,8 +59,8 @@ export function aimAtSuccessors(
       kinds.clear()
     }
   })
-  world.envelopes.aim = (route) => {
-    const add = aimed.arrived(route)
+  world.envelopes.targetedFaultsFor = (route) => {
+    const add = targeted.arrived(route)
     const isFromLeader = route.from === leader && route.to !== leader
     const isLost = isFromLeader && world.nowMs < fromMs && random() < 0.5
     return isLost ? [add('drop').fault] : []

@@ -185,7 +185,7 @@ export function tacticsOf(seed: number): { readonly tactics: Tactics; readonly r
   return { tactics, random }
 }
 
-/** Returns the kinds of aimed faults that a scenario allows. */
+/** Returns the kinds of targeted faults that a scenario allows. */
 export function allowedKinds({
   envelopeFaults,
   timingFaults,

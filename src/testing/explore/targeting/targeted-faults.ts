@@ -1,4 +1,7 @@
-/** Writes down the faults that are aimed at a run, so that a plan repeats the run without aiming. */
+/**
+ * Records the targeted faults of a run, which the search chooses by watching its traffic, so that a
+ * plan can repeat the run without the search.
+ */
 import { defined } from '../../../common/base/defined.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
@@ -34,7 +37,7 @@ export class Arrivals {
 }
 
 /** The faults of one run. */
-export class AimedFaults {
+export class TargetedFaults {
   /** When the period of faults ends. */
   readonly endMs: number
   readonly #world: SimWorld

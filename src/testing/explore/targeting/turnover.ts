@@ -9,7 +9,7 @@ import type { SimWorld } from '../../simulation/sim-world.ts'
 import { shuffled } from '../shared/random-choice.ts'
 import type { Plan } from '../shared/plan.ts'
 import type { Scenario } from '../scenario.ts'
-import type { AimedFaults, Hit } from './targeted-faults.ts'
+import type { TargetedFaults, Hit } from './targeted-faults.ts'
 import { stepMsOf } from './arrange-plan.ts'
 import { Heartbeats, type NovelMessage, SeenMessages, kindOf } from './novel-messages.ts'
 import { allowedKinds, crashKindOf } from './tactics.ts'
@@ -37,13 +37,13 @@ interface Echo {
   readonly question: string
 }
 
-/** Aims the faults of a seed with a style of turnover. */
+/** Injects the faults of a seed with a style of turnover. */
 export class Turnover {
   /** Whether it has taken over from the other style of the seed. */
   isActive: boolean
   readonly #heartbeats = new Heartbeats()
   readonly #world: SimWorld
-  readonly #faults: AimedFaults
+  readonly #faults: TargetedFaults
   readonly #tactics: TurnoverTactics
   readonly #random: Random
   readonly #oneOf: OneOf
@@ -64,7 +64,7 @@ export class Turnover {
     world: SimWorld,
     scenario: Scenario,
     plan: Plan,
-    faults: AimedFaults,
+    faults: TargetedFaults,
     { tactics, random }: { readonly tactics: TurnoverTactics; readonly random: Random },
   ) {
     this.#world = world

@@ -54,8 +54,10 @@ interface Held {
 
 /** The faults on envelopes that are in force, and the envelopes that they hold. */
 export class EnvelopeFaults {
-  /** Returns further faults for an arriving envelope: the search aims them. */
-  aim: ((route: Route) => readonly EnvelopeFault[]) | undefined
+  /**
+   * Returns further faults for an arriving envelope. A search sets it to inject targeted faults.
+   */
+  targetedFaultsFor: ((route: Route) => readonly EnvelopeFault[]) | undefined
   /** Whether each fault that names an envelope has met one. */
   readonly met = new Map<EnvelopeFault, boolean>()
   /** The path of the last envelope of each name that has arrived from another node. */
@@ -121,7 +123,7 @@ export class EnvelopeFaults {
     for (const held of [...this.#held]) this.#release(held)
   }
 
-  /** Changes the delay of the envelope that a fault of `aim` holds. */
+  /** Changes the delay of the envelope that a fault of `targetedFaultsFor` holds. */
   reschedule(fault: EnvelopeFault, delayMs: number): void {
     for (const held of this.#held) {
       if (held.fault !== fault) continue
@@ -136,7 +138,7 @@ export class EnvelopeFaults {
     const from = envelope.pid
     const name = messageName(envelope)
     if (from !== to) this.#remember(name, from, to)
-    const isUnused = this.#phase === 'unused' && this.aim === undefined
+    const isUnused = this.#phase === 'unused' && this.targetedFaultsFor === undefined
     if (isUnused && this.onArrival === undefined && this.#isolated.length === 0) return true
     const route = { from, to, name, msgId: envelope.msgId }
     if (from !== to) this.onArrival?.(route)
@@ -144,7 +146,7 @@ export class EnvelopeFaults {
   }
 
   #apply(arrival: Arrival, route: Route, isSeparated: boolean): boolean {
-    const faults = [...this.#hits(route), ...(this.aim?.(route) ?? [])]
+    const faults = [...this.#hits(route), ...(this.targetedFaultsFor?.(route) ?? [])]
     const withholding =
       faults.find(({ action }) => action === 'drop') ??
       faults.find(({ action }) => action === 'delay' || action === 'reorder')

@@ -25,8 +25,8 @@ export interface Passage {
 
 /** The faults on fakes that are in force, and the passages that they hold. */
 export class CallFaults {
-  /** Returns further faults for a passage: the search aims them. */
-  aim: ((passage: Passage) => readonly CallFault[]) | undefined
+  /** Returns further faults for a passage. A search sets it to inject targeted faults. */
+  targetedFaultsFor: ((passage: Passage) => readonly CallFault[]) | undefined
   /** Whether each fault has met a passage. */
   readonly met = new Map<CallFault, boolean>()
   /** The methods that processes have called. */
@@ -71,7 +71,9 @@ export class CallFaults {
   pass(passage: Passage, waitMs: number, arrive: (isBroken: boolean) => void): void {
     const { clock } = this.#host
     const { leg, name, pid } = passage
-    const faults = this.#isStopped ? [] : [...this.#hits(passage), ...(this.aim?.(passage) ?? [])]
+    const faults = this.#isStopped
+      ? []
+      : [...this.#hits(passage), ...(this.targetedFaultsFor?.(passage) ?? [])]
     let isBroken = false
     let heldMs = 0
     for (const { action, delay } of faults) {

@@ -62,8 +62,8 @@ export function parseFault(text: string): readonly Fault[] {
   const words = text.trim().split(/\s+/)
   const example = withExamplePids(words.join(' '))
   if (example !== undefined && isFault(example)) return [{ type: 'role', text: words.join(' ') }]
-  const aimed = parseEnvelopeFault(words.join(' ')) ?? parseCallFault(words.join(' '))
-  if (aimed !== undefined) return [aimed]
+  const targeted = parseEnvelopeFault(words.join(' ')) ?? parseCallFault(words.join(' '))
+  if (targeted !== undefined) return [targeted]
   const faults = parseWords(words[0] ?? '', words.slice(1))
   if (faults !== undefined) return faults
   throw new ClusterError('FAULT_INVALID', `${quoted(text)} is not a fault; write one of:${WORDS}`)

@@ -6,7 +6,7 @@ import { type Scenario, explore, parsePlan, renderPlan } from '../../../../src/t
 import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
 import { fewerPeers, simplifyFaults } from '../../../../src/testing/explore/shrink/smaller-plans.ts'
 import { PROCESS_BUGS } from '../../../scenarios/planted/processes.ts'
-import { aimed, seeds } from '../targeting/targeted-runs.ts'
+import { targetedRun, seeds } from '../targeting/targeted-runs.ts'
 import { runPlan } from '../run-plan.ts'
 
 const SCENARIO = PROCESS_BUGS['a broadcast that is never relayed'].correct
@@ -14,7 +14,7 @@ const SLOW = { tags: 'slow' }
 
 const faultsOf = (more: Partial<Scenario>, count = 20): string[] =>
   seeds(count)
-    .flatMap((seed) => aimed({ ...SCENARIO, ...more }, seed).trace)
+    .flatMap((seed) => targetedRun({ ...SCENARIO, ...more }, seed).trace)
     .flatMap((event) => (event.type === 'fault' ? [event.fault] : []))
 
 describe('processFaults', () => {
@@ -33,14 +33,14 @@ describe('processFaults', () => {
     expect(faultsOf({ processFaults: false, faults: { everyMs: 300 } }).join()).not.toMatch(/losing|inbox-first/)
   })
 
-  it('aims no crash if the kinds allow only blackouts', SLOW, () => {
+  it('injects no crash if the kinds allow only blackouts', SLOW, () => {
     expect(faultsOf({ faults: { kinds: ['blackout'] } }).join()).not.toContain('losing')
   })
 
   it('keeps a process down for at most four times durationMs', SLOW, () => {
     const scenario: Scenario = { ...SCENARIO, faults: { kinds: ['crash'], everyMs: 1e9, durationMs: 100 } }
     const downsMs = seeds(30).flatMap((seed) => {
-      const { trace } = aimed(scenario, seed)
+      const { trace } = targetedRun(scenario, seed)
       const startOf = (pid: number, sinceMs: number) => trace.find((one) => one.type === 'started' && one.pid === pid && one.atMs > sinceMs)!
       return trace.flatMap((event) => (event.type === 'crashed' ? startOf(event.pid, event.atMs).atMs - event.atMs : []))
     })
@@ -50,7 +50,7 @@ describe('processFaults', () => {
   it('keeps to maxDown and spared', SLOW, () => {
     for (const seed of seeds(40)) {
       const down = new Set<number>()
-      for (const event of aimed({ ...SCENARIO, maxDown: 1, spared: [2] }, seed).trace) {
+      for (const event of targetedRun({ ...SCENARIO, maxDown: 1, spared: [2] }, seed).trace) {
         if (event.type === 'started') down.delete(event.pid)
         if (event.type !== 'crashed') continue
         expect(down.add(event.pid).size).toBe(1)
@@ -62,7 +62,7 @@ describe('processFaults', () => {
   it('crashes no process before the last late start, which would exceed maxDown', () => {
     const scenario: Scenario = { ...SCENARIO, maxDown: 1, faults: { kinds: ['crash', 'late-start'], swarm: false } }
     const early: Scenario = { ...scenario, commands: () => [1, 2, 3].map((pid) => ({ atMs: 10, pid, name: 'say' })) }
-    const runs = seeds(20).map((seed) => aimed(early, seed).trace.map((one) => (one.type === 'fault' ? one.fault : '')).join())
+    const runs = seeds(20).map((seed) => targetedRun(early, seed).trace.map((one) => (one.type === 'fault' ? one.fault : '')).join())
     expect(runs.filter((faults) => /crash.*late-start/.test(faults))).toEqual([])
     expect(runs.join()).toContain('losing')
   })
@@ -88,17 +88,17 @@ describe('processFaults', () => {
     const conditions = { delay: { kind: 'fixed', ms: 1 } } as const
     const scenario: Scenario = { peers: 3, untilMs: 100, processFaults: true, faults: { kinds: ['crash'] }, spared: [2, 3], conditions, protocol }
     const reached = seeds(200).map(
-      (seed) => aimed(scenario, seed).trace.filter((event) => event.type === 'received' && event.from === 1).length,
+      (seed) => targetedRun(scenario, seed).trace.filter((event) => event.type === 'received' && event.from === 1).length,
     )
     expect(new Set(reached)).toEqual(new Set([0, 1, 2]))
   })
 
-  it("aims at the library's own messages too", SLOW, () => {
+  it("targets the library's own messages too", SLOW, () => {
     const protocol: Scenario['protocol'] = (node) => onOneNode(node, 'job', () => NEVER)
     expect(faultsOf({ protocol, commands: undefined }, 10).join()).toContain('losing')
   })
 
-  it('ends the pauses that envelopeFaults aims in both orders', SLOW, () => {
+  it('ends the pauses that envelopeFaults injects in both orders', SLOW, () => {
     const faults = faultsOf({ envelopeFaults: ['delay'], faults: { kinds: ['pause'], everyMs: 1e9 } }, 40)
     const resumes = faults.filter((fault) => fault.startsWith('resume'))
     expect(new Set(resumes.map((fault) => fault.endsWith('inbox-first')))).toEqual(new Set([true, false]))
@@ -107,7 +107,7 @@ describe('processFaults', () => {
   it.each([false, true])('writes a line that repeats its run (envelopeFaults: %s)', SLOW, (envelopeFaults) => {
     const scenario = { ...SCENARIO, envelopeFaults }
     for (const seed of seeds(40)) {
-      const { plan, trace } = aimed(scenario, seed)
+      const { plan, trace } = targetedRun(scenario, seed)
       const again = runPlan(scenario, parsePlan(renderPlan(plan)), { keepTrace: true })
       // The search traces a held envelope before it knows for how long.
       const [first, second] = [trace, again.trace].map((events) => events.filter((event) => !('envelope' in event)))

@@ -61,7 +61,7 @@ describe('equal messages', () => {
       return [event, hit(event, text)]
     })
 
-  it('stay if a fault was aimed at them, but not if it has a probability', () => {
+  it('stay if a targeted fault has hit them, but not if it has a probability', () => {
     const events = struck(4, 'drop next beat 1>2')
     expect(fold([fault(0, 'delay 50% of envelopes 5ms'), ...events]).repeats).toEqual([])
     expect(fold([fault(0, 'drop 50% of envelopes'), ...events]).idle('fault')).toEqual([21, 31])

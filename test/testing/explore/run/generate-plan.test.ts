@@ -1,7 +1,7 @@
 /** What a seed makes of a scenario. */
 import { describe, expect, it } from 'vitest'
 import { arrangeAsyncPlan } from '../../../../src/testing/explore/targeting/arrange-async-plan.ts'
-import { generateCalmPlan, generatePlan, generateSmallPlan, isAimed, minPeersOf } from '../../../../src/testing/explore/run/generate-plan.ts'
+import { generateCalmPlan, generatePlan, generateSmallPlan, hasTargetedFaults, minPeersOf } from '../../../../src/testing/explore/run/generate-plan.ts'
 import type { Scenario } from '../../../../src/testing/explore/scenario.ts'
 import { seeds } from '../targeting/targeted-runs.ts'
 import { planOf } from '../events.ts'
@@ -37,8 +37,8 @@ it('a small plan has from minPeers nodes up to those of the scenario', () => {
   expect([1, 9].map(countsOf)).toEqual([new Set([1, 2, 3]), new Set([3])])
 })
 
-it('faults on envelopes or on fakes are aimed', () => {
-  expect([{}, { envelopeFaults: true }, { fakeFaults: true }].map((more) => isAimed({ ...idle, ...more }))).toEqual([false, true, true])
+it('faults on envelopes or on fakes are targeted', () => {
+  expect([{}, { envelopeFaults: true }, { fakeFaults: true }].map((more) => hasTargetedFaults({ ...idle, ...more }))).toEqual([false, true, true])
 })
 
 describe('an async plan', () => {

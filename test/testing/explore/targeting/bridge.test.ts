@@ -7,7 +7,7 @@ import type { Scenario } from '../../../../src/testing.ts'
 import { isInRounds } from '../../../../src/testing/explore/targeting/rounds.ts'
 import { tacticsOf } from '../../../../src/testing/explore/targeting/tactics.ts'
 import { turnoverOf } from '../../../../src/testing/explore/targeting/turnover-tactics.ts'
-import { aimed, seeds } from './targeted-runs.ts'
+import { targetedRun, seeds } from './targeted-runs.ts'
 
 const QUARTER_MS = 500
 const Beats = defineTopic({ name: 'beats', value: z.number() })
@@ -33,7 +33,7 @@ function quartersWithDrops(sends: rx.Observable<unknown>, fromMs: number): numbe
     const { hasBridge, start } = tacticsOf(one).tactics
     return hasBridge && start === 0 && !turnoverOf(scenario, one) && !isInRounds(scenario, one)
   })
-  const { trace } = aimed(scenario, seed!)
+  const { trace } = targetedRun(scenario, seed!)
   const drops = trace.filter(({ type, atMs }) => type === 'fault' && atMs >= fromMs)
   const ofEnvelopes = drops.filter((event) => 'envelope' in event)
   return [...new Set(ofEnvelopes.map(({ atMs }) => 1 + Math.floor(atMs / QUARTER_MS)))]

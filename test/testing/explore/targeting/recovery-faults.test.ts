@@ -13,7 +13,7 @@ import { recoveryStyleOf } from '../../../../src/testing/explore/targeting/recov
 import { seedsLike } from '../../../../src/testing/explore/targeting/turnover-tactics.ts'
 import { checkScenario } from '../../../../src/testing/explore/search/check-scenario.ts'
 import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
-import { aimed, seeds } from './targeted-runs.ts'
+import { targetedRun, seeds } from './targeted-runs.ts'
 import { runPlan } from '../run-plan.ts'
 
 const RECOVERY_MS = 150
@@ -40,7 +40,7 @@ function seedsOf(style: string | undefined, of: Scenario): number[] {
 
 function runsWith(options: Partial<Scenario>) {
   const changed = { ...scenario, ...options }
-  return seedsOf('stragglers', changed).map((seed) => aimed(changed, seed))
+  return seedsOf('stragglers', changed).map((seed) => targetedRun(changed, seed))
 }
 
 /** Lists the arrivals, crashes and recoveries between the question and the healing. */
@@ -140,7 +140,7 @@ describe('a leader whose followers pull', () => {
       return silence.pipe(rx.tap(() => outbox.next({ pid: 3, msg: `lead-${++length}` })))
     },
   }
-  const runsOf = (of: Scenario) => seedsOf('successors', of).map((seed) => aimed(of, seed))
+  const runsOf = (of: Scenario) => seedsOf('successors', of).map((seed) => targetedRun(of, seed))
 
   it(
     'is isolated while one lacks its entry, and then so is its successor',

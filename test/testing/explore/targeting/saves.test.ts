@@ -25,9 +25,9 @@ const scenario: Scenario = {
 
 it.each([false, true])('reach the second half of it, in rounds: %s', { tags: 'slow' }, (inRounds) => {
   const lastCrashMs = (seed: number) => {
-    const aims: TimedFault[] = []
-    runPlan(scenario, generatePlan(scenario, seed), { aims })
-    return Math.max(0, ...aims.filter(({ fault }) => /crash|power-off/.test(fault.type)).map(({ atMs }) => atMs))
+    const targetedFaults: TimedFault[] = []
+    runPlan(scenario, generatePlan(scenario, seed), { targetedFaults })
+    return Math.max(0, ...targetedFaults.filter(({ fault }) => /crash|power-off/.test(fault.type)).map(({ atMs }) => atMs))
   }
   const times = seeds(200).filter((seed) => isInRounds(scenario, seed) === inRounds).slice(0, 20).map(lastCrashMs)
   const crashed = times.filter((atMs) => atMs > 0)

@@ -1,6 +1,6 @@
-/** As much of a world as the aiming of faults needs, with a time that the test sets. */
+/** As much of a world as targeted fault injection needs, with a time that the test sets. */
 import type { SentEvent } from '../../../../src/node/recording/trace-event.ts'
-import { AimedFaults } from '../../../../src/testing/explore/targeting/targeted-faults.ts'
+import { TargetedFaults } from '../../../../src/testing/explore/targeting/targeted-faults.ts'
 import type { Route } from '../../../../src/testing/simulation/envelopes/envelope-faults.ts'
 import { messageName } from '../../../../src/testing/simulation/envelopes/message-name.ts'
 import { renderFault } from '../../../../src/testing/simulation/faults/fault-syntax.ts'
@@ -32,5 +32,5 @@ export function stubWorld(peers = 3) {
   }
   const world = stub as unknown as SimWorld
   const faults: TimedFault[] = []
-  return { stub, world, tasks, injected, rescheduledMs, isolated, faults, aimed: new AimedFaults(world, faults, 1_000) }
+  return { stub, world, tasks, injected, rescheduledMs, isolated, faults, targeted: new TargetedFaults(world, faults, 1_000) }
 }

@@ -1,4 +1,4 @@
-/** Aimed faults are written down so that a plan hits the same envelopes. */
+/** Targeted faults are written down so that a plan hits the same envelopes. */
 import { describe, expect, it } from 'vitest'
 import { Arrivals } from '../../../../src/testing/explore/targeting/targeted-faults.ts'
 import { Heartbeats, SeenMessages, kindOf } from '../../../../src/testing/explore/targeting/novel-messages.ts'
@@ -15,33 +15,33 @@ describe('a fault', () => {
   })
 
   it('names the message and the path of its envelope', () => {
-    const { aimed, faults } = stubWorld()
-    const arrived = (from: number, to: number, name: string) => aimed.arrived(routeOf(sent(0, from, to, name)))
+    const { targeted, faults } = stubWorld()
+    const arrived = (from: number, to: number, name: string) => targeted.arrived(routeOf(sent(0, from, to, name)))
     arrived(1, 2, 'put')('drop')
     for (const other of [arrived(1, 3, 'put'), arrived(3, 2, 'put'), arrived(1, 2, 'get')]) other('delay', 5)
     arrived(1, 2, 'put')('crash', 9, 2)
     expect(textsOf(faults)).toEqual(['0 drop next put 1>2', '0 delay next put 1>3 5ms', '0 delay next put 3>2 5ms', '0 delay next get 1>2 5ms', '0 crash 2 for 9ms after 2nd put 1>2'])
-    expect(aimed.count).toBe(5)
+    expect(targeted.count).toBe(5)
   })
 
   it('is injected at the next free tenth of a millisecond, until the faults end', () => {
-    const { stub, aimed, faults, tasks, injected } = stubWorld()
+    const { stub, targeted, faults, tasks, injected } = stubWorld()
     const heal = { type: 'heal' } as const
     stub.nowMs = 10.25
-    expect([5, 5, 5, 989.7].map((inMs) => aimed.inject([heal], inMs))).toEqual([15.3, 15.301, 15.302, 1_000])
+    expect([5, 5, 5, 989.7].map((inMs) => targeted.inject([heal], inMs))).toEqual([15.3, 15.301, 15.302, 1_000])
     expect(textsOf(faults)).toEqual(['15.3 heal', '15.301 heal', '15.302 heal'])
     for (const { run } of tasks) run()
     expect(injected).toEqual([heal, heal, heal])
   })
 
   it('gets the delay that its envelope has had in the end', () => {
-    const { stub, aimed, faults, rescheduledMs } = stubWorld()
+    const { stub, targeted, faults, rescheduledMs } = stubWorld()
     stub.nowMs = 60
-    const add = aimed.arrived(routeOf(sent(60, 1, 2, 'put')))
+    const add = targeted.arrived(routeOf(sent(60, 1, 2, 'put')))
     const [, held] = [add('duplicate'), add('delay', 900)]
     stub.nowMs = 70.25
     stub.clock.at(72.3, () => {})
-    expect(aimed.release(held, 2)).toBeCloseTo(72.301, 6)
+    expect(targeted.release(held, 2)).toBeCloseTo(72.301, 6)
     expect(textsOf(faults)).toEqual(['10 duplicate next put 1>2', '10 delay next put 1>2 12.301ms'])
     expect(rescheduledMs).toEqual([12.301])
   })

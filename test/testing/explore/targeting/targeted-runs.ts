@@ -1,8 +1,8 @@
-/** Runs with the faults that the search aims. */
+/** Runs with targeted fault injection. */
 import { generatePlan } from '../../../../src/testing/explore/run/generate-plan.ts'
 import { runPlan } from '../run-plan.ts'
 import { type Scenario } from '../../../../src/testing.ts'
 
-export const aimed = (scenario: Scenario, seed: number) =>
-  runPlan(scenario, generatePlan(scenario, seed), { aims: [], keepTrace: true })
+export const targetedRun = (scenario: Scenario, seed: number) =>
+  runPlan(scenario, generatePlan(scenario, seed), { targetedFaults: [], keepTrace: true })
 export const seeds = (count: number) => Array.from({ length: count }, (_, index) => index + 1)

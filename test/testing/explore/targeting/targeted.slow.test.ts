@@ -6,9 +6,9 @@ import { runPlan } from '../run-plan.ts'
 import { explore, parsePlan, renderPlan, replay } from '../../../../src/testing.ts'
 import { commitScenario, electionScenario, paxosScenario } from '../../../scenarios/consensus/examples.ts'
 import { CONSENSUS_BUGS, type Example, consensusScenario } from '../../../scenarios/consensus/planted-bugs.ts'
-import { aimed, seeds } from './targeted-runs.ts'
+import { targetedRun, seeds } from './targeted-runs.ts'
 
-describe('aimed faults', () => {
+describe('targeted faults', () => {
   it.each([
     ['Paxos', paxosScenario],
     ['two-phase commit', commitScenario],
@@ -17,7 +17,7 @@ describe('aimed faults', () => {
     const history = ({ trace }: ReturnType<typeof runPlan>) =>
       trace.filter(({ type }) => type !== 'fault').map((event) => JSON.stringify(event))
     for (const seed of seeds(15)) {
-      const run = aimed(scenario, seed)
+      const run = targetedRun(scenario, seed)
       expect(run.violation).toBeUndefined()
       const again = runPlan(scenario, parsePlan(renderPlan(run.plan)), { keepTrace: true })
       expect(history(again).join('\n') === history(run).join('\n'), `seed ${seed}`).toBe(true)

@@ -2,13 +2,13 @@
 import { describe, expect, it } from 'vitest'
 import { type Scenario, replay } from '../../../../src/testing.ts'
 import { commitScenario } from '../../../scenarios/consensus/examples.ts'
-import { aimed, seeds } from './targeted-runs.ts'
+import { targetedRun, seeds } from './targeted-runs.ts'
 import { RELAY } from '../relay.ts'
 
-describe('aimed faults', () => {
+describe('targeted faults', () => {
   it('are only those that the scenario allows', () => {
     const scenario: Scenario = { ...commitScenario, envelopeFaults: ['drop'], faults: false }
-    const faults = seeds(30).flatMap((seed) => aimed(scenario, seed).plan.faults)
+    const faults = seeds(30).flatMap((seed) => targetedRun(scenario, seed).plan.faults)
     const words = faults.map(({ fault }) =>
       fault.type === 'isolate' ? 'drop' : fault.type === 'envelope' && fault.path?.from !== fault.path?.to ? fault.action : fault,
     )

@@ -18,10 +18,10 @@ const CALM: TurnoverTactics = { needsLeader: false, payload: 0, answers: 0, kind
 const put = (atMs: number, pid: number, to: number, entry = atMs) => sent(atMs, pid, to, { type: 'put', entries: [entry] })
 
 /** A network delay is 2 ms, and every random number is `draw`. */
-function aiming(tactics: Partial<TurnoverTactics>, more: Partial<Scenario> & { peers?: number } = {}, draw = 0.5) {
+function withTurnover(tactics: Partial<TurnoverTactics>, more: Partial<Scenario> & { peers?: number } = {}, draw = 0.5) {
   const parts = stubWorld(more.peers)
   const plan = planOf('until 2000; healed 1000; delay 2ms')
-  const turnover = new Turnover(parts.world, { ...idle, ...more }, plan, parts.aimed, { tactics: { ...CALM, ...tactics }, random: () => draw })
+  const turnover = new Turnover(parts.world, { ...idle, ...more }, plan, parts.targeted, { tactics: { ...CALM, ...tactics }, random: () => draw })
   /** Returns all faults so far. */
   const after = (...events: readonly TraceEvent[]) => {
     for (const event of events) {
@@ -35,7 +35,7 @@ function aiming(tactics: Partial<TurnoverTactics>, more: Partial<Scenario> & { p
 
 describe('a novel message with a payload', () => {
   it.each([['unheard', 10.1], ['unanswered', 13.1], ['answered', 30.1]] as const)('isolates its sender %s at %d ms', (moment, atMs) => {
-    expect(aiming({ payload: 1, moments: [moment] }).after(put(10, 2, 1))).toEqual([`${atMs} isolate 2`])
+    expect(withTurnover({ payload: 1, moments: [moment] }).after(put(10, 2, 1))).toEqual([`${atMs} isolate 2`])
   })
 
   it.each<[string, TraceEvent]>([
@@ -46,32 +46,32 @@ describe('a novel message with a payload', () => {
     ['a message of a spared node', put(10, 3, 1)],
     ['a message of an isolated node', put(10, 2, 1)],
   ])('is not %s', (_, event) => {
-    const { after, isolated } = aiming({ payload: 1 }, { spared: [3] })
+    const { after, isolated } = withTurnover({ payload: 1 }, { spared: [3] })
     isolated.push(2)
     expect(after(event)).toEqual([])
   })
 
   it('is new again after a restart', () => {
-    expect(aiming({ payload: 1 }).after(put(10, 1, 2, 7), put(20, 1, 3, 7), started(25, 1), put(37, 1, 2, 7))).toEqual(['10.1 isolate 1', '37.1 isolate 1'])
+    expect(withTurnover({ payload: 1 }).after(put(10, 1, 2, 7), put(20, 1, 3, 7), started(25, 1), put(37, 1, 2, 7))).toEqual(['10.1 isolate 1', '37.1 isolate 1'])
   })
 
   it('waits for the move that is under way, and for the dwell after it', () => {
-    const { after } = aiming({ payload: 1, moments: ['answered'], dwell: 0.5 })
+    const { after } = withTurnover({ payload: 1, moments: ['answered'], dwell: 0.5 })
     expect(after(put(10, 1, 2), put(380, 2, 1), put(381, 3, 1))).toEqual(['30.1 isolate 1', '401.1 isolate 3'])
   })
 
   it('counts for less after 24 of its kind', () => {
-    expect(aiming({ payload: 1 }).after(...rounds(60, (atMs) => put(atMs, 1, 2)))).toHaveLength(47)
+    expect(withTurnover({ payload: 1 }).after(...rounds(60, (atMs) => put(atMs, 1, 2)))).toHaveLength(47)
   })
 
   it('is left alone after 200 faults', () => {
-    expect(aiming({ payload: 1 }, {}, 0).after(...rounds(210, (atMs) => put(atMs / 10, 1, 2)))).toHaveLength(200)
+    expect(withTurnover({ payload: 1 }, {}, 0).after(...rounds(210, (atMs) => put(atMs / 10, 1, 2)))).toHaveLength(200)
   })
 
   it('includes what a leader sends between its heartbeats, but not their counters', () => {
     const beats = rounds(4, (atMs, count) => sent(atMs, 1, 2, { type: 'beat', count }))
-    expect(aiming({ payload: 1 }).after(...beats, sent(45, 1, 2, 'flat'))).toEqual(['45.1 isolate 1'])
-    expect(aiming({ kinds: 1 }).after(...beats)).toEqual(['10.1 isolate 1', '20.1 isolate 1'])
+    expect(withTurnover({ payload: 1 }).after(...beats, sent(45, 1, 2, 'flat'))).toEqual(['45.1 isolate 1'])
+    expect(withTurnover({ kinds: 1 }).after(...beats)).toEqual(['10.1 isolate 1', '20.1 isolate 1'])
   })
 
   it.each<[Scenario['faults'], string[]]>([
@@ -79,21 +79,21 @@ describe('a novel message with a payload', () => {
     [{ kinds: ['crash'] }, ['10.1 crash 1', '10.1 restart 1']],
     [false, []],
   ])('restarts its sender as hard as %j allows', (faults, restart) => {
-    expect(aiming({ payload: 1, restart: 1 }, { faults }).after(put(10, 1, 2))).toEqual(['10.1 isolate 1', ...restart])
+    expect(withTurnover({ payload: 1, restart: 1 }, { faults }).after(put(10, 1, 2))).toEqual(['10.1 isolate 1', ...restart])
   })
 
   it('may be forgotten by its sender, while a node that can hear it is isolated', () => {
     const restart = ['10.1 power-off 1', '10.1 restart 1']
     const tactics = { payload: 1, forget: 1 }
-    expect(aiming(tactics).after(put(10, 1, 2))).toEqual([...restart, '70.1 isolate 2'])
-    const { after, isolated } = aiming(tactics, {}, 0)
+    expect(withTurnover(tactics).after(put(10, 1, 2))).toEqual([...restart, '70.1 isolate 2'])
+    const { after, isolated } = withTurnover(tactics, {}, 0)
     isolated.push(2)
     expect(after(put(10, 1, 2))).toEqual([...restart, '13.1 isolate 3'])
-    expect(aiming(tactics, { spared: [2, 3] }).after(put(10, 1, 2))).toEqual(restart)
+    expect(withTurnover(tactics, { spared: [2, 3] }).after(put(10, 1, 2))).toEqual(restart)
   })
 
   it.each([[4, 1], [5, 2], [7, 3]])('of one of %i nodes isolates %i, which leaves a majority', (peers, count) => {
-    const { after, faults } = aiming({ payload: 1 }, { peers })
+    const { after, faults } = withTurnover({ payload: 1 }, { peers })
     after(put(10, peers, 1))
     const { pids } = faults[0]!.fault as { pids: readonly number[] }
     expect([new Set(pids).size, pids.at(-1)]).toEqual([count, peers])
@@ -101,12 +101,12 @@ describe('a novel message with a payload', () => {
 })
 
 it('any other novel message is fatal for some kinds, and otherwise rarely', () => {
-  expect(aiming({ kinds: 1 }).after(output(10, 1, 'a'), output(20, 1, 'a'), sent(30, 2, 1, 'b'))).toEqual(['10.1 isolate 1', '30.1 isolate 2'])
-  expect([0.019, 0.02].map((draw) => aiming({}, {}, draw).after(output(10, 1, 'a')).length)).toEqual([1, 0])
+  expect(withTurnover({ kinds: 1 }).after(output(10, 1, 'a'), output(20, 1, 'a'), sent(30, 2, 1, 'b'))).toEqual(['10.1 isolate 1', '30.1 isolate 2'])
+  expect([0.019, 0.02].map((draw) => withTurnover({}, {}, draw).after(output(10, 1, 'a')).length)).toEqual([1, 0])
 })
 
 it('an answer is what goes back within ten network delays', () => {
-  const answered = (question: SentEvent, answer: SentEvent) => aiming({ answers: 1 }).after(arrival(question), answer)
+  const answered = (question: SentEvent, answer: SentEvent) => withTurnover({ answers: 1 }).after(arrival(question), answer)
   expect(answered(put(9, 1, 2), sent(30, 2, 1, 'ok'))).toEqual(['30.1 isolate 2'])
   expect(answered(put(9, 1, 2), sent(31, 2, 1, 'ok'))).toEqual([])
   expect(answered(put(9, 1, 2), sent(30, 2, 3, 'ok'))).toEqual([])
@@ -117,22 +117,22 @@ describe('the start', () => {
   const beats = rounds(3, (atMs) => put(atMs, 1, 3))
 
   it('may have a node isolated', () => {
-    expect(aiming({ startsIsolated: true }).after()).toEqual(['0.1 isolate 2'])
-    expect(aiming({ startsIsolated: true }, { spared: [1, 2, 3] }).after()).toEqual([])
+    expect(withTurnover({ startsIsolated: true }).after()).toEqual(['0.1 isolate 2'])
+    expect(withTurnover({ startsIsolated: true }, { spared: [1, 2, 3] }).after()).toEqual([])
   })
 
   it('may wait for heartbeats, and then isolates their receiver', () => {
-    const { turnover, after } = aiming({ needsLeader: true, startsIsolated: true, kinds: 1 })
+    const { turnover, after } = withTurnover({ needsLeader: true, startsIsolated: true, kinds: 1 })
     expect([after(output(1, 1, 'a'), ...beats.slice(0, 2)), turnover.isActive]).toEqual([[], false])
     expect([after(...beats.slice(2)), turnover.isActive]).toEqual([['30.1 isolate 3'], true])
-    expect(aiming({ needsLeader: true, startsIsolated: true }, { spared: [3] }).after(...beats)).toEqual([])
-    expect(aiming({ needsLeader: true, payload: 1 }).after(...beats)).toEqual([])
+    expect(withTurnover({ needsLeader: true, startsIsolated: true }, { spared: [3] }).after(...beats)).toEqual([])
+    expect(withTurnover({ needsLeader: true, payload: 1 }).after(...beats)).toEqual([])
   })
 })
 
 describe('an echo', () => {
   function echoing(more: Partial<Scenario> = {}, isolated: readonly number[] = [], echo = 1, question = put(9, 1, 2)) {
-    const parts = aiming({ echo }, more as object)
+    const parts = withTurnover({ echo }, more as object)
     const answer = sent(10, 2, 1, 'ok')
     parts.isolated.push(...isolated)
     parts.after(arrival(question), answer)
@@ -180,7 +180,7 @@ describe('the seeds', () => {
     const scenario: Scenario = { peers: 3, untilMs: 300, faults: false, envelopeFaults: true, protocol }
     const effects = (trace: readonly TraceEvent[]) => trace.filter((event) => !('envelope' in event))
     for (const seed of seeds(8)) {
-      const { plan, trace } = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, aims: [] })
+      const { plan, trace } = runPlan(scenario, generatePlan(scenario, seed), { keepTrace: true, targetedFaults: [] })
       const isIsolated = plan.faults.some(({ fault }) => fault.type === 'isolate')
       if (tacticsOf(seed)?.payload === 1 || tacticsOf(seed) === undefined) expect(isIsolated).toBe(tacticsOf(seed) !== undefined)
       expect(effects(runPlan(scenario, parsePlan(renderPlan(plan)), { keepTrace: true }).trace)).toEqual(effects(trace))
