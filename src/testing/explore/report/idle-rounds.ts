@@ -108,10 +108,11 @@ function streamsOf(
   const lives = new Map<Pid, number>()
   const timedSinceMs = new Map<Pid, number | undefined>()
   const timed = new Set<TraceEvent | undefined>()
-  const standing = new Set<string>()
+  const probabilistic = new Set<string>()
   for (const [position, event] of events.entries()) {
     const envelope = envelopes.get(event)
-    if (event.type === 'fault' && event.fault.includes('% of ')) standing.add(fateOf(event.fault))
+    if (event.type === 'fault' && event.fault.includes('% of '))
+      probabilistic.add(fateOf(event.fault))
     if (!('pid' in event)) continue
     const { type, pid, atMs } = event
     if (type === 'started') lives.set(pid, position)
@@ -125,7 +126,7 @@ function streamsOf(
     if (isTimed) timed.add(event)
     const { hits = [], arrivals = [] } = envelope ?? {}
     const isTargeted = hits.some(
-      (hit) => !isLostToIsolation(hit) && !standing.has(fateOf(hit.fault)),
+      (hit) => !isLostToIsolation(hit) && !probabilistic.has(fateOf(hit.fault)),
     )
     const fate = isTargeted
       ? `${position}`

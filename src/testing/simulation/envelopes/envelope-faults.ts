@@ -70,7 +70,7 @@ export class EnvelopeFaults {
   /** Faults that hit once, and how many envelopes each still waits for. */
   #armed: { readonly fault: EnvelopeFault; left: number }[] = []
   /** Faults with a probability, by their text without it. */
-  readonly #standing = new Map<string, EnvelopeFault>()
+  readonly #probabilistic = new Map<string, EnvelopeFault>()
   readonly #held = new Set<Held>()
   /** What has arrived since the first fault, for the error of a fault that hits nothing. */
   readonly #seen = new Map<string, Set<string>>()
@@ -92,8 +92,8 @@ export class EnvelopeFaults {
       return
     }
     const key = renderFault({ ...fault, probability: 0, delay: undefined })
-    if (fault.probability === 0) this.#standing.delete(key)
-    else this.#standing.set(key, fault)
+    if (fault.probability === 0) this.#probabilistic.delete(key)
+    else this.#probabilistic.set(key, fault)
   }
 
   /** The nodes that exchange no envelopes with the others. */
@@ -114,7 +114,7 @@ export class EnvelopeFaults {
   /** Ends the isolation, and the faults that have a probability. */
   heal(): void {
     this.#isolated = []
-    this.#standing.clear()
+    this.#probabilistic.clear()
   }
 
   /** Ends all faults for good, and lets the held envelopes arrive. */
@@ -196,7 +196,7 @@ export class EnvelopeFaults {
     const due = this.#armed.filter((armed) => matches(armed.fault, route) && --armed.left === 0)
     for (const { fault } of due) this.met.set(fault, true)
     if (due.length > 0) this.#armed = this.#armed.filter(({ left }) => left > 0)
-    const drawn = [...this.#standing.values()].filter(
+    const drawn = [...this.#probabilistic.values()].filter(
       (fault) => matches(fault, route) && this.#random() < (fault.probability ?? 0),
     )
     return [...due.map(({ fault }) => fault), ...drawn]

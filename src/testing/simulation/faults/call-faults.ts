@@ -36,7 +36,7 @@ export class CallFaults {
   /** Faults that hit once, and how many passages each still waits for. */
   #armed: { readonly fault: CallFault; readonly fromMs: number; left: number }[] = []
   /** Faults with a probability, by their text without it. */
-  readonly #standing = new Map<string, CallFault>()
+  readonly #probabilistic = new Map<string, CallFault>()
   readonly #held = new Set<() => void>()
   #isStopped = false
 
@@ -51,13 +51,13 @@ export class CallFaults {
     if (probability !== 0) this.met.set(fault, false)
     if (probability === undefined) return void this.#armed.push({ fault, fromMs, left: nth })
     const key = renderCallFault({ ...fault, probability: 0, delay: undefined })
-    if (probability === 0) this.#standing.delete(key)
-    else this.#standing.set(key, fault)
+    if (probability === 0) this.#probabilistic.delete(key)
+    else this.#probabilistic.set(key, fault)
   }
 
   /** Ends the faults that have a probability. */
   heal(): void {
-    this.#standing.clear()
+    this.#probabilistic.clear()
   }
 
   /** Ends all faults for good, and lets what they hold arrive. */
@@ -112,9 +112,11 @@ export class CallFaults {
       .filter((one) => one.fromMs <= nowMs && matches(one.fault, passage) && --one.left === 0)
       .map(({ fault }) => fault)
     if (due.length > 0) this.#armed = this.#armed.filter(({ left }) => left > 0)
-    const standing = [...this.#standing.values()].filter((fault) => matches(fault, passage))
-    for (const fault of [...due, ...standing]) this.met.set(fault, true)
-    return [...due, ...standing.filter(({ probability = 0 }) => this.#random() < probability)]
+    const probabilistic = [...this.#probabilistic.values()].filter((fault) =>
+      matches(fault, passage),
+    )
+    for (const fault of [...due, ...probabilistic]) this.met.set(fault, true)
+    return [...due, ...probabilistic.filter(({ probability = 0 }) => this.#random() < probability)]
   }
 
   #disturb(action: 'crash' | 'pause', pid: Pid, forMs: number | undefined): void {
