@@ -347,7 +347,7 @@ it('starts each event of a burst without what the one before has entered', () =>
     expect([seen.length, new Set(seen)]).toEqual([2_000, new Set([undefined])])
   }))
 
-it('keeps a request behind its event while other events are held for a silent instance', () =>
+it('keeps a request behind its event while other events are parked for a silent instance', () =>
   runWith({})(KEY, async ({ world, client, serve }) => {
     const silent = world.as(2, (node) => new ClusterServer({ node, service: 'mail' }))
     silent.addHandler('audit', async () => {}, true)

@@ -40,7 +40,7 @@ const eventually = (check: () => void) => vi.waitFor(check, { timeout: 30_000, i
 /** Undefined in the cases of the plain client. */
 let recipe: Awaited<ReturnType<typeof recipeCluster>> | undefined
 /** What a close logs of the one event that the silent instance was sent before the case began. */
-const HELD_EVENT_DROPPED = 'dropped 1 event for the silent service "a": the client was closed'
+const PARKED_EVENT_DROPPED = 'dropped 1 event for the silent service "a": the client was closed'
 function clientOf(options?: object) {
   if (recipe && options === undefined) return recipe.client
   return new ClusterClient({ node: nodes[0]!, ...(recipe ? { decoupled: true } : { service: 'a', timeoutMs: 50_000 }), ...options })
@@ -79,7 +79,7 @@ describe.each(['plain', ...STATES] as const)('a client that is %s', (state) => {
   // An instance counts as lost only after seconds, so the clusters of all cases wait together.
   // oxlint-disable-next-line no-empty-pattern -- Vitest reads the fixtures from this pattern
   beforeAll(async ({}, { tasks }) => {
-    const error = (message: unknown, ...rest: unknown[]) => message === HELD_EVENT_DROPPED || QUIET.logger.error(message, ...rest)
+    const error = (message: unknown, ...rest: unknown[]) => message === PARKED_EVENT_DROPPED || QUIET.logger.error(message, ...rest)
     Logger.overrideLogger({ ...QUIET.logger, error })
     if (state === 'beside a silent instance') prepared = await Promise.all(tasks.map(open))
   })

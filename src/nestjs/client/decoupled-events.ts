@@ -28,7 +28,7 @@ import { EVENT_BYTES, type EventWindow, type Sending } from '../shared/event-win
 import { usersOf } from '../shared/node-users.ts'
 import { defineService } from '../shared/service.ts'
 import { DroppedEvents } from './dropped-events.ts'
-import { type HeldEvents, NO_ROOM } from './held-events.ts'
+import { type ParkedEvents, NO_ROOM } from './parked-events.ts'
 
 /** How often a slowed sender or a close looks at the instances: too short for anyone to notice. */
 const POLL_MS = 20
@@ -65,7 +65,7 @@ export class DecoupledEvents {
   readonly #offerName: string
   readonly #providers: Observable<readonly Pid[]>
   readonly #window: EventWindow
-  readonly #held: HeldEvents | undefined
+  readonly #parked: ParkedEvents | undefined
   readonly #dropped: DroppedEvents
   readonly #pending = new ChurnSet<Event>()
   /** The pending events whose `emit` waits for room. */
@@ -82,7 +82,7 @@ export class DecoupledEvents {
   /** Open until each reachable peer has sent its offers, which a busy one does late. */
   readonly #syncing: Subscription
 
-  constructor(node: ClusterNode, service: string, window: EventWindow, held?: HeldEvents) {
+  constructor(node: ClusterNode, service: string, window: EventWindow, parked?: ParkedEvents) {
     this.#node = node
     this.#flow = flowOf('ClusterClient', node)
     this.#service = service
@@ -93,7 +93,7 @@ export class DecoupledEvents {
       .pipe(takeUntil(node.closed))
       .subscribe()
     this.#window = window
-    this.#held = held
+    this.#parked = parked
     this.#dropped = new DroppedEvents(this.#flow, `the service "${service}"`)
   }
 
@@ -232,7 +232,7 @@ export class DecoupledEvents {
   }
 
   #admit(event: Event): void {
-    const isFull = this.#bytes + (this.#held?.keptBytes ?? 0) >= this.#bytesMax
+    const isFull = this.#bytes + (this.#parked?.keptBytes ?? 0) >= this.#bytesMax
     if (isFull && !this.#isAnswering) {
       this.#pending.delete(event)
       event.meter.fail(event.startMs, NO_ROOM)

@@ -18,7 +18,7 @@ import { PatternMeters } from '../shared/pattern-meters.ts'
 import { RouteWatch } from '../shared/route-watch.ts'
 import { PATTERN_BYTES_MAX, type Route, type Routes, canAnnounce } from '../shared/routes.ts'
 import type { Packet } from '../shared/service.ts'
-import type { Holder } from './held-events.ts'
+import type { ParkingClient } from './parked-events.ts'
 import {
   type CallerOptions,
   EVENT,
@@ -44,7 +44,7 @@ export class PatternCaller {
   readonly #normalize: (pattern: ReadPacket['pattern']) => string
   readonly #watch: RouteWatch
   /** Present if events wait for an instance that stalls. */
-  readonly #holder: Holder | undefined
+  readonly #parking: ParkingClient | undefined
   readonly #callers = new Map<string, ServiceCaller>()
   /** The requests that wait for a service with their pattern, and the contexts of their callers. */
   readonly #waiting = new Map<Reply, Context>()
@@ -60,13 +60,13 @@ export class PatternCaller {
   constructor(
     options: CallerOptions,
     normalize: (pattern: ReadPacket['pattern']) => string,
-    holder: Holder | undefined,
+    parking: ParkingClient | undefined,
   ) {
     this.#options = options
     this.#normalize = normalize
     this.#meters = new PatternMeters(options.node, 'caller', NO_SERVICE)
-    this.#holder = holder
-    this.#watch = holder?.watch ?? new RouteWatch(options.node)
+    this.#parking = parking
+    this.#watch = parking?.watch ?? new RouteWatch(options.node)
     // The first call may come while NATS is away, and would then find no service.
     if (servicesOf(options.node)?.busRoster !== undefined) this.#watch.follow()
   }
@@ -176,12 +176,12 @@ export class PatternCaller {
     if (silent.length === 0 || !canAnnounce(subject))
       return `no running service handles the pattern "${subject}", so its events are dropped${adviceFor(subject)}`
     const { decoupled, timeoutMs } = this.#options
-    const mayHold =
+    const mayPark =
       mesh?.canKeepDebts === true && !mesh.keepsDebts && (decoupled || timeoutMs === undefined)
     return (
       `the events of the pattern "${subject}" are dropped, and their service may be on a node that ` +
       `is silent (${silent.join(', ')})` +
-      (mayHold ? ': set maxStallMs above the longest stall on both nodes to keep such events' : '')
+      (mayPark ? ': set maxStallMs above the longest stall on both nodes to keep such events' : '')
     )
   }
 
@@ -213,7 +213,7 @@ export class PatternCaller {
   #callerOf({ service }: Route): ServiceCaller {
     let caller = this.#callers.get(service)
     if (caller === undefined) {
-      caller = new ServiceCaller(this.#options, service, this.#holder)
+      caller = new ServiceCaller(this.#options, service, this.#parking)
       this.#callers.set(service, caller)
     }
     return caller

@@ -32,8 +32,8 @@ import {
   defineService,
 } from '../shared/service.ts'
 import { DecoupledEvents } from './decoupled-events.ts'
-import { HeldEvents, type Holder, mayHaveTaken } from './held-events.ts'
 import { LateRequests } from './late-requests.ts'
+import { ParkedEvents, type ParkingClient, mayHaveTaken } from './parked-events.ts'
 
 /** The default of the option `timeoutMs`. */
 export const TIMEOUT_MS = 5_000
@@ -61,13 +61,13 @@ export interface Outgoing extends Pick<CallPolicy, 'avoids'> {
   readonly subject: string | undefined
   /** The JSON of its `Packet`. */
   readonly text: string
-  /** Set for an event that may be held, or is decoupled. */
+  /** Set for an event that may be parked, or is decoupled. */
   readonly attempts?: Attempts | undefined
 }
 
 /** Balances requests and events over the instances of a service. */
 export class ServiceCaller {
-  readonly #held: HeldEvents | undefined
+  readonly #parked: ParkedEvents | undefined
   readonly decoupled: DecoupledEvents | undefined
   readonly #options: CallerOptions
   readonly #name: string
@@ -85,7 +85,7 @@ export class ServiceCaller {
   /** The fan-out events that await `#synced`. Later ones do not, or a request would pass them. */
   #unsynced = 0
 
-  constructor(options: CallerOptions, service: string, holder?: Holder) {
+  constructor(options: CallerOptions, service: string, parking?: ParkingClient) {
     const { node, timeoutMs = TIMEOUT_MS, graceMs = 0 } = options
     this.#options = options
     this.#name = service
@@ -93,12 +93,12 @@ export class ServiceCaller {
     this.#meters = new PatternMeters(node, 'caller', service)
     this.#timing = { timeoutMs, graceMs }
     this.#eventTiming = this.#timing
-    if (holder !== undefined) {
+    if (parking !== undefined) {
       const from = `${this.#flow.mesh.incarnation}-${++usersOf(node).senders}`
-      this.#held = new HeldEvents(this.#flow, service, from, this.#events, holder)
+      this.#parked = new ParkedEvents(this.#flow, service, from, this.#events, parking)
     }
     if (options.decoupled !== true) return
-    this.decoupled = new DecoupledEvents(node, service, this.#events, this.#held)
+    this.decoupled = new DecoupledEvents(node, service, this.#events, this.#parked)
     this.#batches = new EventBatches(this.#flow.mesh.environment)
     // No sender can repeat such an event, so it outlasts a short timeout and a reset connection.
     this.#eventTiming = {
@@ -127,10 +127,10 @@ export class ServiceCaller {
     return this.#events.isIdle ? [] : [this.#name]
   }
 
-  /** Fails the running requests, and drops the held events. */
+  /** Fails the running requests, and drops the parked events. */
   close(err: ClusterError): void {
     for (const callback of this.#calls) callback({ err, isDisposed: true })
-    this.#held?.close(err)
+    this.#parked?.close(err)
   }
 
   /** @param timeoutMs what is left of the timeout, if the request has already waited */
@@ -193,7 +193,7 @@ export class ServiceCaller {
 
   #emitToOne(event: Outgoing, meter: CallMeter, startMs: number): Promise<void> {
     const { pattern, subject, avoids } = event
-    if (!this.#held && !this.decoupled)
+    if (!this.#parked && !this.decoupled)
       return counted(
         this.#events.send(this.#call(event, this.#timing, meter), meter),
         meter,
@@ -202,9 +202,9 @@ export class ServiceCaller {
     const own: CallOf = (text, attempts) =>
       this.#call({ pattern, subject, text, avoids, attempts }, this.#eventTiming, meter)
     const callOf = this.#batches?.sharing(pattern, own) ?? own
-    if (this.#held) {
+    if (this.#parked) {
       const routed = subject === undefined ? { pattern: undefined, text: event.text } : event
-      return this.#held.send(routed, meter, startMs, callOf)
+      return this.#parked.send(routed, meter, startMs, callOf)
     }
     const attempts = { provider: undefined, latest: undefined }
     return counted(this.#events.send(callOf(event.text, attempts), meter, attempts), meter, startMs)
@@ -215,7 +215,7 @@ export class ServiceCaller {
     const { pid, codec, limits } = this.#flow.mesh
     if (this.#flow.isEnded) return closedForGood(`node ${pid} was closed`)
     if (text.length * BYTES_PER_CHARACTER <= limits.maxMessageBytes) return undefined
-    const cell = codec.tryEncode(this.#held?.numbered(text) ?? text, limits)
+    const cell = codec.tryEncode(this.#parked?.numbered(text) ?? text, limits)
     return 'reason' in cell ? notSent('an event', cell.reason, cell.detail) : undefined
   }
 

@@ -33,7 +33,7 @@ interface Member {
   readonly subscriber: Subscriber<unknown>
 }
 
-/** Joins consecutive events of one pattern. Such events are held and withdrawn together too. */
+/** Joins consecutive events of one pattern. Such events are parked and withdrawn together too. */
 export class EventBatches {
   readonly #environment: Environment
   #members: Member[] = []

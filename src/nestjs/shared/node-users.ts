@@ -4,7 +4,7 @@ import { ChurnSet } from '../../common/base/churn-map.ts'
 import { promiseOf } from '../../common/base/promise-of.ts'
 
 interface NodeUsers {
-  /** Counts the senders of held events, which gives each a name. */
+  /** Counts the senders of parked events, which gives each a name. */
   senders: number
   readonly servers: Set<{ close(): Promise<void> }>
   /** The waiting events of each server. */

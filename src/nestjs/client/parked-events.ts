@@ -1,9 +1,10 @@
 /**
- * With `maxStallMs`, events wait for an instance for as long as `Debts` keeps its messages.
+ * With `maxStallMs`, events are parked: they wait for a silent instance for as long as `Debts`
+ * keeps its messages.
  *
- * Nothing is held before a loss. Then the events on their way are withdrawn together, because each would
- * time out at its own time, and later ones could pass it. An event that has left may have run, so it
- * is repeated only to the same process, which recognises it: see `TakenEvents`.
+ * Nothing is parked before a loss. Then the events on their way are withdrawn together, because
+ * each would time out at its own time, and later ones could pass it. An event that has left may
+ * have run, so it is repeated only to the same process, which recognises it: see `TakenEvents`.
  *
  * If the client is not decoupled and another instance is healthy, such an event fails with
  * `PEER_DOWN`.
@@ -39,11 +40,11 @@ import { DroppedEvents } from './dropped-events.ts'
 /** Why an event beyond the bound is dropped. */
 export const NO_ROOM = { code: 'OVERLOADED', message: 'topicBufBytes is used up' }
 
-/** What held events need of their client. */
-export interface Holder {
+/** What parked events need of their client. */
+export interface ParkingClient {
   readonly watch: RouteWatch
   /** Those of each service. */
-  readonly all: HeldEvents[]
+  readonly all: ParkedEvents[]
   readonly isDecoupled: boolean
   /** Makes a close wait for an event until the subscription ends. */
   readonly track: (sent: Subscription) => void
@@ -71,13 +72,13 @@ interface Lane {
 }
 
 /** The events of one client for one service. */
-export class HeldEvents {
+export class ParkedEvents {
   readonly #flow: Flow
   readonly #service: string
   /** What follows the id in the JSON of each event. */
   readonly #suffix: string
   readonly #window: EventWindow
-  readonly #holder: Holder
+  readonly #parking: ParkingClient
   readonly #lanes = new Map<string, Lane>()
   readonly #dropped: DroppedEvents
   #lastId = 0
@@ -87,13 +88,19 @@ export class HeldEvents {
   #hasWithdrawn = false
 
   /** @param from names this sender in the whole cluster */
-  constructor(flow: Flow, service: string, from: string, window: EventWindow, holder: Holder) {
+  constructor(
+    flow: Flow,
+    service: string,
+    from: string,
+    window: EventWindow,
+    parking: ParkingClient,
+  ) {
     this.#flow = flow
     this.#service = service
     this.#suffix = `,"from":"${from}"}`
     this.#window = window
-    this.#holder = holder
-    holder.all.push(this)
+    this.#parking = parking
+    parking.all.push(this)
     this.#dropped = new DroppedEvents(flow, `the silent service "${service}"`)
   }
 
@@ -117,7 +124,7 @@ export class HeldEvents {
     startMs: number,
     callOf: (text: string, attempts: Attempts) => Sending['call'],
   ): Promise<void> {
-    this.#holder.watch.follow()
+    this.#parking.watch.follow()
     const numbered = this.numbered(text)
     const attempts = { provider: undefined, latest: undefined }
     const event: Event = {
@@ -135,18 +142,18 @@ export class HeldEvents {
       resent: undefined,
     }
     const sent = promiseOf({ subscribe: (emitter) => (event.emitter = emitter) })
-    if (this.#mustQueue(event) || this.#isAbsent(event)) this.#hold(event)
+    if (this.#mustQueue(event) || this.#isAbsent(event)) this.#park(event)
     else this.#window.add(event)
     return sent
   }
 
   /** The routes, or the reach of an instance, may have changed. */
   changed(): void {
-    if (this.#holder.watch.hasAbsent) this.#withdraw((event) => this.#isAbsent(event))
+    if (this.#parking.watch.hasAbsent) this.#withdraw((event) => this.#isAbsent(event))
     if (this.#lanes.size > 0) this.#reviewSoon()
   }
 
-  /** Drops the held events. */
+  /** Drops the parked events. */
   close(error: unknown): void {
     for (const key of this.#lanes.keys())
       for (const event of this.#take(key)) this.#end(event, error)
@@ -154,13 +161,13 @@ export class HeldEvents {
   }
 
   /**
-   * Returns whether a new event could pass held ones. It does not queue behind those that stay held
-   * for another instance, because a later request would then pass it.
+   * Returns whether a new event could pass parked ones. It does not queue behind events that stay
+   * parked for another instance, because a later request would then pass it.
    */
   #mustQueue(event: Event): boolean {
     if (this.#lanes.size === 0) return false
     if (this.#reachOf(event) !== 'up') return true
-    return [...this.#lanes.values()].some((lane) => endsHold(this.#reachOfLane(lane)))
+    return [...this.#lanes.values()].some((lane) => endsParking(this.#reachOfLane(lane)))
   }
 
   #reachOfLane({ kept, awaited }: Lane): Reach {
@@ -168,21 +175,21 @@ export class HeldEvents {
   }
 
   #isAbsent({ pattern }: Event): boolean {
-    return this.#holder.watch.isAbsent(this.#service, pattern)
+    return this.#parking.watch.isAbsent(this.#service, pattern)
   }
 
   #reachOf(event: Event): Reach {
     const provider = providerOf(event)
-    if (provider === undefined) return this.#holder.watch.reachOf(this.#service, event.pattern)
+    if (provider === undefined) return this.#parking.watch.reachOf(this.#service, event.pattern)
     return this.#flow.debts?.covers(provider) ? this.#flow.debts.reachOf(provider) : 'gone'
   }
 
   #mayWait(event: Event): boolean {
     const reach = this.#reachOf(event)
-    const isReceipt = event.emitter !== undefined && !this.#holder.isDecoupled
+    const isReceipt = event.emitter !== undefined && !this.#parking.isDecoupled
     if (reach !== 'silent' || !isReceipt) return reach !== 'gone'
     // Beside a healthy instance, `emit` is a receipt, and its caller may try again.
-    return this.#holder.watch.reachOf(this.#service, event.pattern) !== 'up'
+    return this.#parking.watch.reachOf(this.#service, event.pattern) !== 'up'
   }
 
   #onFailed(event: Event, error: unknown): void {
@@ -192,7 +199,7 @@ export class HeldEvents {
     // One pass serves all events that fail together.
     const isFirst = !this.#hasWithdrawn
     this.#hasWithdrawn = true
-    this.#hold(event)
+    this.#park(event)
     if (!isFirst) return
     this.#withdraw((other) => providerOf(other) === undefined || this.#reachOf(other) !== 'up')
   }
@@ -200,13 +207,13 @@ export class HeldEvents {
   #withdraw(isAffected: (event: Event) => boolean): void {
     this.#window.withdraw((sending) => {
       const event = sending as Event
-      const isHeld = isAffected(event) && this.#mayWait(event)
-      if (isHeld) this.#hold(event)
-      return isHeld
+      const isParked = isAffected(event) && this.#mayWait(event)
+      if (isParked) this.#park(event)
+      return isParked
     })
   }
 
-  #hold(event: Event): void {
+  #park(event: Event): void {
     const { attempts, pattern } = event
     attempts.provider = providerOf(event)
     attempts.latest = undefined
@@ -229,10 +236,10 @@ export class HeldEvents {
       for (const [key, lane] of this.#lanes) {
         const reach = this.#reachOfLane(lane)
         if (reach === 'silent') this.#keep(key, lane)
-        else if (endsHold(reach)) due.push(this.#take(key))
+        else if (endsParking(reach)) due.push(this.#take(key))
       }
       for (const event of due.flat().sort(byId)) {
-        if (event.emitter === undefined) this.#holder.track((event.resent = new Subscription()))
+        if (event.emitter === undefined) this.#parking.track((event.resent = new Subscription()))
         event.context.runInAsyncScope(() => this.#window.add(event))
       }
     })
@@ -281,18 +288,18 @@ export class HeldEvents {
 }
 
 /** Returns undefined unless the node keeps the messages of a process that stalls. */
-export function holderOf(
+export function parkingClientOf(
   node: ClusterNode,
   isDecoupled: boolean,
-  track: Holder['track'],
-): Holder | undefined {
+  track: ParkingClient['track'],
+): ParkingClient | undefined {
   const flow = servicesOf(node)?.limits.maxStallMs ? findFlow(node) : undefined
   if (flow?.debts === undefined) return undefined
-  const all: HeldEvents[] = []
+  const all: ParkedEvents[] = []
   const watch = new RouteWatch(node, {
     flow,
-    onChanged: () => all.forEach((held) => held.changed()),
-    onEnded: (error) => all.forEach((held) => held.close(error)),
+    onChanged: () => all.forEach((parked) => parked.changed()),
+    onEnded: (error) => all.forEach((parked) => parked.close(error)),
   })
   // The first event may come when its service is silent already.
   watch.follow()
@@ -304,7 +311,7 @@ export function mayHaveTaken({ pid }: RecordOwner): Error {
   return withoutStack('PEER_DOWN', `peer ${pid} was lost, and may have taken the event`)
 }
 
-function endsHold(reach: Reach): boolean {
+function endsParking(reach: Reach): boolean {
   return reach === 'up' || reach === 'gone'
 }
 

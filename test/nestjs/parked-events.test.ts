@@ -163,7 +163,7 @@ it('an event for a service that has crashed fails', () =>
     expect(ends).toEqual({ complete: 0, failed: 1 })
   }))
 
-it('another instance gets the held events, except one that may have run', () =>
+it('another instance gets the parked events, except one that may have run', () =>
   run(async ({ world, serve, emit }) => {
     const first = await serve(2)
     world.pause(2)
