@@ -49,8 +49,11 @@ interface Event {
   readonly send: (startMs: number) => Promise<void>
 }
 
-/** The events that wait at stuck instances while another is free. They take no room from later ones. */
-interface Jam {
+/**
+ * The events that wait at stuck instances while another is free. They do not count toward the
+ * window, because they would hold up later events (head-of-line blocking).
+ */
+interface BlockedEvents {
   readonly stuck: ReadonlySet<Pid>
   readonly free: readonly Pid[]
   readonly events: Set<Event>
@@ -72,7 +75,7 @@ export class DecoupledEvents {
   readonly #slowed = new RingQueue<readonly [Event, Context, complete: () => void]>()
   /** The size of the other pending events. */
   #bytes = 0
-  #jam: Jam | undefined
+  #blocked: BlockedEvents | undefined
   #count = 0
   #turn = Promise.resolve()
   /** The polls since an event has last ended. */
@@ -129,8 +132,8 @@ export class DecoupledEvents {
   }
 
   /** The instances that new events should pass, for as long as another one answers. */
-  get jammed(): ReadonlySet<Pid> | undefined {
-    return this.#jam?.free.some((pid) => this.#answers(pid)) ? this.#jam.stuck : undefined
+  get stuckInstances(): ReadonlySet<Pid> | undefined {
+    return this.#blocked?.free.some((pid) => this.#answers(pid)) ? this.#blocked.stuck : undefined
   }
 
   get #bytesMax(): number {
@@ -142,8 +145,8 @@ export class DecoupledEvents {
   }
 
   get #hasRoom(): boolean {
-    const count = this.queued - (this.#jam?.events.size ?? 0)
-    const bytes = this.#bytes - (this.#jam?.bytes ?? 0)
+    const count = this.queued - (this.#blocked?.events.size ?? 0)
+    const bytes = this.#bytes - (this.#blocked?.bytes ?? 0)
     // A link takes seconds to notice a frozen instance, and its sender need not wait for that.
     return (count < WINDOW || this.#isStuck) && bytes < this.#bytesMax
   }
@@ -180,13 +183,13 @@ export class DecoupledEvents {
     this.#polling = interval(POLL_MS, this.#flow.mesh.environment.scheduler).subscribe(() => {
       this.#quietPolls++
       if (this.#slowed.length === 0) return this.#polling.unsubscribe()
-      this.#jam ??= this.#findJam()
+      this.#blocked ??= this.#findBlocked()
       this.#admitSlowed(!this.#isAnswering || this.#mayBeCircle())
     })
   }
 
   /** A burst can fill the window at a frozen instance before the balancer notices its silence. */
-  #findJam(): Jam | undefined {
+  #findBlocked(): BlockedEvents | undefined {
     const nowMs = this.#flow.mesh.environment.monotonicMs()
     // Through the rest of the window, a few events may still trickle to another instance.
     const stuck = this.#window.takers(
@@ -201,10 +204,10 @@ export class DecoupledEvents {
     return { stuck, free, events, bytes: this.#bytes }
   }
 
-  #leaveJam(event: Event): void {
-    if (this.#jam?.events.delete(event) !== true) return
-    this.#jam.bytes -= event.bytes
-    if (this.#jam.events.size === 0) this.#jam = undefined
+  #removeFromBlocked(event: Event): void {
+    if (this.#blocked?.events.delete(event) !== true) return
+    this.#blocked.bytes -= event.bytes
+    if (this.#blocked.events.size === 0) this.#blocked = undefined
   }
 
   /** Handlers that await their events may be what the service waits for, directly or through others. */
@@ -243,7 +246,7 @@ export class DecoupledEvents {
     const end = (): void => {
       this.#pending.delete(event)
       this.#bytes -= event.bytes
-      this.#leaveJam(event)
+      this.#removeFromBlocked(event)
       this.#quietPolls = 0
       this.#admitSlowed(false)
     }

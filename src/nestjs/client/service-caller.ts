@@ -269,7 +269,8 @@ export class ServiceCaller {
         // A span ends in its own context.
         needsContext: fail !== undefined,
         // An instance that lacks the pattern would lose the event, so those are avoided first.
-        avoids: attempts && this.decoupled ? () => avoids?.() ?? this.decoupled?.jammed : avoids,
+        avoids:
+          attempts && this.decoupled ? () => avoids?.() ?? this.decoupled?.stuckInstances : avoids,
       }
       this.#flow.calls.start(
         callSetup(this.#service, routed, headers, timing, policy, meter, history),
