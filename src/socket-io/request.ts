@@ -32,7 +32,7 @@ export interface Outcome {
 export class Request {
   readonly question: Question
   /** Closed when the request has ended. */
-  readonly life: Subscription = new Subscription()
+  readonly lifetime: Subscription = new Subscription()
   readonly #servers: KnownServers
   readonly #onEnded: (outcome: Outcome) => void
   readonly #startMs = defaultScheduler.now()
@@ -51,11 +51,13 @@ export class Request {
     this.question = question
     this.#servers = servers
     this.#onEnded = onEnded
-    this.life.add(timer(question.timeoutMs, defaultScheduler).subscribe(() => this.#onTimeout()))
+    this.lifetime.add(
+      timer(question.timeoutMs, defaultScheduler).subscribe(() => this.#onTimeout()),
+    )
   }
 
   get isSent(): boolean {
-    return this.#missing !== undefined || this.life.closed
+    return this.#missing !== undefined || this.lifetime.closed
   }
 
   /** Returns whether only lost or closed servers owe an answer. No close waits for those. */
@@ -75,7 +77,7 @@ export class Request {
   waitOutBreaks(): void {
     const leftMs = this.question.timeoutMs / 2 - Math.max(0, defaultScheduler.now() - this.#startMs)
     if (leftMs <= 0) return this.excuseBroken()
-    this.life.add(timer(leftMs, defaultScheduler).subscribe(() => this.excuseBroken()))
+    this.lifetime.add(timer(leftMs, defaultScheduler).subscribe(() => this.excuseBroken()))
   }
 
   excuseBroken(): void {
@@ -122,8 +124,8 @@ export class Request {
   }
 
   #end(outcome: Outcome): void {
-    if (this.life.closed) return
-    this.life.unsubscribe()
+    if (this.lifetime.closed) return
+    this.lifetime.unsubscribe()
     this.#onEnded(outcome)
   }
 

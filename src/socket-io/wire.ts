@@ -128,7 +128,7 @@ export class Wire {
     }
     // A sink that throws must not end the listener.
     const gaps = new Subject<Missed>()
-    const life = gaps.subscribe((gap) => this.#onGap(gap))
+    const lifetime = gaps.subscribe((gap) => this.#onGap(gap))
     const messages = merge(
       // The second listener gets the gaps of the whole topic.
       listen(node, this.#topic, `${node.pid}`, { missed: noop }),
@@ -150,24 +150,24 @@ export class Wire {
     )
     const beats = interval(HEARTBEAT_MS, this.flow.mesh.environment.scheduler)
     const { expected } = this.flow.mesh
-    life.add(expected.woken.subscribe(() => this.#onWoken()))
-    life.add(expected.ended.subscribe((pid) => this.#stopAwaiting(pid)))
-    life.add(followBreaks(node, servers, this.flow.mesh.environment.scheduler).subscribe())
-    life.add(chances.subscribe(() => this.#greetReturned()))
-    life.add(beats.subscribe((index) => this.#beat(index)))
-    life.add(
+    lifetime.add(expected.woken.subscribe(() => this.#onWoken()))
+    lifetime.add(expected.ended.subscribe((pid) => this.#stopAwaiting(pid)))
+    lifetime.add(followBreaks(node, servers, this.flow.mesh.environment.scheduler).subscribe())
+    lifetime.add(chances.subscribe(() => this.#greetReturned()))
+    lifetime.add(beats.subscribe((index) => this.#beat(index)))
+    lifetime.add(
       messages.subscribe({
         next: ({ pid, msg }) => this.#receive(pid, msg),
         complete: () => {
           this.#host.onClosed()
-          life.unsubscribe()
+          lifetime.unsubscribe()
         },
       }),
     )
-    life.add(() => servers.forget(() => true))
+    lifetime.add(() => servers.forget(() => true))
     // One silent peer delays `ready`, while the others could answer.
     this.#greet()
-    return life
+    return lifetime
   }
 
   /** Asks hubs for their rosters, and gives them its own: a loss may have been noticed at one end only. */

@@ -11,7 +11,7 @@ const UNANSWERED_MS = 60_000
 export class DecoupledCall implements Results {
   readonly context: CallContext = new CallContext()
   /** Unsubscribing cancels the handler, unless it has ended. */
-  readonly life: Subscription = new Subscription(() => {
+  readonly lifetime: Subscription = new Subscription(() => {
     if (!this.context.hasEnded) this.context.abort()
   })
   readonly #replies: Results
@@ -23,7 +23,7 @@ export class DecoupledCall implements Results {
     this.#replies = replies
     this.#caller = caller
     caller.add(() => {
-      if (this.#hasValue || this.context.hasEnded) this.life.unsubscribe()
+      if (this.#hasValue || this.context.hasEnded) this.lifetime.unsubscribe()
       else this.#cancelAt(merge(timer(UNANSWERED_MS, defaultScheduler), closed))
     })
   }
@@ -34,7 +34,7 @@ export class DecoupledCall implements Results {
     if (!this.#caller.closed) this.#replies.next(value)
     // The completion follows a promise's value, and an interceptor may commit on it.
     else if (isFirst) this.#cancelAt(timer(0, defaultScheduler))
-    else this.life.unsubscribe()
+    else this.lifetime.unsubscribe()
   }
 
   resolve(value: unknown): void {
@@ -53,6 +53,6 @@ export class DecoupledCall implements Results {
   }
 
   #cancelAt(moment: Observable<unknown>): void {
-    this.life.add(moment.subscribe(() => this.life.unsubscribe()))
+    this.lifetime.add(moment.subscribe(() => this.lifetime.unsubscribe()))
   }
 }

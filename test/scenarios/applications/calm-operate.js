@@ -11,8 +11,8 @@ import { separates } from './wait-faults.js'
 const REST_MS = 9_000
 const RUN_MS_MAX = 600_000
 
-/** Returns the options of the simulation, and gives it a bus until `life` ends. */
-export async function calmOptions(plan, history, life) {
+/** Returns the options of the simulation, and gives it a bus until `lifetime` ends. */
+export async function calmOptions(plan, history, lifetime) {
   const { network, nodes, hasMaxStall, hasEagerSessions } = plan
   const isLazy = network === 'lazy' && !hasEagerSessions
   if (network !== 'mesh') {
@@ -21,7 +21,7 @@ export async function calmOptions(plan, history, life) {
       hasRoster: network === 'members',
       isOnHosts: plan.faults !== undefined,
       dialsEarly: plan.dialsEarly,
-      onEnd: (undo) => life.add(undo),
+      onEnd: (undo) => lifetime.add(undo),
     })
   }
   return {

@@ -23,8 +23,8 @@ export async function runPlan(plan, plant, { onStart } = {}) {
   const protocol = (node) => start(plan, history, node, plant)
   const conditions = { delay: { kind: 'uniform', fromMs: 1, toMs: plan.delayMs ?? 1 } }
   const limits = plan.stalls ? STALL_LIMITS : {}
-  const life = new Subscription()
-  const options = plan.nodes ? await calmOptions(plan, history, life) : { peers: 3, limits }
+  const lifetime = new Subscription()
+  const options = plan.nodes ? await calmOptions(plan, history, lifetime) : { peers: 3, limits }
   let found
   try {
     await simulateAsync({ seed: plan.seed, protocol, conditions, ...options }, (world) => {
@@ -38,7 +38,7 @@ export async function runPlan(plan, plant, { onStart } = {}) {
   } catch (error) {
     found = [['simulator', error.message.replace(/\d+/g, 'N').slice(0, 150), history.world?.nowMs]]
   }
-  life.unsubscribe()
+  lifetime.unsubscribe()
   const symptoms = found.toReversed().map(([check, text, atMs]) => [`${check}: ${text}`, atMs])
   return { history, symptoms: new Map(symptoms) }
 }

@@ -45,9 +45,9 @@ function startProgram(plan, node, world, observe) {
  */
 export async function runProgram(plan, observe, { onStart }) {
   const history = {}
-  const life = new Subscription()
+  const lifetime = new Subscription()
   const options = {
-    ...(await calmOptions(plan, history, life)),
+    ...(await calmOptions(plan, history, lifetime)),
     // The nodes of `createNode` know all of their peers, on the mesh too.
     peersOf: undefined,
     seed: plan.seed,
@@ -64,7 +64,7 @@ export async function runProgram(plan, observe, { onStart }) {
       await world.sleep(lastMs + REST_MS)
     })
   } finally {
-    life.unsubscribe()
+    lifetime.unsubscribe()
   }
   return history.server
 }

@@ -105,7 +105,7 @@ function streamsOf(
   commands: readonly PlanCommand[],
 ): readonly (readonly Item[])[] {
   const streams = new Map<string, Item[]>()
-  const lives = new Map<Pid, number>()
+  const incarnations = new Map<Pid, number>()
   const timedSinceMs = new Map<Pid, number | undefined>()
   const timed = new Set<TraceEvent | undefined>()
   const probabilistic = new Set<string>()
@@ -115,7 +115,7 @@ function streamsOf(
       probabilistic.add(fateOf(event.fault))
     if (!('pid' in event)) continue
     const { type, pid, atMs } = event
-    if (type === 'started') lives.set(pid, position)
+    if (type === 'started') incarnations.set(pid, position)
     if (type === 'timer' || type === 'received')
       timedSinceMs.set(pid, type === 'timer' || timed.has(envelope?.sent) ? atMs : undefined)
     if (type !== 'output' && (type !== 'sent' || envelope === undefined)) continue
@@ -132,8 +132,8 @@ function streamsOf(
       ? `${position}`
       : `${hits.map(({ fault }) => fateOf(fault))} ${arrivals.length}`
     const json = event.type === 'output' ? jsonOf(event.value) : envelope?.json
-    const to = event.type === 'sent' ? [event.to, lives.get(event.to), event.channel] : []
-    const key = [pid, lives.get(pid), ...to, envelope?.name, kindOf(json).kind].join(' ')
+    const to = event.type === 'sent' ? [event.to, incarnations.get(event.to), event.channel] : []
+    const key = [pid, incarnations.get(pid), ...to, envelope?.name, kindOf(json).kind].join(' ')
     const stream = streams.get(key) ?? []
     streams.set(key, stream)
     stream.push({ event, json, fate, isTimed: isTimed && type === 'sent', envelope })

@@ -80,7 +80,7 @@ export function runAsyncWorld<T>(
 
 function nothing(): void {}
 
-/** Runs the whole life of a world without a turn of the event loop. */
+/** Runs a world from its start to its end without a turn of the event loop. */
 function drive<T>(
   world: AsyncSimWorld,
   body: (world: AsyncSimWorld) => T | PromiseLike<T>,
@@ -89,7 +89,7 @@ function drive<T>(
 ): void {
   const { tasks } = world
   const replacements = new Replacements()
-  const life = world.live(body, replacements)
+  const steps = world.live(body, replacements)
   let settle: (() => void) | undefined
   const fail = (error: unknown): void =>
     void (settle = () => reject(withMoment(error, world.nowMs, world.seed)))
@@ -106,7 +106,7 @@ function drive<T>(
     tasks.onEmpty()
     if (settle !== undefined) return end()
     try {
-      const { done, value } = life.next()
+      const { done, value } = steps.next()
       if (done === true) settle = () => resolve(value)
     } catch (error) {
       fail(error)
