@@ -59,8 +59,11 @@ export class Wire {
   readonly flow: Flow
   readonly #topic: TopicDefinition<typeof isPacked>
   readonly #host: WireHost
-  /** From the start of listening, until the running servers are presumed to have answered. */
-  #search: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
+  /**
+   * The lookup of the running servers. It lasts from the start of listening until they are presumed
+   * to have answered.
+   */
+  #lookup: { isReady: boolean; isDue: boolean; readonly answered: Set<Pid> } | undefined
   /** The peers that have come up or were lost. A greeting reaches them once their listeners are known. */
   readonly #ungreeted = new Set<Pid>()
   /** After a long stall of this node: the peers whose hubs have not answered on a confirmed connection. */
@@ -83,8 +86,8 @@ export class Wire {
   /** Returns whether the running servers of a namespace are known. */
   knows(nsp: string): boolean {
     if (this.isWaking) return false
-    if (this.#search === undefined) return true
-    const { isReady, answered } = this.#search
+    if (this.#lookup === undefined) return true
+    const { isReady, answered } = this.#lookup
     const nodes = this.flow.publishers.listenersOf(this.#topic.name, ALL)
     return (
       isReady &&
@@ -92,9 +95,9 @@ export class Wire {
     )
   }
 
-  endSearch(): void {
+  endLookup(): void {
     this.#unconfirmed.clear()
-    this.#search = undefined
+    this.#lookup = undefined
     this.#host.onFound()
   }
 
@@ -117,13 +120,13 @@ export class Wire {
   listen(): Subscription {
     const { node } = this
     const { servers } = this.#host
-    const search = (this.#search = {
+    const lookup = (this.#lookup = {
       isReady: false as boolean,
       isDue: false,
       answered: new Set<Pid>(),
     })
     const ready = (): void => {
-      search.isReady = true
+      lookup.isReady = true
       this.#greet()
     }
     // A sink that throws must not end the listener.
@@ -202,7 +205,7 @@ export class Wire {
 
   #beat(index: number): void {
     // A start-up that blocks its thread may have read no answer before the first beat.
-    if (index === 1) this.endSearch()
+    if (index === 1) this.endLookup()
     this.#host.servers.beat()
     this.#sendRoster(!this.#host.servers.allReadRosters)
     this.#host.onHeartbeat()
@@ -232,14 +235,14 @@ export class Wire {
   #onRoster(pid: Pid, { names = [], isLast = false }: Roster): void {
     for (const [nsp, uid] of names) this.#host.servers.heard(nsp, uid, pid, true)
     if (isLast && !this.#ungreeted.has(pid)) this.#stopAwaiting(pid)
-    const search = this.#search
-    if (isLast) search?.answered.add(pid)
-    if (search === undefined || search.isDue) return
-    search.isDue = true
+    const lookup = this.#lookup
+    if (isLast) lookup?.answered.add(pid)
+    if (lookup === undefined || lookup.isDue) return
+    lookup.isDue = true
     // The roster of a second hub on that node follows in the same task.
     runTask(this.flow.mesh.environment, () => {
-      search.isDue = false
-      if (this.knows('')) this.endSearch()
+      lookup.isDue = false
+      if (this.knows('')) this.endLookup()
       else this.#host.onFound()
     })
   }
