@@ -5,11 +5,11 @@ import * as base from 'socket.io-adapter'
 import { promiseOf } from '../common/base/promise-of.ts'
 import type { Hub, Member } from './hub.ts'
 import type { Message } from './packing.ts'
-import type { Outcome, Question } from './request.ts'
+import type { Outcome, RequestSpec } from './request.ts'
 import { EMITTER_UID } from './wire.ts'
 
 type Options = base.BroadcastOptions
-type Asker = Pick<Question, 'timeoutMs' | 'onResponse' | 'onEnded'>
+type RequestOptions = Pick<RequestSpec, 'timeoutMs' | 'onResponse' | 'onEnded'>
 
 /** That of Socket.IO's own adapters. */
 const TIMEOUT_MS = 5_000
@@ -193,11 +193,15 @@ export class NamespaceAdapter extends Base implements Member {
     this.#hub.send(this.#message(type, { opts: encoded(options), ...data }))
   }
 
-  #ask(type: base.MessageType, data: object, { timeoutMs, onResponse, onEnded }: Asker): void {
+  #ask(
+    type: base.MessageType,
+    data: object,
+    { timeoutMs, onResponse, onEnded }: RequestOptions,
+  ): void {
     // Without the count of a lost server, Socket.IO waits for its timeout in any case.
     const outlastsLoss = type === base.MessageType.BROADCAST
     // A spread that is followed by further fields would cost a tenth of a request.
-    const question = {
+    const spec = {
       nsp: this.namespace,
       uid: this.uid,
       timeoutMs,
@@ -205,7 +209,7 @@ export class NamespaceAdapter extends Base implements Member {
       onResponse,
       onEnded,
     }
-    this.#hub.ask(question, (requestId) => this.#message(type, { requestId, ...data }))
+    this.#hub.ask(spec, (requestId) => this.#message(type, { requestId, ...data }))
   }
 
   #message(type: base.MessageType, data: object): Message {

@@ -1,6 +1,6 @@
 /**
- * A question to the other servers. The requests of Socket.IO's base class end with their adapter, and
- * miss a server that leaves between their count and their start.
+ * A request to the other servers. Socket.IO's base class has its own requests, but they end with
+ * their adapter, and miss a server that leaves between their count and their start.
  */
 import { Subscription, timer } from 'rxjs'
 import * as base from 'socket.io-adapter'
@@ -8,12 +8,12 @@ import type { Pid } from '../common/model/pid.ts'
 import { defaultScheduler } from '../common/runtime/system.ts'
 import type { KnownServers } from './known-servers.ts'
 
-/** What an adapter asks. */
-export interface Question {
+/** An adapter's description of a request: its origin, its timeout and its callbacks. */
+export interface RequestSpec {
   readonly nsp: string
   readonly uid: base.ServerId
   readonly timeoutMs: number
-  /** Whether it waits until its timeout for a server that is lost after the question has left. */
+  /** Whether it waits until its timeout for a server that is lost after the request has left. */
   readonly outlastsLoss: boolean
   readonly onResponse: (response: base.ClusterResponse) => void
   /** Called at once, so that no later message of the last server passes its answer. */
@@ -28,9 +28,9 @@ export interface Outcome {
   readonly error?: Error
 }
 
-/** Collects the responses to one question. */
+/** Collects the responses to one request. */
 export class Request {
-  readonly question: Question
+  readonly spec: RequestSpec
   /** Closed when the request has ended. */
   readonly lifetime: Subscription = new Subscription()
   readonly #servers: KnownServers
@@ -47,13 +47,11 @@ export class Request {
   /** Each server's share of `#owed`, while it has one and has not closed. */
   readonly #owedBy = new Map<base.ServerId, { readonly pid: Pid; readonly count: number }>()
 
-  constructor(question: Question, servers: KnownServers, onEnded: (outcome: Outcome) => void) {
-    this.question = question
+  constructor(spec: RequestSpec, servers: KnownServers, onEnded: (outcome: Outcome) => void) {
+    this.spec = spec
     this.#servers = servers
     this.#onEnded = onEnded
-    this.lifetime.add(
-      timer(question.timeoutMs, defaultScheduler).subscribe(() => this.#onTimeout()),
-    )
+    this.lifetime.add(timer(spec.timeoutMs, defaultScheduler).subscribe(() => this.#onTimeout()))
   }
 
   get isSent(): boolean {
@@ -68,33 +66,33 @@ export class Request {
 
   sentTo(servers: readonly base.ServerId[]): void {
     this.#missing = new Set(servers)
-    this.#unreached = this.#servers.brokenIn(this.question.nsp)
+    this.#unreached = this.#servers.brokenIn(this.spec.nsp)
     if (this.#unreached.length > 0) this.waitOutBreaks()
     this.#check()
   }
 
   /** Gives the servers whose links are down half of the timeout, so that the others' answers count. */
   waitOutBreaks(): void {
-    const leftMs = this.question.timeoutMs / 2 - Math.max(0, defaultScheduler.now() - this.#startMs)
+    const leftMs = this.spec.timeoutMs / 2 - Math.max(0, defaultScheduler.now() - this.#startMs)
     if (leftMs <= 0) return this.excuseBroken()
     this.lifetime.add(timer(leftMs, defaultScheduler).subscribe(() => this.excuseBroken()))
   }
 
   excuseBroken(): void {
-    for (const uid of this.#servers.brokenIn(this.question.nsp)) this.excuse(uid, true)
+    for (const uid of this.#servers.brokenIn(this.spec.nsp)) this.excuse(uid, true)
   }
 
   receive(pid: Pid, response: base.ClusterResponse): void {
     if (response.type === base.MessageType.BROADCAST_CLIENT_COUNT)
       this.#owe(pid, response.uid, response.data.clientCount)
     if (response.type === base.MessageType.BROADCAST_ACK) this.#owe(pid, response.uid, -1)
-    this.question.onResponse(response)
+    this.spec.onResponse(response)
     this.#stopAwaiting(response.uid)
   }
 
   /** Goes on without a server. */
   excuse(uid: base.ServerId, isLost: boolean): void {
-    if (isLost && this.question.outlastsLoss && !this.#unreached.includes(uid)) {
+    if (isLost && this.spec.outlastsLoss && !this.#unreached.includes(uid)) {
       if (this.#missing?.has(uid)) this.#lost.add(uid)
       return
     }

@@ -30,11 +30,11 @@ const STEPS: Readonly<Record<Moment, number>> = {
   answered: ROUND_STEPS,
 }
 
-/** The copy of an answer, which waits for a later question of the same kind. */
+/** The copy of an answer, which waits for a later request of the same kind. */
 interface Echo {
   readonly hit: Hit
   readonly to: Pid
-  readonly question: string
+  readonly request: string
 }
 
 /** Injects the faults of a seed with a style of turnover. */
@@ -57,7 +57,7 @@ export class Turnover {
   #busyUntilMs = 0
   /** The last envelope on each path, and the envelopes that are new answers to one. */
   readonly #heard = new Map<string, { readonly msg: unknown; readonly atMs: number }>()
-  readonly #questions = new Map<string, string>()
+  readonly #requests = new Map<string, string>()
   #echoes: readonly Echo[] = []
 
   constructor(
@@ -96,14 +96,14 @@ export class Turnover {
   faultsFor(route: Route): readonly EnvelopeFault[] {
     const add = this.#faults.arrived(route)
     const { from, to, msgId } = route
-    const question = this.#questions.get(`${from} ${to} ${msgId}`)
-    this.#questions.delete(`${from} ${to} ${msgId}`)
-    if (question === undefined || this.#random() >= this.#tactics.echo) return []
+    const request = this.#requests.get(`${from} ${to} ${msgId}`)
+    this.#requests.delete(`${from} ${to} ${msgId}`)
+    if (request === undefined || this.#random() >= this.#tactics.echo) return []
     // A late copy is repeated and out of order. Across the isolation, it is the only one to arrive.
     const action = this.#world.envelopes.separates(route) ? 'delay' : 'duplicate'
     if (!this.#allowed.has(action) || !this.#allowed.has('delay')) return []
     const hit = add(action, Math.ceil(this.#endMs - this.#world.nowMs))
-    this.#echoes = [...this.#echoes, { hit, to, question }]
+    this.#echoes = [...this.#echoes, { hit, to, request }]
     return [hit.fault]
   }
 
@@ -121,10 +121,10 @@ export class Turnover {
     }
     // A heartbeat with a counter is always new.
     if (novel === undefined || (isBeat && !novel.hasPayload)) return
-    const question = isAnswer ? kindOf(heard.msg) : undefined
-    const answersPayload = question !== undefined && this.#hasPayload(question)
-    if (question !== undefined && (answersPayload || kinds > 0))
-      this.#questions.set(`${pid} ${to} ${msgId}`, question.kind)
+    const request = isAnswer ? kindOf(heard.msg) : undefined
+    const answersPayload = request !== undefined && this.#hasPayload(request)
+    if (request !== undefined && (answersPayload || kinds > 0))
+      this.#requests.set(`${pid} ${to} ${msgId}`, request.kind)
     if (this.#releaseEchoes(pid, novel)) {
       if (this.#targets.includes(pid)) this.#isolate(pid, 0)
       return
@@ -141,7 +141,7 @@ export class Turnover {
   #releaseEchoes(pid: Pid, { kind }: NovelMessage): boolean {
     const oldMs = this.#world.nowMs - 4 * ROUND_STEPS * this.#stepMs
     const due = this.#echoes.filter(
-      ({ hit, to, question }) => to === pid && question === kind && hit.sinceMs < oldMs,
+      ({ hit, to, request }) => to === pid && request === kind && hit.sinceMs < oldMs,
     )
     if (due.length === 0 || this.#random() < 0.3) return false
     this.#echoes = this.#echoes.filter((echo) => !due.includes(echo))

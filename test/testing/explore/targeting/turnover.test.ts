@@ -106,7 +106,7 @@ it('any other novel message is fatal for some kinds, and otherwise rarely', () =
 })
 
 it('an answer is what goes back within ten network delays', () => {
-  const answered = (question: SentEvent, answer: SentEvent) => withTurnover({ answers: 1 }).after(arrival(question), answer)
+  const answered = (request: SentEvent, answer: SentEvent) => withTurnover({ answers: 1 }).after(arrival(request), answer)
   expect(answered(put(9, 1, 2), sent(30, 2, 1, 'ok'))).toEqual(['30.1 isolate 2'])
   expect(answered(put(9, 1, 2), sent(31, 2, 1, 'ok'))).toEqual([])
   expect(answered(put(9, 1, 2), sent(30, 2, 3, 'ok'))).toEqual([])
@@ -131,11 +131,11 @@ describe('the start', () => {
 })
 
 describe('an echo', () => {
-  function echoing(more: Partial<Scenario> = {}, isolated: readonly number[] = [], echo = 1, question = put(9, 1, 2)) {
+  function echoing(more: Partial<Scenario> = {}, isolated: readonly number[] = [], echo = 1, request = put(9, 1, 2)) {
     const parts = withTurnover({ echo }, more as object)
     const answer = sent(10, 2, 1, 'ok')
     parts.isolated.push(...isolated)
-    parts.after(arrival(question), answer)
+    parts.after(arrival(request), answer)
     const count = parts.turnover.faultsFor(routeOf(answer)).length
     expect([parts.turnover.faultsFor(routeOf(answer)), count]).toEqual([[], parts.faults.length])
     return parts
