@@ -74,12 +74,12 @@ export class Request {
   /** Gives the servers whose links are down half of the timeout, so that the others' answers count. */
   waitOutBreaks(): void {
     const leftMs = this.spec.timeoutMs / 2 - Math.max(0, defaultScheduler.now() - this.#startMs)
-    if (leftMs <= 0) return this.excuseBroken()
-    this.lifetime.add(timer(leftMs, defaultScheduler).subscribe(() => this.excuseBroken()))
+    if (leftMs <= 0) return this.stopAwaitingBroken()
+    this.lifetime.add(timer(leftMs, defaultScheduler).subscribe(() => this.stopAwaitingBroken()))
   }
 
-  excuseBroken(): void {
-    for (const uid of this.#servers.brokenIn(this.spec.nsp)) this.excuse(uid, true)
+  stopAwaitingBroken(): void {
+    for (const uid of this.#servers.brokenIn(this.spec.nsp)) this.stopAwaiting(uid, true)
   }
 
   receive(pid: Pid, response: base.ClusterResponse): void {
@@ -91,7 +91,7 @@ export class Request {
   }
 
   /** Goes on without a server. */
-  excuse(uid: base.ServerId, isLost: boolean): void {
+  stopAwaiting(uid: base.ServerId, isLost: boolean): void {
     if (isLost && this.spec.outlastsLoss && !this.#unreached.includes(uid)) {
       if (this.#missing?.has(uid)) this.#lost.add(uid)
       return
