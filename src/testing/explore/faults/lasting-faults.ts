@@ -94,13 +94,13 @@ export function withLongOutage(scenario: Scenario, plan: Plan): Plan {
           { atMs: toMs, fault: { type: 'heal' } },
         ]
   // Other faults would end the outage, or wipe out the state that it has left stale.
-  const enders = new Set([
+  const endingTypes = new Set([
     'crash',
     'power-off',
     ...(type === 'pause' ? ['pause', 'resume'] : ['partition', 'heal', 'cut', 'restore']),
   ])
   const others = plan.faults.filter(
-    ({ atMs, fault }) => atMs < fromMs || atMs > toMs || !enders.has(fault.type),
+    ({ atMs, fault }) => atMs < fromMs || atMs > toMs || !endingTypes.has(fault.type),
   )
   return { ...plan, faults: [...others, ...outage].sort((a, b) => a.atMs - b.atMs) }
 }

@@ -145,9 +145,9 @@ export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: b
   const { delay: _, ...plan } = generatePlan(scenario, seed)
   const { healedMs = plan.untilMs } = plan
   if (isInRounds(scenario, seed)) return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs }
-  const haste = 2 ** (seed % 4)
+  const speedup = 2 ** (seed % 4)
   const commands = plan.commands.map((command) =>
-    command.atMs < healedMs ? { ...command, atMs: Math.ceil(command.atMs / haste) } : command,
+    command.atMs < healedMs ? { ...command, atMs: Math.ceil(command.atMs / speedup) } : command,
   )
   return { ...plan, untilMs: isCutShort ? healedMs : plan.untilMs, faults: [], commands }
 }

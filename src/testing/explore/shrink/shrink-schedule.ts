@@ -66,31 +66,32 @@ export function* shrinkSchedule(
     spared: scenario.spared ?? [],
     endMs: frame.healedMs ?? frame.untilMs,
   }
-  const vary = (manner: typeof faithful): typeof faithful => ({
-    ...manner,
+  const vary = (settings: typeof faithful): typeof faithful => ({
+    ...settings,
     seed: 1 + Math.floor(random() * SEED_MAX),
-    tries: oneOf(manner.tries, oneOf(1, 2, faithful.tries)),
-    looseMs: oneOf(manner.looseMs, oneOf(0, 2 * stepMs)),
-    dropsOthers: oneOf(manner.dropsOthers, oneOf(true, false)),
+    tries: oneOf(settings.tries, oneOf(1, 2, faithful.tries)),
+    looseMs: oneOf(settings.looseMs, oneOf(0, 2 * stepMs)),
+    dropsOthers: oneOf(settings.dropsOthers, oneOf(true, false)),
   })
-  let best = { steps: schedule, manner: faithful, cost: Infinity }
+  let best = { steps: schedule, settings: faithful, cost: Infinity }
   let lowestCost = Infinity
   let actual = schedule
   let sinceGain = 0
   for (let idle = 0; idle < IDLE_ATTEMPTS_MAX && !judge.isSpent(); idle++) {
     // Steps that fail only by luck allow no reduction. The schedule of their run has that luck in it.
     if (++sinceGain === REREAD_ATTEMPTS)
-      best = { steps: actual, manner: { ...best.manner, looseMs: 0 }, cost: Infinity }
+      best = { steps: actual, settings: { ...best.settings, looseMs: 0 }, cost: Infinity }
     const hasFailed = best.cost < Infinity
-    // In another manner, the same steps may fail at all, or with fewer faults.
+    // With other settings, the same steps may fail at all, or with fewer faults.
     const keepsSteps = random() < (hasFailed ? 0.1 : 0.7)
     const steps = keepsSteps ? best.steps : oneOf(...REDUCTIONS)(best.steps, oneOf)
-    const manner = hasFailed && !keepsSteps && random() < 0.6 ? best.manner : vary(best.manner)
-    const plan = { ...frame, seed: manner.seed }
+    const settings =
+      hasFailed && !keepsSteps && random() < 0.6 ? best.settings : vary(best.settings)
+    const plan = { ...frame, seed: settings.seed }
     let director!: Director
     const run = yield* judge.attempt(plan, {
       keepTrace: true,
-      steer: (world, send) => (director = new Director(world, send, { ...manner, steps })),
+      steer: (world, send) => (director = new Director(world, send, { ...settings, steps })),
     })
     if (run === undefined) continue
     const { faults, commands, done } = director
@@ -106,7 +107,7 @@ export function* shrinkSchedule(
     const isGain = cost < best.cost || causesIn(rest).length < causesIn(best.steps).length
     if (!isGain) continue
     sinceGain = 0
-    best = { steps: rest, manner, cost }
+    best = { steps: rest, settings, cost }
     actual = scheduleOf({ ...plan, faults, commands }, annotate(run.trace))
   }
 }

@@ -128,13 +128,15 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     const isHeard = !isolated.includes(pid)
     if (!hasReturned && isHeard) {
       const candidates = targets.filter((other) => !isolated.includes(other))
-      const heir = candidates.includes(pid) ? pid : oneOf(...candidates)
-      if (heir === undefined) return ++nowMs
+      const successor = candidates.includes(pid) ? pid : oneOf(...candidates)
+      if (successor === undefined) return ++nowMs
       const half = (targets.length + oneOf(0, 0, 1)) >> 1
       const size = leader === undefined ? oneOf(1, (targets.length - 1) >> 1) : half
-      promote(heir, oneOf(1, 1, 2))
-      const others = shuffled(random, targets).filter((other) => other !== heir && other !== former)
-      isolate([heir, ...others].slice(0, Math.max(1, size)))
+      promote(successor, oneOf(1, 1, 2))
+      const others = shuffled(random, targets).filter(
+        (other) => other !== successor && other !== former,
+      )
+      isolate([successor, ...others].slice(0, Math.max(1, size)))
     }
     const atMs = ++nowMs
     wait(ROUND_STEPS)
