@@ -54,8 +54,12 @@ export { parseFault, renderFault } from './testing/simulation/faults/fault-synta
 export { parseNetwork } from './testing/simulation/faults/parse-network.ts'
 
 export { clusterCommand } from './testing/simulation/cluster-command/cluster-command.ts'
-export { compareMarbleTest, rewriteMarbleTests, runMarbleTests } from './testing/marbles/rewrite.ts'
-export type { MarbleComparison } from './testing/marbles/rewrite.ts'
+export {
+  compareMarbleTest,
+  rewriteMarbleTests,
+  runMarbleTests,
+} from './testing/marbles/run-marble-tests.ts'
+export type { MarbleComparison } from './testing/marbles/run-marble-tests.ts'
 export { parseMarbleTests } from './testing/marbles/parse.ts'
 export { MarbleTestError } from './testing/marbles/marble-test.ts'
 export type {

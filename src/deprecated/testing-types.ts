@@ -12,7 +12,7 @@ import type {
   MarblePart,
 } from '../testing/marbles/marble-test.ts'
 import type { MarbleNotation, MarbleReference } from '../testing/marbles/notation.ts'
-import type { MarbleComparison } from '../testing/marbles/rewrite.ts'
+import type { MarbleComparison } from '../testing/marbles/run-marble-tests.ts'
 import type { Path } from '../testing/simulation/faults/fault.ts'
 import type { Protocol } from '../testing/simulation/world.ts'
 

@@ -1,9 +1,9 @@
 /** Runs the `marbles` fences of the documents, and those in the docstrings of the operators. */
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
-import { sideBySide } from '../../src/testing/marbles/rewrite.ts'
+import { sideBySide } from '../../src/testing/marbles/run-marble-tests.ts'
 import { parseMarbleTests } from '../../src/testing/marbles/parse.ts'
-import { compareMarbleTest } from '../../src/testing/marbles/rewrite.ts'
+import { compareMarbleTest } from '../../src/testing/marbles/run-marble-tests.ts'
 import { COMMANDS } from '../testing/marbles/commands/registry.ts'
 import { documentsWith } from './documents.ts'
 import { marblesOf } from './fences.ts'

@@ -1,6 +1,6 @@
 /** A file without tests must not pass unnoticed. */
 import { expect, it, vi } from 'vitest'
-import { runMarbleTests } from '../../../src/testing/marbles/rewrite.ts'
+import { runMarbleTests } from '../../../src/testing/marbles/run-marble-tests.ts'
 
 it.each(['', '\uFEFF \r\n', '// later\n'])('warns that %j has no tests', (text) => {
   using warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)

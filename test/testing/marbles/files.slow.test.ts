@@ -3,7 +3,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { allowWarnings } from '../../warnings.ts'
 import { COMMANDS } from './commands/registry.ts'
-import { rewriteMarbleTests } from '../../../src/testing/marbles/rewrite.ts'
+import { rewriteMarbleTests } from '../../../src/testing/marbles/run-marble-tests.ts'
 import '../../refuse-warnings.ts'
 
 const FOLDER = new URL('../../../marbles/', import.meta.url)

@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { allowWarnings } from '../../warnings.ts'
 import { COMMANDS } from './commands/registry.ts'
 import { parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
-import { compareMarbleTest, rewriteMarbleTests } from '../../../src/testing/marbles/rewrite.ts'
+import { compareMarbleTest, rewriteMarbleTests } from '../../../src/testing/marbles/run-marble-tests.ts'
 import type { LocatedMarbleTest } from '../../../src/testing/marbles/marble-test.ts'
 
 const ROOT = new URL('../../../', import.meta.url)

@@ -6,13 +6,13 @@ import { COMMANDS } from './commands/registry.ts'
 import { EMPTY } from 'rxjs'
 import type { MarbleCommand } from '../../../src/testing/marbles/command.ts'
 import { isClusterError } from '../../../src/common/model/cluster-error.ts'
-import { sideBySide } from '../../../src/testing/marbles/rewrite.ts'
+import { sideBySide } from '../../../src/testing/marbles/run-marble-tests.ts'
 import { parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
 import {
   compareMarbleTest,
   rewriteMarbleTests,
   runMarbleTests,
-} from '../../../src/testing/marbles/rewrite.ts'
+} from '../../../src/testing/marbles/run-marble-tests.ts'
 
 const rewritten = (text: string): string =>
   rewriteMarbleTests(text, 'x.txt', COMMANDS).split('----\n')[1] ?? ''
