@@ -51,7 +51,7 @@ interface Event {
 
 /**
  * The events that wait at stuck instances while another is free. They do not count toward the
- * window, because they would hold up later events (head-of-line blocking).
+ * window, because they would otherwise hold up later events (head-of-line blocking).
  */
 interface BlockedEvents {
   readonly stuck: ReadonlySet<Pid>

@@ -89,8 +89,8 @@ function injectCrashes(
 }
 
 /**
- * Ends each pause that targets an envelope or a call just before it is due, so that the process
- * reads its inbox first. It would otherwise resume with its timers.
+ * Resumes a process just before the end of a pause that targets an envelope or a call, so that it
+ * reads its inbox first. The end of the pause would run its timers first.
  */
 function injectResumes(
   world: SimWorld,

@@ -172,7 +172,7 @@ export class RunStats implements HandlerObserver {
    * Emits the hidden mistakes and the hints as process warnings.
    *
    * @param hints which hints to show: a run that was cut short cannot show that something never
-   * happens
+   *   happens
    * @param withTest adds to a text which test it is about
    */
   warn(hints: 'all' | 'certain' | 'none', withTest: (text: string) => string): void {
