@@ -36,7 +36,9 @@ const POLL_MS = 20
 const WINDOW = 512
 /** Longer than a round trip or a collection of garbage. */
 const STUCK_MS = 200
-/** As many as the confirmations that a node reads in one turn of the event loop: see `Pace`. */
+/**
+ * As many as the confirmations that a node reads in one turn of the event loop: see `TimeSlicer`.
+ */
 const EVENTS_PER_TURN = 64
 
 interface Event {

@@ -53,7 +53,7 @@ export function whenTracked(
   const isReconnecting = ({ association, awaySinceMs }: FlowPeer): boolean =>
     association !== undefined &&
     awaySinceMs !== undefined &&
-    (mesh.pace.nowMs - awaySinceMs < RESET_MS || directory.mayBeLost(association))
+    (mesh.slicer.nowMs - awaySinceMs < RESET_MS || directory.mayBeLost(association))
   const shown = defer(() => directory.shown()).pipe(
     repeat({ delay: () => delayOf(RESET_MS, mesh.environment.scheduler) }),
     first(() => ![...mesh.peers.values()].some(isReconnecting)),

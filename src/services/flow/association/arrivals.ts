@@ -1,6 +1,6 @@
 /** Keeps the order of one peer's messages while subscribers are served over several turns. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import type { Pace } from '../pace.ts'
+import type { TimeSlicer } from '../time-slicer.ts'
 import type { Message } from './packet.ts'
 
 /** Subscribers that are further behind have a backlog, which the other messages pass. */
@@ -8,7 +8,7 @@ export const WAIT_MS_MAX = 150
 
 /** What handles the messages. */
 export interface ArrivalHost {
-  readonly pace: Pace
+  readonly slicer: TimeSlicer
   /** See `Emitter.catchUp`. */
   catchUp(message: Message): number
   handle(message: Message): void
@@ -24,11 +24,11 @@ export class Arrivals {
   }
 
   add(message: Message): void {
-    const { pace } = this.#host
+    const { slicer } = this.#host
     const isFirst = this.#waiting.length === 0
     if (isFirst && !this.#mustWait(message, Infinity)) return this.#host.handle(message)
-    this.#waiting.push({ message, atMs: pace.nowMs })
-    if (isFirst) pace.defer(this.#resume)
+    this.#waiting.push({ message, atMs: slicer.nowMs })
+    if (isFirst) slicer.defer(this.#resume)
   }
 
   /** Removes the messages that wait, because their association ends. */
@@ -38,7 +38,7 @@ export class Arrivals {
 
   #mustWait(message: Message, atMs: number): boolean {
     const sinceMs = this.#host.catchUp(message)
-    return sinceMs !== Infinity && this.#host.pace.nowMs - Math.min(sinceMs, atMs) < WAIT_MS_MAX
+    return sinceMs !== Infinity && this.#host.slicer.nowMs - Math.min(sinceMs, atMs) < WAIT_MS_MAX
   }
 
   readonly #resume = (): void => {
@@ -49,7 +49,7 @@ export class Arrivals {
         if (waiting.shift() === first) this.#host.handle(first.message)
       }
     } finally {
-      if (waiting.length > 0) this.#host.pace.defer(this.#resume)
+      if (waiting.length > 0) this.#host.slicer.defer(this.#resume)
     }
   }
 }

@@ -10,7 +10,7 @@ import { type Bytes, copyOf } from '../association/cells.ts'
 import { isHeaders, tryDecode } from '../association/packet.ts'
 import { isIncarnation } from './bus-messages.ts'
 import type { FlowCounters } from '../counters.ts'
-import { type PacedWork, eachInTurn } from '../pace.ts'
+import { type SlicedWork, eachInSlices } from '../time-slicer.ts'
 import { A_SUBJECT } from '../topics/subjects.ts'
 import { Backlog } from '../topics/backlog.ts'
 import { copierOf } from '../topics/message-copies.ts'
@@ -53,8 +53,8 @@ export class BusTopics implements TopicCarrier {
     this.#mesh = mesh
     this.#bus = bus
     this.#counters = counters
-    this.#backlog = new Backlog(mesh.pace)
-    this.#notices = new Backlog(mesh.pace)
+    this.#backlog = new Backlog(mesh.slicer)
+    this.#notices = new Backlog(mesh.slicer)
     mesh.backlogs.sources.push(() => [this.#backlog])
   }
 
@@ -113,7 +113,7 @@ export class BusTopics implements TopicCarrier {
     group.stop = this.#bus.subscribe(subject, {
       message: (pid, memory) => {
         const [members, lent] = [present(), { memory, start: 0, end: memory.length }]
-        const deliver = (cell: Bytes): PacedWork | void => this.#deliver(pid, cell, members)
+        const deliver = (cell: Bytes): SlicedWork | void => this.#deliver(pid, cell, members)
         if (members.length === 1) this.#backlog.addLent(lent, deliver)
         else this.#backlog.add([copyOf(lent)], deliver)
       },
@@ -138,8 +138,8 @@ export class BusTopics implements TopicCarrier {
     return stop
   }
 
-  #deliver(pid: Pid, cell: Bytes, members: readonly Member[]): PacedWork | void {
-    const { codec, pace } = this.#mesh
+  #deliver(pid: Pid, cell: Bytes, members: readonly Member[]): SlicedWork | void {
+    const { codec, slicer } = this.#mesh
     const channel = this.#mesh.connect()
     if (pid !== this.#mesh.pid && !channel.isPeer(pid)) return
     const decoded = tryDecode(codec, cell, false)
@@ -155,7 +155,7 @@ export class BusTopics implements TopicCarrier {
     const bare = { pid, incarnation, msgId, subject, msg }
     const message = headers === undefined ? bare : { headers, ...bare }
     let copy: (() => TopicMessage) | undefined
-    return eachInTurn(pace, members, ({ listener, ownNumber }, isLast) => {
+    return eachInSlices(slicer, members, ({ listener, ownNumber }, isLast) => {
       if (position <= ownNumber) return
       listener.next(isLast ? message : (copy ??= copierOf(message, cell, codec))())
     })

@@ -199,9 +199,9 @@ export class Reunion {
 
   /** Returns whether this node has ever written a retained message, or any of `pids` has done so lately. */
   #hasWriter(pids: readonly Pid[]): boolean {
-    const { absences, pace } = this.#shared.flow.mesh
+    const { absences, slicer } = this.#shared.flow.mesh
     if (absences.writes > 0) return true
-    const sinceMs = pace.nowMs - LOSS_MS
+    const sinceMs = slicer.nowMs - LOSS_MS
     return [...this.#topics.values()].some((topic) =>
       topic.entriesOf('>').some(({ pid, bornMs }) => bornMs > sinceMs && pids.includes(pid)),
     )

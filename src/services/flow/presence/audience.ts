@@ -3,7 +3,7 @@ import { type Observable, Subject, first } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import { WAIT_MS_MAX } from '../association/arrivals.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
-import { type Pace, PacedQueue, type PacedWork } from '../pace.ts'
+import { type TimeSlicer, SlicedQueue, type SlicedWork } from '../time-slicer.ts'
 
 /** A record before and after a change; undefined where there is none. */
 export interface RecordChange {
@@ -13,13 +13,13 @@ export interface RecordChange {
 
 /** One subscriber. It makes its copy of an update in the work that it returns. */
 export interface Viewer {
-  showState(records: readonly DirectoryRecord[]): PacedWork
-  showChanges(changes: readonly RecordChange[]): PacedWork
+  showState(records: readonly DirectoryRecord[]): SlicedWork
+  showChanges(changes: readonly RecordChange[]): SlicedWork
 }
 
 /** What an audience needs of the node's presences. */
 export interface AudienceHost {
-  readonly pace: Pace
+  readonly slicer: TimeSlicer
   /** Every viewer has got all changes of this owner's records. */
   onDelivered(owner: Pid, audience: Audience): void
 }
@@ -37,7 +37,7 @@ export class Audience {
   readonly #host: AudienceHost
   readonly #records: ReadonlySet<DirectoryRecord>
   /** Undefined if the viewers do not wait for the time slice. */
-  readonly #queue: PacedQueue | undefined
+  readonly #queue: SlicedQueue | undefined
   readonly #newcomers = new Set<Viewer>()
   /** Each with the number of the last change that its state included. */
   readonly #viewers = new Map<Viewer, number>()
@@ -52,10 +52,10 @@ export class Audience {
   /** Set while it is serving viewers. */
   #busySinceMs: number | undefined
 
-  constructor(host: AudienceHost, records: ReadonlySet<DirectoryRecord>, isPaced: boolean) {
+  constructor(host: AudienceHost, records: ReadonlySet<DirectoryRecord>, isSliced: boolean) {
     this.#host = host
     this.#records = records
-    this.#queue = isPaced ? new PacedQueue(host.pace) : undefined
+    this.#queue = isSliced ? new SlicedQueue(host.slicer) : undefined
   }
 
   get isEmpty(): boolean {
@@ -97,12 +97,12 @@ export class Audience {
 
   get #isBehind(): boolean {
     const sinceMs = this.#busySinceMs
-    return sinceMs !== undefined && this.#host.pace.nowMs - sinceMs > WAIT_MS_MAX
+    return sinceMs !== undefined && this.#host.slicer.nowMs - sinceMs > WAIT_MS_MAX
   }
 
   #start(): void {
     if (this.#busySinceMs !== undefined) return
-    this.#busySinceMs = this.#host.pace.nowMs
+    this.#busySinceMs = this.#host.slicer.nowMs
     const steps = this.#serve()
     if (this.#queue !== undefined) this.#queue.push(() => steps.next().done === true)
     else for (const _ of steps);
@@ -147,8 +147,8 @@ export class Audience {
     yield* this.#run(viewer.showState([...this.#records]))
   }
 
-  *#run(work: PacedWork): Generator<void> {
+  *#run(work: SlicedWork): Generator<void> {
     while (!work()) yield
-    if (!this.#host.pace.spend()) yield
+    if (!this.#host.slicer.spend()) yield
   }
 }

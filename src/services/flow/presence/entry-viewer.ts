@@ -9,7 +9,7 @@ import type { Mesh } from '../association/mesh.ts'
 import { tryDecode } from '../association/packet.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
 import { copyOfFlat, isFlat } from '../flat-value.ts'
-import { type PacedWork, eachInTurn } from '../pace.ts'
+import { type SlicedWork, eachInSlices } from '../time-slicer.ts'
 import type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence-update.ts'
 import type { RecordChange, Viewer } from './audience.ts'
 
@@ -44,7 +44,7 @@ export class EntryViewer implements Viewer {
     this.#rejected = rejected
   }
 
-  showState(records: readonly DirectoryRecord[]): PacedWork {
+  showState(records: readonly DirectoryRecord[]): SlicedWork {
     const entries: PresenceEntry[] = []
     const add = (record: DirectoryRecord): void => {
       const entry = this.#show(record)
@@ -53,7 +53,7 @@ export class EntryViewer implements Viewer {
     return this.#work(records, add, () => this.#subscriber.next({ type: 'state', entries }))
   }
 
-  showChanges(ofRecords: readonly RecordChange[]): PacedWork {
+  showChanges(ofRecords: readonly RecordChange[]): SlicedWork {
     const changes: PresenceChange[] = []
     const add = ({ before, after }: RecordChange): void => {
       const wasShown = before !== undefined && this.#absent?.has(before) !== true
@@ -66,8 +66,8 @@ export class EntryViewer implements Viewer {
     })
   }
 
-  #work<T>(items: readonly T[], add: (item: T) => void, emit: () => void): PacedWork {
-    const addAll = eachInTurn(this.#mesh.pace, items, add)
+  #work<T>(items: readonly T[], add: (item: T) => void, emit: () => void): SlicedWork {
+    const addAll = eachInSlices(this.#mesh.slicer, items, add)
     let isDone = false
     const step = (): void => {
       isDone = addAll()

@@ -6,7 +6,7 @@ import type { Mesh } from '../association/mesh.ts'
 import { MESSAGE } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { DirectoryRecord, RecordIndex, RecordOwner } from '../directory/record.ts'
-import type { Pace } from '../pace.ts'
+import type { TimeSlicer } from '../time-slicer.ts'
 import { Audience, type AudienceHost, type RecordChange, type Viewer } from './audience.ts'
 
 /** The presence of `onOneNode`. Its subscribers decide by what has arrived, so they cannot lag. */
@@ -22,7 +22,7 @@ interface Room {
 
 /** Gives viewers the changes of one task together, so that a peer's snapshot arrives at once. */
 export class Presences implements RecordIndex, AudienceHost, Emitter {
-  readonly pace: Pace
+  readonly slicer: TimeSlicer
   /** Emits each record that a peer has removed itself, before viewers see it leave. */
   readonly withdrawn = new Subject<DirectoryRecord>()
   readonly #mesh: Mesh
@@ -35,7 +35,7 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
   readonly #behind = new Map<Pid, { readonly sinceMs: number; readonly all: Set<Audience> }>()
 
   constructor(mesh: Mesh, counters: FlowCounters) {
-    this.pace = mesh.pace
+    this.slicer = mesh.slicer
     this.#mesh = mesh
     this.#counters = counters
   }
@@ -45,8 +45,8 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
     if (key !== undefined) this.#index(name)
     const id = idOf(name, key)
     const room = this.#roomOf(id)
-    const isPaced = name !== JOBS_PRESENCE && name !== PATTERNS_PRESENCE
-    const audience = (room.audience ??= new Audience(this, room.records, isPaced))
+    const isSliced = name !== JOBS_PRESENCE && name !== PATTERNS_PRESENCE
+    const audience = (room.audience ??= new Audience(this, room.records, isSliced))
     audience.add(viewer)
     return () => {
       audience.delete(viewer)
@@ -116,7 +116,7 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
 
   #push(audience: Audience, owner: Pid, change: RecordChange): void {
     audience.push(owner, change)
-    const behind = this.#behind.get(owner) ?? { sinceMs: this.pace.nowMs, all: new Set() }
+    const behind = this.#behind.get(owner) ?? { sinceMs: this.slicer.nowMs, all: new Set() }
     this.#behind.set(owner, behind)
     behind.all.add(audience)
     if (this.#unflushed.size === 0) this.#mesh.environment.microtask(this.#flush)

@@ -55,8 +55,8 @@ class RetainedTopics implements Shared, Emitter, Feature {
   constructor(node: Mailbox<unknown, never>, flow: Flow) {
     this.node = node
     this.flow = flow
-    this.backlog = new Backlog(flow.mesh.pace)
-    this.bypass = new Bypass(flow.mesh.pace)
+    this.backlog = new Backlog(flow.mesh.slicer)
+    this.bypass = new Bypass(flow.mesh.slicer)
     flow.mesh.backlogs.sources.push(() => [this.backlog])
     this.unreached =
       servicesOf(node)?.instance?.unreached ?? new BehaviorSubject<readonly string[]>([])
@@ -188,7 +188,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
       else yield more === undefined && version === 0 ? head : [...head, undefined, version]
       if (isCounting && entries.length > 0) return
       for (const [at, { pid, incarnation, bornMs, cell }] of entries.entries()) {
-        yield [pid, incarnation, Math.max(0, Math.ceil(mesh.pace.nowMs - bornMs)), cell.memory]
+        yield [pid, incarnation, Math.max(0, Math.ceil(mesh.slicer.nowMs - bornMs)), cell.memory]
         // The asker renews its demand as it reads, so the entry `DEMAND` places earlier has
         // arrived.
         const arrived = at >= DEMAND ? entries[at - DEMAND] : undefined

@@ -57,7 +57,7 @@ class Chore {
     this.#atMs = atMs
     this.#timer.unsubscribe()
     const { shared, life } = this.#host
-    const delayMs = Math.max(1, Math.ceil(atMs - shared.flow.mesh.pace.nowMs))
+    const delayMs = Math.max(1, Math.ceil(atMs - shared.flow.mesh.slicer.nowMs))
     this.#timer = shared.after(life, delayMs, () => {
       this.#atMs = Infinity
       this.#work()
@@ -124,7 +124,7 @@ export class Upkeep {
   }
 
   get #nowMs(): number {
-    return this.#host.shared.flow.mesh.pace.nowMs
+    return this.#host.shared.flow.mesh.slicer.nowMs
   }
 
   #expire(): void {

@@ -3,7 +3,7 @@
  * meanwhile. Publishing never waits for listeners, so nothing else would show that.
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
-import type { Pace } from '../pace.ts'
+import type { TimeSlicer } from '../time-slicer.ts'
 import { LATE_MS } from '../tuning.ts'
 import type { Backlog } from './backlog.ts'
 
@@ -25,7 +25,7 @@ export class BacklogWatch {
    * they have got.
    */
   ownPositions = (): readonly [queued: number, delivered: number] => [0, 0]
-  readonly #pace: Pace
+  readonly #slicer: TimeSlicer
   #warn: ((problem: string) => void) | undefined
   /**
    * Samples of when the node published to itself, by position in its own queue. Most of those
@@ -37,8 +37,8 @@ export class BacklogWatch {
   /** A backlog that has begun before this time causes no warning, because it may be a replay or a catch-up. */
   #excusedUntilMs = -Infinity
 
-  constructor(pace: Pace, warn: (problem: string) => void) {
-    this.#pace = pace
+  constructor(slicer: TimeSlicer, warn: (problem: string) => void) {
+    this.#slicer = slicer
     this.#warn = warn
   }
 
@@ -48,7 +48,7 @@ export class BacklogWatch {
     while ((this.#samples.at(1)?.position ?? queued) <= delivered && this.#samples.shift());
     const arrivalsMs = this.#backlogs.map(({ oldestMs }) => oldestMs)
     const oldestMs = Math.min(this.#samples.at(0)?.atMs ?? Infinity, ...arrivalsMs)
-    return Math.max(0, Math.round(this.#pace.nowMs - oldestMs))
+    return Math.max(0, Math.round(this.#slicer.nowMs - oldestMs))
   }
 
   get #backlogs(): Backlog[] {
@@ -57,13 +57,13 @@ export class BacklogWatch {
 
   /** Suppresses the warning for a backlog that exists now or begins within `forMs`, as one of a replay does. */
   excuse(forMs: number = LATE_MS): void {
-    this.#excusedUntilMs = Math.max(this.#excusedUntilMs, this.#pace.nowMs + forMs)
+    this.#excusedUntilMs = Math.max(this.#excusedUntilMs, this.#slicer.nowMs + forMs)
   }
 
   /** Checks the age of the backlogs. It is called before this node queues a message. */
   publishing(): void {
-    if (!this.#pace.hasJobs && this.#samples.length === 0) return
-    const { nowMs } = this.#pace
+    if (!this.#slicer.hasJobs && this.#samples.length === 0) return
+    const { nowMs } = this.#slicer
     if (nowMs - this.#sampledMs < SAMPLE_MS) return
     const { ageMs } = this
     const isOld = ageMs > OLD_MS && nowMs - this.#sampledMs <= OLD_MS

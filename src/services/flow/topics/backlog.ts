@@ -9,7 +9,7 @@
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Bytes, copyOf } from '../association/cells.ts'
-import { type Pace, PacedQueue, type PacedWork, eachInTurn } from '../pace.ts'
+import { type TimeSlicer, SlicedQueue, type SlicedWork, eachInSlices } from '../time-slicer.ts'
 
 /** The bytes that a waiting message is counted as, in addition to its encoded size. */
 export const CELL_BYTES = 64
@@ -33,15 +33,15 @@ export class Backlog {
   bytes = 0
   /** Called whenever `bytes` has fallen. */
   onShrunk: (() => void) | undefined
-  readonly #pace: Pace
+  readonly #slicer: TimeSlicer
   #sinceMs = 0
-  readonly #queue: PacedQueue
+  readonly #queue: SlicedQueue
   /** The waiting batches of messages. `at` is the index of a batch's next cell. */
   readonly #batches = new RingQueue<{ cells: readonly Bytes[]; at: number; arrivalMs: number }>()
 
-  constructor(pace: Pace) {
-    this.#pace = pace
-    this.#queue = new PacedQueue(pace)
+  constructor(slicer: TimeSlicer) {
+    this.#slicer = slicer
+    this.#queue = new SlicedQueue(slicer)
   }
 
   get isEmpty(): boolean {
@@ -68,12 +68,12 @@ export class Backlog {
    *
    * @param deliver gives a message to one listener, or returns the work of giving it to several
    */
-  add(cells: readonly Bytes[], deliver: (cell: Bytes) => PacedWork | void): void {
+  add(cells: readonly Bytes[], deliver: (cell: Bytes) => SlicedWork | void): void {
     const [first, last] = [cells[0], cells.at(-1)]
     if (first === undefined || last === undefined) return
     const bytes = last.end - first.start + cells.length * CELL_BYTES
-    const batch = { cells, at: 0, arrivalMs: this.#pace.nowMs }
-    let rest: PacedWork | void
+    const batch = { cells, at: 0, arrivalMs: this.#slicer.nowMs }
+    let rest: SlicedWork | void
     this.bytes += bytes
     this.#batches.push(batch)
     this.#push(() => {
@@ -81,7 +81,7 @@ export class Backlog {
         rest ??= deliver(cells[batch.at++] as Bytes)
         if (rest?.() === false) return false
         rest = undefined
-      } while (this.#pace.spend() && batch.at < cells.length)
+      } while (this.#slicer.spend() && batch.at < cells.length)
       if (batch.at < cells.length) return false
       this.bytes -= bytes
       this.#batches.shift()
@@ -95,26 +95,26 @@ export class Backlog {
    * Adds a message for a single listener, and copies it if it must wait: its bytes are valid only
    * during this call.
    */
-  addLent(cell: Bytes, deliver: (cell: Bytes) => PacedWork | void): void {
-    if (!this.isEmpty || this.#pace.isOver) return this.add([copyOf(cell)], deliver)
+  addLent(cell: Bytes, deliver: (cell: Bytes) => SlicedWork | void): void {
+    if (!this.isEmpty || this.#slicer.isOver) return this.add([copyOf(cell)], deliver)
     deliver(cell)?.()
-    this.#pace.spend()
+    this.#slicer.spend()
   }
 
   /** Calls `visit` for each item, once the messages that are waiting have been delivered. */
   after<T>(items: readonly T[], visit: (item: T) => void): void {
     if (items.length === 0) return
-    const visitAll = eachInTurn(this.#pace, items, visit)
+    const visitAll = eachInSlices(this.#slicer, items, visit)
     this.#push(() => {
       if (!visitAll()) return false
-      this.#pace.spend()
+      this.#slicer.spend()
       return true
     })
   }
 
-  #push(work: PacedWork): void {
+  #push(work: SlicedWork): void {
     const wasEmpty = this.isEmpty
     this.#queue.push(work)
-    if (wasEmpty && !this.isEmpty) this.#sinceMs = this.#pace.nowMs
+    if (wasEmpty && !this.isEmpty) this.#sinceMs = this.#slicer.nowMs
   }
 }

@@ -1,21 +1,21 @@
 /** The rounds in which the subscribers of a presence get its changes. */
 import { expect, it } from 'vitest'
 import type { DirectoryRecord } from '../../../../src/services/flow/directory/record.ts'
-import { Pace } from '../../../../src/services/flow/pace.ts'
+import { TimeSlicer } from '../../../../src/services/flow/time-slicer.ts'
 import { Audience, type Viewer } from '../../../../src/services/flow/presence/audience.ts'
 import { manualTime } from '../manual-time.ts'
 
 /** A record is a name here. A change is `before>after`. */
-function setUp(isPaced = true) {
+function setUp(isSliced = true) {
   const time = manualTime()
   const log: string[] = []
   const records = new Set<string>()
-  const pace = new Pace(time.environment)
-  const host = { pace, onDelivered: (owner: number) => void log.push(`all have ${owner}`) }
-  const audience = new Audience(host, records as unknown as Set<DirectoryRecord>, isPaced)
+  const slicer = new TimeSlicer(time.environment)
+  const host = { slicer, onDelivered: (owner: number) => void log.push(`all have ${owner}`) }
+  const audience = new Audience(host, records as unknown as Set<DirectoryRecord>, isSliced)
   const add = (name: string) => {
     const show = (text: string) => () => {
-      pace.isOver ||= viewer.isStuck
+      slicer.isOver ||= viewer.isStuck
       if (viewer.isStuck) return false
       time.block(viewer.workMs)
       return log.push(`${name}: ${text}`) > 0
@@ -144,9 +144,9 @@ it('merges no change into one that a newcomer has seen', () => {
 })
 
 it.each([true, false])(
-  'with slow viewers, leaves the rest to later turns if it is paced: %s',
-  (isPaced) => {
-    const { time, audience, add, change, take } = setUp(isPaced)
+  'with slow viewers, leaves the rest to later turns if it is time-sliced: %s',
+  (isSliced) => {
+    const { time, audience, add, change, take } = setUp(isSliced)
     for (const name of 'abcdefghijklmnopqrstuvwxyz'.repeat(2)) add(name).workMs = 20
     time.run()
     take()
@@ -154,6 +154,6 @@ it.each([true, false])(
     audience.flush()
     const atOnce = take().length
     time.run()
-    expect([atOnce < 53, atOnce + take().length]).toEqual([isPaced, 53])
+    expect([atOnce < 53, atOnce + take().length]).toEqual([isSliced, 53])
   },
 )

@@ -42,14 +42,14 @@ describe.each([
   it.each([1, 2])('waits until the busy node %i has had time for its subscribers', (pid) =>
     run((on, world) => {
       const view = follow(on, pid)
-      const { pace } = flowOf('test', world.node(pid)).mesh
+      const { slicer } = flowOf('test', world.node(pid)).mesh
       const jobs: (() => void)[] = []
-      const { begin } = pace
-      Object.assign(pace, { begin: () => false, defer: (job: () => void) => jobs.push(job) })
+      const { begin } = slicer
+      Object.assign(slicer, { begin: () => false, defer: (job: () => void) => jobs.push(job) })
       enter(on)
       const { values } = on(1, wait, 500)
       expect([values, viewOf(view)]).toEqual([[], []])
-      pace.begin = begin
+      slicer.begin = begin
       world.as(pid, () => jobs.forEach((job) => job()))
       world.run(100)
       expect([values, viewOf(view)]).toEqual([[true], ['ann=7']])
@@ -118,16 +118,16 @@ it("a busy follower's late answer does not undo a newer confirmation", () =>
   cluster((on, world) => {
     follow(on, 2)
     follow(on, 3)
-    const { pace } = flowOf('test', world.node(2)).mesh
+    const { slicer } = flowOf('test', world.node(2)).mesh
     const jobs: (() => void)[] = []
-    const { begin } = pace
-    Object.assign(pace, { begin: () => false, defer: (job: () => void) => jobs.push(job) })
+    const { begin } = slicer
+    Object.assign(slicer, { begin: () => false, defer: (job: () => void) => jobs.push(job) })
     enter(on)
     expect(on(1, wait, 2_001).values).toEqual([false])
     world.inject('delay 500ms 3>1')
     const ready = vi.fn()
     on(1, (node) => rx.listen(node, News, '>', { ready }), 100)
-    pace.begin = begin
+    slicer.begin = begin
     world.as(2, () => jobs.forEach((job) => job()))
     world.run(1_000)
     expect(ready).toHaveBeenCalledOnce()

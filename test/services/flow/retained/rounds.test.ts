@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { ClusterError } from '../../../../src/common/model/cluster-error.ts'
 import type { Bytes } from '../../../../src/services/flow/association/cells.ts'
 import type { Mesh } from '../../../../src/services/flow/association/mesh.ts'
-import { Pace } from '../../../../src/services/flow/pace.ts'
+import { TimeSlicer } from '../../../../src/services/flow/time-slicer.ts'
 import { Feed } from '../../../../src/services/flow/retained/feeds/feed.ts'
 import {
   type Fetched,
@@ -49,7 +49,7 @@ function setUp(keepers = [2]) {
     environment: { ...time.environment, warn: (text: string) => events.push(text) },
     peers: new Map(),
     limits: { maxMessageBytes: 1_024 + 8 },
-    pace: new Pace(time.environment),
+    slicer: new TimeSlicer(time.environment),
     codec: { decode: ({ memory }: Bytes) => JSON.parse(Buffer.from(memory).toString()) },
     listen: () => ({ badMessage: (pid: number, text: string) => events.push(`${pid}: ${text}`) }),
   }

@@ -1,4 +1,4 @@
-/** The age of a backlog, and the warning about it. Virtual time has no slow code, so the pace is rationed. */
+/** The age of a backlog, and the warning about it. Virtual time has no slow code, so the test rations the time slices. */
 import { asyncScheduler, interval, map, noop, take } from 'rxjs'
 import { expect, it } from 'vitest'
 import * as rx from '../../../../src/index.ts'
@@ -14,12 +14,12 @@ const Other = rx.defineTopic({ name: 'other', value: AnyNews.value })
 
 /** Node 1 listens, and needs 200 ms for a message. */
 function tools(on: On, world: World) {
-  const { pace } = flowOf('test', world.node(1)).mesh
+  const { slicer } = flowOf('test', world.node(1)).mesh
   function listen(topic: typeof AnyNews) {
-    pace.thread.defer = (work) => void asyncScheduler.schedule(work, 200)
+    slicer.thread.defer = (work) => void asyncScheduler.schedule(work, 200)
     const endSlice = () => {
-      pace.isOver = true
-      pace.defer(noop)
+      slicer.isOver = true
+      slicer.defer(noop)
     }
     on(1, (node) => rx.listen(node, topic, '>', { missed: noop }).pipe(map(endSlice)), 1_000)
   }

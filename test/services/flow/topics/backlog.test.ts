@@ -3,20 +3,20 @@ import { describe, expect, it } from 'vitest'
 import { Arrivals } from '../../../../src/services/flow/association/arrivals.ts'
 import type { Bytes } from '../../../../src/services/flow/association/cells.ts'
 import type { Message } from '../../../../src/services/flow/association/packet.ts'
-import { Pace } from '../../../../src/services/flow/pace.ts'
+import { TimeSlicer } from '../../../../src/services/flow/time-slicer.ts'
 import { Backlog } from '../../../../src/services/flow/topics/backlog.ts'
 import { manualTime, upTo } from '../manual-time.ts'
 
 describe('a backlog', () => {
   function setUp() {
     const time = manualTime()
-    const pace = new Pace(time.environment)
-    const backlog = new Backlog(pace)
+    const slicer = new TimeSlicer(time.environment)
+    const backlog = new Backlog(slicer)
     const memory = Uint8Array.from(upTo(100))
     const cell = (start: number, length = 1): Bytes => ({ memory, start, end: start + length })
     const log: unknown[] = []
     const deliver = (one: Bytes) => void log.push(one.memory[one.start])
-    return { time, pace, backlog, memory, cell, log, deliver }
+    return { time, slicer, backlog, memory, cell, log, deliver }
   }
 
   it('delivers at once while there is time', () => {
@@ -28,16 +28,16 @@ describe('a backlog', () => {
   })
 
   it('keeps its order, its age and a copy of what is lent, and counts the bytes that wait', () => {
-    const { time, pace, backlog, memory, cell, log, deliver } = setUp()
+    const { time, slicer, backlog, memory, cell, log, deliver } = setUp()
     backlog.onShrunk = () => log.push(`${backlog.bytes} left`)
-    pace.isOver = true
+    slicer.isOver = true
     backlog.after([], deliver)
     expect(backlog.isEmpty).toBe(true)
     backlog.addLent(cell(5), deliver)
     time.block(1)
     backlog.add([cell(10, 4), cell(14, 6)], deliver)
     backlog.after(['a', 'b'], (name) => log.push(name))
-    pace.isOver = false
+    slicer.isOver = false
     backlog.addLent(cell(6), deliver)
     memory.fill(0, 5, 7)
     expect([log, backlog.bytes, backlog.sinceMs]).toEqual([[], 65 + 138 + 65, 1_000])
@@ -60,8 +60,8 @@ describe('a backlog', () => {
   })
 
   it('delivers beyond 32 MiB even if the time is over', () => {
-    const { pace, backlog, cell, log, deliver } = setUp()
-    pace.isOver = true
+    const { slicer, backlog, cell, log, deliver } = setUp()
+    slicer.isOver = true
     for (const start of [1, 2]) backlog.add([cell(start, 16 * 2 ** 20 - 64)], deliver)
     expect(log).toEqual([])
     backlog.add([cell(3)], deliver)
@@ -75,7 +75,7 @@ describe('a message behind a backlog', () => {
     const handled: unknown[] = []
     const backlog = { sinceMs: time.nowMs }
     const arrivals = new Arrivals({
-      pace: new Pace(time.environment),
+      slicer: new TimeSlicer(time.environment),
       catchUp: (message: unknown) => (message === 'free' ? Infinity : backlog.sinceMs),
       handle: (message) => void handled.push(message),
     })

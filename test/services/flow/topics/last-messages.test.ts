@@ -85,9 +85,9 @@ it.each([
     cluster(
       (on, world) => {
         const heard = on(2, (node) => listen(node, AnyNews))
-        const { pace } = flowOf('test', world.node(2)).mesh
+        const { slicer } = flowOf('test', world.node(2)).mesh
         // The listener gets no time, so only a full backlog would deliver.
-        Object.assign(pace, {
+        Object.assign(slicer, {
           begin: () => false,
           defer: (job: () => void) => world.at(world.nowMs + 50, () => world.as(2, job)),
         })
@@ -110,7 +110,7 @@ it.each([
           return own.some((text) => text.includes('may lose'))
         })
         expect([heard.values.length, warnings]).toEqual([0, upTo(5).map((at) => at >= fitting)])
-        for (const name of ['begin', 'defer']) Reflect.deleteProperty(pace, name)
+        for (const name of ['begin', 'defer']) Reflect.deleteProperty(slicer, name)
         world.run(100)
       },
       { peers: 2 },

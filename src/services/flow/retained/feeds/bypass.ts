@@ -12,7 +12,7 @@
  */
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { WAIT_MS_MAX } from '../../association/arrivals.ts'
-import { type Pace, PacedQueue, eachInTurn } from '../../pace.ts'
+import { type TimeSlicer, SlicedQueue, eachInSlices } from '../../time-slicer.ts'
 import { CELL_BYTES } from '../../topics/backlog.ts'
 
 /**
@@ -36,8 +36,8 @@ interface Step {
 
 /** Runs overdue steps before their place in the backlog is reached. The steps keep their order. */
 export class Bypass {
-  readonly #pace: Pace
-  readonly #queue: PacedQueue
+  readonly #slicer: TimeSlicer
+  readonly #queue: SlicedQueue
   /** The steps that have not run, in the order of the backlog. */
   readonly #steps = new RingQueue<Step>()
   /** The bytes of the steps that have run early, and that still count in the backlog. */
@@ -45,14 +45,14 @@ export class Bypass {
   /** No pass begins before this time. It is Infinity while one runs. */
   #restsUntilMs = -Infinity
 
-  constructor(pace: Pace) {
-    this.#pace = pace
-    this.#queue = new PacedQueue(pace)
+  constructor(slicer: TimeSlicer) {
+    this.#slicer = slicer
+    this.#queue = new SlicedQueue(slicer)
   }
 
   /** Adds a step. @returns the function that the caller must add to the backlog at once, in place of `run` */
   add(run: () => void, bytes = 0): () => void {
-    const step = { run, bytes: bytes + CELL_BYTES, sinceMs: this.#pace.nowMs }
+    const step = { run, bytes: bytes + CELL_BYTES, sinceMs: this.#slicer.nowMs }
     this.#steps.push(step)
     return () => {
       this.#passedBytes -= step.bytes
@@ -67,17 +67,17 @@ export class Bypass {
    * @param oldestMs when the oldest message of the backlog has arrived
    */
   check(oldestMs: number): void {
-    const [steps, pace] = [this.#steps, this.#pace]
+    const [steps, slicer] = [this.#steps, this.#slicer]
     const dueMs = Math.max((steps.at(0)?.sinceMs ?? Infinity) + WAIT_MS_MAX, this.#restsUntilMs)
-    if (pace.spentMs < dueMs || this.#passedBytes > PASSED_BYTES_MAX) return
+    if (slicer.spentMs < dueMs || this.#passedBytes > PASSED_BYTES_MAX) return
     const due = Array.from({ length: steps.length }, (_, at) => steps.at(at) as Step)
-    const runAll = eachInTurn(pace, due, (step) => this.#run(step))
-    const startMs = pace.nowMs
+    const runAll = eachInSlices(slicer, due, (step) => this.#run(step))
+    const startMs = slicer.nowMs
     const factor = Math.max(REST_FACTOR_MIN, (startMs - oldestMs) / 1_000)
     this.#restsUntilMs = Infinity
     this.#queue.push(() => {
       if (!runAll()) return false
-      this.#restsUntilMs = pace.nowMs + factor * (pace.nowMs - startMs)
+      this.#restsUntilMs = slicer.nowMs + factor * (slicer.nowMs - startMs)
       return true
     })
   }

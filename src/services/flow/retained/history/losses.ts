@@ -94,8 +94,8 @@ export class Losses {
     const { name } = this.#definition
     const reachable = [...present.keys()].filter((pid) => mesh.peers.get(pid)?.state !== 'away')
     if (lostSinceMs === Infinity && reachable.length === present.size) return
-    const sinceMs = Math.min(lostSinceMs, mesh.pace.nowMs) - LATE_MS
-    const lone = history.of('>', mesh.pace.nowMs).filter(({ incarnation, bornMs, subject }) => {
+    const sinceMs = Math.min(lostSinceMs, mesh.slicer.nowMs) - LATE_MS
+    const lone = history.of('>', mesh.slicer.nowMs).filter(({ incarnation, bornMs, subject }) => {
       if (incarnation !== mesh.incarnation || bornMs < sinceMs) return false
       return !publishers.listenersOf(name, subject).some(({ pid }) => reachable.includes(pid))
     })

@@ -148,11 +148,11 @@ export class Exchange {
   }
 
   #read(sender: Pid, [pid, incarnation, ageMs, memory]: Fetched): void {
-    const { codec, pace } = this.#mesh
+    const { codec, slicer } = this.#mesh
     const cell = memory && { memory, start: 0, end: memory.length }
     const entry =
       cell &&
-      entryOf({ pid, incarnation }, tryFieldsOf(codec, cell, false), cell, pace.nowMs - ageMs)
+      entryOf({ pid, incarnation }, tryFieldsOf(codec, cell, false), cell, slicer.nowMs - ageMs)
     if (entry !== undefined && entry.stamp > 0)
       this.#onEntry(entry.isClearing ? { ...entry, isFetched: true } : entry)
     else this.#mesh.listen().badMessage(sender, 'a retained message is malformed')

@@ -110,7 +110,7 @@ export class Keepers {
   /** Whether `present` has all keepers, so none was lost recently. */
   get areAllPresent(): boolean {
     for (const [pid, untilMs] of this.#lost)
-      if (untilMs <= this.#shared.flow.mesh.pace.nowMs) this.#lost.delete(pid)
+      if (untilMs <= this.#shared.flow.mesh.slicer.nowMs) this.#lost.delete(pid)
     return this.#isListed && this.#lost.size === 0
   }
 
@@ -161,8 +161,8 @@ export class Keepers {
         if (this.present.get(pid) !== incarnation) continue
         this.present.delete(pid)
         if (!this.#empty.has(pid)) {
-          this.#lost.set(pid, mesh.pace.nowMs + ABSENCE_MS)
-          this.lostSinceMs = Math.min(this.lostSinceMs, mesh.pace.nowMs)
+          this.#lost.set(pid, mesh.slicer.nowMs + ABSENCE_MS)
+          this.lostSinceMs = Math.min(this.lostSinceMs, mesh.slicer.nowMs)
         } else if (mesh.absences.silent.length === 0) this.lostSinceMs = Infinity
       }
     }

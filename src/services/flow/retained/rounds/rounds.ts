@@ -103,8 +103,8 @@ export class Rounds {
   }
 
   readonly #startNext = (): void => {
-    const { pace } = this.#mesh
-    if (!pace.spend()) return pace.defer(this.#startNext)
+    const { slicer } = this.#mesh
+    if (!slicer.spend()) return slicer.defer(this.#startNext)
     this.#isScheduled = false
     const due = [...this.#due]
     // A feed that is loading goes first, because its listeners get nothing until its round has
@@ -146,7 +146,7 @@ export class Rounds {
       const known = merged()
       return exchangeOf({
         name: host.name,
-        entriesOf: (pattern) => known.of(pattern, this.#mesh.pace.nowMs),
+        entriesOf: (pattern) => known.of(pattern, this.#mesh.slicer.nowMs),
         fetch: (pid, question) => host.fetch(pid, question),
       })
     }
@@ -191,7 +191,7 @@ export class Rounds {
     const isUnchanged = own.length === described.size && own.every((entry) => described.has(entry))
     if (found.size === 0 && (isUnchanged || described.size === 0)) return history
     const merged = new History({ ...retention, bytes: Infinity })
-    for (const entry of [...described, ...own, ...found.of('>', this.#mesh.pace.nowMs)])
+    for (const entry of [...described, ...own, ...found.of('>', this.#mesh.slicer.nowMs)])
       merged.add(entry)
     return merged
   }
@@ -202,7 +202,7 @@ export class Rounds {
     asked: ReadonlySet<Pid>,
     heads: Member['heads'],
   ): void {
-    const { nowMs } = this.#mesh.pace
+    const { nowMs } = this.#mesh.slicer
     const clocks = new Map(
       [...heads.values()].map(([, incarnation, clock]) => [incarnation, clock]),
     )

@@ -13,7 +13,7 @@ import { traceProvider } from '../../../../common/handlers/trace-calls.ts'
 import type { Association } from '../../association/association.ts'
 import { type Bytes, type CellCodec, CellQueue } from '../../association/cells.ts'
 import { MESSAGE, tryDecode } from '../../association/packet.ts'
-import type { Pace, PacedQueue } from '../../pace.ts'
+import type { TimeSlicer, SlicedQueue } from '../../time-slicer.ts'
 import type { Placement } from './call-results.ts'
 import type { CallSetup } from './call-setup.ts'
 import type { Deadlines } from '../../../../common/runtime/deadlines.ts'
@@ -24,9 +24,9 @@ import type { OpenValve } from '../shared/valve.ts'
 /** What the calls of a node share. */
 export interface CallParts {
   readonly codec: CellCodec
-  readonly pace: Pace
+  readonly slicer: TimeSlicer
   /** The calls that wait for time to emit. Many go in one task, so that what they send is batched. */
-  readonly deferred: PacedQueue
+  readonly deferred: SlicedQueue
   readonly scheduler: SchedulerLike
   readonly deadlines: Deadlines
   readonly onTimeout: (call: Call) => void
@@ -225,11 +225,11 @@ export class Call {
     // The demand that these values renew cannot have reached their sender.
     const limit = this.#limit
     const byteLimit = this.#byteLimit
-    const { pace } = this.#parts
+    const { slicer } = this.#parts
     if (cells.length > 0 && !this.#isRequest) this.#valves ??= this.#findValves()
     const wasBusy = this.#isBusy
     const isFree = !wasBusy && cells.length > 0 && this.#mayEmit && !this.#backlog?.length
-    let isDirect = isFree && pace.begin()
+    let isDirect = isFree && slicer.begin()
     let isWithinDemand = true
     this.#isBusy = true
     for (const cell of cells) {
@@ -292,8 +292,8 @@ export class Call {
     if (!this.#backlog?.length) {
       if (this.#state !== 'ended') return
     } else if (!this.#mayEmit) return void this.#closedValve?.waiting.add(this.#onValve)
-    const { pace, deferred } = this.#parts
-    if (isNew ? pace.begin() : !pace.isOver) return this.#emitRest()
+    const { slicer, deferred } = this.#parts
+    if (isNew ? slicer.begin() : !slicer.isOver) return this.#emitRest()
     this.#isBusy = true
     const resume = (): boolean => {
       this.#emitRest()
@@ -301,7 +301,7 @@ export class Call {
     }
     // The reader behind a valve works in microtasks, which only a task of its own leaves time for.
     if (!this.#valves?.length) deferred.push(resume)
-    else pace.defer(resume)
+    else slicer.defer(resume)
   }
 
   #emitRest(): void {
@@ -316,7 +316,7 @@ export class Call {
     const error = this.#error
     this.outcome = 'succeeded'
     this.context.runInAsyncScope(() => (error ? this.fail(error) : subscriber.complete()))
-    this.#parts.pace.spend()
+    this.#parts.slicer.spend()
   }
 
   /** @returns whether there is time for another value */
@@ -324,7 +324,7 @@ export class Call {
     this.#cell = cell
     this.context.runInAsyncScope(this.#emitCell)
     this.#cell = undefined
-    return this.#parts.pace.spend()
+    return this.#parts.slicer.spend()
   }
 
   readonly #emitCell = (): void => {

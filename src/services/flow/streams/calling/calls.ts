@@ -21,7 +21,7 @@ import type { Mesh } from '../../association/mesh.ts'
 import { MESSAGE, type Message, tryDecode } from '../../association/packet.ts'
 import type { FlowCounters } from '../../counters.ts'
 import type { Directory } from '../../directory/directory.ts'
-import { PacedQueue } from '../../pace.ts'
+import { SlicedQueue } from '../../time-slicer.ts'
 import { RETURN_MS } from '../../tuning.ts'
 import type { Outcome } from './call-results.ts'
 import { Call, type CallParts } from './call.ts'
@@ -225,11 +225,11 @@ export class Calls implements Feature, CallSender {
   }
 
   #createParts(): CallParts {
-    const { codec, pace, environment } = this.#mesh
+    const { codec, slicer, environment } = this.#mesh
     return {
       codec,
-      pace,
-      deferred: new PacedQueue(pace),
+      slicer,
+      deferred: new SlicedQueue(slicer),
       scheduler: environment.scheduler,
       deadlines: this.#deadlines,
       onTimeout: (call) => this.#onTimeout(call),

@@ -84,7 +84,7 @@ export class Providers implements Feature {
     this.#mesh = mesh
     this.#directory = directory
     this.#counters = counters
-    this.#starts = new Starts(mesh.environment, mesh.pace)
+    this.#starts = new Starts(mesh.environment, mesh.slicer)
     this.gate = new CallGate(mesh, directory, this.lasting, () => this.#release())
   }
 
@@ -141,8 +141,8 @@ export class Providers implements Feature {
           'node and open a new one'
         throw invalidArgument(id.kind === 'request' ? 'handle' : 'serve', [problem])
       }
-      const { environment, pace } = this.#mesh
-      const starts = limit && new Starts(environment, pace, limit.hasRoom)
+      const { environment, slicer } = this.#mesh
+      const starts = limit && new Starts(environment, slicer, limit.hasRoom)
       subscriber.add(limit?.freed.subscribe(() => starts?.wake()))
       const provider: Provider = {
         service,
@@ -221,11 +221,11 @@ export class Providers implements Feature {
   }
 
   opened(association: Association): void {
-    const { codec, pace } = this.#mesh
+    const { codec, slicer } = this.#mesh
     this.#callers.set(association, {
       association,
       codec,
-      pace,
+      slicer,
       counters: this.#counters,
       streams: new ChurnMap(),
       counts: new Map(),

@@ -16,7 +16,7 @@ import {
 } from '../../association/packet.ts'
 import type { FlowCounters } from '../../counters.ts'
 import type { currentContext } from '../../../../common/runtime/subscriber-context.ts'
-import type { Pace } from '../../pace.ts'
+import type { TimeSlicer } from '../../time-slicer.ts'
 import { replyErrorOf } from '../shared/handler-error.ts'
 import { adviceForFullBuffer } from '../shared/relay.ts'
 import type { ServiceId } from '../shared/service-id.ts'
@@ -47,7 +47,7 @@ export interface ServedPeer {
   readonly association: Association
   readonly codec: CellCodec
   readonly counters: FlowCounters
-  readonly pace: Pace
+  readonly slicer: TimeSlicer
   readonly streams: ChurnMap<number, ServedStream>
   /** The number of streams for each service. */
   readonly counts: Map<string, number>
@@ -111,8 +111,8 @@ export class ServedStream implements Writer, Demand {
     this.#isRequest = setup.kind === 'request'
   }
 
-  get pace(): Pace {
-    return this.#peer.pace
+  get slicer(): TimeSlicer {
+    return this.#peer.slicer
   }
 
   /** An iterator is read one packet ahead, and never beyond the demand. */

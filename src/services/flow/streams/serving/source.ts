@@ -3,14 +3,14 @@ import { Observable, type Observer, type Subscriber, isObservable } from 'rxjs'
 import { isObject } from '../../../../common/base/fields.ts'
 import { isNodeStream, promisedReplies, toReplies } from '../../../../common/handlers/to-replies.ts'
 import { currentContext } from '../../../../common/runtime/subscriber-context.ts'
-import type { Pace } from '../../pace.ts'
+import type { TimeSlicer } from '../../time-slicer.ts'
 import { relayed } from '../shared/relay.ts'
 import type { OpenValve } from '../shared/valve.ts'
 
 /** A stream, as its source sees it. */
 export interface Demand {
   readonly wantsMore: boolean
-  readonly pace: Pace
+  readonly slicer: TimeSlicer
   /** Set by a source that can wait: called whenever `wantsMore` may have become true. */
   pull: (() => void) | undefined
   /** Keeps the slot of the call, even after a cancellation, until the result is called. */
@@ -104,7 +104,7 @@ class Pulling {
   emit(step: IteratorResult<unknown>): boolean {
     if (step.done === true) this.#subscriber.complete()
     else this.#subscriber.next(step.value)
-    return this.#demand.pace.spend()
+    return this.#demand.slicer.spend()
   }
 
   paused(): void {
@@ -116,11 +116,11 @@ class Pulling {
 
   #resume(): void {
     if (this.isRunning || this.#isDeferred || !this.wantsMore) return
-    const { pace } = this.#demand
-    this.isRunning = pace.begin()
+    const { slicer } = this.#demand
+    this.isRunning = slicer.begin()
     if (this.isRunning) return this.#context?.runInAsyncScope(this.#read)
     this.#isDeferred = true
-    pace.defer(() => {
+    slicer.defer(() => {
       this.#isDeferred = false
       this.#resume()
     })

@@ -19,7 +19,7 @@ import {
   LOOP_TURN_MS_MAX,
   sliceMsAfter,
 } from '../../../../common/ports/facilities/extra-time.ts'
-import type { Pace } from '../../pace.ts'
+import type { TimeSlicer } from '../../time-slicer.ts'
 import {
   type Ending,
   OVERTAKES_MAX,
@@ -91,7 +91,7 @@ export class Lane {
  */
 export class Starts {
   readonly #environment: Environment
-  readonly #pace: Pace
+  readonly #slicer: TimeSlicer
   readonly #intake: Intake
   readonly #hasRoom: (() => boolean) | undefined
   /** The lanes' queues, in the order of their turns. Invariant: none is empty, or here twice. */
@@ -108,15 +108,18 @@ export class Starts {
   #isBusy = false
   /** Whether calls wait for `hasRoom`, and so for `wake`. Invariant: only while busy. */
   #isFull = false
-  /** When `#run` has last left calls waiting, and how many it may start beyond the slice of `Pace`. */
+  /**
+   * When `#run` has last left calls waiting, and how many it may start beyond the slice of
+   * `TimeSlicer`.
+   */
   #deferredMs = 0
   #extra = 0
 
   /** @param hasRoom limits the starts further; call `wake` when it may have become true */
-  constructor(environment: Environment, pace: Pace, hasRoom?: () => boolean) {
+  constructor(environment: Environment, slicer: TimeSlicer, hasRoom?: () => boolean) {
     this.#hasRoom = hasRoom
     this.#environment = environment
-    this.#pace = pace
+    this.#slicer = slicer
     this.#intake = new Intake(environment)
   }
 
@@ -149,7 +152,7 @@ export class Starts {
     for (const start of [...this.#held.splice(0), ...later]) this.#enqueue(start)
     if (this.#isBusy) return this.wake()
     this.#isBusy = true
-    this.#pace.defer(() => this.#run(undefined))
+    this.#slicer.defer(() => this.#run(undefined))
   }
 
   /** Notes that a handler has settled, or that its call has ended before it started. */
@@ -195,7 +198,7 @@ export class Starts {
   readonly #resume = (): void => {
     const nowMs = this.#environment.monotonicMs()
     const turnMs = nowMs - this.#deferredMs
-    if (this.#pace.thread.isExtra(turnMs)) return this.#run(undefined)
+    if (this.#slicer.thread.isExtra(turnMs)) return this.#run(undefined)
     if (turnMs <= TASK_MS_MAX || turnMs > LOOP_TURN_MS_MAX || this.#intake.isBlocking)
       this.#extra = 0
     else this.#extra ||= STARTS_PER_SLICE
@@ -226,7 +229,7 @@ export class Starts {
         const hasTime = hasStarted && nowMs < extraUntilMs
         mustRead = !hasTime && start.budget !== undefined && this.#intake.isDue(nowMs)
         if (mustRead) break
-        if (!this.#pace.begin()) {
+        if (!this.#slicer.begin()) {
           if (extra >= this.#extra || nowMs >= extraUntilMs) break
           extra++
         }
@@ -244,7 +247,7 @@ export class Starts {
       if (this.#isBusy) this.#deferredMs = this.#environment.monotonicMs()
       else this.#refusals = 0
       if (mustRead) this.#intake.whenRead(this.#resume)
-      else if (this.#isBusy && !this.#isFull) this.#pace.defer(this.#resume)
+      else if (this.#isBusy && !this.#isFull) this.#slicer.defer(this.#resume)
     }
   }
 
@@ -280,9 +283,9 @@ export class Starts {
       }
     }
     start.run()
-    if (stream.hasSettled) this.#pace.refund()
-    this.#pace.spend()
-    this.#intake.returned(nowMs, this.#pace.spentMs, budget !== undefined && !stream.hasSettled)
+    if (stream.hasSettled) this.#slicer.refund()
+    this.#slicer.spend()
+    this.#intake.returned(nowMs, this.#slicer.spentMs, budget !== undefined && !stream.hasSettled)
   }
 
   /** Spends a refusal on the first call of a queue, if it is stale and a fresh one waits behind it. */

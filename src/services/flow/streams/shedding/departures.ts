@@ -9,11 +9,14 @@ import { isLongWait } from './shedding.ts'
  * may be a change of mind, so it counts only with the evidence of `HiddenTimeout`.
  */
 export class Departures {
-  readonly #mesh: Pick<Mesh, 'environment' | 'pace'>
-  /** The calls that were left in this task, each with the count of `Pace.begun` at that moment. */
+  readonly #mesh: Pick<Mesh, 'environment' | 'slicer'>
+  /**
+   * The calls that were left in this task, each with the count of `TimeSlicer.begun` at that
+   * moment.
+   */
   readonly #left = new Map<Call, number>()
 
-  constructor(mesh: Pick<Mesh, 'environment' | 'pace'>) {
+  constructor(mesh: Pick<Mesh, 'environment' | 'slicer'>) {
     this.#mesh = mesh
   }
 
@@ -22,8 +25,8 @@ export class Departures {
     const { association, placement, id } = call
     if (association === undefined || placement?.waitedMs === undefined) return
     if (!isLongWait(call.waitedMs, placement.timeoutMs)) return
-    const { environment, pace } = this.#mesh
-    this.#left.set(call, pace.begun)
+    const { environment, slicer } = this.#mesh
+    this.#left.set(call, slicer.begun)
     environment.microtask(() => {
       const isReplaced = !this.#left.delete(call)
       if (!placement.results.left(placement, isReplaced, environment.monotonicMs())) return
@@ -37,7 +40,7 @@ export class Departures {
     for (const [call, begun] of this.#left) {
       const { service, history } = call.setup
       const isRetry = history !== undefined && history === setup.history
-      if (begun === this.#mesh.pace.begun && service.wire === setup.service.wire && !isRetry)
+      if (begun === this.#mesh.slicer.begun && service.wire === setup.service.wire && !isRetry)
         this.#left.delete(call)
     }
   }

@@ -1,7 +1,7 @@
 /** A provider whose thread is the limit, on a model of the event loop in which work takes time. */
 import { Subscription } from 'rxjs'
 import { describe, expect, it } from 'vitest'
-import { Pace } from '../../../../../src/services/flow/pace.ts'
+import { TimeSlicer } from '../../../../../src/services/flow/time-slicer.ts'
 import { NO_EVIDENCE } from '../../../../../src/services/flow/streams/shedding/shedding.ts'
 import type { ServedStream } from '../../../../../src/services/flow/streams/serving/served-stream.ts'
 import { Lane, type Start, Starts } from '../../../../../src/services/flow/streams/serving/starts.ts'
@@ -70,7 +70,7 @@ interface Sent {
 /** Returns what has become of each call, and the order in which they have started. */
 function serve(handler: Handler, calls: readonly Sent[], prepare?: (loop: Loop) => void) {
   const loop = new Loop()
-  const starts = new Starts(loop.environment, new Pace(loop.environment))
+  const starts = new Starts(loop.environment, new TimeSlicer(loop.environment))
   const service = { shedding: NO_EVIDENCE }
   const lanes = Array.from({ length: 200 }, () => new Lane())
   const ends = calls.map(() => 'waiting' as 'waiting' | 'answered' | 'late' | 'shed')

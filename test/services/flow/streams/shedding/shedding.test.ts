@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { TASK_MS_MAX } from '../../../../../src/common/ports/environment.ts'
-import { Pace } from '../../../../../src/services/flow/pace.ts'
+import { TimeSlicer } from '../../../../../src/services/flow/time-slicer.ts'
 import { CallQueue } from '../../../../../src/services/flow/streams/calling/call-queue.ts'
 import { OVERTAKES_MAX } from '../../../../../src/services/flow/streams/shedding/shedding.ts'
 import type { Call } from '../../../../../src/services/flow/streams/calling/call.ts'
@@ -100,8 +100,8 @@ describe('CallQueue', () => {
 describe('Starts', () => {
   function provider() {
     const time = manualTime()
-    const pace = new Pace(time.environment)
-    const starts = new Starts(time.environment, pace)
+    const slicer = new TimeSlicer(time.environment)
+    const starts = new Starts(time.environment, slicer)
     const service = { shedding: NO_EVIDENCE }
     let lastId = 0
     const lanes = new Map<string, Lane>()
@@ -133,7 +133,7 @@ describe('Starts', () => {
       return Object.assign(end, { cancel: (reason?: string) => starts.cancelled(lane, stream.setup.id, reason) })
     }
     /** Makes the next calls wait for a later turn. */
-    const occupy = () => pace.defer(() => {})
+    const occupy = () => slicer.defer(() => {})
     return { time, service, call, occupy, started, shed }
   }
 

@@ -25,7 +25,7 @@ const VALUES_PER_READ_MAX = 16
  * runs out only asks for a turn: if a second one runs out before that turn, the event loop is stuck.
  * In a busy process, the next slice may come within the same turn, before timers and sockets have run.
  */
-export class Pace {
+export class TimeSlicer {
   /** Whether work must wait for a later turn. */
   isOver = false
   /** When `spend` has last read the clock, which it does for the first value after `begin`. */
@@ -124,40 +124,44 @@ export class Pace {
   }
 }
 
-/** Calls `Pace.spend` after each value. @returns false if it has stopped early for lack of time */
-export type PacedWork = () => boolean
+/**
+ * Calls `TimeSlicer.spend` after each value.
+ *
+ * @returns false if it has stopped early for lack of time
+ */
+export type SlicedWork = () => boolean
 
 /** Returns the work of visiting each item. It does not call `spend` after the last one. */
-export function eachInTurn<T>(
-  pace: Pace,
+export function eachInSlices<T>(
+  slicer: TimeSlicer,
   items: readonly T[],
   visit: (item: T, isLast: boolean) => void,
-): PacedWork {
+): SlicedWork {
   let at = 0
   return () => {
     while (at < items.length) {
       visit(items[at++] as T, at === items.length)
-      if (at < items.length && !pace.spend()) return false
+      if (at < items.length && !slicer.spend()) return false
     }
     return true
   }
 }
 
 /** Runs work in order: at once while there is time, and otherwise in later turns. */
-export class PacedQueue {
-  readonly #pace: Pace
-  readonly #queue = new RingQueue<PacedWork>()
+export class SlicedQueue {
+  readonly #slicer: TimeSlicer
+  readonly #queue = new RingQueue<SlicedWork>()
   #isBusy = false
 
-  constructor(pace: Pace) {
-    this.#pace = pace
+  constructor(slicer: TimeSlicer) {
+    this.#slicer = slicer
   }
 
   get isEmpty(): boolean {
     return this.#queue.length === 0
   }
 
-  push(work: PacedWork): void {
+  push(work: SlicedWork): void {
     this.#queue.push(work)
     if (!this.#isBusy) this.#run()
   }
@@ -170,10 +174,10 @@ export class PacedQueue {
   readonly #run = (): void => {
     this.#isBusy = true
     try {
-      while (!this.isEmpty && this.#pace.begin()) this.force()
+      while (!this.isEmpty && this.#slicer.begin()) this.force()
     } finally {
       this.#isBusy = !this.isEmpty
-      if (this.#isBusy) this.#pace.defer(this.#run)
+      if (this.#isBusy) this.#slicer.defer(this.#run)
     }
   }
 }
