@@ -62,8 +62,8 @@ export class Reunion {
       takeUntil(this.#when(() => this.#fetching.size === 0)),
       takeUntil(mesh.clock.after(PAUSE_MS)),
     )
-    shared.life.add(this.#fetchesBegun.pipe(exhaustMap(() => pause)).subscribe())
-    shared.life.add(directory.answers.subscribe(this.#changes))
+    shared.lifetime.add(this.#fetchesBegun.pipe(exhaustMap(() => pause)).subscribe())
+    shared.lifetime.add(directory.answers.subscribe(this.#changes))
   }
 
   lost(association: Association): void {
@@ -95,7 +95,7 @@ export class Reunion {
         this.#endFetch(association)
       }),
     )
-    this.#shared.life.add(steps.subscribe())
+    this.#shared.lifetime.add(steps.subscribe())
   }
 
   /**
@@ -127,7 +127,7 @@ export class Reunion {
       ),
       finalize(() => providers.gate.welcome(association)),
     )
-    this.#shared.life.add(steps.subscribe())
+    this.#shared.lifetime.add(steps.subscribe())
   }
 
   #catchUp(association: Association, { wasAlone }: Absence): Observable<unknown> {

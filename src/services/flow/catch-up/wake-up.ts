@@ -37,11 +37,11 @@ export class WakeUp {
   #known: Set<Pid> | undefined
   #awaited: readonly Pid[] = []
 
-  constructor(flow: Flow, topics: ReadonlyMap<string, Topic>, life: Subscription) {
+  constructor(flow: Flow, topics: ReadonlyMap<string, Topic>, lifetime: Subscription) {
     this.#flow = flow
     this.#topics = topics
-    life.add(this.#stalls.pipe(switchMap(() => this.#catchUp())).subscribe(() => this.#end()))
-    life.add(flow.mesh.busRoster?.returns.subscribe(() => this.#onGivenUp()))
+    lifetime.add(this.#stalls.pipe(switchMap(() => this.#catchUp())).subscribe(() => this.#end()))
+    lifetime.add(flow.mesh.busRoster?.returns.subscribe(() => this.#onGivenUp()))
   }
 
   /** The peers that have yet to confirm their association since the stall. */

@@ -44,7 +44,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly bypass: Bypass
   readonly handover: Handover
   readonly wakeUp: WakeUp
-  readonly life = new Subscription()
+  readonly lifetime = new Subscription()
   readonly unreached: BehaviorSubject<readonly string[]>
   clock = 0
   readonly #topics = new Map<string, RetainedTopic>()
@@ -67,9 +67,9 @@ class RetainedTopics implements Shared, Emitter, Feature {
     served.subscribe({ error: (error: unknown) => failures.push(error) })
     if (failures.length > 0) throw failures[0]
     flow.handover = this.handover = new Handover(flow, this.#topics)
-    this.wakeUp = new WakeUp(flow, this.#topics, this.life)
+    this.wakeUp = new WakeUp(flow, this.#topics, this.lifetime)
     this.#reunion = new Reunion(this, this.#topics)
-    flow.whileOpen(() => this.life).subscribe()
+    flow.whileOpen(() => this.lifetime).subscribe()
     flow.mesh.emitters.push(this)
     flow.orderFeatures(this)
   }
@@ -108,9 +108,9 @@ class RetainedTopics implements Shared, Emitter, Feature {
     })
   }
 
-  after(life: Subscription, delayMs: number, work: () => void): Subscription {
+  after(lifetime: Subscription, delayMs: number, work: () => void): Subscription {
     const timer = delayOf(delayMs, this.flow.mesh.environment.scheduler).subscribe(work)
-    life.add(timer)
+    lifetime.add(timer)
     return timer
   }
 
@@ -158,8 +158,8 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.#topics.set(topic.name, topic)
     // A released topic is forgotten. A closing node keeps its topics, because it still answers
     // fetches.
-    topic.life.add(() => this.flow.isEnded || this.#topics.delete(topic.name))
-    this.life.add(topic.life)
+    topic.lifetime.add(() => this.flow.isEnded || this.#topics.delete(topic.name))
+    this.lifetime.add(topic.lifetime)
     return topic
   }
 
@@ -227,7 +227,9 @@ export function carrierOf(
   if (definition.retain === undefined) return flow.topicsOf(definition)
   let topic: RetainedTopic | undefined
   const open = (): RetainedTopic =>
-    topic?.life.closed === false ? topic : (topic = retainedTopicOf(call, node, flow, definition))
+    topic?.lifetime.closed === false
+      ? topic
+      : (topic = retainedTopicOf(call, node, flow, definition))
   return {
     announce: () => open().hold(flow.publishers.announce(definition.name)),
     publish: (_name, subject, value, headers) => open().publish(subject, { value, headers }),

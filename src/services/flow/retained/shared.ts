@@ -16,7 +16,7 @@ export interface Shared {
   readonly handover: Handover
   readonly wakeUp: WakeUp
   /** Ends when the node closes. */
-  readonly life: Subscription
+  readonly lifetime: Subscription
   /**
    * The addresses of the members that `joinCluster` has not reached. Without `joinCluster`, the
    * list stays empty.
@@ -31,6 +31,6 @@ export interface Shared {
   soon<T>(items: readonly T[], visit: (item: T) => void): void
   /** Runs work in a microtask, in the order of the calls, so that it interrupts no code of the application. */
   later(work: () => void): void
-  /** Runs work after a delay, unless `life` has ended. */
-  after(life: Subscription, delayMs: number, work: () => void): Subscription
+  /** Runs work after a delay, unless `lifetime` has ended. */
+  after(lifetime: Subscription, delayMs: number, work: () => void): Subscription
 }

@@ -26,7 +26,7 @@ const PAUSE_MS_PER_WAITER = 0.1
 const POLL_MS = 10
 
 /** What `whenShared` needs of its topic. */
-export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'life'> {
+export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'lifetime'> {
   readonly self: Origin
   hold(end: () => void): () => void
   /** Returns the stamp of this node's latest write of a subject; undefined if that is not retained. */
@@ -83,9 +83,9 @@ export class Sharing {
   #checkSoon(delayMs = 0): void {
     if (this.#isCheckDue || this.#waiters.size === 0) return
     this.#isCheckDue = true
-    const { shared, life } = this.#host
+    const { shared, lifetime } = this.#host
     if (delayMs === 0) shared.later(() => this.#check())
-    else shared.after(life, delayMs, () => this.#check())
+    else shared.after(lifetime, delayMs, () => this.#check())
   }
 
   #check(): void {
@@ -149,7 +149,7 @@ export class Sharing {
       }
       pauseMs += Math.floor(lacking * PAUSE_MS_PER_WAITER)
       if (lacking === 0) this.#busy.delete(pid)
-      else host.shared.after(host.life, pauseMs, () => this.#resume(pid))
+      else host.shared.after(host.lifetime, pauseMs, () => this.#resume(pid))
       this.#checkSoon()
     }
     // The question has no checksums, or an empty answer could mean either the same entries or none.
@@ -159,7 +159,7 @@ export class Sharing {
     this.#busy.add(pid)
     // The fetch runs to its end even if all waiters leave, because its entries are kept. After an
     // error, the follower is asked again.
-    host.life.add(onErrorResumeNext(answer).subscribe({ complete: onEnded }))
+    host.lifetime.add(onErrorResumeNext(answer).subscribe({ complete: onEnded }))
   }
 
   #resume(pid: Pid): void {

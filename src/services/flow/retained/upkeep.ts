@@ -30,7 +30,7 @@ const RECHECK_MS = 1_000
 export interface UpkeepHost extends ExchangeHost {
   readonly shared: Shared
   /** The topic's subscription. Unsubscribing it releases the topic. */
-  readonly life: Subscription
+  readonly lifetime: Subscription
   /** The number of listeners, maps and subscriptions of `publish` that use the topic. */
   readonly users: number
   readonly history: History
@@ -56,9 +56,9 @@ class Chore {
     if (atMs >= this.#atMs) return
     this.#atMs = atMs
     this.#timer.unsubscribe()
-    const { shared, life } = this.#host
+    const { shared, lifetime } = this.#host
     const delayMs = Math.max(1, Math.ceil(atMs - shared.flow.mesh.slicer.nowMs))
-    this.#timer = shared.after(life, delayMs, () => {
+    this.#timer = shared.after(lifetime, delayMs, () => {
       this.#atMs = Infinity
       this.#work()
     })
@@ -91,7 +91,7 @@ export class Upkeep {
     this.#expiry = new Chore(host, () => this.#expire())
     this.#sweep = new Chore(host, () => this.#forgetUnwanted())
     this.#confirmation = new Chore(host, () => this.#confirmClearings())
-    this.#release = new Chore(host, () => host.life.unsubscribe())
+    this.#release = new Chore(host, () => host.lifetime.unsubscribe())
     this.#recheck = new Chore(host, () => host.rechecks.run() && this.recheckSoon())
   }
 
@@ -192,6 +192,6 @@ export class Upkeep {
     const answers = from([...this.#keepers.present.keys()]).pipe(
       mergeMap((pid) => exchange.ask(pid).pipe(catchError(fail))),
     )
-    host.life.add(answers.subscribe({ complete }))
+    host.lifetime.add(answers.subscribe({ complete }))
   }
 }

@@ -55,10 +55,10 @@ function setUp(keepers = [2]) {
   }
   const rounds: Rounds = new Rounds(host, mesh as unknown as Mesh)
   const follow = (pattern = '>') => {
-    const [feed, life, listener] = [new Feed(host, pattern, 0), new Subscription(), listenerOf()]
+    const [feed, lifetime, listener] = [new Feed(host, pattern, 0), new Subscription(), listenerOf()]
     feed.join(listener, () => true)
-    rounds.add(feed, life)
-    return { feed, life, listener }
+    rounds.add(feed, lifetime)
+    return { feed, lifetime, listener }
   }
   /** Returns the fetches that have begun since the last call. */
   const take = () => (time.run(), fetches.splice(0))
@@ -191,16 +191,16 @@ it('32 rounds run at a time, first ones before others, and none of a feed that h
   const feeds = upTo(32).map((index) => (time.run(), follow(`${index}`)))
   time.run()
   old.feed.targets.want(3)
-  follow('ended').life.unsubscribe()
+  follow('ended').lifetime.unsubscribe()
   follow('new')
   const running = take()
   const next = () => take().map(({ question }) => question[1])
   expect(running).toHaveLength(32)
-  feeds[0]?.life.unsubscribe()
+  feeds[0]?.lifetime.unsubscribe()
   expect([running[0]?.values.observed, next()]).toEqual([false, ['new']])
   running[1]?.values.error(new Error('gone'))
   expect(next()).toEqual(['old'])
-  for (const { life } of [...feeds, old]) life.unsubscribe()
+  for (const { lifetime } of [...feeds, old]) lifetime.unsubscribe()
   expect(time.tasks.size).toBe(1)
 })
 

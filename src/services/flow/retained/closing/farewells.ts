@@ -25,7 +25,7 @@ const FAREWELL_MS = 1_000
  * sent them.
  */
 type Farewell = { readonly version: number; readonly served: ReadonlySet<Pid> }
-type Host = Pick<UpkeepHost, 'shared' | 'life'> & {
+type Host = Pick<UpkeepHost, 'shared' | 'lifetime'> & {
   readonly feeds: readonly Feed[]
   refreshAll(): void
 }
@@ -59,15 +59,15 @@ export class Farewells {
   }
 
   left(leave: Leave): void {
-    const { shared, life, feeds } = this.#host
+    const { shared, lifetime, feeds } = this.#host
     const { pid, incarnation, isWithdrawn } = leave
     const current = new Set(feeds.filter((feed) => feed.hasAllOf(pid)))
     for (const feed of feeds) feed.targets.repairsOnLeave.delete(pid)
     const isBehind = (feed: Feed): boolean => !current.has(feed) || !feed.hasAllOf(pid)
-    const wait = shared.after(life, FAREWELL_MS, noop)
+    const wait = shared.after(lifetime, FAREWELL_MS, noop)
     this.#awaited.set(incarnation, { pid, wait })
     this.covered.add(incarnation)
-    wait.add(() => life.closed || this.#decide(leave, isBehind))
+    wait.add(() => lifetime.closed || this.#decide(leave, isBehind))
     const mayCome = isWithdrawn && shared.handover.partnerOf(leave) !== undefined
     if (mayCome && !this.#said.has(incarnation)) this.#repair(isBehind)
     else wait.unsubscribe()

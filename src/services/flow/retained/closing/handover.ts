@@ -46,14 +46,14 @@ export class Handover {
   #reachable: readonly Association[] | undefined
   /** By reachable peer, the topics of which it still lacked messages at the last check. */
   readonly #lacking = new Map<Association, readonly string[]>()
-  readonly #life = new Subscription()
+  readonly #lifetime = new Subscription()
 
   constructor(flow: Flow, topics: ReadonlyMap<string, Topic>) {
     this.#flow = flow
     this.#topics = topics
     // On a bus, a node learns of keepers only while it follows their presence. The topics stop
     // following it before the handover, so the handover follows it too.
-    this.#life.add(flow.directory.follow('presence', KEEPERS.name, flow.presences))
+    this.#lifetime.add(flow.directory.follow('presence', KEEPERS.name, flow.presences))
   }
 
   /**
@@ -168,7 +168,7 @@ export class Handover {
       }
       onDone()
     }
-    this.#life.add(confirmed.subscribe(tell))
+    this.#lifetime.add(confirmed.subscribe(tell))
   }
 
   /**
@@ -183,7 +183,7 @@ export class Handover {
         this.#warn(to, topic, [...this.#owed(to, topic)], to.carrier.isAway)
     }
     this.#lacking.clear()
-    this.#life.unsubscribe()
+    this.#lifetime.unsubscribe()
     return lacking
   }
 
@@ -219,7 +219,7 @@ export class Handover {
 
   #poll(holds: () => boolean, work: () => void): void {
     const polls = interval(POLL_MS, this.#flow.mesh.environment.scheduler)
-    this.#life.add(polls.pipe(first(holds)).subscribe(work))
+    this.#lifetime.add(polls.pipe(first(holds)).subscribe(work))
   }
 
   #warn(to: Association, topic: string, owed: Debt[], isLost: boolean): void {

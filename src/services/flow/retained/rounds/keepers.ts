@@ -48,7 +48,7 @@ export class Keepers {
    */
   lostSinceMs = Infinity
   readonly #shared: Shared
-  readonly #life: Subscription
+  readonly #lifetime: Subscription
   readonly #name: string
   readonly #empty = new Set<Pid>()
   /** The keepers that have vanished without closing, each with the time until which it is expected back. */
@@ -65,17 +65,17 @@ export class Keepers {
   /** Lists this node as a keeper. @throws ClusterError `OVERLOADED` if it has too many records */
   constructor(
     shared: Shared,
-    life: Subscription,
+    lifetime: Subscription,
     name: string,
     onChange: (change: KeepersChange) => void,
   ) {
     const { node, flow } = shared
     this.#shared = shared
-    this.#life = life
+    this.#lifetime = lifetime
     this.#name = name
     const failures: unknown[] = []
     const entry = this.#announced.pipe(track(node, KEEPERS, name))
-    life.add(entry.subscribe({ error: (error: unknown) => failures.push(error) }))
+    lifetime.add(entry.subscribe({ error: (error: unknown) => failures.push(error) }))
     const [failure] = failures
     if (isClusterError(failure, 'OVERLOADED')) {
       const advice = 'Each retained topic takes one entry, so prefer one topic with many subjects'
@@ -95,7 +95,7 @@ export class Keepers {
     const peers = merge(node.peers, shared.unreached).subscribe(() =>
       shared.later(() => this.#survey()),
     )
-    for (const subscription of [closings, updates, peers]) life.add(subscription)
+    for (const subscription of [closings, updates, peers]) lifetime.add(subscription)
   }
 
   get unknown(): Pid[] {
@@ -128,7 +128,9 @@ export class Keepers {
   /** Tells the other keepers soon that this node may have entries which they lack. */
   announce(): void {
     if (this.#version === this.#announced.value)
-      this.#shared.after(this.#life, ANNOUNCE_MS, () => this.#announced.next(this.revealVersion()))
+      this.#shared.after(this.#lifetime, ANNOUNCE_MS, () =>
+        this.#announced.next(this.revealVersion()),
+      )
     if (this.#isRevealed) this.#version++
     this.#isRevealed = false
   }
@@ -177,7 +179,7 @@ export class Keepers {
 
   #survey(): void {
     const { node, flow } = this.#shared
-    if (this.#life.closed || !this.#isListed) return
+    if (this.#lifetime.closed || !this.#isListed) return
     for (const pid of this.#empty)
       if (!node.peers.value.has(pid) && !this.present.has(pid)) this.#empty.delete(pid)
     if (this.#surveyors.size === 0) return
@@ -188,7 +190,7 @@ export class Keepers {
     for (const onChanged of this.#surveyors) onChanged()
     if (this.#isSurveyDue || this.unknown.length === 0) return
     this.#isSurveyDue = true
-    this.#shared.after(this.#life, SURVEY_MS, () => {
+    this.#shared.after(this.#lifetime, SURVEY_MS, () => {
       this.#isSurveyDue = false
       this.#survey()
     })
@@ -196,9 +198,9 @@ export class Keepers {
 
   /** Asks an unknown peer whether it has any entry. If it has, it will turn up in the presence by itself. */
   probe(pid: Pid): void {
-    const [{ node, flow }, life] = [this.#shared, this.#life]
+    const [{ node, flow }, lifetime] = [this.#shared, this.#lifetime]
     const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))
-    if (!isWanted || life.closed || !this.#isUnknown(pid) || this.#probing.has(pid)) return
+    if (!isWanted || lifetime.closed || !this.#isUnknown(pid) || this.#probing.has(pid)) return
     const end = (isEmpty: boolean): void => {
       this.#probing.delete(pid)
       if (!isEmpty || !this.#isUnknown(pid)) return
@@ -216,6 +218,6 @@ export class Keepers {
       next: (values) => end(values < 2),
       error: (error: unknown) => end(isClusterError(error, 'NOT_SERVED')),
     })
-    life.add(probe)
+    lifetime.add(probe)
   }
 }

@@ -17,7 +17,7 @@ import { mayBeSending } from './under-way.ts'
 /** What the rechecks need of their topic. */
 export interface RechecksHost extends ExchangeHost, Pick<FeedHost, 'self' | 'keepers'> {
   readonly shared: Shared
-  readonly life: Subscription
+  readonly lifetime: Subscription
   readonly feeds: readonly Feed[]
 }
 
@@ -85,6 +85,6 @@ export class Rechecks {
       next: ({ 2: clock, 6: queuedSince }) => end(queuedSince ?? clock + 1),
       error: () => end(Infinity),
     })
-    host.life.add(probe)
+    host.lifetime.add(probe)
   }
 }

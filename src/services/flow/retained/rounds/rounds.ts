@@ -42,7 +42,7 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
 /** A feed, with the state of its rounds. */
 interface Member {
   readonly feed: Feed
-  readonly life: Subscription
+  readonly lifetime: Subscription
   isInRound: boolean
   retryMs: number
   /** By keeper, the head of its answer in the feed's last round, which has the keeper's version. */
@@ -69,11 +69,11 @@ export class Rounds {
     this.#mesh = mesh
   }
 
-  /** Lets a feed take part in rounds, until `life` is unsubscribed. */
-  add(feed: Feed, life: Subscription): void {
-    const member = { feed, life, isInRound: false, retryMs: RETRY_MS, heads: new Map() }
+  /** Lets a feed take part in rounds, until `lifetime` is unsubscribed. */
+  add(feed: Feed, lifetime: Subscription): void {
+    const member = { feed, lifetime, isInRound: false, retryMs: RETRY_MS, heads: new Map() }
     this.#members.set(feed, member)
-    life.add(() => this.#members.delete(feed) && this.#due.delete(member))
+    lifetime.add(() => this.#members.delete(feed) && this.#due.delete(member))
     this.schedule(feed)
   }
 
@@ -219,8 +219,8 @@ export class Rounds {
       return Math.min(stamp, queued, hidden ?? Infinity)
     }
     for (const member of members) {
-      const { feed, life } = member
-      if (life.closed) continue
+      const { feed, lifetime } = member
+      if (lifetime.closed) continue
       const entries = merged.of(feed.pattern, nowMs)
       member.heads = heads
       if (failed.size === 0) member.retryMs = RETRY_MS
@@ -267,6 +267,6 @@ function pidsToAsk({ feed }: Member): Pid[] {
 function endWithLast(members: readonly Member[], work: Subscription): void {
   let left = members.length
   const onEnded = (): void => void (--left === 0 && work.unsubscribe())
-  for (const { life } of members) life.add(onEnded)
-  work.add(() => members.forEach(({ life }) => life.remove(onEnded)))
+  for (const { lifetime } of members) lifetime.add(onEnded)
+  work.add(() => members.forEach(({ lifetime }) => lifetime.remove(onEnded)))
 }
