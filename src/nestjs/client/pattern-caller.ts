@@ -172,7 +172,7 @@ export class PatternCaller {
 
   #describeDrop(subject: string): string {
     const mesh = findFlow(this.#options.node)?.mesh
-    const silent = mesh?.absences.silent ?? []
+    const silent = mesh?.lostProcesses.silent ?? []
     if (silent.length === 0 || !canAnnounce(subject))
       return `no running service handles the pattern "${subject}", so its events are dropped${adviceFor(subject)}`
     const { decoupled, timeoutMs } = this.#options

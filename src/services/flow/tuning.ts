@@ -29,7 +29,7 @@ export const STRAGGLER_MS = 2 * BACK_OFF_MS
 /** A live message is rarely this late, because its link would have been given up. */
 export const LATE_MS = LOSS_MS + STRAGGLER_MS
 /** How long a lost peer is expected back: enough for a host to reboot. */
-export const ABSENCE_MS = 600_000
+export const LOST_PROCESS_MS = 600_000
 
 /** How long calls wait for a catch-up. A peer that has died meanwhile never answers. */
 export const CATCH_UP_MS = GRACE_MS

@@ -9,7 +9,7 @@
 import type { Pid } from '../../common/model/pid.ts'
 import type { ReceivedEvent, SentEvent } from '../../node/recording/trace-event.ts'
 import type { Association } from '../../services/flow/association/association.ts'
-import { type FlowPeer, describeAbsence } from '../../services/flow/association/flow-peer.ts'
+import { type FlowPeer, describeUnreachable } from '../../services/flow/association/flow-peer.ts'
 import { beginsAssociation, epochsOf } from './flow-content.ts'
 
 /** Follows the epochs of a recording, and lists the envelopes that the replay loses nevertheless. */
@@ -35,7 +35,7 @@ export class RecordedEpochs {
     // after the loss, so the recorded node has discarded them too.
     if (toEpoch !== 0) for (const one of recent) this.discarded.delete(one)
     if (peer?.association !== undefined && peer.association === this.#associations.get(to))
-      peer.lose({ reason: 'peer-timeout', message: describeAbsence(to, 0) })
+      peer.lose({ reason: 'peer-timeout', message: describeUnreachable(to, 0) })
   }
 
   /** Calls `deliver` to hand an envelope to the replayed node, and notes what becomes of it. */

@@ -21,16 +21,16 @@
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import { LATE_MS } from '../tuning.ts'
-import type { Absences } from './absences.ts'
 import type { Association } from './association.ts'
 import type { FlowPeer } from './flow-peer.ts'
+import type { LostProcesses } from './lost-processes.ts'
 import type { StallClock } from './stall-clock.ts'
 
 /** What `Isolation` reads of a mesh. */
 export interface IsolationHost {
   readonly pid: Pid
   readonly clock: StallClock
-  readonly absences: Absences
+  readonly lostProcesses: LostProcesses
   readonly peers: ReadonlyMap<Pid, FlowPeer>
   readonly associations: ReadonlySet<Association>
 }
@@ -58,7 +58,7 @@ export class Isolation {
   get isCutOff(): boolean {
     for (const { pid, carrier } of this.#mesh.associations)
       if (pid !== this.#mesh.pid && !carrier.isAway) return false
-    return this.#mesh.absences.silent.length > 0
+    return this.#mesh.lostProcesses.silent.length > 0
   }
 
   /** Whether this node is cut off, or was a moment ago. It knows only what `update` has seen. */

@@ -27,9 +27,9 @@ import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize }
 import { forkJoin, from, ignoreElements, merge, mergeMap, race, startWith } from 'rxjs'
 import { EMPTY, last, take, takeUntil, tap } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
 import type { FlowPeer } from '../association/flow-peer.ts'
+import type { LostProcess } from '../association/lost-processes.ts'
 import type { Shared } from '../retained/shared.ts'
 import { SubjectTrie, includesPattern } from '../topics/subjects.ts'
 import { CATCH_UP_MS, HIDE_MS, LOSS_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
@@ -45,12 +45,14 @@ export class Reunion {
   /** Emits an association whenever a message arrives on it while its calls are held. */
   readonly heard = new Subject<Association>()
   readonly #fetchesBegun = new Subject<void>()
-  /** The returning peers from which this node has yet to fetch, each with its absence. */
-  readonly #unfetched = new Map<Association, Absence>()
+  /**
+   * The returning peers from which this node has yet to fetch, with what is known of their loss.
+   */
+  readonly #unfetched = new Map<Association, LostProcess>()
   /** The returning peers from which this node is fetching now. */
   readonly #fetching = new Set<Association>()
-  /** By association, the absence that it has ended, which lists the services that the peer offered before. */
-  readonly #returns = new WeakMap<Association, Absence>()
+  /** By association, the lost process that has returned with it. That lists its former offers. */
+  readonly #returns = new WeakMap<Association, LostProcess>()
 
   constructor(shared: Shared, topics: ReadonlyMap<string, Topic>) {
     const { directory, providers, mesh } = shared.flow
@@ -71,22 +73,22 @@ export class Reunion {
     const offers =
       this.#unfetched.get(association)?.offers ??
       directory.recordsOf(association, 'offer').map(({ name }) => name)
-    mesh.absences.noteOffers(association, offers)
+    mesh.lostProcesses.noteOffers(association, offers)
     if (this.#changes.observed) this.#shared.later(() => this.#changes.next())
   }
 
   opened(association: Association): void {
     const { mesh, directory, providers } = this.#shared.flow
-    const absence = mesh.absences.of(association)
-    if (absence === undefined || this.#topics.size === 0) return
+    const lostProcess = mesh.lostProcesses.of(association)
+    if (lostProcess === undefined || this.#topics.size === 0) return
     // A member on a bus that was never given up needs no reunion, because its keys have not moved.
     if (mesh.busRoster?.wasApartFrom(association.pid) === false) return
     providers.gate.holdReturning(association)
-    this.#unfetched.set(association, absence)
-    this.#returns.set(association, absence)
+    this.#unfetched.set(association, lostProcess)
+    this.#returns.set(association, lostProcess)
     const steps = concat(
       this.#when(() => directory.isCurrent(association)),
-      defer(() => this.#catchUp(association, absence)),
+      defer(() => this.#catchUp(association, lostProcess)),
     ).pipe(
       takeUntil(this.#when(() => association.isEnded)),
       finalize(() => {
@@ -130,7 +132,7 @@ export class Reunion {
     this.#shared.lifetime.add(steps.subscribe())
   }
 
-  #catchUp(association: Association, { wasAlone }: Absence): Observable<unknown> {
+  #catchUp(association: Association, { wasAlone }: LostProcess): Observable<unknown> {
     const { mesh, directory, debts } = this.#shared.flow
     const { reachablePeers: named = [], wasFrozen = false } = association.greeting ?? {}
     // This node waits only for the nodes that the peer says it reaches. Waiting for a dead one
@@ -140,7 +142,7 @@ export class Reunion {
       this.#endFetch(association)
       return this.#whenBack(reachablePeers).pipe(takeUntil(this.#limits(association)))
     }
-    mesh.absences.noteCatchUp(this.#unfetched.values())
+    mesh.lostProcesses.noteCatchUp(this.#unfetched.values())
     // A node that had lost every peer catches up as after a stall. For a member on a bus, the
     // roster starts that instead.
     if (wasAlone && mesh.busRoster === undefined) this.#shared.wakeUp.beginAlone()
@@ -174,7 +176,7 @@ export class Reunion {
       // live messages queue behind that replay, and must not wait for that node.
       tap(
         () =>
-          reachablePeers.some((pid) => mesh.absences.all.has(pid)) &&
+          reachablePeers.some((pid) => mesh.lostProcesses.all.has(pid)) &&
           debts?.replays.admit(association),
       ),
       mergeMap(() => this.#serveEarly(association, reachablePeers)),
@@ -199,8 +201,8 @@ export class Reunion {
 
   /** Returns whether this node has ever written a retained message, or any of `pids` has done so lately. */
   #hasWriter(pids: readonly Pid[]): boolean {
-    const { absences, slicer } = this.#shared.flow.mesh
-    if (absences.writes > 0) return true
+    const { lostProcesses, slicer } = this.#shared.flow.mesh
+    if (lostProcesses.writes > 0) return true
     const sinceMs = slicer.nowMs - LOSS_MS
     return [...this.#topics.values()].some((topic) =>
       topic.entriesOf('>').some(({ pid, bornMs }) => bornMs > sinceMs && pids.includes(pid)),
@@ -209,18 +211,19 @@ export class Reunion {
 
   /** Returns those of `pids` that were lost, and from which this node has not fetched since. */
   #stragglersAmong(pids: readonly Pid[]): readonly Pid[] {
-    const { absences } = this.#shared.flow.mesh
+    const { lostProcesses } = this.#shared.flow.mesh
     const unfetched = new Set([...this.#unfetched.keys()].map(({ pid }) => pid))
-    return pids.filter((pid) => absences.all.has(pid) || unfetched.has(pid))
+    return pids.filter((pid) => lostProcesses.all.has(pid) || unfetched.has(pid))
   }
 
   /** Returns the services that a node offers, or had offered when it was lost. */
   #offersOf(pid: Pid): readonly string[] {
     const { mesh, directory } = this.#shared.flow
     const association = mesh.peers.get(pid)?.association
-    const absence = mesh.absences.all.get(pid) ?? (association && this.#returns.get(association))
+    const lostProcess =
+      mesh.lostProcesses.all.get(pid) ?? (association && this.#returns.get(association))
     const present = association ? directory.recordsOf(association, 'offer') : []
-    return [...(absence?.offers ?? []), ...present.map(({ name }) => name)]
+    return [...(lostProcess?.offers ?? []), ...present.map(({ name }) => name)]
   }
 
   /** Returns whether a peer keeps every subject that this node follows. */
@@ -254,8 +257,8 @@ export class Reunion {
 
   /** Completes once this node has fetched from the nodes of the other side, except those that stay absent. */
   #whenBack(reachablePeers: readonly Pid[]): Observable<unknown> {
-    const { pid: own, absences, clock, environment } = this.#shared.flow.mesh
-    const absent = (): Pid[] => reachablePeers.filter((pid) => absences.all.has(pid))
+    const { pid: own, lostProcesses, clock, environment } = this.#shared.flow.mesh
+    const absent = (): Pid[] => reachablePeers.filter((pid) => lostProcesses.all.has(pid))
     const warn = (): void =>
       environment.warn?.(
         `after an outage, node ${own} has not reached all nodes of the other side within ` +

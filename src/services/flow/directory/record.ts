@@ -1,9 +1,9 @@
 /** The records of the directory: what one process tells all others about itself. */
 import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import type { Limits } from '../../../common/model/limits.ts'
-import type { Absence } from '../association/absences.ts'
 import type { Association } from '../association/association.ts'
 import type { Bytes } from '../association/cells.ts'
+import type { LostProcess } from '../association/lost-processes.ts'
 
 /** The kinds of records; the index is the number on the wire. */
 export const KINDS = ['listener', 'publisher', 'offer', 'presence'] as const
@@ -41,8 +41,8 @@ export interface RecordIndex {
   added(record: DirectoryRecord, former?: DirectoryRecord): void
   /** @param isWithdrawn whether a peer has removed the record itself, instead of being lost */
   removed(record: DirectoryRecord, isWithdrawn?: boolean): void
-  /** The snapshot of a peer was added. @param absence the one that has ended with it */
-  loaded?(owner: Association, absence: Absence | undefined): void
+  /** The snapshot of a peer was added. @param lostProcess the one that has ended with it */
+  loaded?(owner: Association, lostProcess: LostProcess | undefined): void
   /** A peer has said whether it closes, behind the changes of its records. */
   marked?(owner: Association, isClosing: boolean): void
   /** Calls back once the subscribers have got the present records of an owner. */

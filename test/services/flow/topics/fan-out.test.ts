@@ -103,22 +103,22 @@ describe('subscribers of a presence', () => {
     const members = upTo(8).map((key) => ({
       key,
       values: new BehaviorSubject(0),
-      life: Subscription.EMPTY,
+      lifetime: Subscription.EMPTY,
     }))
     const watch = () => see(rx.presence(one, Online).pipe(tap(() => spend(4))))
     const all = upTo(60).map(watch)
     let steps = 0
     const change = () => {
       const member = pick(members)
-      if (member.life.closed)
-        member.life = member.values.pipe(rx.track(one, Online, `${member.key}`)).subscribe()
-      else if (random() < 0.3) member.life.unsubscribe()
+      if (member.lifetime.closed)
+        member.lifetime = member.values.pipe(rx.track(one, Online, `${member.key}`)).subscribe()
+      else if (random() < 0.3) member.lifetime.unsubscribe()
       else member.values.next(steps)
       if (random() < 0.02) all.push(watch())
       if (random() < 0.01) pick(all).subscription?.unsubscribe()
     }
     run(50, () => void (steps++ < 1_000 && change()))
-    const present = members.filter(({ life }) => !life.closed)
+    const present = members.filter(({ lifetime }) => !lifetime.closed)
     for (const { values } of all.filter(({ subscription }) => !subscription?.closed)) {
       expect(viewOf(values)).toEqual(
         present.map((member) => `${member.key}=${member.values.value}`),

@@ -12,7 +12,7 @@ import type { Pid } from '../../../../common/model/pid.ts'
 import { observe } from '../../observe.ts'
 import { track } from '../../track.ts'
 import { type PresenceUpdate, presence } from '../../presence.ts'
-import { ABSENCE_MS } from '../../tuning.ts'
+import { LOST_PROCESS_MS } from '../../tuning.ts'
 import type { Origin } from '../history/entry.ts'
 import type { Shared } from '../shared.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
@@ -163,9 +163,9 @@ export class Keepers {
         if (this.present.get(pid) !== incarnation) continue
         this.present.delete(pid)
         if (!this.#empty.has(pid)) {
-          this.#lost.set(pid, mesh.slicer.nowMs + ABSENCE_MS)
+          this.#lost.set(pid, mesh.slicer.nowMs + LOST_PROCESS_MS)
           this.lostSinceMs = Math.min(this.lostSinceMs, mesh.slicer.nowMs)
-        } else if (mesh.absences.silent.length === 0) this.lostSinceMs = Infinity
+        } else if (mesh.lostProcesses.silent.length === 0) this.lostSinceMs = Infinity
       }
     }
     return change

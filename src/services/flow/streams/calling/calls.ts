@@ -16,7 +16,7 @@ import {
 } from '../../association/association.ts'
 import { type Bytes, LENGTH_BYTES, excessOf } from '../../association/cells.ts'
 import { namingOutage } from '../../../../common/ports/bus-members.ts'
-import { describeAbsence } from '../../association/flow-peer.ts'
+import { describeUnreachable } from '../../association/flow-peer.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import { MESSAGE, type Message, tryDecode } from '../../association/packet.ts'
 import type { FlowCounters } from '../../counters.ts'
@@ -205,7 +205,7 @@ export class Calls implements Feature, CallSender {
       const waitsIfBusy = call.state === 'sent' || policy?.waitsIfBusy === true
       const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
       if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
-      else this.#onLost(call, describeAbsence(association.pid, awayMs), true)
+      else this.#onLost(call, describeUnreachable(association.pid, awayMs), true)
     }
     return nextMs
   }
@@ -250,7 +250,7 @@ export class Calls implements Feature, CallSender {
       if (call.state !== 'waiting' || call.wasSent || this.router.candidatesFor(call).length > 0)
         return
       if (typeof target !== 'number' && doubted.some(({ pid }) => this.#hasWithdrawn(pid))) return
-      const message = `${quoteService(service)} failed: ${describeAbsence(first.pid, waitMs)}`
+      const message = `${quoteService(service)} failed: ${describeUnreachable(first.pid, waitMs)}`
       this.#fail(call, new ClusterError('PEER_DOWN', message))
     })
     call.subscriber.add(patience)

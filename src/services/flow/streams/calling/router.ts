@@ -472,7 +472,9 @@ export class Router implements RecordIndex {
     return this.#formerProviders.get(name)?.filter((pid) => {
       if (!this.#mesh.expected.has(pid)) return false
       const association = this.#associationWith(pid)
-      return association ? this.#directory.mayBeLost(association) : this.#mesh.absences.all.has(pid)
+      return association
+        ? this.#directory.mayBeLost(association)
+        : this.#mesh.lostProcesses.all.has(pid)
     })
   }
 

@@ -9,7 +9,7 @@ import { invalidArgument } from '../../../../common/model/check-arguments.ts'
 import type { Envelope } from '../../../../common/model/envelope.ts'
 import { currentContext } from '../../../../common/runtime/subscriber-context.ts'
 import { type Association, type Feature, patienceMs } from '../../association/association.ts'
-import { describeAbsence } from '../../association/flow-peer.ts'
+import { describeUnreachable } from '../../association/flow-peer.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import { MESSAGE, type Message, isHeaders, tryDecode } from '../../association/packet.ts'
 import type { CallMeter } from '../../call-meters.ts'
@@ -270,7 +270,7 @@ export class Providers implements Feature {
       const { id, graceMs, waitsIfBusy } = stream.setup
       const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
       if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
-      else stream.release([MESSAGE.abort, id, describeAbsence(association.pid, awayMs)])
+      else stream.release([MESSAGE.abort, id, describeUnreachable(association.pid, awayMs)])
     }
     return nextMs
   }

@@ -5,8 +5,8 @@
  */
 import { remember } from '../../../../common/base/remember.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
-import type { Absence } from '../../association/absences.ts'
 import type { Association } from '../../association/association.ts'
+import type { LostProcess } from '../../association/lost-processes.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import { peerRecordsMaxOf } from '../../directory/record.ts'
 
@@ -21,7 +21,7 @@ type Standing = 'new' | 'counted' | 'dismissed' | 'owed'
 
 /** The lost listeners of one topic on one node. */
 interface Absent {
-  readonly absence: Absence
+  readonly lostProcess: LostProcess
   /** Whether the node was lost in an outage of the NATS server, and so may still be running. */
   readonly isOfOutage: boolean
   standing: Standing
@@ -38,12 +38,12 @@ export class AbsentListeners {
 
   /** Notes the loss of a listening node. @param isCounted whether that has already caused a possible loss */
   add(topic: string, association: Association, isCounted: boolean): void {
-    const { absences, busRoster, limits } = this.#mesh
-    const absence = absences.of(association)
-    if (absence === undefined) return
+    const { lostProcesses, busRoster, limits } = this.#mesh
+    const lostProcess = lostProcesses.of(association)
+    if (lostProcess === undefined) return
     const isOfOutage = busRoster?.reception.explainsLoss === true
     const nodes = this.#topics.get(topic) ?? new Map<Pid, Absent>()
-    nodes.set(association.pid, { absence, isOfOutage, standing: isCounted ? 'counted' : 'new' })
+    nodes.set(association.pid, { lostProcess, isOfOutage, standing: isCounted ? 'counted' : 'new' })
     remember(this.#topics, topic, nodes, peerRecordsMaxOf(limits))
   }
 
@@ -54,10 +54,10 @@ export class AbsentListeners {
   publishing(topic: string): boolean {
     const nodes = this.#topics.get(topic)
     if (nodes === undefined) return false
-    const { absences, isOnDemand, peers } = this.#mesh
+    const { lostProcesses, isOnDemand, peers } = this.#mesh
     let isMissed = false
     for (const [pid, one] of nodes) {
-      const isAbsent = absences.all.get(pid) === one.absence
+      const isAbsent = lostProcesses.all.get(pid) === one.lostProcess
       const counts = isAbsent && this.#counts(pid, one.standing, one.isOfOutage)
       one.standing = counts ? 'counted' : 'dismissed'
       isMissed ||= counts

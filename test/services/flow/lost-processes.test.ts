@@ -1,7 +1,7 @@
 /** What a node tells a peer that it had lost. */
 import { expect, it } from 'vitest'
 import type { Environment } from '../../../src/common/ports/environment.ts'
-import { Absences } from '../../../src/services/flow/association/absences.ts'
+import { LostProcesses } from '../../../src/services/flow/association/lost-processes.ts'
 import type { Association, Loss } from '../../../src/services/flow/association/association.ts'
 import { StallClock } from '../../../src/services/flow/association/stall-clock.ts'
 
@@ -12,7 +12,7 @@ it.each([
   const clock = new StallClock({ monotonicMs: () => 1_100 } as Environment, () => {})
   clock.wokenMs = 1_000
   const peer = { pid: 2, incarnation: 'a', carrier: { wasSilent: false } } as Association
-  const absences = new Absences(1, clock, new Set())
+  const absences = new LostProcesses(1, clock, new Set())
   absences.lost(peer, { reason: 'peer-timeout' } as Loss)
   absences.writes += writes
   expect(absences.greetingFor(peer, () => false)).toEqual({ reachablePeers: [], wasFrozen })

@@ -2,18 +2,18 @@
 import { remember } from '../../../common/base/remember.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import { ABSENCE_MS } from '../tuning.ts'
+import { LOST_PROCESS_MS } from '../tuning.ts'
 import type { Association, Greeting, Loss } from './association.ts'
 import type { StallClock } from './stall-clock.ts'
 
 /** A process that has crashed never returns. This many cover the largest tested cluster. */
-const ABSENT_MAX = 1_024
+const LOST_PROCESSES_MAX = 1_024
 
 /**
- * Lasts from a loss until the records of that process are in again. Further associations may open and
- * end in between.
+ * What is known of a process from its loss until its records are in again. Further associations may
+ * open and end in between.
  */
-export type Absence = Readonly<Entry>
+export type LostProcess = Readonly<Entry>
 
 interface Entry {
   readonly incarnation: Incarnation
@@ -21,7 +21,7 @@ interface Entry {
   readonly wokenMs: number | undefined
   /** If either node may have stalled: the `StallClock.runningMs` of the loss. */
   readonly silentMs: number | undefined
-  /** `Absences.writes` at the loss. */
+  /** `LostProcesses.writes` at the loss. */
   readonly writes: number
   /** Whether this node has been without any peer since, and has not caught up. See `Isolation`. */
   wasAlone: boolean
@@ -30,9 +30,9 @@ interface Entry {
 }
 
 /** The lost processes that may still be running. */
-export class Absences {
+export class LostProcesses {
   readonly #all = new Map<Pid, Entry>()
-  readonly all: ReadonlyMap<Pid, Absence> = this.#all
+  readonly all: ReadonlyMap<Pid, LostProcess> = this.#all
   /** Counts the retained writes of this node, except while it catches up and starts no call. */
   writes = 0
   readonly #pid: Pid
@@ -47,7 +47,7 @@ export class Absences {
 
   /** The peers that are out of reach without a sign that they have ended. */
   get silent(): Pid[] {
-    const sinceMs = this.#clock.runningMs - ABSENCE_MS
+    const sinceMs = this.#clock.runningMs - LOST_PROCESS_MS
     const lost = [...this.all].filter(([, { silentMs = -Infinity }]) => silentMs > sinceMs)
     const away = [...this.#associations].filter(
       ({ carrier }) => carrier.isAway && carrier.wasSilent,
@@ -55,9 +55,9 @@ export class Absences {
     return [...new Set([...lost.map(([pid]) => pid), ...away.map(({ pid }) => pid)])]
   }
 
-  of({ pid, incarnation }: Association): Absence | undefined {
-    const absence = this.all.get(pid)
-    return absence?.incarnation === incarnation ? absence : undefined
+  of({ pid, incarnation }: Association): LostProcess | undefined {
+    const lostProcess = this.all.get(pid)
+    return lostProcess?.incarnation === incarnation ? lostProcess : undefined
   }
 
   lost(association: Association, { reason }: Loss): void {
@@ -67,7 +67,7 @@ export class Absences {
       const wokenMs = this.#clock.explainsLoss ? this.#clock.wokenMs : undefined
       const isSilent = association.carrier.wasSilent || wokenMs !== undefined
       const silentMs = isSilent ? this.#clock.runningMs : undefined
-      const absence = {
+      const lostProcess = {
         incarnation,
         wokenMs,
         silentMs,
@@ -75,29 +75,33 @@ export class Absences {
         wasAlone: false,
         offers: undefined,
       }
-      remember(this.#all, pid, absence, ABSENT_MAX)
+      remember(this.#all, pid, lostProcess, LOST_PROCESSES_MAX)
     }
     for (const other of this.#associations) if (other.pid !== this.#pid) return
-    for (const absence of this.#all.values()) absence.wasAlone = true
+    for (const lostProcess of this.#all.values()) lostProcess.wasAlone = true
   }
 
   /** Keeps the offers of the first loss: in a later association, the peer may have hidden them. */
   noteOffers(association: Association, offers: readonly string[]): void {
-    const absence: Entry | undefined = this.of(association)
-    if (absence !== undefined) absence.offers ??= offers
+    const lostProcess: Entry | undefined = this.of(association)
+    if (lostProcess !== undefined) lostProcess.offers ??= offers
   }
 
-  /** One catch-up serves all absences. @param ended those whose peers are still being taken back */
-  noteCatchUp(ended: Iterable<Absence>): void {
-    const absences: Entry[] = [...this.#all.values(), ...ended]
-    for (const absence of absences) absence.wasAlone = false
+  /**
+   * Clears `wasAlone` of all lost processes, because one catch-up serves them all.
+   *
+   * @param ended those that have returned, and are still being taken back
+   */
+  noteCatchUp(ended: Iterable<LostProcess>): void {
+    const entries: Entry[] = [...this.#all.values(), ...ended]
+    for (const lostProcess of entries) lostProcess.wasAlone = false
   }
 
-  /** The records of a peer are in. @returns the absence of that process, if it had one */
-  end(association: Association): Absence | undefined {
-    const absence = this.of(association)
+  /** Forgets a lost process whose records are in. @returns what was known of it, if it was lost */
+  end(association: Association): LostProcess | undefined {
+    const lostProcess = this.of(association)
     this.#all.delete(association.pid)
-    return absence
+    return lostProcess
   }
 
   /** Returns undefined unless this node had lost that process. */
@@ -105,14 +109,14 @@ export class Absences {
     association: Association,
     isInDoubt: (one: Association) => boolean,
   ): Greeting | undefined {
-    const absence = this.of(association)
-    if (absence === undefined) return undefined
+    const lostProcess = this.of(association)
+    if (lostProcess === undefined) return undefined
     // A node that has run for longer may have served the peer's keys meanwhile.
-    const hasWoken = this.#clock.isWithinCatchUp(absence.wokenMs)
+    const hasWoken = this.#clock.isWithinCatchUp(lostProcess.wokenMs)
     const reachablePeers = [...this.#associations]
       .filter((one) => !one.carrier.isAway && !(hasWoken && isInDoubt(one)))
       .map(({ pid }) => pid)
       .filter((pid) => pid !== this.#pid && pid !== association.pid)
-    return { reachablePeers, wasFrozen: hasWoken && absence.writes === this.writes }
+    return { reachablePeers, wasFrozen: hasWoken && lostProcess.writes === this.writes }
   }
 }
