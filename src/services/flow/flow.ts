@@ -107,8 +107,8 @@ export class Flow {
    */
   orderFeatures(retained: Feature | undefined): void {
     this.mesh.features = [
-      // The handover counts a lost peer's queue before `publishers` empties it. And `Reunion` marks
-      // a new association as returning before `debts` and `directory` read that.
+      // The handover counts a lost peer's queue before `publishers` empties it. And `PeerRejoin`
+      // marks a new association as returning before `debts` and `directory` read that.
       retained,
       // A debt takes the queue and the records of a lost peer before their owners drop them.
       this.debts,

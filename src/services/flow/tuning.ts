@@ -35,7 +35,7 @@ export const LOST_PROCESS_MS = 600_000
 export const CATCH_UP_MS = GRACE_MS
 /** How long a catch-up may hide a service that others provide too. At 10 Mbit/s, a full history fits. */
 export const HIDE_MS = 6 * CATCH_UP_MS
-/** How long a reunion pauses other calls. With their round trip, that stays below half a second. */
+/** How long a rejoin pauses other calls. With their round trip, that stays below half a second. */
 export const PAUSE_MS = 400
 /** A connection that was only reset is back within its first few back-offs. */
 export const RESET_MS = 300

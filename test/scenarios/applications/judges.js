@@ -28,7 +28,7 @@ export const CHECKS = {
   'store-state': 'a read sees every confirmed write, and keys go with their lease',
   watches: 'every watch sees the same changes, and each confirmed write among them',
   'maps-agree': 'once publishing stops, connected nodes have equal maps',
-  reunion: 'an outage in which only one side writes undoes no confirmed update',
+  rejoin: 'an outage in which only one side writes undoes no confirmed update',
   stall: 'with maxStallMs, topic messages, broadcasts and events arrive once and in order',
   durable: 'a restart finds every change that was confirmed, or made before close()',
   'all-arrive': 'without a fault, a ready listener gets each message once, in order and live',

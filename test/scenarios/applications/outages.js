@@ -19,7 +19,7 @@ export function serveCounters(self) {
   rx.handle(node, Add, add, { offer: true }).subscribe()
 }
 
-/** Cuts `group` off. The writer counts from then on, until well after the reunion. */
+/** Cuts `group` off. The writer counts from then on, until well after the rejoin. */
 export async function causeOutage(history, current, { group, ms, lateLinks }) {
   const { world, troubles, counts } = history
   const others = PIDS.filter((pid) => !group.includes(pid))
@@ -50,7 +50,7 @@ export async function causeOutage(history, current, { group, ms, lateLinks }) {
 export function* judgeCounts({ counts }) {
   const latest = new Map()
   for (const { key, count, atMs } of counts) {
-    if (count <= latest.get(key)) yield ['reunion', 'a confirmed update is undone', atMs]
+    if (count <= latest.get(key)) yield ['rejoin', 'a confirmed update is undone', atMs]
     latest.set(key, count)
   }
 }

@@ -127,7 +127,7 @@ export const PLANTED = {
     if (self.pid === 2)
       self.map = Object.assign(of(), { values: new Map(), whenComplete: () => of(1) })
   },
-  reunion: ({ rx, pid }) => {
+  rejoin: ({ rx, pid }) => {
     if (pid !== 1) rx.retainedMap = () => Object.assign(of(), { values: new Map() })
   },
   stall: ({ rx }) =>
@@ -232,7 +232,7 @@ export const PLANS = {
   'fresh-caches': CACHES,
   kept: { ...CACHES, hasMaxStall: true },
   explained: CALM,
-  reunion: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
+  rejoin: { ...planOf(call('get')), outages: [{ group: [2, 3], ms: 15_000 }] },
   stall: { ...planOf(call('get')), stalls: [{ pid: 2, afterMs: 500, ms: 15_000 }] },
 }
 

@@ -12,8 +12,8 @@ it.each([
   const clock = new StallClock({ monotonicMs: () => 1_100 } as Environment, () => {})
   clock.wokenMs = 1_000
   const peer = { pid: 2, incarnation: 'a', carrier: { wasSilent: false } } as Association
-  const absences = new LostProcesses(1, clock, new Set())
-  absences.lost(peer, { reason: 'peer-timeout' } as Loss)
-  absences.writes += writes
-  expect(absences.greetingFor(peer, () => false)).toEqual({ reachablePeers: [], wasFrozen })
+  const lostProcesses = new LostProcesses(1, clock, new Set())
+  lostProcesses.lost(peer, { reason: 'peer-timeout' } as Loss)
+  lostProcesses.writes += writes
+  expect(lostProcesses.greetingFor(peer, () => false)).toEqual({ reachablePeers: [], wasFrozen })
 })

@@ -50,7 +50,7 @@ describe('StallClock.isWithinCatchUp', () => {
         on(2, (node) => rx.handle(node, Work, () => notes.values.size, { offer: true }), 1_000)
         world.partition([1], [2])
         stall(world, 1, SHORT_STALL_MS)
-        // An absence counts only the writes after the loss, which is yet to come.
+        // A `LostProcess` counts only the writes after the loss, which is yet to come.
         world.as(1, (node) => upTo(10).forEach((at) => rx.publishOne(node, Notes, `${at}`, 'x'.repeat(15_000))))
         world.run(8_000)
         world.inject('heal; bandwidth 100000 1>2')

@@ -7,11 +7,11 @@
  *   It also holds for a node without peers. `whenPublished` then still counts a lost listener whose
  *   messages are kept, although discovery has removed its pid.
  * - `isCutOff` holds while no association with another node is up, and some peer has fallen silent
- *   in the last `ABSENCE_MS`. So a node whose peers have all closed or crashed is not cut off.
+ *   in the last `LOST_PROCESS_MS`. So a node whose peers have all closed or crashed is not cut off.
  * - `wasCutOff` holds while `isCutOff` does, and for `LATE_MS` afterwards, because a node may
  *   notice one loss after other peers are back. It tells an outage of this node from a split, in
  *   `resume`, and makes a publisher that is first met afterwards a possible gap.
- * - `Absence.wasAlone` belongs to one lost process. It is set when the last association with
+ * - `LostProcess.wasAlone` belongs to one lost process. It is set when the last association with
  *   another node ends, for any reason. It has no time limit, and lasts until the next catch-up. If
  *   it is set when that process returns, this node catches up as after a stall.
  * - `BusRoster.#isolatedMs` is the last time at which a member of `joinCluster` on NATS had no

@@ -96,7 +96,7 @@ export class WakeUp {
   /** Runs the three steps of the catch-up, and emits when they are done or their time is over. */
   #catchUp(): Observable<unknown> {
     const { mesh, directory, providers } = this.#flow
-    const reunion = merge(this.changes, directory.answers).pipe(
+    const confirmations = merge(this.changes, directory.answers).pipe(
       startWith(undefined),
       tap(() => this.#await([...mesh.peers.keys()].filter((pid) => this.#owesAnswer(pid)))),
       takeWhile(() => this.#awaited.length > 0),
@@ -112,7 +112,10 @@ export class WakeUp {
     const offers = defer(() => (providers.offerAgain() ? confirmed : EMPTY))
     // The time limit also checks for a further stall, which starts the steps again.
     const limit = timer(CATCH_UP_MS, mesh.environment.scheduler).pipe(tap(() => mesh.noticeStall()))
-    const steps = concat(reunion, fetches, newcomers, offers).pipe(ignoreElements(), endWith(true))
+    const steps = concat(confirmations, fetches, newcomers, offers).pipe(
+      ignoreElements(),
+      endWith(true),
+    )
     return race(steps, limit.pipe(tap(() => this.#warnOfLimit())))
   }
 

@@ -41,7 +41,11 @@ export interface RecordIndex {
   added(record: DirectoryRecord, former?: DirectoryRecord): void
   /** @param isWithdrawn whether a peer has removed the record itself, instead of being lost */
   removed(record: DirectoryRecord, isWithdrawn?: boolean): void
-  /** The snapshot of a peer was added. @param lostProcess the one that has ended with it */
+  /**
+   * The snapshot of a peer was added.
+   *
+   * @param lostProcess present if that peer was lost until now
+   */
   loaded?(owner: Association, lostProcess: LostProcess | undefined): void
   /** A peer has said whether it closes, behind the changes of its records. */
   marked?(owner: Association, isClosing: boolean): void

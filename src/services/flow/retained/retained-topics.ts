@@ -9,7 +9,7 @@ import { servicesOf } from '../../../common/ports/node-services.ts'
 import { runtime, runtimeScheduler } from '../../../common/runtime/runtime.ts'
 import type { Association, Emitter, Feature, Loss } from '../association/association.ts'
 import { MESSAGE, type Message } from '../association/packet.ts'
-import { Reunion } from '../catch-up/reunion.ts'
+import { PeerRejoin } from '../catch-up/peer-rejoin.ts'
 import { WakeUp } from '../catch-up/wake-up.ts'
 import type { TopicDefinition } from '../definitions.ts'
 import type { Flow } from '../flow.ts'
@@ -48,7 +48,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly unreached: BehaviorSubject<readonly string[]>
   clock = 0
   readonly #topics = new Map<string, RetainedTopic>()
-  readonly #reunion: Reunion
+  readonly #rejoin: PeerRejoin
   readonly #later: (() => void)[] = []
 
   /** Begins to answer fetches. @throws ClusterError `OVERLOADED` if the node has too many records */
@@ -68,7 +68,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     if (failures.length > 0) throw failures[0]
     flow.handover = this.handover = new Handover(flow, this.#topics)
     this.wakeUp = new WakeUp(flow, this.#topics, this.lifetime)
-    this.#reunion = new Reunion(this, this.#topics)
+    this.#rejoin = new PeerRejoin(this, this.#topics)
     flow.whileOpen(() => this.lifetime).subscribe()
     flow.mesh.emitters.push(this)
     flow.orderFeatures(this)
@@ -119,11 +119,11 @@ class RetainedTopics implements Shared, Emitter, Feature {
   }
 
   opened(association: Association): void {
-    this.#reunion.opened(association)
+    this.#rejoin.opened(association)
   }
 
   received(association: Association, { fields }: Message): boolean {
-    if (association.isReturning) this.#reunion.heard.next(association)
+    if (association.isReturning) this.#rejoin.heard.next(association)
     if (fields[0] !== MESSAGE.farewell) return false
     const [, name, version, pids] = fields
     if (typeof name !== 'string' || !isCount(version) || typeof pids !== 'string') return false
@@ -136,7 +136,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
     this.handover.lost(association, loss)
     for (const topic of this.#topics.values()) topic.farewells.stopAwaiting(association.incarnation)
     this.wakeUp.lost(association, loss)
-    this.#reunion.lost(association)
+    this.#rejoin.lost(association)
   }
 
   stalled(isLong: boolean): void {
@@ -146,7 +146,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
   changed(pid: Pid): void {
     for (const topic of this.#topics.values()) topic.onPeerChanged(pid)
     this.wakeUp.changes.next()
-    this.#reunion.changed(pid)
+    this.#rejoin.changed(pid)
   }
 
   *violations(): Iterable<string> {

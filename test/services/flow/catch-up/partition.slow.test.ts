@@ -1,4 +1,4 @@
-/** A reunion of real processes, after a partition between network namespaces. */
+/** A rejoin of real processes, after a partition between network namespaces. */
 import { expect, it, onTestFinished } from 'vitest'
 import { Network, networkAbsence } from '../../../../faults/hosts/network.js'
 import { Program } from '../../../../harness/program.js'

@@ -8,8 +8,8 @@
  *     a call is held while       until                                       opened by
  *     its caller is in doubt     the caller confirms the association         `Directory`
  *     the node is behind         the node has caught up after its own stall  `WakeUp`
- *     new calls are paused       a fetch from a returning peer ends          `Reunion`
- *     its caller is returning    `welcome`, or an `EarlyRule` lets it start  `Reunion`
+ *     new calls are paused       a fetch from a returning peer ends          `PeerRejoin`
+ *     its caller is returning    `welcome`, or an `EarlyRule` lets it start  `PeerRejoin`
  *
  * The first row applies to every call. The others apply only to the calls of offered services.
  */

@@ -37,7 +37,7 @@ import { serveEarly } from './early-calls.ts'
 import type { Topic } from './wake-up.ts'
 
 /** Takes back the peers that a node had lost: it fetches their retained values before it serves them. */
-export class Reunion {
+export class PeerRejoin {
   readonly #shared: Shared
   readonly #topics: ReadonlyMap<string, Topic>
   /** Emits when a condition of `#when` may have come true. */
@@ -81,7 +81,7 @@ export class Reunion {
     const { mesh, directory, providers } = this.#shared.flow
     const lostProcess = mesh.lostProcesses.of(association)
     if (lostProcess === undefined || this.#topics.size === 0) return
-    // A member on a bus that was never given up needs no reunion, because its keys have not moved.
+    // A member on a bus that was never given up needs no rejoin, because its keys have not moved.
     if (mesh.busRoster?.wasApartFrom(association.pid) === false) return
     providers.gate.holdReturning(association)
     this.#unfetched.set(association, lostProcess)
@@ -147,7 +147,7 @@ export class Reunion {
     // roster starts that instead.
     if (wasAlone && mesh.busRoster === undefined) this.#shared.wakeUp.beginAlone()
     // A peer that is no keeper has no values, so this node fetches from the keepers which that peer
-    // reaches. They may have restarted, and then have no reunion of their own.
+    // reaches. They may have restarted, and then have no rejoin of their own.
     const behindGateway = defer(() => [...this.#topics.values()]).pipe(
       filter(({ keepers }) => !keepers.has(association.pid)),
       mergeMap((topic) =>
@@ -279,7 +279,7 @@ export class Reunion {
     const { isOnDemand } = this.#shared.flow.mesh
     this.#fetching.add(association)
     this.#fetchesBegun.next()
-    // On a bus, all keepers are asked, because one without an association has no reunion of its
+    // On a bus, all keepers are asked, because one without an association has no rejoin of its
     // own.
     return from([...this.#topics.values()]).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => isOnDemand || pid === association.pid)),
@@ -298,8 +298,8 @@ export class Reunion {
   }
 
   /**
-   * The time limits of a reunion. After `CATCH_UP_MS`, the peer gets the services that its side
-   * lacks. After `HIDE_MS`, the result emits, which ends the reunion.
+   * The time limits of a rejoin. After `CATCH_UP_MS`, the peer gets the services that its side
+   * lacks. After `HIDE_MS`, the result emits, which ends the rejoin.
    */
   #limits(association: Association): Observable<unknown> {
     const { mesh, directory } = this.#shared.flow

@@ -12,7 +12,7 @@ const Notes = rx.defineTopic({ name: 'notes', value: t.string, retain: 1 })
 const work = (node: rx.ClusterNode) => rx.handle(node, Work, () => of(1), { offer: true })
 
 /** Nodes 3 and 4 miss about as many seconds of their links. All have `Work`, and only 3 has `Numbers`. */
-function beginSlowReunion(on: On, world: World, seconds: number) {
+function beginSlowRejoin(on: On, world: World, seconds: number) {
   for (const pid of world.pids) on(pid, (node) => rx.retainedMap(node, Notes))
   for (const pid of world.pids) on(pid, work)
   on(3, (node) => rx.serve(node, Numbers, () => of(1)), 1_000)
@@ -109,7 +109,7 @@ it('a long fetch hides a service for 5 s, and one that the other side has too fo
   const warnings = collectWarnings()
   cluster(
     (on, world) => {
-      beginSlowReunion(on, world, 45)
+      beginSlowRejoin(on, world, 45)
       const shared = on(1, (node) => rx.providers(node, Work)).values
       const sole = on(1, (node) => rx.providers(node, Numbers)).values
       const after = (ms: number) => (world.run(ms), `${shared.at(-1)} and ${sole.at(-1)}`)
@@ -128,7 +128,7 @@ it('a long fetch hides a service for 5 s, and one that the other side has too fo
 it('a long fetch delays no call of the own side by more than half a second', { tags: 'slow' }, () =>
   cluster(
     (on, world) => {
-      beginSlowReunion(on, world, 8)
+      beginSlowRejoin(on, world, 8)
       const ask = (node: rx.ClusterNode) => rx.observe(node, rx.oneOf(), Numbers, 0)
       const calls = upTo(120).map(() => ({
         startMs: world.nowMs,
