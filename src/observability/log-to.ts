@@ -64,9 +64,9 @@ export interface LogOptions {
  * ```
  *
  * Each record's fields include the cluster name, this node's pid as `node`, the other node's pid as
- * `peer`, and any error as `err`. Message contents are never logged, unless an error quotes them. If a record repeats, the first
- * occurrence is written immediately, and the latest is written after `repeatMs` with the count in
- * `repeated`.
+ * `peer`, and any error as `err`. Message contents are never logged, unless an error quotes them.
+ * If a record repeats, the first occurrence is written immediately, and the latest is written after
+ * `repeatMs` with the count in `repeated`.
  *
  * If the logger throws, the node is unaffected and the process emits one warning.
  *
@@ -110,7 +110,7 @@ export function logRecords(
   log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
   const flow = findFlow(node)
   log.add(
-    flow?.debts?.replays.complete.subscribe((peer) =>
+    flow?.offlineQueues?.replays.complete.subscribe((peer) =>
       limit.add({
         level: 'info',
         text: flow.hasBusTopics ? KEPT_ARRIVED : ALL_ARRIVED,

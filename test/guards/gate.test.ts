@@ -14,7 +14,7 @@ const ON_REAL_PROCESSES = {
   keys: 'faults/rotation',
   discovery: 'deploy/store-recipe',
   services: 'services/flow/streams/busy',
-  topics: 'services/flow/topics/debts',
+  topics: 'services/flow/topics/offline-queues',
   'Raft, the store and locks': 'raft/store/tutorial',
   backups: 'raft/backup/how-to',
   'durable files': 'common/files/killed-process',

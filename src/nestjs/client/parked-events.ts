@@ -1,6 +1,6 @@
 /**
- * With `maxStallMs`, events are parked: they wait for a silent instance for as long as `Debts`
- * keeps its messages.
+ * With `maxStallMs`, events are parked: they wait for a silent instance for as long as
+ * `OfflineQueues` keeps its messages.
  *
  * Nothing is parked before a loss. Then the events on their way are withdrawn together, because
  * each would time out at its own time, and later ones could pass it. An event that has left may
@@ -26,7 +26,7 @@ import type { CallMeter } from '../../services/flow/call-meters.ts'
 import type { RecordOwner } from '../../services/flow/directory/record.ts'
 import { type Flow, findFlow } from '../../services/flow/flow.ts'
 import { withoutStack } from '../../services/flow/streams/calling/calls.ts'
-import type { Reach } from '../../services/flow/topics/debts.ts'
+import type { Reach } from '../../services/flow/topics/offline-queues.ts'
 import { topicBufBytesOf } from '../../services/flow/topics/topic-queue.ts'
 import {
   type Attempts,
@@ -115,8 +115,8 @@ export class ParkedEvents {
   }
 
   /**
-   * Resolves once an instance has taken the event, or once it waits for a silent one. The meter gets
-   * its final outcome.
+   * Resolves once an instance has taken the event, or once it waits for a silent one. The meter
+   * gets its final outcome.
    */
   send(
     { pattern, text }: Pick<Event, 'pattern'> & { readonly text: string },
@@ -181,7 +181,9 @@ export class ParkedEvents {
   #reachOf(event: Event): Reach {
     const provider = providerOf(event)
     if (provider === undefined) return this.#parking.watch.reachOf(this.#service, event.pattern)
-    return this.#flow.debts?.covers(provider) ? this.#flow.debts.reachOf(provider) : 'gone'
+    return this.#flow.offlineQueues?.covers(provider)
+      ? this.#flow.offlineQueues.reachOf(provider)
+      : 'gone'
   }
 
   #mayWait(event: Event): boolean {
@@ -294,7 +296,7 @@ export function parkingClientOf(
   track: ParkingClient['track'],
 ): ParkingClient | undefined {
   const flow = servicesOf(node)?.limits.maxStallMs ? findFlow(node) : undefined
-  if (flow?.debts === undefined) return undefined
+  if (flow?.offlineQueues === undefined) return undefined
   const all: ParkedEvents[] = []
   const watch = new RouteWatch(node, {
     flow,

@@ -177,7 +177,9 @@ export class PatternCaller {
       return `no running service handles the pattern "${subject}", so its events are dropped${adviceFor(subject)}`
     const { decoupled, timeoutMs } = this.#options
     const mayPark =
-      mesh?.canKeepDebts === true && !mesh.keepsDebts && (decoupled || timeoutMs === undefined)
+      mesh?.canHaveOfflineQueues === true &&
+      !mesh.hasOfflineQueues &&
+      (decoupled || timeoutMs === undefined)
     return (
       `the events of the pattern "${subject}" are dropped, and their service may be on a node that ` +
       `is silent (${silent.join(', ')})` +

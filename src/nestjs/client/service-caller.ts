@@ -255,7 +255,7 @@ export class ServiceCaller {
     const call: StartCall<unknown> = (subscriber, headers, fail) => {
       onTraced?.(fail)
       const only = attempts?.provider
-      if (only && this.#flow.debts?.reachOf(only) !== 'up')
+      if (only && this.#flow.offlineQueues?.reachOf(only) !== 'up')
         return subscriber.error(mayHaveTaken(only))
       const routed = only ? { target: only.pid, value } : request
       const policy: CallPolicy = {

@@ -3,7 +3,7 @@ import { Observable, Subscription, type Subscriber, auditTime, filter } from 'rx
 import { closedForGood } from '../../common/model/closed-error.ts'
 import type { ClusterNode } from '../../node/cluster-node.ts'
 import type { Flow } from '../../services/flow/flow.ts'
-import type { Reach } from '../../services/flow/topics/debts.ts'
+import type { Reach } from '../../services/flow/topics/offline-queues.ts'
 import { type PresenceEntry, presenceList } from '../../services/flow/presence.ts'
 import { PATTERNS, Routes } from './routes.ts'
 
@@ -60,11 +60,15 @@ export class RouteWatch {
   /** Returns the best reach among the instances that have a pattern. */
   reachOf(service: string, pattern: string | undefined): Reach {
     const owners = [...(this.forEvents?.ownersOf(service, pattern)?.values() ?? [])]
-    const reaches = new Set(owners.map((owner) => this.#keeping?.flow.debts?.reachOf(owner)))
+    const reaches = new Set(
+      owners.map((owner) => this.#keeping?.flow.offlineQueues?.reachOf(owner)),
+    )
     return REACHES.find((reach) => reaches.has(reach)) ?? 'gone'
   }
 
-  /** Emits the routes after each change, in the order of subscription. It errors if the node closes. */
+  /**
+   * Emits the routes after each change, in the order of subscription. It errors if the node closes.
+   */
   readonly changes: Observable<Routes> = new Observable((subscriber) => {
     this.#waiting.add(subscriber)
     subscriber.add(() => this.#waiting.delete(subscriber))
@@ -85,9 +89,10 @@ export class RouteWatch {
       complete: () => this.#fail(closedForGood(`node ${this.#node.pid} was closed`)),
     })
     const flow = this.#keeping?.flow
-    const changes = flow?.debts?.changes.pipe(auditTime(0, flow.mesh.environment.scheduler))
+    const changes = flow?.offlineQueues?.changes.pipe(auditTime(0, flow.mesh.environment.scheduler))
     this.#following.add(changes?.subscribe(() => this.#keepAbsent()))
-    // A member that returns keeps its patterns for a while. No event ends that, so heartbeats check.
+    // A member that returns keeps its patterns for a while. No event ends that, so heartbeats
+    // check.
     const beats = flow?.mesh.busRoster?.beats.pipe(filter(() => this.hasAbsent))
     this.#following.add(beats?.subscribe(() => this.#keepAbsent()))
   }
@@ -101,11 +106,11 @@ export class RouteWatch {
 
   #keepAbsent(former: readonly PresenceEntry<string[]>[] = []): void {
     if (this.#keeping === undefined) return
-    const { debts, mesh, directory } = this.#keeping.flow
+    const { offlineQueues, mesh, directory } = this.#keeping.flow
     const present = new Set(this.#entries?.map(({ ref }) => ref))
     const mayReturn = (entry: PresenceEntry<string[]>): boolean => {
-      if (present.has(entry.ref) || !debts?.covers(entry)) return false
-      const reach = debts.reachOf(entry)
+      if (present.has(entry.ref) || !offlineQueues?.covers(entry)) return false
+      const reach = offlineQueues.reachOf(entry)
       const association = mesh.peers.get(entry.pid)?.association
       if (reach !== 'up' || association === undefined) return reach !== 'gone'
       // On a bus, the presence of a member may return later than its association.

@@ -24,7 +24,7 @@ import { allToAll } from './fabric.ts'
 import { Presences } from './presence/presences.ts'
 import { Calls } from './streams/calling/calls.ts'
 import { Providers } from './streams/serving/providers.ts'
-import { Debts } from './topics/debts.ts'
+import { OfflineQueues } from './topics/offline-queues.ts'
 import { LastMessages } from './topics/last-messages.ts'
 import { Listeners } from './topics/listeners.ts'
 import { Publishers } from './topics/publishers.ts'
@@ -48,7 +48,7 @@ export class Flow {
   readonly presences: Presences
   readonly publishers: Publishers
   /** Present with `maxStallMs`. */
-  readonly debts: Debts | undefined
+  readonly offlineQueues: OfflineQueues | undefined
   readonly listeners: Listeners
   readonly meters: CallMeters
   /** Present once a topic is retained: what the close waits for after the last message. */
@@ -84,8 +84,10 @@ export class Flow {
       fabric.rendezvous(sender, directory),
     )
     this.#rendezvous = publishers.rendezvous
-    this.debts = mesh.keepsDebts ? new Debts(mesh, directory, publishers) : undefined
-    const listeners = new Listeners(mesh, directory, publishers, this.debts, counters)
+    this.offlineQueues = mesh.hasOfflineQueues
+      ? new OfflineQueues(mesh, directory, publishers)
+      : undefined
+    const listeners = new Listeners(mesh, directory, publishers, this.offlineQueues, counters)
     this.publishers = publishers
     this.listeners = listeners
     this.#topics = {
@@ -108,10 +110,11 @@ export class Flow {
   orderFeatures(retained: Feature | undefined): void {
     this.mesh.features = [
       // The handover counts a lost peer's queue before `publishers` empties it. And `PeerRejoin`
-      // marks a new association as returning before `debts` and `directory` read that.
+      // marks a new association as returning before `offlineQueues` and `directory` read that.
       retained,
-      // A debt takes the queue and the records of a lost peer before their owners drop them.
-      this.debts,
+      // An offline queue takes the queue and the records of a lost peer before their owners drop
+      // them.
+      this.offlineQueues,
       this.publishers,
       // Listeners need the publishers of a lost peer, which the directory then removes.
       this.listeners,
@@ -180,7 +183,7 @@ export class Flow {
 
   /**
    * Drains the services first, which may still use everything else. Ends the rest last: sends what
-   * is queued or owed, and says goodbye.
+   * is queued, also for lost peers, and says goodbye.
    */
   closeWith(work: RunningWork): void {
     const { providers, publishers, mesh } = this
@@ -205,8 +208,8 @@ export class Flow {
       const flush = (): void =>
         this.handover ? mesh.whenFlushed(sayFarewell, this.handover.keepers) : end()
       const finish = (): void =>
-        this.debts
-          ? subscriber.add(this.debts.whenSettled().subscribe({ complete: flush }))
+        this.offlineQueues
+          ? subscriber.add(this.offlineQueues.whenSettled().subscribe({ complete: flush }))
           : flush()
       last = new LastMessages(mesh, this.directory, publishers)
       subscriber.add(() => {
@@ -216,7 +219,7 @@ export class Flow {
         work.ended.subscribe({ complete: () => last?.report() })
         this.directory.close()
         mesh.close((association) => providers.lastOpened(association))
-        this.debts?.close()
+        this.offlineQueues?.close()
         providers.complete()
       })
       this.#end()

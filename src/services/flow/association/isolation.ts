@@ -67,7 +67,8 @@ export class Isolation {
   }
 
   /**
-   * Samples `isCutOff` for `wasCutOff`. `Debts`, its only reader, calls this when a peer changes.
+   * Samples `isCutOff` for `wasCutOff`. `OfflineQueues`, its only reader, calls this when a peer
+   * changes.
    */
   update(): void {
     if (this.isCutOff) this.#cutOffUntilMs = Infinity

@@ -56,11 +56,17 @@ export const MESSAGE = {
   turn: 13,
   /** service, count: gives turns back */
   pass: 14,
-  /** whether to hold back `publish`, because the listeners are behind; whether a closing node must, too */
+  /**
+   * whether to hold back `publish`, because the listeners are behind; whether a closing node must,
+   * too
+   */
   hold: 15,
   /** id, whether it is the last; some bytes of the cell of one value */
   part: 16,
-  /** series, cells heard, first cell kept, last ref of a listener, whether it stalled: see `Debts` */
+  /**
+   * series, cells heard, first cell kept, last ref of a listener, whether it stalled: see
+   * `OfflineQueues`
+   */
   resume: 17,
   /** the cells that listeners have got; without a field, it asks for that */
   receipt: 18,
@@ -78,7 +84,9 @@ export const FEATURE = {
   farewell: 8,
   busy: 16,
   queued: 32,
-  /** No feature, but set from the start of a node's close. A bit leaves the size of a `mark` alone. */
+  /**
+   * No feature, but set from the start of a node's close. A bit leaves the size of a `mark` alone.
+   */
   closing: 64,
   lateAcks: 128,
   /** No feature, but set while a node has no use for the association, other than a roll call. */
@@ -97,8 +105,8 @@ export const PACKET_BYTES = 64 * 1024
 export const PACKET_VALUES = 256
 
 /**
- * The type and the fields of a message. Readers take them by index: an array pattern runs an iterator
- * for each message until V8 has optimized the reader, which takes thousands of calls.
+ * The type and the fields of a message. Readers take them by index: an array pattern runs an
+ * iterator for each message until V8 has optimized the reader, which takes thousands of calls.
  */
 export type Fields = readonly unknown[]
 

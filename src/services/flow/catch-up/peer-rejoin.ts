@@ -1,9 +1,10 @@
 /**
- * While two nodes are apart, each side gives the other's keys to interim owners, which write them in
- * retained maps. If a key returned at once, its owner would go on from its old value, and undo those
- * writes. No node can tell which side was cut off, so both follow one rule:
+ * While two nodes are apart, each side gives the other's keys to interim owners, which write them
+ * in retained maps. If a key returned at once, its owner would go on from its old value, and undo
+ * those writes. No node can tell which side was cut off, so both follow one rule:
  *
- * **A node shows its offers to a peer that it had lost only once it has fetched from that peer's side.**
+ * **A node shows its offers to a peer that it had lost only once it has fetched from that peer's
+ * side.**
  *
  *     absent ── association ──▶ greeting ── "I was frozen" ─────────────────────────────┐
  *                                  │ "I reach these nodes"                              ▼
@@ -11,17 +12,18 @@
  *                               fetching ── it and they have answered ──▶ offering ─────┘
  *                                                                       until they confirm
  *
- * The peer sees the offers from `offering` on, and its calls start at `served`. A further loss leads back
- * to `absent`. A peer that was frozen has written nothing, and catches up by itself: see `WakeUp`. It
- * waits only if it has already joined nodes that this one has lost.
+ * The peer sees the offers from `offering` on, and its calls start at `served`. A further loss
+ * leads back to `absent`. A peer that was frozen has written nothing, and catches up by itself: see
+ * `WakeUp`. It waits only if it has already joined nodes that this one has lost.
  *
- * A peer that follows all subjects of this node has the writes of its side. Once it has answered, only
- * the services that have a rival on that side wait for the other nodes, unless one of those or this
- * node writes: see `serveEarly`.
+ * A peer that follows all subjects of this node has the writes of its side. Once it has answered,
+ * only the services that have a rival on that side wait for the other nodes, unless one of those or
+ * this node writes: see `serveEarly`.
  *
- * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and on a
- * slow link they would time out although the interim owner could answer them. And the first peer to
- * return may be a gateway without the map, whose calls would start before the values have come.
+ * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and
+ * on a slow link they would time out although the interim owner could answer them. And the first
+ * peer to return may be a gateway without the map, whose calls would start before the values have
+ * come.
  */
 import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
 import { forkJoin, from, ignoreElements, merge, mergeMap, race, startWith } from 'rxjs'
@@ -36,7 +38,10 @@ import { CATCH_UP_MS, HIDE_MS, LOSS_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '
 import { serveEarly } from './early-calls.ts'
 import type { Topic } from './wake-up.ts'
 
-/** Takes back the peers that a node had lost: it fetches their retained values before it serves them. */
+/**
+ * Takes back the peers that a node had lost: it fetches their retained values before it serves
+ * them.
+ */
 export class PeerRejoin {
   readonly #shared: Shared
   readonly #topics: ReadonlyMap<string, Topic>
@@ -133,7 +138,7 @@ export class PeerRejoin {
   }
 
   #catchUp(association: Association, { wasAlone }: LostProcess): Observable<unknown> {
-    const { mesh, directory, debts } = this.#shared.flow
+    const { mesh, directory, offlineQueues } = this.#shared.flow
     const { reachablePeers: named = [], wasFrozen = false } = association.greeting ?? {}
     // This node waits only for the nodes that the peer says it reaches. Waiting for a dead one
     // would prolong the time in which a key has two owners.
@@ -172,12 +177,12 @@ export class PeerRejoin {
       this.#when(() => this.#fetching.size === 0),
     )
     const early = answered.pipe(
-      // The peer may now send the replay of its debt, if a node of its side is still absent. Its
-      // live messages queue behind that replay, and must not wait for that node.
+      // The peer may now send the replay of its offline queue, if a node of its side is still
+      // absent. Its live messages queue behind that replay, and must not wait for that node.
       tap(
         () =>
           reachablePeers.some((pid) => mesh.lostProcesses.all.has(pid)) &&
-          debts?.replays.admit(association),
+          offlineQueues?.replays.admit(association),
       ),
       mergeMap(() => this.#serveEarly(association, reachablePeers)),
     )
@@ -199,7 +204,10 @@ export class PeerRejoin {
     return serveEarly(this.#shared.flow, association, rivalled, fetch, hasWriter)
   }
 
-  /** Returns whether this node has ever written a retained message, or any of `pids` has done so lately. */
+  /**
+   * Returns whether this node has ever written a retained message, or any of `pids` has done so
+   * lately.
+   */
   #hasWriter(pids: readonly Pid[]): boolean {
     const { lostProcesses, slicer } = this.#shared.flow.mesh
     if (lostProcesses.writes > 0) return true
@@ -255,7 +263,10 @@ export class PeerRejoin {
     return race(byAll, forkJoin([byAsked, mesh.clock.after(PAUSE_MS)]))
   }
 
-  /** Completes once this node has fetched from the nodes of the other side, except those that stay absent. */
+  /**
+   * Completes once this node has fetched from the nodes of the other side, except those that stay
+   * absent.
+   */
   #whenBack(reachablePeers: readonly Pid[]): Observable<unknown> {
     const { pid: own, lostProcesses, clock, environment } = this.#shared.flow.mesh
     const absent = (): Pid[] => reachablePeers.filter((pid) => lostProcesses.all.has(pid))
@@ -289,7 +300,7 @@ export class PeerRejoin {
 
   #welcome(association: Association): void {
     this.#shared.flow.providers.gate.welcome(association)
-    this.#shared.flow.debts?.replays.admit(association)
+    this.#shared.flow.offlineQueues?.replays.admit(association)
   }
 
   #endFetch(association: Association): void {

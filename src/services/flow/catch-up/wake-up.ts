@@ -1,7 +1,7 @@
 /**
  * After a long stall, or an outage in which it had lost every peer, the keys of a node may have had
- * other owners. A handler that read its maps now would overwrite what those have written. So the node
- * starts no call until these steps are done:
+ * other owners. A handler that read its maps now would overwrite what those have written. So the
+ * node starts no call until these steps are done:
  *
  * 1. Each peer has confirmed its association, or has begun a new one. If a peer has given the node
  *    up, the node withholds its offers, so that its keys stay where they are.
@@ -86,7 +86,10 @@ export class WakeUp {
     this.begin()
   }
 
-  /** Begins the catch-up after the members on a bus have given this node up, and so have dropped its offers. */
+  /**
+   * Begins the catch-up after the members on a bus have given this node up, and so have dropped its
+   * offers.
+   */
   #onGivenUp(): void {
     if (this.#topics.size === 0) return
     this.#flow.providers.withholdOffers()
@@ -108,7 +111,7 @@ export class WakeUp {
     const newcomers = defer(() => (mesh.busRoster ? concat(directory.synced(), fetches) : EMPTY))
     // With `maxStallMs`, the peers confirm twice. A replay slows the link, so the write of a peer's
     // last handler could otherwise arrive after the next call for its key.
-    const confirmed = defer(() => directory.confirmed()).pipe(repeat(mesh.keepsDebts ? 2 : 1))
+    const confirmed = defer(() => directory.confirmed()).pipe(repeat(mesh.hasOfflineQueues ? 2 : 1))
     const offers = defer(() => (providers.offerAgain() ? confirmed : EMPTY))
     // The time limit also checks for a further stall, which starts the steps again.
     const limit = timer(CATCH_UP_MS, mesh.environment.scheduler).pipe(tap(() => mesh.noticeStall()))

@@ -22,7 +22,10 @@ import { Confirmations } from './when-published/confirmations.ts'
  */
 const IDLE_TOPICS_MAX = 1_000
 
-/** A topic for which this node has a publisher's record, so that listeners get `missed` if the node is lost. */
+/**
+ * A topic for which this node has a publisher's record, so that listeners get `missed` if the node
+ * is lost.
+ */
 interface Announced {
   readonly withdraw: () => void
   publishers: number
@@ -38,8 +41,8 @@ export class Publishers implements Feature, TopicSender {
    */
   readonly dropTaps = new Map<string, (to: Association, subject?: string) => void>()
   /**
-   * The hooks of `Debts`. `onLoaded` is called when a peer's records are in, and `onKept` when a
-   * debt may have grown.
+   * The hooks of `OfflineQueues`. `onLoaded` is called when a peer's records are in, and `onKept`
+   * when an offline queue may have grown.
    */
   onLoaded: ((association: Association) => void) | undefined
   onKept: (() => void) | undefined
@@ -49,10 +52,13 @@ export class Publishers implements Feature, TopicSender {
   /** By topic, the nodes that listen, indexed by their patterns. */
   readonly #nodes = new Map<string, SubjectTrie<Association>>()
   readonly #queues = new Map<Association, TopicQueue>()
-  /** The queues that are kept as debts, by their association, which may have ended. */
+  /** The offline queues, by their association, which may have ended. */
   readonly #kept = new Map<Association, TopicQueue>()
   readonly #announced = new Map<string, Announced>()
-  /** The topics that keep their publisher's record although nothing publishes to them now, the oldest first. */
+  /**
+   * The topics that keep their publisher's record although nothing publishes to them now, the
+   * oldest first.
+   */
   readonly #idle = new Set<string>()
   #isClosing = false
 
@@ -120,7 +126,10 @@ export class Publishers implements Feature, TopicSender {
     this.#keep({ topic, subject, cell, number }, value)
   }
 
-  /** Turns a message that cannot be sent to any listener into a dead letter, and notes the possible loss. */
+  /**
+   * Turns a message that cannot be sent to any listener into a dead letter, and notes the possible
+   * loss.
+   */
   refuse(problem: Pick<DeadLetter, 'reason' | 'detail'>, message: Unsent): void {
     this.confirmations.fail(message.topic)
     reportUnsent(this.#mesh, problem, message)
@@ -161,7 +170,10 @@ export class Publishers implements Feature, TopicSender {
     return this.#queues.get(to) ?? this.#kept.get(to)
   }
 
-  /** Goes on queueing messages for a peer's listeners, even if its association has ended, until `release`. */
+  /**
+   * Goes on queueing messages for a peer's listeners, even if its association has ended, until
+   * `release`.
+   */
   keep(owner: Association, queue: TopicQueue, listeners: readonly DirectoryRecord[]): void {
     this.#kept.set(owner, queue)
     this.#queues.set(owner, queue)

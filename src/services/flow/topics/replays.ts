@@ -1,4 +1,7 @@
-/** Follows the replays of debts after a peer has resumed. There are two, one in each direction. */
+/**
+ * Follows the replays of offline queues after a peer has resumed. There are two, one in each
+ * direction.
+ */
 import { Subject } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'

@@ -1,4 +1,7 @@
-/** Turns the messages of topics that are lost into dead letters, and warns of those that are refused. */
+/**
+ * Turns the messages of topics that are lost into dead letters, and warns of those that are
+ * refused.
+ */
 import { type DeadLetter, MISTAKEN_REASONS } from '../../../common/model/dead-letter.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { type Environment, runTask } from '../../../common/ports/environment.ts'
@@ -12,7 +15,9 @@ import type { FlowChannel } from '../../../common/ports/flow-port.ts'
 const MICROTASKS_MAX = 4
 /** The most dead letters that wait for the next task. Further ones are only counted. */
 const DEFERRED_MAX = 100_000
-/** The most topics that a warning names. Names may be made from data, and must not fill a terminal. */
+/**
+ * The most topics that a warning names. Names may be made from data, and must not fill a terminal.
+ */
 const NAMES_MAX = 20
 
 type Report = Parameters<FlowChannel['deadLetter']>
@@ -54,7 +59,9 @@ export class TopicLosses {
     else this.#channel().deadLetter(fate, undefined, to, isKept)
   }
 
-  /** Warns once per topic if the value or the size of a message is at fault, and not a full queue. */
+  /**
+   * Warns once per topic if the value or the size of a message is at fault, and not a full queue.
+   */
   warnIfRefused(topic: string, { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>): void {
     if (!MISTAKEN_REASONS.has(reason)) return
     this.#reports.warnOnce(
@@ -75,8 +82,8 @@ export class TopicLosses {
   }
 
   /**
-   * Warns that a debt was discarded. Its messages caused no warning while they were kept, so this
-   * is the only one.
+   * Warns that an offline queue was discarded. Its messages caused no warning while they were kept,
+   * so this is the only one.
    */
   warnOfDiscarded(to: Pid, topics: readonly string[], reason: string): void {
     if (topics.length === 0) return

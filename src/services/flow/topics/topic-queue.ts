@@ -6,8 +6,8 @@
  * burst crowd out a quiet topic, so each topic has a *share* with a limit of its own. The number of
  * dropped messages is queued like a message, so that the listener learns of the gap in its place.
  *
- * With `maxStallMs`, the queue outlives a lost association as a debt. `resume` then replays it over
- * the next.
+ * With `maxStallMs`, the queue outlives a lost association as an offline queue. `resume` then
+ * replays it over the next.
  */
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
@@ -33,7 +33,10 @@ import { Receipts, type Wish } from './when-published/receipts.ts'
 const TOPIC_BYTES_MAX = 8 * 2 ** 20
 /** The limit for all topics of one queue together, as a multiple of `topicBufBytes`. */
 export const TOPICS_SHARE = 8
-/** The bytes that a `Run` takes in memory. They are counted because they exceed the size of a small message. */
+/**
+ * The bytes that a `Run` takes in memory. They are counted because they exceed the size of a small
+ * message.
+ */
 const RUN_BYTES = 48
 
 /** Returns the node's `topicBufBytes`, or its default. */
@@ -53,7 +56,9 @@ interface Run {
   count: number
 }
 
-/** Queues the messages for one peer, drops what does not fit, and tells the peer how many that were. */
+/**
+ * Queues the messages for one peer, drops what does not fit, and tells the peer how many that were.
+ */
 export class TopicQueue implements OrderedWriter {
   isQueued = false
   readonly isUrgent = false
@@ -61,7 +66,7 @@ export class TopicQueue implements OrderedWriter {
   position = 0
   readonly sent = new SentCells()
   readonly receipts = new Receipts()
-  /** The association with the peer. It has ended while the queue is kept as a debt. */
+  /** The association with the peer. It has ended while the queue is kept as an offline queue. */
   #association: Association
   /**
    * A replay lasts until a receipt covers this many cells. The number is Infinity until the replay
@@ -71,7 +76,10 @@ export class TopicQueue implements OrderedWriter {
   #onReplayed: (() => void) | undefined
   /** Whether a message was dropped since the peer has last been up to date. */
   #hasGap = false
-  /** The names of the retained topics. They repair their gaps by fetching, and so are left out of a replay. */
+  /**
+   * The names of the retained topics. They repair their gaps by fetching, and so are left out of a
+   * replay.
+   */
   readonly #retained: Pick<ReadonlySet<string>, 'has'>
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
@@ -188,7 +196,10 @@ export class TopicQueue implements OrderedWriter {
     this.hold(isHeld, typeof isFirm === 'boolean' ? isFirm : sentBytes <= HOLD_BYTES)
   }
 
-  /** Stops or resumes sending. A closing node ignores a hold that is not firm, if little is left to send. */
+  /**
+   * Stops or resumes sending. A closing node ignores a hold that is not firm, if little is left to
+   * send.
+   */
   hold(isHeld: boolean, isFirm = false): void {
     const restBytes = this.#queue.bytes + this.#queue.length * CELL_BYTES
     this.#isHeld = isHeld && (isFirm || !this.#isClosing || restBytes > LAST_BYTES)
@@ -250,10 +261,10 @@ export class TopicQueue implements OrderedWriter {
   /**
    * Turns the queued and in-flight messages into dead letters, when the association is lost.
    *
-   * @param isDebt whether the queue is kept, so that its messages may still arrive in a replay
+   * @param isOffline whether the queue is kept, so that its messages may still arrive in a replay
    */
-  fail({ reason, message: detail }: Loss, isDebt: boolean): void {
-    const keeps = (topic: string): boolean => isDebt && !this.#retained.has(topic)
+  fail({ reason, message: detail }: Loss, isOffline: boolean): void {
+    const keeps = (topic: string): boolean => isOffline && !this.#retained.has(topic)
     const report = (cell: Bytes, hasLeft: boolean): void => {
       const fields = fieldsOf(this.#mesh.codec, cell)
       const isKept = keeps(topicIn(fields))
@@ -265,16 +276,16 @@ export class TopicQueue implements OrderedWriter {
     this.receipts.clear()
     // A loss during a replay reports nothing, because these messages became dead letters at the
     // first loss.
-    if (isDebt && this.sent.received < this.#replayEnd) return
+    if (isOffline && this.sent.received < this.#replayEnd) return
     // The kept messages return to the queue before any report, because a subscriber of dead letters
     // may publish.
-    const queued = isDebt ? [...this.#drain()] : this.#drain()
-    if (isDebt) for (const [topic, cell] of queued) if (keeps(topic)) this.#enqueue(topic, cell)
+    const queued = isOffline ? [...this.#drain()] : this.#drain()
+    if (isOffline) for (const [topic, cell] of queued) if (keeps(topic)) this.#enqueue(topic, cell)
     // Messages in flight are no dead letters after an orderly close, because the channel still
     // delivers them.
     for (const cell of reason === 'closed' ? [] : this.#inFlight()) report(cell, true)
     for (const [, cell] of queued) report(cell, false)
-    if (!isDebt && reason !== 'closed') this.sent.rewind(this.sent.count)
+    if (!isOffline && reason !== 'closed') this.sent.rewind(this.sent.count)
   }
 
   /** Turns what a close has left in flight into dead letters, and yields the topic of each. */
@@ -305,7 +316,7 @@ export class TopicQueue implements OrderedWriter {
     }
     // Each replayed topic ends with a count of dropped messages, even 0, which listeners get as
     // `missed`. They need that, because late messages may undo newer ones of other publishers.
-    for (const topic of this.#owedTopics) {
+    for (const topic of this.#undeliveredTopics) {
       this.#possiblyLost.add(topic)
       this.#dropped.set(topic, this.#dropped.get(topic) ?? 0)
       this.#queueDropped(topic)
@@ -320,10 +331,10 @@ export class TopicQueue implements OrderedWriter {
   }
 
   warnOfDiscarded(reason: string): void {
-    this.#mesh.losses.warnOfDiscarded(this.#association.pid, this.#owedTopics, reason)
+    this.#mesh.losses.warnOfDiscarded(this.#association.pid, this.#undeliveredTopics, reason)
   }
 
-  get #owedTopics(): string[] {
+  get #undeliveredTopics(): string[] {
     return [...new Set([...this.#possiblyLost, ...this.#shares.keys()])]
   }
 

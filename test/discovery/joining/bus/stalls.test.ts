@@ -208,7 +208,7 @@ it('a peer never counts as gone if the links end some seconds after a short paus
     bus.refusesFrames = true
     const reaches = upTo(200).map(() => {
       world.run(50)
-      return flowOf('test', woken.node).debts!.reachOf(peer.node)
+      return flowOf('test', woken.node).offlineQueues!.reachOf(peer.node)
     })
     expect([...new Set(reaches)].slice(-2)).toEqual(['expected', 'silent'])
     expect(reaches).not.toContain('gone')

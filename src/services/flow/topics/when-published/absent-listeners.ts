@@ -15,9 +15,9 @@ import { peerRecordsMaxOf } from '../../directory/record.ts'
  * - `new`: no possible loss has been noted for this listener yet.
  * - `counted`: one has been noted, and each message that it misses is another.
  * - `dismissed`: the listener has stayed away for too long, and no longer counts.
- * - `owed`: what the listener misses is kept for it, as a debt.
+ * - `queued`: what the listener misses is kept for it in an offline queue.
  */
-type Standing = 'new' | 'counted' | 'dismissed' | 'owed'
+type Standing = 'new' | 'counted' | 'dismissed' | 'queued'
 
 /** The lost listeners of one topic on one node. */
 interface Absent {
@@ -36,7 +36,10 @@ export class AbsentListeners {
     this.#mesh = mesh
   }
 
-  /** Notes the loss of a listening node. @param isCounted whether that has already caused a possible loss */
+  /**
+   * Notes the loss of a listening node. @param isCounted whether that has already caused a possible
+   * loss
+   */
   add(topic: string, association: Association, isCounted: boolean): void {
     const { lostProcesses, busRoster, limits } = this.#mesh
     const lostProcess = lostProcesses.of(association)
@@ -69,9 +72,12 @@ export class AbsentListeners {
     return isMissed
   }
 
-  /** Returns whether a message that is only added to a lost listener's debt is a possible loss. */
-  countsIfOwed({ pid }: Association): boolean {
-    return this.#counts(pid, 'owed', false)
+  /**
+   * Returns whether a message that is only added to a lost listener's offline queue is a possible
+   * loss.
+   */
+  countsIfQueued({ pid }: Association): boolean {
+    return this.#counts(pid, 'queued', false)
   }
 
   #counts(pid: Pid, standing: Standing, isOfOutage: boolean): boolean {
@@ -80,9 +86,9 @@ export class AbsentListeners {
     // one.
     if (standing === 'new' || mesh.lacksServer) return true
     if (standing === 'dismissed') return false
-    // A listener with a debt also counts while this node is cut off, which makes it forget even
-    // running peers.
-    if (standing === 'owed') return mesh.listen().isPeer(pid) || mesh.isolation.reachesNobody
+    // A listener with an offline queue also counts while this node is cut off, which makes it
+    // forget even running peers.
+    if (standing === 'queued') return mesh.listen().isPeer(pid) || mesh.isolation.reachesNobody
     const peer = mesh.peers.get(pid)
     if (peer?.isReachable === true) return true
     // A member that is away after an outage still counts, because it may need longer to reconnect

@@ -64,7 +64,10 @@ interface Waiter {
   ends?: readonly (readonly [Receiver, number])[]
 }
 
-/** Tracks which messages each listening node has yet to confirm, and ends the calls that wait for them. */
+/**
+ * Tracks which messages each listening node has yet to confirm, and ends the calls that wait for
+ * them.
+ */
 export class Confirmations {
   readonly #mesh: Mesh
   readonly #directory: Directory
@@ -139,16 +142,20 @@ export class Confirmations {
    */
   queued(topic: string, to: Association, number: number | undefined): void {
     const receiver = this.#receivers.get(topic)?.get(to)
-    // A queue without a receiver is the debt to a lost node, which does not get the message now.
+    // A queue without a receiver is the offline queue of a lost node, which does not get the
+    // message now.
     if (receiver === undefined) return this.withheld(topic, to)
     if (number === undefined || this.#unasked.size === 0) receiver.found = undefined
     else (receiver.found ??= new RingQueue()).push({ number, end: receiver.end })
     receiver.end = receiver.queue.position
   }
 
-  /** Notes that a listening node does not get a message now, because it is lost or its queue is full. */
+  /**
+   * Notes that a listening node does not get a message now, because it is lost or its queue is
+   * full.
+   */
   withheld(topic: string, to: Association): void {
-    if (!to.isEnded || this.#absent.countsIfOwed(to)) this.fail(topic)
+    if (!to.isEnded || this.#absent.countsIfQueued(to)) this.fail(topic)
   }
 
   /**
@@ -213,7 +220,10 @@ export class Confirmations {
     }
   }
 
-  /** Asks for the receipts of the calls that were waiting for a search, or for the records of a peer. */
+  /**
+   * Asks for the receipts of the calls that were waiting for a search, or for the records of a
+   * peer.
+   */
   found(): void {
     for (const waiter of this.#unasked) this.#ask(waiter)
     this.checkSoon()
@@ -284,7 +294,10 @@ export class Confirmations {
   }
 }
 
-/** Returns whether a receiver has confirmed its messages up to a position, or has none left to confirm. */
+/**
+ * Returns whether a receiver has confirmed its messages up to a position, or has none left to
+ * confirm.
+ */
 function isConfirmed({ queue, patterns, end }: Receiver, position: number): boolean {
   return end === 0 || (patterns > 0 && queue.receipts.confirmed >= position)
 }

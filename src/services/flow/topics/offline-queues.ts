@@ -3,20 +3,21 @@
  *
  * "Lost" must be a quick verdict, because calls, keys and presence wait for it. But discarding
  * messages can wait. So with `maxStallMs`, the topic queue and the listeners of a peer outlive its
- * association, as a *debt* to its incarnation.
+ * association, as an *offline queue* for its incarnation. As in MQTT, that queue goes on taking new
+ * messages.
  *
- *     loss ──▶ kept ── association ──▶ offered ── both `resume`s agree ──▶ resumed ── records ──▶ paid
- *               ▲─────────────────────────┴────────── a further loss ─────────┘
+ *     loss ─▶ kept ─ association ─▶ offered ─ both `resume`s agree ─▶ resumed ─ records ─▶ ended
+ *              ▲───────────────────────┴───────── a further loss ────────┘
  *
  * Both ends count the cells of topics, and begin their next association with `resume`. From these
  * two messages each reaches the same verdict. A peer up to 0.15.0 resumes only if one of the two
  * nodes has stalled, was cut off alone, or has stayed a member on a bus. Later releases also resume
- * after a *split*, in which both nodes kept running and reached other peers. A debt that is not
- * resumed, or runs out of time or memory, leaves a gap.
+ * after a *split*, in which both nodes kept running and reached other peers. An offline queue that
+ * is not resumed, or runs out of time or memory, leaves a gap.
  *
  * The `maxStallMs` of the node that kept running applies, and stalls without a connection between
  * them count as one. A listener that subscribes just after waking may get replayed messages. On a
- * bus, a crash looks like a lost server, so it leaves a debt too.
+ * bus, a crash looks like a lost server, so it leaves an offline queue too.
  */
 import { type Observable, ReplaySubject, Subject, Subscription, first, interval } from 'rxjs'
 import { filter, observeOn, startWith, take, takeUntil } from 'rxjs'
@@ -32,8 +33,11 @@ import type { Publishers } from './publishers.ts'
 import { Replays } from './replays.ts'
 import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts'
 
-/** All debts together may take this many times `topicBufBytes`: the full queues of two peers. */
-const DEBTS_SHARE = 2 * TOPICS_SHARE
+/**
+ * All offline queues together may take this many times `topicBufBytes`: the full queues of two
+ * peers.
+ */
+const OFFLINE_QUEUES_SHARE = 2 * TOPICS_SHARE
 /** The last field of `resume`. It tells the peer that this release also resumes after a split. */
 const RESUMES_SPLITS = true
 
@@ -46,7 +50,7 @@ const RESUMES_SPLITS = true
  */
 export type Reach = 'up' | 'expected' | 'silent' | 'gone'
 
-interface Debt {
+interface OfflineQueue {
   state: 'kept' | 'offered' | 'resumed'
   /**
    * The association that has the queue and the counts of cells: the lost one, or the new one once
@@ -56,8 +60,9 @@ interface Debt {
   readonly queue: TopicQueue
   readonly listeners: readonly DirectoryRecord[]
   /**
-   * Whether this node has stalled, was cut off alone, or has stayed a member on a bus. If neither of
-   * the two nodes has, their loss was a split. The value is fixed while the debt is `offered`.
+   * Whether this node has stalled, was cut off alone, or has stayed a member on a bus. If neither
+   * of the two nodes has, their loss was a split. The value is fixed while the offline queue is
+   * `offered`.
    */
   hasStalled: boolean
   /**
@@ -66,22 +71,22 @@ interface Debt {
    */
   reports: (() => void)[] | undefined
   /**
-   * Ends the debt `maxStallMs` plus `RETURN_MS` after the loss. It runs only in the state `kept`:
-   * once `resume` is sent, the peer relies on it.
+   * Ends the offline queue `maxStallMs` plus `RETURN_MS` after the loss. It runs only in the state
+   * `kept`: once `resume` is sent, the peer relies on it.
    */
   timer: Subscription
 }
 
-/** The debts of a node to all lost processes. */
-export class Debts implements Feature {
+/** The offline queues of a node, one for each lost process. */
+export class OfflineQueues implements Feature {
   /** Emits when a process may have another `Reach`. It may emit in the middle of that change. */
   readonly changes = new Subject<void>()
   readonly replays = new Replays()
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #publishers: Publishers
-  /** The debts by pid, the oldest first. */
-  readonly #all = new Map<Pid, Debt>()
+  /** The offline queues by pid, the oldest first. */
+  readonly #all = new Map<Pid, OfflineQueue>()
   /**
    * Emits whenever a peer has resumed. The value is the time on a clock that stops while this
    * process stalls.
@@ -94,24 +99,29 @@ export class Debts implements Feature {
     this.#publishers = publishers
     directory.answers.subscribe(this.changes)
     publishers.onKept = () => this.#limitMemory()
-    // A debt is paid once the peer's new records are in, because they replace the listeners that
-    // were kept.
+    // An offline queue ends once the peer's new records are in, because they replace the listeners
+    // that were kept.
     publishers.onLoaded = ({ pid, resumedRef }) => {
       this.#end(pid)
       if (resumedRef !== undefined) this.#returns.next(mesh.clock.runningMs)
     }
   }
 
-  /** Returns whether messages are kept for a process if it stalls, which needs `maxStallMs` on both nodes. */
+  /**
+   * Returns whether messages are kept for a process if it stalls, which needs `maxStallMs` on both
+   * nodes.
+   */
   covers(owner: RecordOwner): boolean {
-    return this.#debtOf(owner) !== undefined || this.#associationOf(owner)?.canResume === true
+    return (
+      this.#offlineQueueOf(owner) !== undefined || this.#associationOf(owner)?.canResume === true
+    )
   }
 
   reachOf(owner: RecordOwner): Reach {
     if (owner.pid === this.#mesh.pid) return 'up'
     const { expectsPeersBack } = this.#mesh.clock
-    const debt = this.#debtOf(owner)
-    if (debt !== undefined) return debt.reports === undefined ? 'silent' : 'expected'
+    const offline = this.#offlineQueueOf(owner)
+    if (offline !== undefined) return offline.reports === undefined ? 'silent' : 'expected'
     const association = this.#associationOf(owner)
     if (association === undefined) return 'gone'
     const { carrier, canResume } = association
@@ -125,7 +135,7 @@ export class Debts implements Feature {
    * dropped if the publisher resumes in time.
    */
   whenGap(association: Association, report: () => void): void {
-    const reports = this.#debtOf(association)?.reports
+    const reports = this.#offlineQueueOf(association)?.reports
     if (reports === undefined) report()
     else reports.push(report)
   }
@@ -142,7 +152,7 @@ export class Debts implements Feature {
   }
 
   /**
-   * Lets a node that closes just after a stall wait briefly for the peers to which it still owes
+   * Lets a node that closes just after a stall wait briefly for the peers for which it still has
    * messages. Otherwise it completes at once.
    */
   whenSettled(): Observable<unknown> {
@@ -161,13 +171,13 @@ export class Debts implements Feature {
   }
 
   opened(association: Association): void {
-    const debt = this.#debtOf(association)
-    if (debt === undefined) return this.#end(association.pid, 'it has restarted')
-    debt.hasStalled ||= this.#mesh.busRoster?.wasApartFrom(association.pid) === false
-    const { holder, queue, listeners, hasStalled } = debt
+    const offline = this.#offlineQueueOf(association)
+    if (offline === undefined) return this.#end(association.pid, 'it has restarted')
+    offline.hasStalled ||= this.#mesh.busRoster?.wasApartFrom(association.pid) === false
+    const { holder, queue, listeners, hasStalled } = offline
     const lastRef = listeners.reduce((last, { ref }) => Math.max(last, ref), 0)
-    debt.state = 'offered'
-    debt.timer.unsubscribe()
+    offline.state = 'offered'
+    offline.timer.unsubscribe()
     const counts = [holder.series, holder.heard, queue.sent.first]
     const defersReplay = association.isReturning && !this.#wasFrozen(association)
     if (defersReplay) this.replays.defer(association)
@@ -176,8 +186,8 @@ export class Debts implements Feature {
   }
 
   received(association: Association, { fields }: Message): boolean {
-    const debt = this.#all.get(association.pid)
-    if (debt?.state === 'offered' && !this.#resume(debt, association, fields))
+    const offline = this.#all.get(association.pid)
+    if (offline?.state === 'offered' && !this.#resume(offline, association, fields))
       this.#end(association.pid, 'it was cut off, or no longer expects them')
     if (fields[0] !== MESSAGE.resume) return false
     if (fields.length === 1) this.replays.arrived(association)
@@ -194,20 +204,21 @@ export class Debts implements Feature {
     if (reason !== 'peer-timeout' && reason !== 'peer-removed') return this.#end(pid, message)
     const { explainsLoss, expectsPeersBack } = this.#mesh.clock
     // A process whose connection has ended without a silence before it has crashed, and gets no
-    // debt.
+    // offline queue.
     const mayReturn = isByPeer === true || carrier.wasSilent || explainsLoss
-    const debt = this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)
-    if (debt === undefined) return
-    debt.state = 'kept'
+    const offline =
+      this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)
+    if (offline === undefined) return
+    offline.state = 'kept'
     this.#mesh.isolation.update()
-    debt.hasStalled ||= explainsLoss || this.#mesh.isolation.wasCutOff
+    offline.hasStalled ||= explainsLoss || this.#mesh.isolation.wasCutOff
     // A node that has just woken expects the peer back, unless the peer itself was silent for its
     // whole grace period.
-    if (expectsPeersBack && (isByPeer || !carrier.isBusy)) debt.reports ??= []
-    // The debt's age is counted in ticks, which stop while this node stalls. A clock would blame
-    // the peer for that.
+    if (expectsPeersBack && (isByPeer || !carrier.isBusy)) offline.reports ??= []
+    // The offline queue's age is counted in ticks, which stop while this node stalls. A clock would
+    // blame the peer for that.
     const ticks = interval(TICK_MS, this.#mesh.environment.scheduler)
-    debt.timer = ticks.subscribe((index) => this.#onTick(debt, (index + 1) * TICK_MS))
+    offline.timer = ticks.subscribe((index) => this.#onTick(offline, (index + 1) * TICK_MS))
   }
 
   close(): void {
@@ -223,9 +234,9 @@ export class Debts implements Feature {
     return this.#mesh.lostProcesses.of(association)?.wokenMs !== undefined
   }
 
-  #debtOf({ pid, incarnation }: RecordOwner): Debt | undefined {
-    const debt = this.#all.get(pid)
-    return debt?.holder.incarnation === incarnation ? debt : undefined
+  #offlineQueueOf({ pid, incarnation }: RecordOwner): OfflineQueue | undefined {
+    const offline = this.#all.get(pid)
+    return offline?.holder.incarnation === incarnation ? offline : undefined
   }
 
   #associationOf({ pid, incarnation }: RecordOwner): Association | undefined {
@@ -233,8 +244,8 @@ export class Debts implements Feature {
     return association?.incarnation === incarnation ? association : undefined
   }
 
-  #add(holder: Association): Debt {
-    const debt: Debt = {
+  #add(holder: Association): OfflineQueue {
+    const offline: OfflineQueue = {
       state: 'kept',
       holder,
       queue: this.#publishers.queueOf(holder) as TopicQueue,
@@ -243,24 +254,24 @@ export class Debts implements Feature {
       reports: undefined,
       timer: Subscription.EMPTY,
     }
-    this.#all.set(holder.pid, debt)
-    this.#publishers.keep(holder, debt.queue, debt.listeners)
-    return debt
+    this.#all.set(holder.pid, offline)
+    this.#publishers.keep(holder, offline.queue, offline.listeners)
+    return offline
   }
 
   /**
-   * Resumes a debt with the peer's first message, and starts the replay.
+   * Resumes an offline queue with the peer's first message, and starts the replay.
    *
    * @returns false unless that message is a `resume`, and neither direction would have a gap
    */
-  #resume(debt: Debt, association: Association, fields: Fields): boolean {
+  #resume(offline: OfflineQueue, association: Association, fields: Fields): boolean {
     const [type, series, heard, firstKept, lastRef, hasStalled, defersReplay, resumesSplits] =
       fields
-    const { holder, queue, listeners } = debt
+    const { holder, queue, listeners } = offline
     if (type !== MESSAGE.resume || series !== holder.series) return false
     if (!isCount(heard) || !isCount(firstKept) || !isCount(lastRef)) return false
     if (heard < queue.sent.first || holder.heard < firstKept) return false
-    const isSplit = !debt.hasStalled && hasStalled !== true
+    const isSplit = !offline.hasStalled && hasStalled !== true
     if (isSplit && resumesSplits !== RESUMES_SPLITS) return false
     // The replay of a split may have been interrupted, and goes on now.
     const continuesSplit = holder.hasResumedSplit && this.replays.isIncomplete(holder)
@@ -270,8 +281,8 @@ export class Debts implements Feature {
     association.heard = holder.heard
     association.resumedRef = lastRef
     if (hasStalled === true) this.#mesh.peers.get(holder.pid)?.noteSilence()
-    debt.state = 'resumed'
-    debt.holder = association
+    offline.state = 'resumed'
+    offline.holder = association
     this.#publishers.release(holder, listeners)
     this.#publishers.keep(association, queue, listeners)
     this.replays.expect(association)
@@ -280,45 +291,52 @@ export class Debts implements Feature {
     return true
   }
 
-  #onTick(debt: Debt, keptMs: number): void {
+  #onTick(offline: OfflineQueue, keptMs: number): void {
     const { maxStallMs = 0 } = this.#mesh.limits
     if (keptMs >= maxStallMs + RETURN_MS)
-      this.#end(debt.holder.pid, `it has been silent for longer than maxStallMs (${maxStallMs})`)
-    else if (keptMs === RETURN_MS) this.#stopExpecting(debt)
+      this.#end(offline.holder.pid, `it has been silent for longer than maxStallMs (${maxStallMs})`)
+    else if (keptMs === RETURN_MS) this.#stopExpecting(offline)
     else if (keptMs === TICK_MS) this.#limitMemory()
   }
 
   /**
-   * Ends debts while they take too much memory. The oldest go first, since their peers are the
-   * least likely to return.
+   * Ends offline queues while they take too much memory. The oldest go first, since their peers are
+   * the least likely to return.
    */
   #limitMemory(): void {
-    let excess = -DEBTS_SHARE * topicBufBytesOf(this.#mesh.limits)
+    let excess = -OFFLINE_QUEUES_SHARE * topicBufBytesOf(this.#mesh.limits)
     for (const { queue } of this.#all.values()) excess += queue.keptBytes
     for (const [pid, { state, queue }] of this.#all) {
       if (excess <= 0 || this.#all.size === 1) return
       if (state !== 'kept' || queue.keptBytes === 0) continue
       excess -= queue.keptBytes
-      this.#end(pid, `all silent peers together may take only ${DEBTS_SHARE} times topicBufBytes`)
+      this.#end(
+        pid,
+        `all silent peers together may take only ${OFFLINE_QUEUES_SHARE} times topicBufBytes`,
+      )
     }
   }
 
-  #stopExpecting(debt: Debt): void {
-    const { reports = [] } = debt
-    debt.reports = undefined
+  #stopExpecting(offline: OfflineQueue): void {
+    const { reports = [] } = offline
+    offline.reports = undefined
     for (const report of reports) report()
     this.changes.next()
   }
 
-  /** Ends the debt to a process. @param reason why its messages are discarded; undefined if the debt is paid */
+  /**
+   * Ends the offline queue of a process.
+   *
+   * @param reason why its messages are discarded; undefined if the peer has resumed
+   */
   #end(pid: Pid, reason?: string): void {
-    const debt = this.#all.get(pid)
-    if (debt === undefined) return
+    const offline = this.#all.get(pid)
+    if (offline === undefined) return
     this.#all.delete(pid)
-    debt.timer.unsubscribe()
-    this.#publishers.release(debt.holder, debt.listeners)
-    if (reason === undefined) debt.reports = undefined
-    else if (debt.state !== 'resumed') debt.queue.warnOfDiscarded(reason)
-    this.#stopExpecting(debt)
+    offline.timer.unsubscribe()
+    this.#publishers.release(offline.holder, offline.listeners)
+    if (reason === undefined) offline.reports = undefined
+    else if (offline.state !== 'resumed') offline.queue.warnOfDiscarded(reason)
+    this.#stopExpecting(offline)
   }
 }

@@ -145,9 +145,9 @@ describe.each(['partition 1,3|2,4', 'cut 1-2', 'cut 1>2', 'cut 2>1'])('after "%s
     run(
       (all) => {
         for (const pid of [1, 2]) {
-          const debts = flowOf('test', all.world.node(pid)).debts!
-          const received = debts.received.bind(debts)
-          debts.received = (from, message) =>
+          const offlineQueues = flowOf('test', all.world.node(pid)).offlineQueues!
+          const received = offlineQueues.received.bind(offlineQueues)
+          offlineQueues.received = (from, message) =>
             received(from, { ...message, fields: message.fields.slice(0, 7) })
         }
         const heard = split(all)
