@@ -26,7 +26,7 @@ import type { AnySchema } from '../../../common/ports/schema.ts'
 import { ChangeFeed } from './watches/change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
 import { Holdings } from './leases/holdings.ts'
-import { KeyTurns } from './keys/key-turns.ts'
+import { KeyMutex } from './keys/key-mutex.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { WriteGate } from './watches/write-gate.ts'
 import { awaitable } from '../../../common/runtime/awaitable.ts'
@@ -71,7 +71,7 @@ export class StoreClient extends KeyCalls implements Store {
     const shared = {
       feed: new ChangeFeed(access),
       gate: new WriteGate(),
-      turns: new KeyTurns(options.scheduler),
+      mutex: new KeyMutex(options.scheduler),
     }
     const services = servicesOf(mailbox)
     const guard = lateGuard(services?.late, () => this.#subscriptions.closed)

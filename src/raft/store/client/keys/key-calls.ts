@@ -162,7 +162,7 @@ export class KeyCalls implements StoreView {
     change: (value: unknown) => unknown,
     options?: unknown,
   ): ReturnType<StoreView['update']> {
-    const { access, busyKeys, prefix, scheduler, turns } = this.#setup
+    const { access, busyKeys, prefix, scheduler, mutex } = this.#setup
     const full = fullKey('update', prefix, key)
     checkArgument('update', 'change', change, A_FUNCTION)
     const ttlMs = updateTtlOf(this.#setup, options)
@@ -217,7 +217,9 @@ export class KeyCalls implements StoreView {
       'store.update',
       this.#setup.traced(
         'update',
-        this.#setup.updateGuard(inSubscriberContext(turns.take(full, loop, busyKeys.onWaited))),
+        this.#setup.updateGuard(
+          inSubscriberContext(mutex.runExclusive(full, loop, busyKeys.onWaited)),
+        ),
       ),
     )
   }

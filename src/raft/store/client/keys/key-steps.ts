@@ -19,7 +19,7 @@ import type { ChangeFeed } from '../watches/change-feed.ts'
 import type { WriteGate } from '../watches/write-gate.ts'
 import type { BusyKeyWarnings } from './busy-key-warnings.ts'
 import type { ExpiringWrites } from './expiring-writes.ts'
-import type { KeyTurns } from './key-turns.ts'
+import type { KeyMutex } from './key-mutex.ts'
 import { describeLoss, differencesOf } from './schema-losses.ts'
 import { type TimedWrite, type WriteSetup, ofValue, writeCommand } from './write-command.ts'
 
@@ -31,7 +31,7 @@ export interface KeySetup extends ClientSetup, WriteSetup, WriteGuards {
   readonly access: StoreAccess
   readonly feed: ChangeFeed
   readonly gate: WriteGate
-  readonly turns: KeyTurns
+  readonly mutex: KeyMutex
   readonly expiring: ExpiringWrites
   /** The prefixes of the views whose schema has caused a warning of `update`. */
   readonly lossyViews: Map<string, true>

@@ -23,8 +23,8 @@ import {
 import { isClusterError } from '../../../../common/model/cluster-error.ts'
 import { type Context, currentContext } from '../../../../common/runtime/subscriber-context.ts'
 import { decodeValue } from '../../state/stored-value.ts'
+import { KEY_UPDATE_MS_MAX } from '../keys/key-mutex.ts'
 import { type KeySetup, writeStep } from '../keys/key-steps.ts'
-import { KEY_UPDATE_MS_MAX } from '../keys/key-turns.ts'
 import type { Page } from '../shared/store-access.ts'
 import {
   BATCH_CALLS_MAX,
@@ -71,8 +71,8 @@ export class UpdateQueue {
     this.#key = key
     this.#doneMs = setup.scheduler.now()
     const round = defer(() => this.#round())
-    this.#rounds = setup.turns
-      .take(key, round)
+    this.#rounds = setup.mutex
+      .runExclusive(key, round)
       .pipe(
         // The calls of one task share a round.
         subscribeOn(asapScheduler),

@@ -8,12 +8,12 @@ export const KEY_UPDATE_MS_MAX = 1_000
 interface Queue {
   /** The first is running, or about to. */
   readonly starts: Set<() => void>
-  /** The total time of the turns that have succeeded. */
+  /** The total time of the updates that have succeeded. */
   busyMs: number
 }
 
-/** The queues of one store handle. */
-export class KeyTurns {
+/** A mutex for each key of one store handle. Waiters get it in the order of their arrival. */
+export class KeyMutex {
   readonly #queues = new Map<string, Queue>()
   readonly #scheduler: SchedulerLike
 
@@ -24,9 +24,10 @@ export class KeyTurns {
   /**
    * Subscribes to `work` once the earlier work on this key has ended. Work succeeds by emitting.
    *
-   * @param onWaited called at its turn, with the time that it has spent behind work that succeeded
+   * @param onWaited called when `work` gets the mutex, with the time that it has spent behind work
+   *   that succeeded
    */
-  take<T>(
+  runExclusive<T>(
     key: string,
     work: Observable<T>,
     onWaited?: (key: string, waitedMs: number) => void,
