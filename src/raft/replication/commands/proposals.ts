@@ -7,7 +7,8 @@
  *
  * A command that is sent again may be in the log twice. It has the number that it had, so it is
  * applied once. Only a window of commands is sent at a time, so that upkeep, which ignores the
- * window, never waits behind many of them. `Turns` keeps repeats from changing the order of a key.
+ * window, never waits behind many of them. `KeySequencer` keeps repeats from changing the order of
+ * the commands of a key.
  */
 import { type BlockBudget, blockBudget } from '../members/message-budget.ts'
 import { DEFAULT_LIMITS } from '../../../common/model/limits.ts'
@@ -22,7 +23,12 @@ import type { CommandOutcome } from '../state/applier.ts'
 import { CommandWindow } from './command-window.ts'
 import type { Index } from '../../consensus/raft/raft-log.ts'
 import type { Proposal } from '../../consensus/raft/raft-state.ts'
-import { type CommandKeys, type NumberedCommand as Numbered, Turns, blocksOf } from './turns.ts'
+import {
+  type CommandKeys,
+  type NumberedCommand as Numbered,
+  KeySequencer,
+  blocksOf,
+} from './key-sequencer.ts'
 
 /** A command without a result. */
 export interface PendingCommand {
@@ -65,7 +71,7 @@ export class Proposals {
   /** By number, ascending. */
   readonly #numbered = new Map<number, NumberedCommand>()
   #lastNumber = 0
-  readonly #turns = new Turns<PendingCommand>()
+  readonly #sequencer = new KeySequencer<PendingCommand>()
   /** Commands without a number, oldest first. */
   #queued = new Set<PendingCommand>()
   /** Those of them that are upkeep. */
@@ -91,7 +97,7 @@ export class Proposals {
   }
 
   get hasQueued(): boolean {
-    return this.#queued.size > 0 || this.#turns.hasWaiting
+    return this.#queued.size > 0 || this.#sequencer.hasWaiting
   }
 
   get isIdle(): boolean {
@@ -136,8 +142,8 @@ export class Proposals {
       numbers.push(this.#number(command))
     }
     const upkeep = [...this.#upkeep].map((command) => this.#number(command))
-    this.#send(this.#turns.admit(upkeep, budget))
-    this.#send(this.#turns.admit(numbers, budget))
+    this.#send(this.#sequencer.admit(upkeep, budget))
+    this.#send(this.#sequencer.admit(numbers, budget))
   }
 
   /**
@@ -203,7 +209,7 @@ export class Proposals {
     }
     const { command } = numbered
     this.#numbered.delete(number)
-    this.#turns.end(numbered)
+    this.#sequencer.end(numbered)
     this.#sentBytes -= command.payload.length
     this.#count(command, -1)
     const beganMs = this.#window.beginResult()
@@ -222,7 +228,7 @@ export class Proposals {
     const sent = [...this.#numbered.values()]
     const queued = [...this.#queued]
     this.#numbered.clear()
-    this.#turns.clear()
+    this.#sequencer.clear()
     this.#queued.clear()
     this.#upkeep.clear()
     this.size = 0
@@ -273,7 +279,7 @@ export class Proposals {
     this.#missed = 0
     this.#queued = new Set([...others.map(({ command }) => command), ...this.#queued])
     this.#numbered.clear()
-    this.#turns.clear()
+    this.#sequencer.clear()
     this.#upkeep = new Set([...this.#queued].filter(({ isUpkeep }) => isUpkeep))
     this.#sentBytes = 0
     const cause = new ClusterError(

@@ -19,7 +19,7 @@ import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
-import type { CommandKeys } from './turns.ts'
+import type { CommandKeys } from './key-sequencer.ts'
 
 const PENDING_MAX = 10_000
 /** The bytes of the commands without a result, whatever their number. */

@@ -137,8 +137,8 @@ export type StoreResult =
   TransactResult | LeaseId | { readonly maxLeaseMs: number } | boolean | null
 
 /**
- * Returns the keys that a transaction may write. Other changes only keep their turn among a
- * handle's writes, and what keeps a lease alive has no turn.
+ * Returns the keys that a transaction may write. Other changes only keep their place in the
+ * order of a handle's writes, and what keeps a lease alive is not ordered at all.
  */
 export function keysOf(command: StoreCommand): readonly string[] | undefined {
   if (command.type === 'transact') {

@@ -1,6 +1,6 @@
 /** The blocks that keep the commands of one key in order. */
 import { expect, it } from 'vitest'
-import { Turns, blocksOf } from '../../../../src/raft/replication/commands/turns.ts'
+import { KeySequencer, blocksOf } from '../../../../src/raft/replication/commands/key-sequencer.ts'
 
 it('a repeat leaves out the commands that still wait for their key', () => {
   const budget = { commandBytes: 100, blockBytes: 1_000, blockCommands: 10 }
@@ -9,8 +9,8 @@ it('a repeat leaves out the commands that still wait for their key', () => {
     command: { payload: new Uint8Array(1), keys: [key] },
     block: 0,
   }))
-  const turns = new Turns()
-  const sent = commands.flatMap((command) => turns.admit([command], budget))
+  const sequencer = new KeySequencer()
+  const sent = commands.flatMap((command) => sequencer.admit([command], budget))
   expect(sent).toEqual([[commands[0]]])
   expect(blocksOf(commands, budget)).toEqual(sent)
 })

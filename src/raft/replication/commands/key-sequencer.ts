@@ -15,7 +15,10 @@ import type { BlockBudget } from '../members/message-budget.ts'
 
 const ENTRY_HEADER_BYTES = 5
 
-/** The keys that a command writes. An empty list only keeps its turn; without a list, it passes. */
+/**
+ * The keys that a command writes. A command with an empty list only keeps its place in the order.
+ * A command without a list passes those that wait.
+ */
 export type CommandKeys = readonly string[] | undefined
 
 interface Keyed {
@@ -31,8 +34,8 @@ export interface NumberedCommand<Command extends Keyed = Keyed> {
   block: number
 }
 
-/** The commands of one session that wait for their turn, and the keys that they wait for. */
-export class Turns<Command extends Keyed> {
+/** The commands of one session that wait to be sent, and the keys that they wait for. */
+export class KeySequencer<Command extends Keyed> {
   /** Oldest first. */
   readonly #waiting = new Set<NumberedCommand<Command>>()
   /** The latest command of each key that was sent and has no result. */
