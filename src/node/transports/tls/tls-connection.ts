@@ -12,7 +12,7 @@ import type {
 import { hasHostName } from '../net/address.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { HANDSHAKE_TICKS } from '../net/connection-limits.ts'
-import { type DialQueues, DialTurn } from '../net/dial-turn.ts'
+import { type DialQueues, PendingDial } from '../net/pending-dial.ts'
 import { HandshakeSlots } from '../net/handshake-slots.ts'
 import { HostNames } from '../net/host-names.ts'
 import { netAddressOf } from '../net/net-address.ts'
@@ -36,7 +36,7 @@ export class TlsConnection implements Connection {
   readonly #endpoint: string
   readonly #options: ConnectOptions
   readonly #handler: ConnectionHandler
-  readonly #turn: DialTurn
+  readonly #pendingDial: PendingDial
   #socket: TLSSocket | undefined
   #framed: FramedSocket | undefined
   #handshakeTimer: TickTimer | undefined
@@ -55,7 +55,7 @@ export class TlsConnection implements Connection {
     this.#endpoint = endpoint
     this.#options = options
     this.#handler = handler
-    this.#turn = new DialTurn(QUEUES, handler)
+    this.#pendingDial = new PendingDial(QUEUES, handler)
     runtime.queueMicrotask(() => void this.#run())
   }
 
@@ -70,7 +70,7 @@ export class TlsConnection implements Connection {
   async #run(): Promise<void> {
     try {
       const endpoint = parseTlsAddress(this.#endpoint, 'connect', this.#options.security)
-      const address = await this.#turn.wait(endpoint, true)
+      const address = await this.#pendingDial.wait(endpoint, true)
       for (let tried = 0; this.#end === undefined && tried === this.#secret; tried++) {
         await this.#dial(endpoint, address)
       }
@@ -78,7 +78,7 @@ export class TlsConnection implements Connection {
       const error = toSystemError(thrown)
       this.#closeWith(error.message, error)
     }
-    this.#turn.closed()
+    this.#pendingDial.closed()
     const { reason, error } = this.#end ?? {
       reason: `the connection to ${this.#endpoint} was lost`,
     }
@@ -142,7 +142,7 @@ export class TlsConnection implements Connection {
     }
     this.#isOpen = true
     this.#handshakeTimer?.cancel()
-    this.#turn.opened()
+    this.#pendingDial.opened()
     callHandler(() => this.#handler.opened())
   }
 
@@ -172,7 +172,7 @@ export class TlsConnection implements Connection {
   #closeWith(reason: string, error?: SystemError, lingerMs = 0): void {
     if (this.#end !== undefined) return
     this.#end = { reason, error }
-    this.#turn.cancel()
+    this.#pendingDial.cancel()
     if (this.#framed === undefined) this.#socket?.destroy()
     else this.#framed.close(lingerMs)
   }

@@ -13,7 +13,7 @@ import { formatAddress, isIpv6, parseAddress } from '../net/address.ts'
 import type { Relay } from './hardened/relay.ts'
 import { dialRelay } from './hardened/dial-relay.ts'
 import { CALLER_GREETING } from './hardened/greeting.ts'
-import { DialTurn } from '../net/dial-turn.ts'
+import { PendingDial } from '../net/pending-dial.ts'
 import type { Sockets } from './sockets.ts'
 import { callHandler } from '../net/call-handler.ts'
 import { type KeyKind, endedHandshake, handshakeFailure } from './handshake-failure.ts'
@@ -43,7 +43,7 @@ export class ZmqConnection implements Connection {
   readonly #keys: KeyKind
   #tcpConnected = false
   #probe: Socket | undefined
-  readonly #turn: DialTurn
+  readonly #pendingDial: PendingDial
   #handshakeTimer: NodeJS.Timeout | undefined
 
   constructor(
@@ -57,7 +57,7 @@ export class ZmqConnection implements Connection {
     this.#handler = handler
     const { security } = options
     this.#keys = security === undefined ? 'none' : security.isDerived ? 'derived' : 'listed'
-    this.#turn = new DialTurn(sockets, handler)
+    this.#pendingDial = new PendingDial(sockets, handler)
     sockets.pendingConnections++
     runtime.queueMicrotask(() => void this.#run(options))
   }
@@ -93,7 +93,7 @@ export class ZmqConnection implements Connection {
       this.#closeReason ??= failure.message
       this.#closeError = failure
     }
-    this.#turn.closed()
+    this.#pendingDial.closed()
     const reason = this.#closeReason ?? `the connection to ${this.#endpoint} was lost`
     callHandler(() => this.#handler.closed(reason, this.#closeError))
   }
@@ -101,7 +101,10 @@ export class ZmqConnection implements Connection {
   /** Returns the address once its socket may be opened. */
   async #readyAddress(): Promise<Endpoint> {
     try {
-      return await this.#turn.wait(parseAddress(this.#endpoint, 'connect'), this.#keys !== 'none')
+      return await this.#pendingDial.wait(
+        parseAddress(this.#endpoint, 'connect'),
+        this.#keys !== 'none',
+      )
     } finally {
       // The connection is no longer pending: its socket is opened in this same task, or never.
       this.#sockets.pendingConnections--
@@ -226,7 +229,7 @@ export class ZmqConnection implements Connection {
   #onHandshake(): void {
     runtime.clearTimeout(this.#handshakeTimer)
     this.#opened = true
-    this.#turn.opened()
+    this.#pendingDial.opened()
     callHandler(() => this.#handler.opened())
     if (this.#dealer !== undefined) void readFrames(this.#dealer, (parts) => this.#onFrame(parts))
   }
@@ -269,7 +272,7 @@ export class ZmqConnection implements Connection {
   #closeWith(reason: string, lingerMs: number): void {
     if (this.#closeReason !== undefined) return
     this.#closeReason = reason
-    this.#turn.cancel()
+    this.#pendingDial.cancel()
     this.#relay?.close(this.#opened ? lingerMs : 0)
     const dealer = this.#dealer
     if (dealer === undefined) return

@@ -1,7 +1,7 @@
 /** Host names that resolve late: how many are looked up at once, and who need not wait. */
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { setImmediate } from 'node:timers/promises'
-import { DialTurn } from '../../../../src/node/transports/net/dial-turn.ts'
+import { PendingDial } from '../../../../src/node/transports/net/pending-dial.ts'
 import { HandshakeSlots } from '../../../../src/node/transports/net/handshake-slots.ts'
 import { HostNames } from '../../../../src/node/transports/net/host-names.ts'
 import { runtime } from '../../../../src/common/runtime/runtime.ts'
@@ -46,8 +46,8 @@ function dialler() {
   const queues = { hostNames: new HostNames(), handshakeSlots: new HandshakeSlots(1) }
   const dial = (host: string, atMs = nowMs) => {
     nowMs = atMs
-    const turn = new DialTurn(queues, {})
-    return { turn, result: turn.wait({ scheme: 'tcp', host, port: 7000 }, false).catch(({ message }) => message) }
+    const pending = new PendingDial(queues, {})
+    return { pending, result: pending.wait({ scheme: 'tcp', host, port: 7000 }, false).catch(({ message }) => message) }
   }
   return dial
 }
@@ -58,7 +58,7 @@ it('shares a look-up between the connections to one name, however long it hangs'
   dial('other')
   await setImmediate()
   expect(asked).toEqual(['slow', 'other'])
-  waiting.shift()?.turn.cancel()
+  waiting.shift()?.pending.cancel()
   waiting.push(dial('slow', 60_000))
   await setImmediate()
   pending.get('slow')?.(new Error('timed out'))

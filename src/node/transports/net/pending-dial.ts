@@ -15,7 +15,7 @@ export interface DialQueues {
 }
 
 /** The place of one connection in the queues. */
-export class DialTurn {
+export class PendingDial {
   readonly #queues: DialQueues
   readonly #handler: Pick<ConnectionHandler, 'queued'>
   #isCancelled = false
