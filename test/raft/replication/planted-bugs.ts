@@ -65,7 +65,7 @@ export const STORE_BUGS: PlantedBugs = {
   ],
   'a token that each process counts itself': [
     [
-      'raft/store/client/leases/holdings',
+      'raft/store/client/leases/owned-leases',
       'use({ lease, token }',
       'use({ lease, token: (this.tokens = (this.tokens ?? 0) + 1) }',
     ],

@@ -25,7 +25,7 @@ import { fullKey, fullPrefix, warnOncePerOption } from './keys/write-command.ts'
 import type { AnySchema } from '../../../common/ports/schema.ts'
 import { ChangeFeed } from './watches/change-feed.ts'
 import type { ClientSetup } from './client-options.ts'
-import { Holdings } from './leases/holdings.ts'
+import { OwnedLeases } from './leases/owned-leases.ts'
 import { KeyMutex } from './keys/key-mutex.ts'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import { WriteGate } from './watches/write-gate.ts'
@@ -55,8 +55,8 @@ type JobOptions = NonNullable<Parameters<Store['withLock']>[2]>
 export class StoreClient extends KeyCalls implements Store {
   readonly closing: Observable<void>
   readonly #setup: KeySetup
-  readonly #holdings: Holdings
-  readonly #holdingGuard: LateGuard
+  readonly #leases: OwnedLeases
+  readonly #leaseGuard: LateGuard
   readonly #work: RunningWork
   readonly #updateQueues = new Map<string, UpdateQueue>()
   /** What ties the handle to its node. */
@@ -93,16 +93,14 @@ export class StoreClient extends KeyCalls implements Store {
     }
     super(setup)
     const work = (this.#work = workWithin(mailbox, options.scheduler))
-    this.#holdingGuard = lateGuard(services?.late, () => this.#holdings.isClosing)
+    this.#leaseGuard = lateGuard(services?.late, () => this.#leases.isClosing)
     this.#setup = setup
     // Its subscribers leave before a job is aborted, and so before any error.
     const closing = new AsyncSubject<void>()
     work.stopping.subscribe(closing)
-    this.closing = markedProperty('store.closing', this.#holdingGuard(inSubscriberContext(closing)))
-    this.#holdings = new Holdings({ access, gate: setup.gate, mailbox, work })
-    this.#subscriptions.add(
-      access.ended.subscribe({ error: (error) => this.#holdings.fail(error) }),
-    )
+    this.closing = markedProperty('store.closing', this.#leaseGuard(inSubscriberContext(closing)))
+    this.#leases = new OwnedLeases({ access, gate: setup.gate, mailbox, work })
+    this.#subscriptions.add(access.ended.subscribe({ error: (error) => this.#leases.fail(error) }))
     this.#subscriptions.add(work.add({ stage: 'jobs', finish: defer(() => access.stopJobs()) }))
     this.#subscriptions.add(work.add(writes.work))
     this.#subscriptions.add(mailbox.closed.subscribe(() => work.stop()))
@@ -140,7 +138,7 @@ export class StoreClient extends KeyCalls implements Store {
 
   lease(ttlMs: number): Observable<Lease> {
     checkArgument('lease', 'ttlMs', ttlMs, TTL_OPTIONS.ttlMs)
-    return marked('store.lease', this.#holdingGuard(this.#holdings.lease(ttlMs)))
+    return marked('store.lease', this.#leaseGuard(this.#leases.lease(ttlMs)))
   }
 
   lock(name: string, options: Parameters<Store['lock']>[1]): Observable<HeldLock> {
@@ -148,7 +146,7 @@ export class StoreClient extends KeyCalls implements Store {
     checkOptions('lock', options, { required: TTL_OPTIONS, optional: WAIT_OPTIONS })
     return marked(
       'store.lock',
-      this.#holdingGuard(this.#holdings.lock(name, options.ttlMs, options.waitMs)),
+      this.#leaseGuard(this.#leases.lock(name, options.ttlMs, options.waitMs)),
     )
   }
 
@@ -165,7 +163,7 @@ export class StoreClient extends KeyCalls implements Store {
 
   close(): Promise<void> {
     this.#work.stop()
-    this.#holdings.closeByItself()
+    this.#leases.closeByItself()
     const closed = concat(
       this.#work.close(),
       defer(() => this.#end()),
@@ -182,11 +180,11 @@ export class StoreClient extends KeyCalls implements Store {
     const isSingleton = call === 'singleton'
     checkOptions(call, options, { optional: { ...TTL_OPTIONS, ...(!isSingleton && WAIT_OPTIONS) } })
     const { ttlMs = JOB_TTL_MS, waitMs } = options
-    return this.#holdingGuard(this.#holdings.job(name, ttlMs, job, isSingleton, waitMs))
+    return this.#leaseGuard(this.#leases.job(name, ttlMs, job, isSingleton, waitMs))
   }
 
   #end(): Observable<unknown> {
-    this.#holdings.fail(closedError())
+    this.#leases.fail(closedError())
     this.#subscriptions.unsubscribe()
     return this.#setup.access.close()
   }

@@ -61,7 +61,7 @@ const IF_ABANDONED =
 type Kind = 'lease' | 'lock' | 'withLock' | 'singleton'
 
 /** One lease with what depends on it. */
-interface Holding {
+interface OwnedLease {
   readonly kind: Kind
   readonly holder: LeaseHolder
   /** The wait for a lock, and the job. */
@@ -71,7 +71,7 @@ interface Holding {
   readonly released: Subject<never>
   /** Only a handler or a job whose `order` is at most this one can have subscribed to it. */
   readonly callOrder: number
-  /** For a lock: whether the holding has its place in the queue, and the lock itself. */
+  /** For a lock: whether the lease has its place in the queue, and whether it has the lock. */
   hasLease: boolean
   hasLock: boolean
   /** Whether its job has begun, and has not settled. */
@@ -84,19 +84,19 @@ interface Holding {
   unlist?: (() => void) | undefined
 }
 
-interface HoldingHooks {
-  readonly onBegun?: ((holding: Holding) => void) | undefined
+interface OwnedLeaseHooks {
+  readonly onBegun?: ((owned: OwnedLease) => void) | undefined
   readonly onStopped?: () => void
 }
 
 /** What the limit of `waitMs` learns of the wait for a lock. */
-interface LimitedWait extends Pick<HoldingHooks, 'onBegun'> {
+interface LimitedWait extends Pick<OwnedLeaseHooks, 'onBegun'> {
   readonly queued: Subject<LeaseId>
   readonly waited: Subject<void>
 }
 
-/** The parts of a store handle that its holdings use. */
-export interface HoldingsSetup {
+/** The parts of a store handle that `OwnedLeases` uses. */
+export interface OwnedLeasesSetup {
   readonly access: StoreAccess
   readonly gate: WriteGate
   readonly mailbox: { readonly pid?: Pid }
@@ -109,9 +109,9 @@ export interface HoldingsSetup {
  *     open ── stopping ──────────────── late-jobs ───────── releases ──►
  *     all     no singleton              no withLock either   nothing
  */
-export class Holdings {
+export class OwnedLeases {
   readonly #access: StoreAccess
-  readonly #mailbox: HoldingsSetup['mailbox']
+  readonly #mailbox: OwnedLeasesSetup['mailbox']
   readonly #gate: WriteGate
   readonly #work: RunningWork
   readonly #scheduler: SchedulerLike
@@ -119,8 +119,8 @@ export class Holdings {
   readonly #waiters: LockWaiters
   readonly #tallies: Tallies | undefined
   readonly #reports: ErrorReports
-  readonly #subscribed = new Set<Holding>()
-  readonly #unreleased = new Set<Holding>()
+  readonly #subscribed = new Set<OwnedLease>()
+  readonly #unreleased = new Set<OwnedLease>()
   /**
    * Makes the check of `waitMs` wait for the releases that have begun before it. A job's caller may go
    * on before the release is confirmed, and would otherwise find its own lock busy.
@@ -139,7 +139,7 @@ export class Holdings {
   #isLastCall = false
   #error: unknown
 
-  constructor({ access, gate, mailbox, work }: HoldingsSetup) {
+  constructor({ access, gate, mailbox, work }: OwnedLeasesSetup) {
     this.#mailbox = mailbox
     this.#tallies = servicesOf(mailbox)?.tallies
     this.#access = access
@@ -157,16 +157,16 @@ export class Holdings {
   }
 
   lease(ttlMs: number): Observable<Lease> {
-    return this.#hold('lease', { type: 'grant', ttlMs }, (lease, holding, observer) => {
-      holding.endWait?.()
+    return this.#hold('lease', { type: 'grant', ttlMs }, (lease, owned, observer) => {
+      owned.endWait?.()
       observer.next({ lease })
     })
   }
 
   lock(name: string, ttlMs: number, waitMs = Infinity): Observable<HeldLock> {
-    return this.#lock('lock', { type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
+    return this.#lock('lock', { type: 'lock', name, ttlMs }, waitMs, (lock, owned, observer) => {
       observer.next(lock)
-      if (!holding.work.closed) return
+      if (!owned.work.closed) return
       this.#reports.warnOnce(
         'released at once',
         `the lock ${JSON.stringify(name)} was released as soon as it was granted, as happens with ` +
@@ -184,10 +184,10 @@ export class Holdings {
     waitMs = Infinity,
   ): Observable<T> {
     const kind = isSingleton ? 'singleton' : 'withLock'
-    return this.#lock(kind, { type: 'lock', name, ttlMs }, waitMs, (lock, holding, observer) => {
+    return this.#lock(kind, { type: 'lock', name, ttlMs }, waitMs, (lock, owned, observer) => {
       // The names of locks are often made from data.
       const countEnd = this.#tallies?.startJob(isSingleton ? name : 'withLock')
-      holding.isRunning = true
+      owned.isRunning = true
       const job = {
         mailbox: this.#mailbox,
         work: this.#work,
@@ -202,18 +202,18 @@ export class Holdings {
           start(Object.defineProperty(lock, 'signal', { value: signal }) as JobLock),
         onEnded: (hasFailed: boolean) => {
           countEnd?.(hasFailed)
-          holding.isRunning = false
-          this.#stop(holding)
-          this.#failIfDue(holding)
+          owned.isRunning = false
+          this.#stop(owned)
+          this.#failIfDue(owned)
         },
         onAbandoned: () => {
-          holding.unlist?.()
-          holding.holder.abandon()
-          this.#unreleased.delete(holding)
-          holding.released.complete()
+          owned.unlist?.()
+          owned.holder.abandon()
+          this.#unreleased.delete(owned)
+          owned.released.complete()
         },
       }
-      runJob(job, holding.work, isSingleton ? observer : this.#endAfterRelease(holding, observer))
+      runJob(job, owned.work, isSingleton ? observer : this.#endAfterRelease(owned, observer))
     })
   }
 
@@ -256,7 +256,7 @@ export class Holdings {
     this.#after(0.5, endJobs)
     this.#after(LAST_CALL_SHARE, () => {
       this.#isLastCall = true
-      for (const holding of [...this.#subscribed]) this.#failIfDue(holding)
+      for (const owned of [...this.#subscribed]) this.#failIfDue(owned)
     })
     // Work that outlasts the close must not strand the leases of others.
     this.#after(1 - RELEASE_SHARE, () => this.#beginReleases())
@@ -276,26 +276,26 @@ export class Holdings {
     this.#deadlines.add(timer(ms, this.#scheduler).subscribe(work))
   }
 
-  #interruptJobs(isChosen: (holding: Holding) => boolean): void {
-    for (const holding of [...this.#subscribed]) {
-      const isJob = holding.kind === 'withLock' || holding.kind === 'singleton'
-      if (isJob && isChosen(holding)) this.#interrupt(holding, abortedError)
+  #interruptJobs(isChosen: (owned: OwnedLease) => boolean): void {
+    for (const owned of [...this.#subscribed]) {
+      const isJob = owned.kind === 'withLock' || owned.kind === 'singleton'
+      if (isJob && isChosen(owned)) this.#interrupt(owned, abortedError)
     }
   }
 
-  #interrupt(holding: Holding, errorOf: () => ClusterError): void {
-    if (holding.interruption === undefined) {
-      const interruption = (holding.interruption = {
+  #interrupt(owned: OwnedLease, errorOf: () => ClusterError): void {
+    if (owned.interruption === undefined) {
+      const interruption = (owned.interruption = {
         error: errorOf(),
         isOverdue: false as boolean,
       })
       this.#after(this.#isLastCall ? LAST_AWAITED_SHARE : AWAITED_SHARE, () => {
         interruption.isOverdue = true
-        this.#failIfDue(holding)
+        this.#failIfDue(owned)
       })
     }
-    this.#stop(holding)
-    this.#failIfDue(holding)
+    this.#stop(owned)
+    this.#failIfDue(owned)
   }
 
   /**
@@ -303,8 +303,8 @@ export class Holdings {
    * unhandled one would end the process in the middle of the close. So a `withLock` fails earlier
    * only if work that may be waiting for it holds the close up.
    */
-  #failIfDue(holding: Holding): void {
-    const { kind, interruption, isRunning, callOrder } = holding
+  #failIfDue(owned: OwnedLease): void {
+    const { kind, interruption, isRunning, callOrder } = owned
     if (interruption === undefined || (kind === 'withLock' && isRunning)) return
     const mayBeAwaited =
       kind === 'withLock' &&
@@ -312,7 +312,7 @@ export class Holdings {
       (this.#work.parent ?? this.#work).waitsForCallUpTo(
         this.#isLastCall ? latestCallOrder() : callOrder,
       )
-    if (mayBeAwaited || this.#closesByItself) holding.fail(interruption.error)
+    if (mayBeAwaited || this.#closesByItself) owned.fail(interruption.error)
   }
 
   /**
@@ -325,10 +325,9 @@ export class Holdings {
     this.#deadlines.unsubscribe()
     this.#hadLeases ||= this.#unreleased.size > 0
     if (this.#closesByItself) this.fail(closedError())
-    for (const holding of [...this.#unreleased]) {
-      if (holding.kind === 'lock' && holding.hasLock)
-        holding.holder.releaseWithNode(this.#mailbox.pid)
-      else this.#stop(holding)
+    for (const owned of [...this.#unreleased]) {
+      if (owned.kind === 'lock' && owned.hasLock) owned.holder.releaseWithNode(this.#mailbox.pid)
+      else this.#stop(owned)
     }
   }
 
@@ -357,12 +356,12 @@ export class Holdings {
    * Ends a `withLock` once the group has its release, so that the next try on any node finds the
    * lock free. A group that takes longer than the lock's own round trip is not waited for.
    */
-  #endAfterRelease<T>(holding: Holding, observer: Observer<T>): Observer<T> {
+  #endAfterRelease<T>(owned: OwnedLease, observer: Observer<T>): Observer<T> {
     const afterRelease = (end: () => void): void => {
-      this.#subscribed.delete(holding)
-      this.#stop(holding)
-      const roundTrip = timer(Math.ceil(holding.holder.roundTripMs), this.#scheduler)
-      const released = holding.released.pipe(takeUntil(roundTrip))
+      this.#subscribed.delete(owned)
+      this.#stop(owned)
+      const roundTrip = timer(Math.ceil(owned.holder.roundTripMs), this.#scheduler)
+      const released = owned.released.pipe(takeUntil(roundTrip))
       inSubscriberContext(released).subscribe({ complete: end })
     }
     return {
@@ -376,24 +375,24 @@ export class Holdings {
     kind: Kind,
     begin: Extract<Grant, { readonly type: 'lock' }>,
     waitMs: number,
-    use: (lock: HeldLock, holding: Holding, observer: Observer<T>) => void,
+    use: (lock: HeldLock, owned: OwnedLease, observer: Observer<T>) => void,
   ): Observable<T> {
     const { name } = begin
     const wait = ({ queued, waited, onBegun }: Partial<LimitedWait> = {}): Observable<T> =>
       this.#hold(
         kind,
         begin,
-        (lease, holding, observer) => {
-          holding.hasLease = true
+        (lease, owned, observer) => {
+          owned.hasLease = true
           const next = (token: number): void => {
-            if (!holding.holder.checkHeld()) return
-            holding.hasLock = true
-            holding.endWait?.()
+            if (!owned.holder.checkHeld()) return
+            owned.hasLock = true
+            owned.endWait?.()
             waited?.next()
-            use({ lease, token }, holding, observer)
+            use({ lease, token }, owned, observer)
           }
           const tokens = inSubscriberContext(this.#waiters.tokenOf(name, lease))
-          holding.work.add(tokens.subscribe({ next, error: holding.fail }))
+          owned.work.add(tokens.subscribe({ next, error: owned.fail }))
           queued?.next(lease)
         },
         { onBegun, onStopped: () => waited?.next() },
@@ -403,10 +402,10 @@ export class Holdings {
       const [queued, waited] = [new ReplaySubject<LeaseId>(1), new ReplaySubject<void>(1)]
       const released = this.#releases.pass(EMPTY)
       const limit = lockLimit({ name, waitMs, queued, released }, this.#access, this.#scheduler)
-      let waiting: Holding | undefined
+      let waiting: OwnedLease | undefined
       const error = (cause: unknown): void => waiting?.endWait?.({ error: cause })
       return merge(
-        wait({ queued, waited, onBegun: (holding) => (waiting = holding) }),
+        wait({ queued, waited, onBegun: (owned) => (waiting = owned) }),
         inSubscriberContext(limit).pipe(takeUntil(waited), tap({ error })),
       )
     })
@@ -415,17 +414,17 @@ export class Holdings {
   #hold<T>(
     kind: Kind,
     begin: Grant,
-    use: (lease: LeaseId, holding: Holding, observer: Observer<T>) => void,
-    { onBegun, onStopped }: HoldingHooks = {},
+    use: (lease: LeaseId, owned: OwnedLease, observer: Observer<T>) => void,
+    { onBegun, onStopped }: OwnedLeaseHooks = {},
   ): Observable<T> {
     return new Observable((subscriber) => {
       if (this.#error !== undefined) throw this.#error
       this.#tallies?.of(begin.type === 'lock' ? 'lock-lost' : 'lease-lost', this.#access.group)
       const context = currentContext()
       const fail = (error: unknown): void => {
-        holding.endWait?.({ error })
+        owned.endWait?.({ error })
         // The job stops first: the subscriber may start another one.
-        this.#stop(holding)
+        this.#stop(owned)
         context.runInAsyncScope(() => subscriber.error(error))
       }
       // The pid lets `store locks` name the node. A singleton keeps its lock for good, which
@@ -440,11 +439,11 @@ export class Holdings {
         thread: servicesBehind(this.#mailbox)?.thread,
         propose: (command) =>
           this.#propose(begin.type === 'lock' ? { ...command, ...signature } : command),
-        onGranted: (lease) => context.runInAsyncScope(() => use(lease, holding, subscriber)),
-        onError: (error) => fail(this.#onLost(error, holding, begin)),
-        onReleased: (error) => this.#onReleased(holding, error),
+        onGranted: (lease) => context.runInAsyncScope(() => use(lease, owned, subscriber)),
+        onError: (error) => fail(this.#onLost(error, owned, begin)),
+        onReleased: (error) => this.#onReleased(owned, error),
       })
-      const holding: Holding = {
+      const owned: OwnedLease = {
         kind,
         holder,
         fail,
@@ -456,20 +455,20 @@ export class Holdings {
         hasLock: false,
         isRunning: false,
       }
-      this.#subscribed.add(holding)
-      onBegun?.(holding)
+      this.#subscribed.add(owned)
+      onBegun?.(owned)
       if (this.#mayBegin(kind)) {
         if (begin.type === 'lock' && kind === 'singleton') {
           const { group } = this.#access
-          holding.unlist = this.#tallies?.jobs.add(begin.name, group, () => stateOf(holding))
+          owned.unlist = this.#tallies?.jobs.add(begin.name, group, () => stateOf(owned))
         }
-        this.#unreleased.add(holding)
+        this.#unreleased.add(owned)
         holder.start()
-      } else if (kind === 'withLock' || this.#closesByItself) this.#interrupt(holding, closedError)
+      } else if (kind === 'withLock' || this.#closesByItself) this.#interrupt(owned, closedError)
       return () => {
-        holding.endWait?.()
-        this.#subscribed.delete(holding)
-        this.#stop(holding)
+        owned.endWait?.()
+        this.#subscribed.delete(owned)
+        this.#stop(owned)
       }
     })
   }
@@ -480,7 +479,7 @@ export class Holdings {
   }
 
   /** Counts a loss, and returns the error for the subscriber. */
-  #onLost(error: unknown, { hasLock }: Holding, begin: Grant): unknown {
+  #onLost(error: unknown, { hasLock }: OwnedLease, begin: Grant): unknown {
     if (!isClusterError(error, 'LOCK_LOST', 'LEASE_LOST')) return error
     this.#tallies?.add(hasLock ? 'lock-lost' : 'lease-lost', this.#access.group)
     if (hasLock || begin.type !== 'lock') return error
@@ -495,21 +494,21 @@ export class Holdings {
     return command.type === 'revoke' ? this.#gate.pass(proposed) : proposed
   }
 
-  #stop(holding: Holding): void {
-    holding.work.unsubscribe()
-    if (holding.isRunning) return
-    holding.unlist?.()
-    if (this.#unreleased.has(holding)) this.#releases.before(holding.released).subscribe()
-    holding.holder.release()
+  #stop(owned: OwnedLease): void {
+    owned.work.unsubscribe()
+    if (owned.isRunning) return
+    owned.unlist?.()
+    if (this.#unreleased.has(owned)) this.#releases.before(owned.released).subscribe()
+    owned.holder.release()
   }
 
-  #onReleased(holding: Holding, error: unknown): void {
+  #onReleased(owned: OwnedLease, error: unknown): void {
     // The end of the store is reported elsewhere.
     if (error !== undefined && this.#error === undefined && !isClusterError(error, 'CLOSED')) {
       this.#access.warn(`a lease could not be released, and is left to expire: ${messageOf(error)}`)
     }
-    this.#unreleased.delete(holding)
-    holding.released.complete()
+    this.#unreleased.delete(owned)
+    owned.released.complete()
     this.#progress.next()
   }
 }
@@ -526,7 +525,7 @@ function doing(work: () => void): Observable<never> {
   })
 }
 
-function stateOf({ hasLease, hasLock, work }: Holding): JobState {
+function stateOf({ hasLease, hasLock, work }: OwnedLease): JobState {
   if (hasLock) return work.closed ? 'stopping' : 'running'
   return hasLease ? 'standby' : 'waiting'
 }
