@@ -283,7 +283,7 @@ describe.each([
       )
       world.run(1_100)
       world.heal()
-      group.until('some rounds', () => pool.values.length >= 300)
+      group.until('some attempts', () => pool.values.length >= 300)
       expect(Math.min(...waiting)).toBe(pool.values.length)
       pool.stop()
       world.run(100)

@@ -1,7 +1,10 @@
 /** Names a key whose updates wait because it is busy. */
 import type { Warn } from '../shared/store-access.ts'
 
-/** Far longer than the few rounds that an update loses to writers who take turns. */
+/**
+ * The delay at which a key counts as busy. It is far longer than the few attempts that an update
+ * loses to writers who alternate.
+ */
 const CONFLICTS_MS = 5_000
 /** Well below the usual timeout of 5 s, after which a call no longer waits. */
 const BACKLOG_MS = 2_000

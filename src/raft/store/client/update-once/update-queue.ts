@@ -1,7 +1,7 @@
 /**
- * Serves the waiting `updateOnce` calls of one key in rounds. A round reads the key and the markers
- * of some calls, runs their functions, and writes one transaction. A call waits until a round has
- * settled it, so after a conflict it simply takes part in the next one.
+ * Serves the waiting `updateOnce` calls of one key, one attempt after another. An attempt reads
+ * the key and the markers of some calls, runs their functions, and writes one transaction. A call
+ * waits until an attempt has settled it, so after a conflict it simply takes part in the next one.
  */
 import {
   EMPTY,
@@ -38,7 +38,7 @@ import {
 const BACKLOG_MS = 1_000
 /** Enough for another instance in the same region to read and write. */
 const PAUSE_MS_MAX = 100
-/** A round runs no further function after this time, which is far below an election timeout. */
+/** An attempt runs no further function after this time, which is far below an election timeout. */
 const CHANGES_MS_MAX = 100
 
 interface Waiting {
@@ -47,7 +47,7 @@ interface Waiting {
 }
 
 /** Emits whether it has changed the key. */
-type Round = Observable<boolean>
+type UpdateAttempt = Observable<boolean>
 
 /** The calls of one store handle on one key. It lasts while a call waits or a write is under way. */
 export class UpdateQueue {
@@ -55,13 +55,14 @@ export class UpdateQueue {
   readonly #key: string
   /** In the order of subscription. */
   readonly #waiting = new Map<UpdateCall, Waiting>()
-  readonly #rounds: Subscription
+  readonly #attempts: Subscription
   /** A write goes on without subscribers, so that a later one gets its outcome. */
   #isWriting = false
   #callsMax = BATCH_CALLS_MAX
-  /** The time that conflicts have cost since the latest batch was done, and when the round began. */
+  /** The time that conflicts have cost since the latest batch was done. */
   #conflictsMs = 0
-  #roundStartMs = 0
+  /** When the current attempt began. */
+  #attemptStartMs = 0
   /** When the latest batch was done, and how long that was after the one before. */
   #doneMs: number
   #batchMs = 0
@@ -70,17 +71,17 @@ export class UpdateQueue {
     this.#setup = setup
     this.#key = key
     this.#doneMs = setup.scheduler.now()
-    const round = defer(() => this.#round())
-    this.#rounds = setup.mutex
-      .runExclusive(key, round)
+    const attempt = defer(() => this.#attempt())
+    this.#attempts = setup.mutex
+      .runExclusive(key, attempt)
       .pipe(
-        // The calls of one task share a round.
+        // The calls of one task share an attempt.
         subscribeOn(asapScheduler),
-        switchMap((pauseMs) => this.#afterRound(pauseMs)),
+        switchMap((pauseMs) => this.#afterAttempt(pauseMs)),
         repeat(),
       )
       .subscribe()
-    this.#rounds.add(onEnded)
+    this.#attempts.add(onEnded)
   }
 
   /** Lets a call wait. Its function will run in the present async context. */
@@ -96,21 +97,21 @@ export class UpdateQueue {
   }
 
   #endIfIdle(): void {
-    if (this.#waiting.size === 0 && !this.#isWriting) this.#rounds.unsubscribe()
+    if (this.#waiting.size === 0 && !this.#isWriting) this.#attempts.unsubscribe()
   }
 
   /** Emits how long to pause afterwards. */
-  #round(): Observable<number> {
+  #attempt(): Observable<number> {
     const { random, scheduler } = this.#setup
-    this.#roundStartMs = scheduler.now()
+    this.#attemptStartMs = scheduler.now()
     // In a backlog, the oldest calls would time out during their write, so the newest go first.
     const candidates = [...this.#waiting.keys()].slice(this.#hasBacklog() ? -BATCH_CALLS_MAX : 0)
     return this.#read(candidates.slice(0, this.#callsMax)).pipe(
       map((hasWon) => {
         const isSerial = candidates.length === 1 && this.#waiting.size <= 1
         if (!hasWon || isSerial) return 0
-        // Without a pause, the instance nearest to the leader would win every round.
-        return random() * Math.min(2 * (scheduler.now() - this.#roundStartMs), PAUSE_MS_MAX)
+        // Without a pause, the instance nearest to the leader would win every conflict.
+        return random() * Math.min(2 * (scheduler.now() - this.#attemptStartMs), PAUSE_MS_MAX)
       }),
     )
   }
@@ -127,7 +128,7 @@ export class UpdateQueue {
     return batches * Math.max(this.#batchMs, nowMs - this.#doneMs) >= BACKLOG_MS
   }
 
-  #read(calls: readonly UpdateCall[]): Round {
+  #read(calls: readonly UpdateCall[]): UpdateAttempt {
     const get = (key: string): Observable<Page> =>
       this.#setup.access.read({ type: 'get', key }, 'linearizable')
     return forkJoin([get(this.#key), forkJoin(calls.map(({ marker }) => get(marker)))]).pipe(
@@ -159,7 +160,7 @@ export class UpdateQueue {
     return batch
   }
 
-  #write(batch: UpdateBatch): Round {
+  #write(batch: UpdateBatch): UpdateAttempt {
     const transaction = batch.transaction()
     if (transaction === undefined) {
       this.#onDone(batch)
@@ -189,11 +190,11 @@ export class UpdateQueue {
 
   #onConflict(): void {
     const { busyKeys, scheduler } = this.#setup
-    this.#conflictsMs += Math.min(scheduler.now() - this.#roundStartMs, KEY_UPDATE_MS_MAX)
+    this.#conflictsMs += Math.min(scheduler.now() - this.#attemptStartMs, KEY_UPDATE_MS_MAX)
     busyKeys.onConflict('updateOnce', this.#key, this.#conflictsMs)
   }
 
-  #fail(calls: readonly UpdateCall[], error: unknown): Round {
+  #fail(calls: readonly UpdateCall[], error: unknown): UpdateAttempt {
     for (const call of calls) this.#settle(call, { error })
     return of(false)
   }
@@ -203,11 +204,11 @@ export class UpdateQueue {
     call.settle(outcome)
   }
 
-  #afterRound(pauseMs: number): Observable<unknown> {
+  #afterAttempt(pauseMs: number): Observable<unknown> {
     const { access, scheduler } = this.#setup
     this.#isWriting = false
     this.#endIfIdle()
-    if (this.#rounds.closed) return EMPTY
+    if (this.#attempts.closed) return EMPTY
     return timer(pauseMs, scheduler).pipe(
       takeUntil(access.ended),
       // The next read brings this error to the calls.
