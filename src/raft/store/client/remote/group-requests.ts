@@ -34,7 +34,7 @@ import {
   timer,
 } from 'rxjs'
 import { type RequestMailbox, request } from '../../../../services/requests/request.ts'
-import { Patience } from './patience.ts'
+import { HedgeDelay } from './hedge-delay.ts'
 import { RetryBudget } from './retry-budget.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Random } from '../../../../common/base/seeded-random.ts'
@@ -112,7 +112,7 @@ export class GroupRequests {
   readonly #rewound = new Set<Pid>()
   readonly #subscribers = new Set<Subscriber<MemberReply>>()
   readonly #attempts = new Set<Subscription>()
-  readonly #patience = new Patience()
+  readonly #hedgeDelay = new HedgeDelay()
   readonly #retries: RetryBudget
   readonly #deadlines = new Deadlines()
   /** The write that each member has served last: its number among the attempts, and when. */
@@ -246,7 +246,7 @@ export class GroupRequests {
   #send(pid: Pid, value: StoreRequest, timeouts: number, handler: AttemptHandler): void {
     const waits = value.type === 'changes' && value.wait === true
     const isOlder = this.#older.has(pid)
-    const { waitMs, end } = this.#patience.begin(value, timeouts)
+    const { waitMs, end } = this.#hedgeDelay.begin(value, timeouts)
     const lateMs = waitMs + (!waits ? 0 : isOlder ? PLAIN_CHANGES_MS : CHANGES_MS)
     const timeoutMs = Math.min(SLOW_ANSWER_MS, LATE_FACTOR * Math.max(ANSWER_MS, lateMs))
     const { maxMessageBytes } = this.limits

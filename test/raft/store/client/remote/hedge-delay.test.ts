@@ -1,6 +1,6 @@
 /** How long a client waits for one member. */
 import { expect, it } from 'vitest'
-import { Patience } from '../../../../../src/raft/store/client/remote/patience.ts'
+import { HedgeDelay } from '../../../../../src/raft/store/client/remote/hedge-delay.ts'
 import { ANSWER_MS, SLOW_ANSWER_MS, type StoreRequest } from '../../../../../src/raft/store/client/shared/store-requests.ts'
 
 const READ: StoreRequest = { type: 'read', mode: 'local', queries: [] }
@@ -8,9 +8,9 @@ const write = (bytes: number): StoreRequest => ({ type: 'propose', count: 1, byt
 const [SMALL, LARGE] = [write(100), write(100_000)]
 
 function waitAfter(history: readonly (readonly [StoreRequest, number | undefined])[], next: StoreRequest): number {
-  const patience = new Patience()
-  for (const [request, tookMs] of history) patience.begin(request, 0).end(tookMs)
-  return patience.begin(next, 0).waitMs
+  const hedgeDelay = new HedgeDelay()
+  for (const [request, tookMs] of history) hedgeDelay.begin(request, 0).end(tookMs)
+  return hedgeDelay.begin(next, 0).waitMs
 }
 
 it.each<[string, Parameters<typeof waitAfter>[0], StoreRequest]>([
@@ -37,24 +37,24 @@ it.each<[string, Parameters<typeof waitAfter>[0], StoreRequest, number]>([
 })
 
 it('a large write also waits for the large ones before it, and its speed counts their bytes', () => {
-  const patience = new Patience()
-  const [first, second] = [patience.begin(LARGE, 0), patience.begin(LARGE, 0)]
-  expect([second.waitMs, patience.begin(SMALL, 0).waitMs]).toEqual([2 * first.waitMs, ANSWER_MS])
+  const hedgeDelay = new HedgeDelay()
+  const [first, second] = [hedgeDelay.begin(LARGE, 0), hedgeDelay.begin(LARGE, 0)]
+  expect([second.waitMs, hedgeDelay.begin(SMALL, 0).waitMs]).toEqual([2 * first.waitMs, ANSWER_MS])
   first.end()
   second.end(16_000)
-  expect(patience.begin(LARGE, 0).waitMs).toBeCloseTo(2 * first.waitMs)
+  expect(hedgeDelay.begin(LARGE, 0).waitMs).toBeCloseTo(2 * first.waitMs)
 })
 
 it('it backs off once three members were late, and always leaves time to ask another one', () => {
-  const waits = [0, 1, 2, 3, 4, 9].map((timeouts) => new Patience().begin(READ, timeouts).waitMs / ANSWER_MS)
+  const waits = [0, 1, 2, 3, 4, 9].map((timeouts) => new HedgeDelay().begin(READ, timeouts).waitMs / ANSWER_MS)
   expect(waits).toEqual([1, 1, 1, 2, 4, 4])
-  expect(new Patience().begin(write(1_000_000), 9).waitMs).toBe(SLOW_ANSWER_MS / 2)
+  expect(new HedgeDelay().begin(write(1_000_000), 9).waitMs).toBe(SLOW_ANSWER_MS / 2)
 })
 
 it('a write waits only briefly for its second member, unless the group is known to be slow', () => {
-  const patience = new Patience()
-  const waits = () => [0, 1, 2].map((timeouts) => patience.begin(SMALL, timeouts).waitMs)
+  const hedgeDelay = new HedgeDelay()
+  const waits = () => [0, 1, 2].map((timeouts) => hedgeDelay.begin(SMALL, timeouts).waitMs)
   expect(waits()).toEqual([2_000, 500, 2_000])
-  for (const tookMs of [2_000, 2_000]) patience.begin(SMALL, 0).end(tookMs)
+  for (const tookMs of [2_000, 2_000]) hedgeDelay.begin(SMALL, 0).end(tookMs)
   expect(waits()).toEqual([3_000, 3_000, 3_000])
 })

@@ -1,4 +1,4 @@
-/** How long a client waits for one member before it asks the next one too. */
+/** The hedging delay: how long a client waits for one member before it asks the next one too. */
 import { ANSWER_MS, SLOW_ANSWER_MS, type StoreRequest } from '../shared/store-requests.ts'
 
 /** A smaller write says nothing about the bandwidth. */
@@ -10,7 +10,7 @@ const MARGIN = 1.5
 const SECOND_ANSWER_MS = ANSWER_MS / 4
 
 /** Learns from the writes of one client. Where they are fast, the first wait is `ANSWER_MS`. */
-export class Patience {
+export class HedgeDelay {
   /** The last two small writes: one alone may have waited for an election. */
   #recentMs: readonly [number, number] = [0, 0]
   #msPerByte = FIRST_MS_PER_BYTE
