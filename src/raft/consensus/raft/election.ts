@@ -3,7 +3,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { PeerPace, Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import type { VoteAnswer, VoteRequest } from './raft-message.ts'
-import { becomeFollower, enterTerm, patienceMs, postponeElection, setLeader } from './roles.ts'
+import { becomeFollower, enterTerm, leaderTimeoutMs, postponeElection, setLeader } from './roles.ts'
 import { isAsNew } from './raft-log.ts'
 import { isVoter, replicasOf } from './membership.ts'
 import { lead } from './leadership.ts'
@@ -157,7 +157,7 @@ export function onVoteRequest(
 
 function hasPresentLeader(raft: Raft, nowMs: number): boolean {
   if (!raft.tuning.checkQuorum || raft.leader === undefined) return false
-  return raft.role === 'leader' || nowMs < raft.leaderSeenMs + patienceMs(raft)
+  return raft.role === 'leader' || nowMs < raft.leaderSeenMs + leaderTimeoutMs(raft)
 }
 
 /** Counts an answer to the present election. */

@@ -135,8 +135,8 @@ export function stepsDownAtMs(raft: Raft, nowMs: number): number {
   const { checkQuorum, electionTimeoutMs } = raft.tuning
   if (!checkQuorum) return stallsAtMs(raft, nowMs)
   const quorumMs = quorumOf(raft, nowMs, ({ answeredMs }) => answeredMs)
-  const patienceMs = electionTimeoutMs + peersMs(raft, 'roundTripMs', nowMs)
-  return Math.min(stallsAtMs(raft, nowMs), quorumMs + patienceMs)
+  const quorumTimeoutMs = electionTimeoutMs + peersMs(raft, 'roundTripMs', nowMs)
+  return Math.min(stallsAtMs(raft, nowMs), quorumMs + quorumTimeoutMs)
 }
 
 /** Returns the highest value that a quorum has reached. `own` is the leader's value. */

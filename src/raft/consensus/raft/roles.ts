@@ -69,11 +69,11 @@ export function postponeElection(raft: Raft, { nowMs, random }: StepContext): vo
   // Heartbeats wait for no disk and no answer, but an election does.
   const isElecting = raft.leader === undefined
   const extraMs = turnMs(raft, nowMs) + (isElecting ? electionSlackMs(raft, nowMs) : 0)
-  raft.electionAtMs = nowMs + patienceMs(raft) * (1 + random()) + extraMs
+  raft.electionAtMs = nowMs + leaderTimeoutMs(raft) * (1 + random()) + extraMs
 }
 
 /** Returns how long the leader may be silent: briefly, if its connection has just closed. */
-export function patienceMs({ leader, lostLeader, tuning }: Raft): number {
+export function leaderTimeoutMs({ leader, lostLeader, tuning }: Raft): number {
   const isDoubted = lostLeader !== undefined && lostLeader.pid === leader
   return Math.min(tuning.electionTimeoutMs, isDoubted ? 2 * tuning.heartbeatMs : Infinity)
 }

@@ -23,8 +23,11 @@ export type Standing =
 
 /** How often `tick` must be called. */
 export const TICK_MS = 500
-/** Longer than an election after a crash takes. */
-const PATIENCE_MS = 2_000
+/**
+ * How long a replica may lack a leader or committed entries before it is `cut-off` or `behind`.
+ * It is longer than an election after a crash takes.
+ */
+const GRACE_MS = 2_000
 
 const HINDRANCE_TEXTS: Readonly<Record<(typeof HINDRANCES)[number], string>> = {
   recovering: 'has lost entries from its disk, and votes only for a member that has them',
@@ -113,8 +116,8 @@ export class StandingJudge {
     const { raft, link, scheduler } = this.#replica
     if (this.#commits.length === 0) this.#commits.push(0)
     this.#commits.push(Math.max(raft.commitIndex, this.#leaderCommit))
-    if (this.#commits.length > 1 + PATIENCE_MS / TICK_MS) this.#commits.shift()
-    if (!this.#isCutOff() || scheduler.now() < this.#greetedMs + PATIENCE_MS) return
+    if (this.#commits.length > 1 + GRACE_MS / TICK_MS) this.#commits.shift()
+    if (!this.#isCutOff() || scheduler.now() < this.#greetedMs + GRACE_MS) return
     // It may have been removed while it was away. The leader says so to whoever addresses it.
     this.#greetedMs = scheduler.now()
     if (raft.log.last.index > 1) for (const pid of raft.log.membership.voters) link.greet(pid)
@@ -231,7 +234,7 @@ export class StandingJudge {
     const canFollow = !raft.isExcluded && raft.disk === 'ready'
     const sinceMs = Math.max(this.#openedMs, canFollow ? this.#contactMs : -Infinity)
     const nowMs = scheduler.now()
-    return nowMs < sinceMs + PATIENCE_MS + 3 * raft.tuning.electionTimeoutMs + slackMs(raft, nowMs)
+    return nowMs < sinceMs + GRACE_MS + 3 * raft.tuning.electionTimeoutMs + slackMs(raft, nowMs)
   }
 
   #isForeign(): boolean {
@@ -244,9 +247,9 @@ export class StandingJudge {
 
   #isCutOff(): boolean {
     const { raft, scheduler } = this.#replica
-    const patienceMs = Math.max(PATIENCE_MS, 2 * raft.tuning.heartbeatMs)
+    const contactTimeoutMs = Math.max(GRACE_MS, 2 * raft.tuning.heartbeatMs)
     const sinceMs = Math.max(this.#contactMs, this.#openedMs)
-    return raft.role !== 'leader' && scheduler.now() >= sinceMs + patienceMs
+    return raft.role !== 'leader' && scheduler.now() >= sinceMs + contactTimeoutMs
   }
 
   #isRemoved(): boolean {

@@ -74,11 +74,11 @@ export class StoreServer {
     if (request.type === 'changes') this.#polledMs.set(from, this.#scheduler.now())
     const askedMs = request.client?.[3]
     const usualMs = request.type === 'transfer' ? 5 * ANSWER_MS : ANSWER_MS
-    const patienceMs = isCount(askedMs) ? Math.min(askedMs, SLOW_ANSWER_MS) : usualMs
+    const replyTimeoutMs = isCount(askedMs) ? Math.min(askedMs, SLOW_ANSWER_MS) : usualMs
     // Four operators would take a twentieth of the leader's time for a lone read.
     return new Observable((subscriber) => {
       subscriber.add(
-        this.#deadlines.after(this.#scheduler, patienceMs, () => subscriber.complete()),
+        this.#deadlines.after(this.#scheduler, replyTimeoutMs, () => subscriber.complete()),
       )
       const fail = (error: unknown): void =>
         subscriber.error(isClusterError(error, 'REPLICA_REMOVED') ? this.#refusal() : error)
