@@ -210,7 +210,7 @@ const OTHERS = {
   'constants and classes': `BROADCAST CLUSTER_NODE CLUSTER_STORE ClusterContext ClusterError
     ClusterHealthIndicator ClusterModule ClusterServer DEFAULT_LIMITS ERROR_CODES MemoryNetwork`,
   'not part of the API': `replica.saveState replica.upkeep replica.submit replica.query replica.report
-    replica.closing replica.restored replica.repairs replica.standing replica.outOfContact
+    replica.closing replica.restored replica.repairs replica.replicationState replica.outOfContact
     replica.untilAnswered`,
 }
 

@@ -43,7 +43,7 @@ import { type Read, ReplicaReads } from './commands/replica-reads.ts'
 import { ReplicaCondition, type ReportFigures } from './health/replica-condition.ts'
 import { ReplicaDriver, type ReplicaHandler, type RunningReplica } from './replica-driver.ts'
 import { STALE_READS } from './state/stale-state.ts'
-import type { Standing } from './health/standing.ts'
+import type { ReplicationState } from './health/replication-state.ts'
 import { checkChange, readChange } from './members/check-change.ts'
 import { defaultScheduler, systemRandom } from '../../common/runtime/system.ts'
 import { groupChannel, servicesBehind, servicesOf } from '../../common/ports/node-services.ts'
@@ -111,7 +111,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   /** Counts the repairs that have begun: what was read before one may be wrong. */
   readonly repairs = new BehaviorSubject(0)
   /** Whether it keeps up with its group. Completes when the replica ends. */
-  readonly standing: ReadOnlySubject<Standing>
+  readonly replicationState: ReadOnlySubject<ReplicationState>
   readonly disk: ReplicaDisk
   /** The jobs of `whileLeader`. */
   readonly jobs: RunningWork
@@ -203,7 +203,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#driver = new ReplicaDriver({ ...setup, ...environment }, this.#handler())
     this.disk = new ReplicaDisk(this.#driver, storage)
     this.relayed = this.#commands.relayed
-    this.standing = new ReadOnlySubject(this.#condition.standing)
+    this.replicationState = new ReadOnlySubject(this.#condition.replicationState)
     this.status = new ReadOnlySubject(this.#condition.status)
     const { subscriptions } = this.#life
     const warnOnce = (text: string): void => this.#condition.warnOnce(text)
@@ -239,12 +239,12 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   /** Whether local reads are served at once. */
   get hasState(): boolean {
-    return this.#monitor?.judge.hasState ?? false
+    return this.#monitor?.tracker.hasState ?? false
   }
 
   /** Whether the state may be older than one that this replica had before a crash. */
   get mayBeStale(): boolean {
-    return this.#monitor?.judge.mayBeStale ?? false
+    return this.#monitor?.tracker.mayBeStale ?? false
   }
 
   /** The version of the state machine at the last applied entry. */
@@ -405,7 +405,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   #handler(): ReplicaHandler {
     return {
       onOpened: (running) => this.#onOpened(running),
-      onMessage: (from, message) => this.#monitor?.judge.onMessage(from, message),
+      onMessage: (from, message) => this.#monitor?.tracker.onMessage(from, message),
       onNote: (from, note) => this.#monitor?.onNote(from, note),
       onAdvanced: () => this.#monitor?.onAdvanced(),
       onReceiving: () => this.#monitor?.repair.stop(),
@@ -431,14 +431,14 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   }
 
   #figures(): ReportFigures {
-    const judge = this.#monitor?.judge
+    const tracker = this.#monitor?.tracker
     return {
       group: this.group,
-      problem: judge?.obstacle(this.#mailbox.peers.value),
+      problem: tracker?.obstacle(this.#mailbox.peers.value),
       absences: this.#absences(),
       version: this.version,
       supportedVersion: this.#tuning.version,
-      leaderCommit: judge?.leaderCommit ?? 0,
+      leaderCommit: tracker?.leaderCommit ?? 0,
       appliedIndex: this.#driver.appliedIndex,
       ...this.#driver.syncTotals,
       pendingSyncMs: this.#driver.pendingSyncMs,
@@ -479,7 +479,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       mayRepair,
       onRepair: () => this.repairs.next(this.repairs.value + 1),
       peers: () => this.#mailbox.peers.value,
-      onStanding: (standing) => this.#onStanding(standing),
+      onReplicationState: (replicationState) => this.#onReplicationState(replicationState),
       onEvent: (event) => this.#condition.emit(event),
       warn: (text) => this.#condition.warn(text),
       log: (text) => this.#condition.log(text),
@@ -487,13 +487,13 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#life.subscriptions.add(this.#monitor.ticks)
   }
 
-  #onStanding(standing: Standing): void {
+  #onReplicationState(replicationState: ReplicationState): void {
     if (this.#life.end !== undefined) return
-    if (standing !== this.standing.value) {
+    if (replicationState !== this.replicationState.value) {
       this.#removal = undefined
-      if (standing === 'removed') this.#onRemoved()
+      if (replicationState === 'removed') this.#onRemoved()
       else this.relayed.reopen()
-      this.#condition.standing.next(standing)
+      this.#condition.replicationState.next(replicationState)
     }
     this.#condition.announceNewState()
     this.#reads.serveLocal()
@@ -562,7 +562,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#changes.close(error)
     this.#reads.fail(error)
     this.disk.close(error)
-    this.#condition.standing.complete()
+    this.#condition.replicationState.complete()
     this.restored.complete()
     this.repairs.complete()
     this.#commands.applied.complete()
@@ -575,7 +575,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     if (!this.#condition.hasFailed) this.#unlist()
     this.#condition.status.complete()
     // The next start must not take a stale state for the one at which this replica has closed.
-    this.#driver.close(this.#monitor?.judge.knowsCommit ?? false, done)
+    this.#driver.close(this.#monitor?.tracker.knowsCommit ?? false, done)
   }
 
   #unlist(): void {

@@ -10,7 +10,7 @@ import { servicesBehind, servicesOf } from '../../../common/ports/node-services.
 import { systemEnvironment } from '../../../common/runtime/system.ts'
 import { type ReplicaNews, replicasOfNode } from '../admin/node-replicas.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'
-import type { Standing } from './standing.ts'
+import type { ReplicationState } from './replication-state.ts'
 
 const COUNTED = [
   'leader-changed',
@@ -60,7 +60,7 @@ export class ReplicaCondition {
     voters: [],
     learners: [],
   })
-  readonly standing = new BehaviorSubject<Standing>('starting')
+  readonly replicationState = new BehaviorSubject<ReplicationState>('starting')
   readonly events = new Subject<ReplicaEvent>()
   readonly #source: ConditionSource
   readonly #news: Subject<ReplicaNews>
@@ -216,7 +216,7 @@ export class ReplicaCondition {
     if (this.#failure !== undefined) return 'failed'
     const isDiskFull = this.#source.raft()?.disk === 'full'
     const { isDiverged = false, isStalled = false } = this.#source.problems() ?? {}
-    return stateOf(this.#source.mailbox.pid, this.standing.value, this.status.value, {
+    return stateOf(this.#source.mailbox.pid, this.replicationState.value, this.status.value, {
       isDiskFull,
       isDiverged,
       isStalled,

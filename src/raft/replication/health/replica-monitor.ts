@@ -1,6 +1,9 @@
-/** Looks after a running replica: its standing, its state beside the others', and long waits. */
+/**
+ * Looks after a running replica: its replication state, whether its state machine agrees with those
+ * of the others, and long waits.
+ */
 import { FailureCheck } from './failure-check.ts'
-import { type Standing, StandingJudge, TICK_MS } from './standing.ts'
+import { type ReplicationState, ReplicationStateTracker, TICK_MS } from './replication-state.ts'
 import { type Subscription, interval } from 'rxjs'
 import type { Note } from '../members/notes.ts'
 import type { Peers } from '../../../common/model/peer.ts'
@@ -24,7 +27,7 @@ export interface MonitorSetup {
   readonly mayRepair: boolean
   onRepair(): void
   peers(): Peers
-  onStanding(standing: Standing): void
+  onReplicationState(replicationState: ReplicationState): void
   onEvent(event: ReplicaEvent): void
   /** Takes the rest of a sentence about the replica. */
   warn(text: string): void
@@ -34,7 +37,7 @@ export interface MonitorSetup {
 
 /** The periodic work of one replica. */
 export class ReplicaMonitor {
-  readonly judge: StandingJudge
+  readonly tracker: ReplicationStateTracker
   readonly check: StateCheck
   readonly failures: FailureCheck
   readonly repair: StateRepair
@@ -43,7 +46,7 @@ export class ReplicaMonitor {
   readonly ticks: Subscription
   readonly #replica: RunningReplica
   readonly #setup: MonitorSetup
-  #standing: Standing = 'starting'
+  #replicationState: ReplicationState = 'starting'
   /** When nothing was in the way, and the warnings since. */
   #wellMs: number
   readonly #warned = new Set<string>()
@@ -55,7 +58,7 @@ export class ReplicaMonitor {
     this.#replica = replica
     this.#setup = setup
     this.#wellMs = scheduler.now()
-    this.judge = new StandingJudge(replica)
+    this.tracker = new ReplicationStateTracker(replica)
     this.repair = new StateRepair(replica, (pid, index) => {
       setup.onEvent({ type: 'state-repaired', pid, index })
     })
@@ -87,15 +90,15 @@ export class ReplicaMonitor {
     this.ticks = interval(TICK_MS, scheduler).subscribe(() => this.#tick(scheduler.now()))
   }
 
-  /** Reports the standing. */
+  /** Reports the replication state. */
   update(): void {
-    this.#standing = this.judge.judge()
-    this.#setup.onStanding(this.#standing)
+    this.#replicationState = this.tracker.evaluate()
+    this.#setup.onReplicationState(this.#replicationState)
   }
 
   onAdvanced(): void {
     this.check.onAdvanced()
-    if (this.#standing !== 'current') this.update()
+    if (this.#replicationState !== 'current') this.update()
   }
 
   onRestored(): void {
@@ -104,23 +107,23 @@ export class ReplicaMonitor {
   }
 
   onNote(from: Pid, note: Note): void {
-    if (note.type === 'removed') this.judge.onRemoved(note.index)
+    if (note.type === 'removed') this.tracker.onRemoved(note.index)
     else if (note.type === 'check' || note.type === 'digest') this.check.onNote(from, note)
     else if (note.type === 'threw') this.failures.onNote(from, note)
     else this.repair.onNote(from, note)
   }
 
   #tick(nowMs: number): void {
-    this.judge.tick()
+    this.tracker.tick()
     this.repair.tick()
     this.failures.tick()
-    this.problems.tick(this.#standing)
+    this.problems.tick(this.#replicationState)
     this.#replica.compaction.check()
     if (this.#setup.isCompared()) this.check.tick()
     this.update()
-    const obstacle = this.judge.obstacle(this.#setup.peers())
+    const obstacle = this.tracker.obstacle(this.#setup.peers())
     if (obstacle === undefined) {
-      if (this.#standing !== 'starting') this.#wellMs = nowMs
+      if (this.#replicationState !== 'starting') this.#wellMs = nowMs
       this.#warned.clear()
     } else if (nowMs >= this.#wellMs + WARN_MS && !this.#warned.has(obstacle)) {
       this.#warned.add(obstacle)

@@ -6,7 +6,7 @@ import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { ReplicaState, ReplicaWarning } from '../admin/report.ts'
 import type { RunningReplica } from '../replica-driver.ts'
-import { type Standing, TICK_MS } from './standing.ts'
+import { type ReplicationState, TICK_MS } from './replication-state.ts'
 
 /** A commit may wait this long, or three election timeouts if that is longer. */
 const STALL_MS = 5_000
@@ -143,11 +143,11 @@ export class ReplicaProblems {
     this.#failedSnapshot = { message, id: this.#replica.raft.snapshot?.id }
   }
 
-  tick(standing: Standing): void {
+  tick(replicationState: ReplicationState): void {
     const { raft, storage } = this.#replica
     const { commitIndex, log, role, leader } = raft
     // A follower that is catching up has a state that says more.
-    const isLed = role === 'leader' || (leader !== undefined && standing === 'current')
+    const isLed = role === 'leader' || (leader !== undefined && replicationState === 'current')
     const isWaiting = isLed && log.last.index > commitIndex && commitIndex === this.#commitIndex
     this.#stalledTicks = isWaiting ? this.#stalledTicks + 1 : 0
     this.#commitIndex = commitIndex

@@ -2,9 +2,9 @@
 import { type Observable, catchError, combineLatest, filter, of } from 'rxjs'
 import type { Link, Links } from '../../../common/model/peer.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'
-import type { Standing } from '../health/standing.ts'
+import type { ReplicationState } from '../health/replication-state.ts'
 
-const IN_CONTACT = new Set<Standing>(['current', 'behind', 'starting'])
+const IN_CONTACT = new Set<ReplicationState>(['current', 'behind', 'starting'])
 
 /** Returns whether a link has failed. One that is still connecting for the first time has not. */
 export function hasFailed(link: Link | undefined): boolean {
@@ -16,17 +16,17 @@ export function outOfContact(
   replica: {
     readonly pid: number
     readonly status: Observable<ReplicaStatus>
-    readonly standing: Observable<Standing>
+    readonly replicationState: Observable<ReplicationState>
   },
   links: Observable<Links>,
 ): Observable<unknown> {
-  return combineLatest([replica.status, replica.standing, links]).pipe(
-    filter(([{ voters, awaited }, standing, all]) => {
+  return combineLatest([replica.status, replica.replicationState, links]).pipe(
+    filter(([{ voters, awaited }, replicationState, all]) => {
       const absent = voters.filter(
         (pid) => pid !== replica.pid && (!all.has(pid) || hasFailed(all.get(pid))),
       )
       const lacksMajority = absent.length > 0 && 2 * absent.length >= voters.length
-      return lacksMajority || awaited.length > 0 || !IN_CONTACT.has(standing)
+      return lacksMajority || awaited.length > 0 || !IN_CONTACT.has(replicationState)
     }),
     // A replica that has failed ends its commands by itself.
     catchError(() => of(undefined)),

@@ -9,7 +9,7 @@ import type { Index } from '../../consensus/raft/raft-log.ts'
 import type { NoteOf } from '../members/notes.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { RunningReplica } from '../replica-driver.ts'
-import { TICK_MS } from '../health/standing.ts'
+import { TICK_MS } from '../health/replication-state.ts'
 import { slackMs } from '../../consensus/raft/pace.ts'
 import { replicasOf } from '../../consensus/raft/membership.ts'
 

@@ -72,8 +72,8 @@ export class LocalAccess implements StoreAccess {
     this.ended = concat(replica.status.pipe(ignoreElements()), throwError(closedError))
     this.outOfContact = replica.outOfContact
     this.repaired = replica.repairs.pipe(skip(1))
-    const removed = replica.standing.pipe(
-      filter((standing) => standing === 'removed'),
+    const removed = replica.replicationState.pipe(
+      filter((replicationState) => replicationState === 'removed'),
       map(() => {
         const removed = `this replica was removed from "${replica.group}"`
         const what = `${removed}, and no longer receives changes`
@@ -96,7 +96,7 @@ export class LocalAccess implements StoreAccess {
   }
 
   get hasContact(): boolean {
-    return this.#replica.standing.value !== 'starting'
+    return this.#replica.replicationState.value !== 'starting'
   }
 
   propose(command: StoreCommand): Observable<{ readonly result: StoreResult }> {

@@ -31,7 +31,7 @@ const WRAPPER_BYTES = 32
 const RESULT_BYTES_MAX = 128
 const PACKED_VALUES = 2 ** 18
 
-/** The standings of a replica that serves nothing. */
+/** The replication states in which a replica serves nothing. */
 const OUTSIDE = new Set(['removed', 'excluded', 'foreign'])
 
 type DataRequest = Extract<StoreRequest, { readonly type: 'propose' | 'read' | 'changes' }>
@@ -114,26 +114,26 @@ export class StoreServer {
   }
 
   #canServe(request: DataRequest): boolean {
-    const { standing, hasState, status } = this.#replica
-    if (standing.value === 'current') return true
-    if (OUTSIDE.has(standing.value)) return false
+    const { replicationState, hasState, status } = this.#replica
+    if (replicationState.value === 'current') return true
+    if (OUTSIDE.has(replicationState.value)) return false
     if (request.type === 'read' && request.mode === 'local') return hasState
     // No member is ahead of a leader that is slow to apply.
-    return standing.value === 'behind' && status.value.role === 'leader'
+    return replicationState.value === 'behind' && status.value.role === 'leader'
   }
 
   /** Clients of every release try another member after `CLOSED`. */
   #refusal(): ClusterError {
-    const { group, standing } = this.#replica
-    const message = `the replica of "${group}" is not serving requests (${standing.value})`
+    const { group, replicationState } = this.#replica
+    const message = `the replica of "${group}" is not serving requests (${replicationState.value})`
     return new ClusterError('CLOSED', message)
   }
 
   #pack(content: Omit<PackedReply, 'member'>, bytesMax: number): Reply {
-    const { standing, founding, version, status, repairs, mayBeStale } = this.#replica
+    const { replicationState, founding, version, status, repairs, mayBeStale } = this.#replica
     const { maxMessageBytes: bytes, maxMessageValues: values } = this.#limits
     const member = [
-      standing.value,
+      replicationState.value,
       founding,
       version,
       status.value.voters,
@@ -242,14 +242,14 @@ export class StoreServer {
     request: Extract<StoreRequest, { readonly type: 'changes' }>,
     room: ReplyRoom,
   ): Observable<ChangeBatch> {
-    const { state, standing } = this.#replica
+    const { state, replicationState } = this.#replica
     const { prefix, prefixes = [prefix], first, last = Infinity } = request
     const { wait = last > state.revision } = request
     const ready: Observable<unknown> = !wait
       ? of(undefined)
       : race(
           this.#source.whenChanged(prefixes, first),
-          standing.pipe(skip(1), endWith(undefined)),
+          replicationState.pipe(skip(1), endWith(undefined)),
           timer(CHANGES_MS, this.#scheduler),
         )
     return ready.pipe(

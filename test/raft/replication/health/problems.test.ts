@@ -5,7 +5,7 @@ import { notePeer, noteSync } from '../../../../src/raft/consensus/raft/pace.ts'
 import { replicasOfNode } from '../../../../src/raft/replication/admin/node-replicas.ts'
 import { type ConditionSource, ReplicaCondition } from '../../../../src/raft/replication/health/replica-condition.ts'
 import { ReplicaProblems } from '../../../../src/raft/replication/health/replica-problems.ts'
-import { type Standing, TICK_MS } from '../../../../src/raft/replication/health/standing.ts'
+import { type ReplicationState, TICK_MS } from '../../../../src/raft/replication/health/replication-state.ts'
 import type { RunningReplica } from '../../../../src/raft/replication/replica-driver.ts'
 import { servicesOf } from '../../../../src/common/ports/node-services.ts'
 import { simulate } from '../../../../src/testing.ts'
@@ -25,10 +25,10 @@ function watched(pid = 1) {
   const replica = { raft, link: state, scheduler: { now: () => state.nowMs }, storage: { space } }
   const problems = new ReplicaProblems(replica as unknown as RunningReplica, { differs: (one) => differing.has(one), log: (text) => logged.push(text) })
   const types = () => problems.warnings().map(({ type }) => type)
-  const run = (ms: number, standing: Standing = 'current') => {
+  const run = (ms: number, replicationState: ReplicationState = 'current') => {
     for (let left = ms; left > 0; left -= TICK_MS) {
       state.nowMs += TICK_MS
-      problems.tick(standing)
+      problems.tick(replicationState)
     }
     return problems
   }
@@ -150,7 +150,7 @@ it('the condition of a replica counts each term once, announces each change once
 
       const terms = [['candidate', 1], ['candidate', 1], ['candidate', 2], ['leader', 2, 1], ['follower', 2], ['follower', 2, 1], ['follower', 3, 1]] as const
       for (const [role, term, leader] of terms) condition.setStatus({ ...raft.status, role, term, leader })
-      condition.standing.next('current')
+      condition.replicationState.next('current')
       expect(condition.report().stateAgeMs).toBe(0)
       for (const announce of ['announceNewState', 'announce'] as const) {
         condition[announce]()

@@ -129,7 +129,7 @@ describe('a replica whose state differs', () => {
       for (let round = 0; round < 4; round++) {
         group.at(3).state.items.push('wrong')
         group.call(3, (replica) => replica.snapshot())
-        expect(world.runUntil(() => group.at(3).standing.value === 'behind', 30_000)).toBe(true)
+        expect(world.runUntil(() => group.at(3).replicationState.value === 'behind', 30_000)).toBe(true)
         const items = Array(12).fill(`${round}`.repeat(300))
         if (random() < 0.5) {
           group.add(1, ...items)

@@ -58,7 +58,7 @@ const GONE = new Set<unknown>(['CLOSED', 'STORAGE_FAILED', 'STORAGE_CORRUPT', 'S
 /** Sending the same request again would not help. */
 const UNSENDABLE = new Set<unknown>(['too-large', 'too-complex', 'not-encodable'])
 const NOT_RESPONDING = 'is not responding (is it running a group with this name?)'
-const STANDINGS: Readonly<Record<string, string>> = {
+const REPLICATION_STATE_TEXTS: Readonly<Record<string, string>> = {
   starting: 'is starting, or is waiting for the other founding members',
   'cut-off': 'has no leader',
   current: 'has not caught up',
@@ -317,12 +317,12 @@ export class GroupRequests {
       return true
     }
     this.#older.delete(pid)
-    const [standing, founding, version, voters, bytes, values, repairs = 0, isRewound] =
+    const [replicationState, founding, version, voters, bytes, values, repairs = 0, isRewound] =
       packed.member
-    const isCurrent = standing === 'current'
+    const isCurrent = replicationState === 'current'
     const isServed = value.type in packed
     // A member without a leader may have the folder of a former group.
-    const isInGroup = isServed && (isCurrent || standing === 'behind')
+    const isInGroup = isServed && (isCurrent || replicationState === 'behind')
     if (isInGroup) this.#founding ??= founding
     if (isCurrent && founding !== undefined && founding !== (this.#founding ?? founding)) {
       servicesOf(this.#mailbox)?.tallies?.add('group-replaced', this.#options.group, Infinity)
@@ -342,7 +342,11 @@ export class GroupRequests {
       this.#members.onAnswer(pid, plain.leader)
       return true
     }
-    this.#members.onFailure(pid, STANDINGS[standing] ?? `is ${standing}`, nowMs)
+    this.#members.onFailure(
+      pid,
+      REPLICATION_STATE_TEXTS[replicationState] ?? `is ${replicationState}`,
+      nowMs,
+    )
     // A stale member's local read is the last resort.
     const mayBeStale = value.type === 'read' && value.mode === 'local' && !isPinned
     if (!isServed || (mayBeStale && this.#members.hasAlternative(nowMs))) return false

@@ -18,7 +18,7 @@ import { replicasOf } from '../../consensus/raft/membership.ts'
  * - `excluded`: the group does not count its disk;
  * - `foreign`: it has no leader, and the leader of another group of this name counts it as a member.
  */
-export type Standing =
+export type ReplicationState =
   'current' | 'starting' | 'cut-off' | 'behind' | 'removed' | 'excluded' | 'foreign'
 
 /** How often `tick` must be called. */
@@ -40,8 +40,8 @@ function pidsText(pids: readonly Pid[]): string {
   return `${pids.length === 1 ? 'pid' : 'pids'} ${pids.join(', ')}`
 }
 
-/** Judges one replica. */
-export class StandingJudge {
+/** Works out the replication state of one replica. */
+export class ReplicationStateTracker {
   readonly #replica: RunningReplica
   readonly #openedMs: number
   /** The state with which the last run has closed, or else that of the snapshot. */
@@ -95,7 +95,7 @@ export class StandingJudge {
     return this.#leaderCommit
   }
 
-  judge(): Standing {
+  evaluate(): ReplicationState {
     const { raft, updater, scheduler } = this.#replica
     const { log, commitIndex } = raft
     if (raft.role === 'leader') this.#ledMs = scheduler.now()

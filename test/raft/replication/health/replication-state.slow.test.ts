@@ -25,7 +25,7 @@ describe('a local read at a replica that restarts without its group', () => {
       world.partition([1, 2], [3])
       group.restart(3)
       expect(group.items(3, 'local')).toEqual(expected)
-      expect(group.at(3).standing.value).toBe('starting')
+      expect(group.at(3).replicationState.value).toBe('starting')
       if (how !== 'crash') return
       expect(group.warnings).toEqual([expect.stringMatching(/node 3.*no leader.*all reads wait/)])
       world.heal()
@@ -39,15 +39,15 @@ describe('a replica', () => {
     [3, 'cut 3-1; cut 3-2', 'cut-off'],
     [1, 'cut 1-2; cut 1-3', 'cut-off'],
     [3, 'disk 3 full', 'behind'],
-  ])('%i knows within 4 s after "%s" that it is %s', (pid, fault, standing) => {
+  ])('%i knows within 4 s after "%s" that it is %s', (pid, fault, replicationState) => {
     simGroup({}, (group, world) => {
       group.lead(1)
       group.items(pid)
-      expect(group.at(pid).standing.value).toBe('current')
+      expect(group.at(pid).replicationState.value).toBe('current')
       world.inject(fault)
-      if (standing === 'behind') for (const item of 'abcd') group.add(1, item.repeat(600_000))
+      if (replicationState === 'behind') for (const item of 'abcd') group.add(1, item.repeat(600_000))
       world.run(4_000)
-      expect(group.at(pid).standing.value).toBe(standing)
+      expect(group.at(pid).replicationState.value).toBe(replicationState)
     })
   })
 
@@ -56,7 +56,7 @@ describe('a replica', () => {
       group.add(1, 'a')
       world.inject('crash 3; disk 3 wipe; restart 3')
       world.run(10_000)
-      expect(group.at(3).standing.value).toBe('excluded')
+      expect(group.at(3).replicationState.value).toBe('excluded')
       expect(group.warnings).toContainEqual(expect.stringMatching(/node 3.*check its path.*replace: \[3\]/))
     })
   })
