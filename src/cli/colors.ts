@@ -3,11 +3,11 @@ import { Command } from 'commander'
 import { styleText } from 'node:util'
 
 /** What a text is, rather than how it looks. */
-export type Meaning = 'problem' | 'news' | 'success' | 'heading' | 'detail'
+export type Meaning = 'problem' | 'notice' | 'success' | 'heading' | 'detail'
 
 const STYLES = {
   problem: 'red',
-  news: 'cyan',
+  notice: 'cyan',
   success: 'green',
   heading: 'bold',
   detail: 'dim',
@@ -17,7 +17,7 @@ const STYLES = {
 const FIRST_WORDS: readonly (readonly [RegExp, Meaning])[] = [
   [/^(?:error|Warning|[A-Z]+_[A-Z_]+):/gm, 'problem'],
   [/^!(?= )/gm, 'problem'],
-  [/^\*(?= )/gm, 'news'],
+  [/^\*(?= )/gm, 'notice'],
   // "Usage:", and lines of a help that hold nothing but a title.
   [/^(?:Usage:|[A-Z][\w ]*:$)/gm, 'heading'],
 ]

@@ -48,7 +48,7 @@ export async function runDashboard(
   }
 }
 
-/** Keeps the reports that are news: a node has a problem, or has recovered from one. */
+/** Keeps the reports that show a change: a node has a problem, or has recovered from one. */
 export function stateChanges(reports: Observable<NodeView>): Observable<NodeView> {
   return reports.pipe(
     filter(({ state }) => state !== 'connecting'),

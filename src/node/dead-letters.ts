@@ -83,8 +83,9 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     counts.set(reason, (counts.get(reason) ?? 0) + 1)
     // A protocol that expects losses ignores its dead letters, but no retry repairs a mistake.
     const { isReceived } = this
-    const isNews = MISTAKEN_REASONS.has(reason) || !(isReceived || EXPECTED_REASONS.has(reason))
-    if (isNews && !isKnown) this.#warn(fate, to)
+    const needsWarning =
+      MISTAKEN_REASONS.has(reason) || !(isReceived || EXPECTED_REASONS.has(reason))
+    if (needsWarning && !isKnown) this.#warn(fate, to)
     return isReceived
   }
 

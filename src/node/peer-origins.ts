@@ -93,17 +93,17 @@ export class PeerOrigins {
     const members = this.#members()
     const isFromLog = (pid: Pid): boolean => this.#unlisted.get(pid) === 'logged'
     const left = [...former].filter((pid) => isFromLog(pid) && !members.has(pid))
-    const news = [...members.values()].filter((peer) => {
+    const changed = [...members.values()].filter((peer) => {
       const present = current.get(peer.pid)
       return present === undefined || (isFromLog(peer.pid) && !isSamePeer(present, peer))
     })
-    if (left.length + news.length === 0) return current
+    if (left.length + changed.length === 0) return current
     const peers = new Map(current)
     for (const pid of left) {
       peers.delete(pid)
       this.#unlisted.delete(pid)
     }
-    for (const peer of news) this.#supply(peers, peer)
+    for (const peer of changed) this.#supply(peers, peer)
     return peers
   }
 

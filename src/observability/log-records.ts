@@ -5,7 +5,7 @@ import type { CallMeter } from '../services/flow/call-meters.ts'
 import type { TallyType } from '../common/ports/facilities/tallies.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
 import { GROUP_CHANNELS, channelField } from '../common/model/channel.ts'
-import type { ReplicaNews } from '../raft/replication/admin/node-replicas.ts'
+import type { ReplicaLogEvent } from '../raft/replication/admin/node-replicas.ts'
 import type { ReplicaState } from '../raft/replication/admin/report.ts'
 
 /** The levels that `logTo` uses. */
@@ -102,17 +102,17 @@ const STATE_LEVELS: Partial<Record<ReplicaState, LogLevel>> = {
 }
 
 /** Returns the record of something that has happened to a replica. */
-export function recordOfReplica(news: ReplicaNews): LogRecord {
+export function recordOfReplica(event: ReplicaLogEvent): LogRecord {
   const record = (level: LogLevel, text: string, fields: LogFields): LogRecord => {
-    return { level, text, fields: { group: news.group, ...fields } }
+    return { level, text, fields: { group: event.group, ...fields } }
   }
-  switch (news.type) {
+  switch (event.type) {
     case 'state': {
-      const { state, problem } = news.report
+      const { state, problem } = event.report
       return record(STATE_LEVELS[state] ?? 'warn', `replica ${state}`, { detail: problem })
     }
     case 'leader': {
-      const { leader, role, term } = news.report
+      const { leader, role, term } = event.report
       return record('info', leader === undefined ? 'leader lost' : 'leader elected', {
         leader,
         role,
@@ -120,17 +120,17 @@ export function recordOfReplica(news: ReplicaNews): LogRecord {
       })
     }
     case 'members':
-      return record('info', 'group members', { voters: news.report.voters })
+      return record('info', 'group members', { voters: event.report.voters })
     case 'warning':
-      return record('warn', 'replica warning', { reason: news.text })
+      return record('warn', 'replica warning', { reason: event.text })
     case 'message-ignored':
-      return record('warn', 'replica ignores a peer', { peer: news.pid, reason: news.reason })
+      return record('warn', 'replica ignores a peer', { peer: event.pid, reason: event.reason })
     case 'snapshot-failed':
-      return record('error', 'snapshot failed', { err: news.error })
+      return record('error', 'snapshot failed', { err: event.error })
     case 'state-mismatch':
-      return record('error', 'replica states differ', { peer: news.pid, index: news.index })
+      return record('error', 'replica states differ', { peer: event.pid, index: event.index })
     case 'state-repaired':
-      return record('warn', 'replica state repaired', { peer: news.pid, index: news.index })
+      return record('warn', 'replica state repaired', { peer: event.pid, index: event.index })
   }
 }
 

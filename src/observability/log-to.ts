@@ -107,7 +107,7 @@ export function logRecords(
   const limit = new RepeatLimit(tryWrite, repeatMs, scheduler)
   const log = new Subscription(() => limit.end())
   log.add(events.subscribe((event) => limit.add(recordOfEvent(event))))
-  log.add(replicasOfNode(node).news.subscribe((news) => limit.add(recordOfReplica(news))))
+  log.add(replicasOfNode(node).logEvents.subscribe((event) => limit.add(recordOfReplica(event))))
   const flow = findFlow(node)
   log.add(
     flow?.offlineQueues?.replays.complete.subscribe((peer) =>

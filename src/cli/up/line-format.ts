@@ -41,7 +41,7 @@ export interface WaitingFor {
   readonly envelopes: number
 }
 
-/** Lines for users: `*` marks news of the cluster, `!` a problem. */
+/** Lines for users: `*` marks an event in the cluster, `!` a problem. */
 export const PLAIN: LineFormat = {
   parse: (line) => {
     if (line.trim() === '') return { type: 'empty' }

@@ -21,8 +21,11 @@ export interface ManagedStore {
   locks(after: string | undefined): Observable<readonly LockReport[]>
 }
 
-/** Something for a log. `state`, `leader` and `members` say which part of the report has changed. */
-export type ReplicaNews = { readonly group: string } & (
+/**
+ * An event of a replica that `logTo` writes. The types `state`, `leader` and `members` say which
+ * part of the report has changed.
+ */
+export type ReplicaLogEvent = { readonly group: string } & (
   | { readonly type: 'state' | 'leader' | 'members'; readonly report: ReplicaReport }
   | { readonly type: 'warning'; readonly text: string }
   | ReplicaEvent
@@ -32,13 +35,13 @@ export type ReplicaNews = { readonly group: string } & (
 export interface NodeReplicas {
   /** A replica that has failed stays until it is closed or opened again. */
   readonly byGroup: Map<string, ManagedReplica>
-  readonly news: Subject<ReplicaNews>
+  readonly logEvents: Subject<ReplicaLogEvent>
 }
 
 /** Takes a node, or any of its mailboxes. */
 export const replicasOfNode = nodePart<NodeReplicas>(() => ({
   byGroup: new Map(),
-  news: new Subject(),
+  logEvents: new Subject(),
 }))
 
 /** What `whileLeader` needs of a replica. */

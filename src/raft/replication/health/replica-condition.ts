@@ -8,7 +8,7 @@ import type { ReplicaProblems } from './replica-problems.ts'
 import type { GroupMailbox, MessageProblem, ReplicaEvent } from '../replica.ts'
 import { servicesBehind, servicesOf } from '../../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../../common/runtime/system.ts'
-import { type ReplicaNews, replicasOfNode } from '../admin/node-replicas.ts'
+import { type ReplicaLogEvent, replicasOfNode } from '../admin/node-replicas.ts'
 import type { ReplicaStatus } from '../../consensus/raft/status.ts'
 import type { ReplicationState } from './replication-state.ts'
 
@@ -63,7 +63,7 @@ export class ReplicaCondition {
   readonly replicationState = new BehaviorSubject<ReplicationState>('starting')
   readonly events = new Subject<ReplicaEvent>()
   readonly #source: ConditionSource
-  readonly #news: Subject<ReplicaNews>
+  readonly #logEvents: Subject<ReplicaLogEvent>
   readonly #ignored = new Set<string>()
   readonly #warned = new Set<string>()
   /** Why the replica has failed, and its status until then. */
@@ -77,7 +77,7 @@ export class ReplicaCondition {
 
   constructor(source: ConditionSource) {
     this.#source = source
-    this.#news = replicasOfNode(source.mailbox).news
+    this.#logEvents = replicasOfNode(source.mailbox).logEvents
     this.#stateSinceMs = source.nowMs()
     for (const type of COUNTED) servicesOf(source.mailbox)?.tallies?.of(type, source.group)
   }
@@ -141,9 +141,9 @@ export class ReplicaCondition {
     if (this.#state !== state) this.#stateSinceMs = this.#source.nowMs()
     const report = (this.#announced = this.report())
     const { group } = report
-    if (report.leader !== leader) this.#news.next({ type: 'leader', group, report })
-    if (`${report.voters}` !== `${voters}`) this.#news.next({ type: 'members', group, report })
-    if (report.state !== state) this.#news.next({ type: 'state', group, report })
+    if (report.leader !== leader) this.#logEvents.next({ type: 'leader', group, report })
+    if (`${report.voters}` !== `${voters}`) this.#logEvents.next({ type: 'members', group, report })
+    if (report.state !== state) this.#logEvents.next({ type: 'state', group, report })
   }
 
   announceNewState(): void {
@@ -158,7 +158,7 @@ export class ReplicaCondition {
 
   /** Tells only the node's log. */
   log(text: string): void {
-    this.#news.next({ type: 'warning', group: this.#source.group, text })
+    this.#logEvents.next({ type: 'warning', group: this.#source.group, text })
   }
 
   warnOnce(text: string): void {
@@ -195,7 +195,7 @@ export class ReplicaCondition {
     if (event.type !== 'message-ignored') this.#count(event.type)
     const text = this.events.observed ? undefined : warningOf(event)
     if (text !== undefined) this.#print(text)
-    this.#news.next({ ...event, group: this.#source.group })
+    this.#logEvents.next({ ...event, group: this.#source.group })
     this.events.next(event)
   }
 

@@ -141,8 +141,8 @@ it('the condition of a replica counts each term once, announces each change once
       const source = { mailbox, group: 's', nowMs: () => state.nowMs, raft: () => raft, problems: () => problems, figures }
       const condition = new ReplicaCondition(source as unknown as ConditionSource)
       const totals = () => Object.fromEntries(servicesOf(mailbox)!.tallies!.report().map(({ type, total }) => [type, total]))
-      const [news, events] = [[] as string[], [] as string[]]
-      replicasOfNode(mailbox).news.subscribe(({ type }) => news.push(type))
+      const [logged, events] = [[] as string[], [] as string[]]
+      replicasOfNode(mailbox).logEvents.subscribe(({ type }) => logged.push(type))
       condition.events.subscribe(({ type }) => events.push(type))
       expect(totals()).toMatchObject({ election: 0, 'leader-changed': 0, 'state-repaired': 0 })
       state.nowMs += 30
@@ -156,18 +156,18 @@ it('the condition of a replica counts each term once, announces each change once
         condition[announce]()
         state.nowMs += 20
       }
-      expect(news.splice(0)).toEqual(['leader', 'members', 'state'])
+      expect(logged.splice(0)).toEqual(['leader', 'members', 'state'])
       expect(condition.report()).toMatchObject({ state: 'current', stateAgeMs: 40, leaderChanges: 2, commitLag: 4 })
 
       for (const pid of [2, 2, 3]) condition.onIgnored(pid, 'conflict')
       condition.emit({ type: 'state-repaired', pid: 2, index: 1 } as never)
-      expect([events, news.splice(0)]).toEqual([1, 2].map(() => ['message-ignored', 'message-ignored', 'state-repaired']))
+      expect([events, logged.splice(0)]).toEqual([1, 2].map(() => ['message-ignored', 'message-ignored', 'state-repaired']))
       expect(totals()).toMatchObject({ election: 2, 'leader-changed': 2, 'message-ignored': 3, 'state-repaired': 1 })
 
       raft.disk = 'full'
       expect(condition.report().state).toBe('disk-full')
       condition.setFailure(new ClusterError('STORAGE_FAILED', 'why'))
-      expect([condition.report(), news]).toMatchObject([{ state: 'failed', leader: undefined, problem: expect.stringContaining('why') }, ['leader', 'state']])
+      expect([condition.report(), logged]).toMatchObject([{ state: 'failed', leader: undefined, problem: expect.stringContaining('why') }, ['leader', 'state']])
     }),
   )
 })
