@@ -31,7 +31,7 @@ export function allProblems(
   { hosts, agreement }: Observer = {},
 ): Problem[] {
   const { nodes, groups, nowMs } = evidence
-  const witnesses = nodes.map(({ pid, status }) => {
+  const reportingNodes = nodes.map(({ pid, status }) => {
     const voters = new Map(status?.replicas.map((one) => [one.group, one.voters.length]))
     return { pid, tallies: status?.tallies ?? [], voters }
   })
@@ -43,7 +43,7 @@ export function allProblems(
     ...worded(diagnoseLinks(evidence), wordNode, hosts),
     ...worded(diagnosePaths(nodes), wordPath, hosts),
     ...worded(diagnoseGroups(nodes, groups), wordGroup, hosts),
-    ...worded(diagnoseTallies(witnesses), wordTally, hosts),
+    ...worded(diagnoseTallies(reportingNodes), wordTally, hosts),
     ...worded(diagnoseProcesses(evidence), wordNode, hosts),
     ...worded(diagnoseCalls(calls), wordCalls, hosts),
   ].sort((a, b) => rank(a) - rank(b))

@@ -9,7 +9,7 @@ import type { Problem } from '../../src/problems/problem.ts'
 import type { NodeView } from '../../src/dashboard/server/view.ts'
 
 type Episode = readonly [count: number, firstAgeMs: number, lastAgeMs: number]
-const witness = (pid: number, type: TallyType, episode: Episode | undefined, name = '7') => {
+const reportingNode = (pid: number, type: TallyType, episode: Episode | undefined, name = '7') => {
   return { pid, tallies: [{ type, name, total: 99, episode }], voters: new Map() }
 }
 
@@ -25,34 +25,34 @@ describe('what nodes have counted', () => {
     ['lease-lost', [1, 60_000, 60_000], 'warn', [1]],
     ['member-missed', [4, 15_000, 10_000], 'bad', [1]],
   ])('%s is a problem at %j, and not with fewer or older cases', (type, [count, ageMs, lastMs], tone, pids) => {
-    const of = (episode?: Episode) => tallyProblems([witness(1, type, episode)])
+    const of = (episode?: Episode) => tallyProblems([reportingNode(1, type, episode)])
     expect(of([count, ageMs, lastMs])).toMatchObject([{ type, about: '7', tone, pids, ageMs }])
     expect(of([count - 1, ageMs, lastMs])).toEqual([])
     expect(of(lastMs < 100_000 ? [count, ageMs + 1, lastMs + 1] : undefined)).toEqual([])
   })
 
   it('is no problem for requests that were missed for under 5 s, or for elections alone', () => {
-    expect(tallyProblems([witness(1, 'member-missed', [50, 7_999, 3_000]), witness(1, 'election', [50, 9_000, 0])])).toEqual([])
+    expect(tallyProblems([reportingNode(1, 'member-missed', [50, 7_999, 3_000]), reportingNode(1, 'election', [50, 9_000, 0])])).toEqual([])
   })
 
   it('adds up over nodes, but a restart that several have seen counts once', () => {
     const of = (type: TallyType) =>
-      tallyProblems([witness(1, type, [3, 9_000, 4_000]), witness(2, type, [5, 7_000, 1_000]), witness(3, type, [3, 0, 0], '8')])
+      tallyProblems([reportingNode(1, type, [3, 9_000, 4_000]), reportingNode(2, type, [5, 7_000, 1_000]), reportingNode(3, type, [3, 0, 0], '8')])
     expect(of('job-failed')).toMatchObject([
       { about: '7', pids: [1, 2], ageMs: 9_000, text: expect.stringMatching(/ 8 times .* 8 s/) },
       { about: '8', pids: [3], ageMs: 0, text: expect.stringMatching(/ 3 times .* 1 s/) },
     ])
     for (const type of ['peer-restarted', 'link-lost'] as const) expect(of(type)[0]!.text).toContain(' 5 times ')
-    expect(tallyProblems([witness(1, 'lock-lost', [1, 0, 0])])[0]!.text).toMatch(/ once on node 1\.$/)
+    expect(tallyProblems([reportingNode(1, 'lock-lost', [1, 0, 0])])[0]!.text).toMatch(/ once on node 1\.$/)
   })
 
   it('blames no link for a peer that keeps restarting', () => {
     const often = [3, 0, 0] as const
     const found = tallyProblems([
-      witness(1, 'link-lost', often),
-      witness(2, 'peer-restarted', often),
-      witness(1, 'link-lost', often, '8'),
-      witness(1, 'peer-restarted', [2, 0, 0], '8'),
+      reportingNode(1, 'link-lost', often),
+      reportingNode(2, 'peer-restarted', often),
+      reportingNode(1, 'link-lost', often, '8'),
+      reportingNode(1, 'peer-restarted', [2, 0, 0], '8'),
     ])
     expect(found.map(({ type, about }) => `${type} ${about}`)).toEqual(['peer-restarted 7', 'link-lost 8'])
   })
@@ -142,7 +142,7 @@ describe('the statuses of nodes', () => {
   it('allow a group as many changes of its leader as it has voters', () => {
     const of = (count: number) => {
       const replicas = [{ group: '7', state: 'current', role: 'leader', leader: 1, term: 1, commitIndex: 1, voters: [1, 2, 3, 4, 5] }]
-      return problems([{ pid: 1, state: 'up', status: status({ replicas, ...witness(1, 'leader-changed', [count, 0, 0]) }) }])
+      return problems([{ pid: 1, state: 'up', status: status({ replicas, ...reportingNode(1, 'leader-changed', [count, 0, 0]) }) }])
     }
     expect([of(5), of(6)]).toMatchObject([[], [{ type: 'leader-changed' }]])
   })

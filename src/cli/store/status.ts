@@ -73,9 +73,9 @@ export function status(
 /** Returns the members' intermittent problems, which do not make the group unhealthy. */
 function recentOf({ group, nodes, voters }: Survey): Clause[] {
   const counts = new Map([[group, voters.length]])
-  const witnesses = nodes.map(({ pid, tallies = [] }) => ({ pid, tallies, voters: counts }))
+  const reportingNodes = nodes.map(({ pid, tallies = [] }) => ({ pid, tallies, voters: counts }))
   const clause = (text = ''): string => text.charAt(0).toLowerCase() + text.slice(1, -1)
-  return worded(diagnoseTallies(witnesses), wordTally).map(({ type, text, next, ageMs }) => {
+  return worded(diagnoseTallies(reportingNodes), wordTally).map(({ type, text, next, ageMs }) => {
     return { problem: clause(text), next: clause(next), type, ageMs }
   })
 }

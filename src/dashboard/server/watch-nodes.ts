@@ -12,7 +12,7 @@ import { watchNode } from './watch-node.ts'
 const DISCOVERED_MAX = 256
 
 /** What a reporting node knows. */
-interface Witness {
+interface ReportingNode {
   readonly peers: readonly Peer[]
   readonly reached: ReadonlySet<Pid>
 }
@@ -24,14 +24,17 @@ export function watchNodes(
 ): Observable<NodeView> {
   return new Observable((subscriber) => {
     const configured = client.peers.value
-    const witnesses = new Map<Pid, Witness>()
+    const reportingNodes = new Map<Pid, ReportingNode>()
     const discovered = new Map<Pid, { readonly address: string; readonly watch: Subscription }>()
     const onReport = (node: NodeView): void => {
       const { pid, status } = node
-      if (status === undefined) witnesses.delete(pid)
+      if (status === undefined) reportingNodes.delete(pid)
       else {
         const reached = new Set(status.links.flatMap(([to, state]) => (state === 'up' ? to : [])))
-        witnesses.set(pid, { peers: status.peers ?? witnesses.get(pid)?.peers ?? [], reached })
+        reportingNodes.set(pid, {
+          peers: status.peers ?? reportingNodes.get(pid)?.peers ?? [],
+          reached,
+        })
       }
       subscriber.next(node)
     }
@@ -59,13 +62,13 @@ export function watchNodes(
       }
     }
     const reconcile = (): void => {
-      if (witnesses.size === 0) return
-      const listed = listedPeers(witnesses.values())
+      if (reportingNodes.size === 0) return
+      const listed = listedPeers(reportingNodes.values())
       for (const [pid, peer] of listed) {
-        if (pid !== client.pid && !configured.has(pid) && !witnesses.has(pid)) add(peer)
+        if (pid !== client.pid && !configured.has(pid) && !reportingNodes.has(pid)) add(peer)
       }
       for (const [pid, { watch }] of discovered) {
-        if (listed.has(pid) || witnesses.has(pid)) continue
+        if (listed.has(pid) || reportingNodes.has(pid)) continue
         watch.unsubscribe()
         discovered.delete(pid)
         client.removePeer(pid)
@@ -80,9 +83,9 @@ export function watchNodes(
 }
 
 /** Where nodes disagree, an address that works wins. */
-function listedPeers(witnesses: Iterable<Witness>): Map<Pid, Peer> {
+function listedPeers(reportingNodes: Iterable<ReportingNode>): Map<Pid, Peer> {
   const listed = new Map<Pid, Peer>()
-  for (const { peers, reached } of witnesses) {
+  for (const { peers, reached } of reportingNodes) {
     for (const peer of peers) {
       if (reached.has(peer.pid) || !listed.has(peer.pid)) listed.set(peer.pid, peer)
     }

@@ -19,7 +19,7 @@ const PASSING = new Set<string>(['starting', 'joining', 'behind', 'recovering', 
 
 export type GroupDetail = Readonly<
   | { cause: 'silent'; group: string }
-  | { cause: 'unheard'; group: string; finding: Finding; witnesses: readonly Pid[] }
+  | { cause: 'unheard'; group: string; finding: Finding; reporters: readonly Pid[] }
   | { cause: 'finding'; group: string; finding: Finding }
   | { cause: 'slow-disks'; group: string; finding: Finding }
   | { cause: 'lock'; group: string; lock: LockReport }
@@ -102,15 +102,15 @@ function unheard(finding: Finding, group: Group, nodes: readonly NodeReport[]): 
   const { detail } = finding
   const isLeaderless = detail.cause === 'election' && detail.silentLeader === undefined
   if (!isLeaderless && detail.cause !== 'starting') return undefined
-  const witnesses = group.members.map(({ pid }) => pid)
+  const reporters = group.members.map(({ pid }) => pid)
   const isUnknown = ({ pid, state, status }: NodeReport): boolean =>
     group.pids.includes(pid) && status === undefined && !hasFailed(state)
-  if (isLeaderless && (isMajority(witnesses, group.pids) || !nodes.some(isUnknown)))
+  if (isLeaderless && (isMajority(reporters, group.pids) || !nodes.some(isUnknown)))
     return undefined
   return {
     ...problemOf(finding, group, 'bad'),
     cause: 'unheard',
-    detail: { cause: 'unheard', group: group.name, finding, witnesses },
+    detail: { cause: 'unheard', group: group.name, finding, reporters },
   }
 }
 

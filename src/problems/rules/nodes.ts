@@ -17,7 +17,7 @@ export type NodeDetail = Readonly<
   | { cause: 'duplicate-pid'; endpoints: readonly string[] }
   | { cause: 'no-data' | 'down'; reason: string | undefined }
   | { cause: 'unresponsive' | 'reload-failed' }
-  | { cause: 'hidden'; reason: string | undefined; witnesses: readonly Pid[] }
+  | { cause: 'hidden'; reason: string | undefined; reporters: readonly Pid[] }
   | { cause: 'link-down'; to: Pid; reason: string | undefined; isOneWay: boolean }
   | { cause: 'backlog'; queues: readonly { from: Pid; channel: string | null; count: number }[] }
   | { cause: 'unusable'; reason: string; needsRestart: boolean; isFile?: boolean }
@@ -69,9 +69,9 @@ function absence(node: NodeReport, nodes: readonly NodeReport[]): Found | undefi
     return { ...silent, cause: 'no-data', detail: { cause: 'no-data', reason } }
   if (state === 'unresponsive') return { ...down, detail: { cause: state } }
   if (state !== 'down') return undefined
-  const witnesses = nodes.filter((one) => stateOfLink(one, pid) === 'up').map((one) => one.pid)
-  if (witnesses.length === 0) return { ...down, detail: { cause: state, reason } }
-  return { ...silent, cause: 'hidden', detail: { cause: 'hidden', reason, witnesses } }
+  const reporters = nodes.filter((one) => stateOfLink(one, pid) === 'up').map((one) => one.pid)
+  if (reporters.length === 0) return { ...down, detail: { cause: state, reason } }
+  return { ...silent, cause: 'hidden', detail: { cause: 'hidden', reason, reporters } }
 }
 
 /** Returns one problem for each node that runs, and that others cannot reach. */

@@ -5,7 +5,7 @@ import { groupBy } from '../evidence.ts'
 import type { Diagnosis } from '../problem.ts'
 
 /** One node and its tallies. */
-export interface Witness {
+export interface ReportingNode {
   readonly pid: Pid
   readonly tallies: readonly TallyReport[]
   /** The number of voters in each of its groups. */
@@ -44,15 +44,15 @@ export interface TallyDetail {
 }
 
 /** Returns one problem for each type and name. */
-export function diagnoseTallies(witnesses: readonly Witness[]): Diagnosis<TallyDetail>[] {
-  const found = witnesses.flatMap((witness) =>
-    witness.tallies.flatMap(({ type, name, episode }) => {
+export function diagnoseTallies(nodes: readonly ReportingNode[]): Diagnosis<TallyDetail>[] {
+  const found = nodes.flatMap((node) =>
+    node.tallies.flatMap(({ type, name, episode }) => {
       if (!hasRule(type) || episode === undefined) return []
       const [count, firstAgeMs, lastAgeMs] = episode
       const isBrief = type === 'member-missed' && firstAgeMs - lastAgeMs < MISSED_MS
       if (lastAgeMs > RULES[type].lastsMs || isBrief) return []
-      if (count < leastOf(type, name, witness)) return []
-      return { pid: witness.pid, type, name, count, firstAgeMs, lastAgeMs }
+      if (count < leastOf(type, name, node)) return []
+      return { pid: node.pid, type, name, count, firstAgeMs, lastAgeMs }
     }),
   )
   const restarting = new Set(found.map(({ type, name }) => type === 'peer-restarted' && name))
@@ -76,7 +76,11 @@ function hasRule(type: TallyType): type is keyof typeof RULES {
 }
 
 /** Returns the count from which an episode has no ordinary explanation. */
-function leastOf(type: keyof typeof RULES, name: string, { tallies, voters }: Witness): number {
+function leastOf(
+  type: keyof typeof RULES,
+  name: string,
+  { tallies, voters }: ReportingNode,
+): number {
   const { least } = RULES[type]
   // A rolling restart may bring one leader for each voter.
   if (type === 'leader-changed') return Math.max(least, 1 + (voters.get(name) ?? 0))

@@ -23,7 +23,7 @@ export function wordGroup(diagnosis: Diagnosis<GroupDetail>, nodes: NodesText): 
   const { finding } = detail
   const [owner, predicate, next] = phraseOf(finding, group)
   if (detail.cause === 'unheard') {
-    const text = `On ${nodes(...detail.witnesses)}, the group “${group}” has not heard from a leader, so it cannot accept writes there.`
+    const text = `On ${nodes(...detail.reporters)}, the group “${group}” has not heard from a leader, so it cannot accept writes there.`
     return { text, next: `${capitalized(next)}.` }
   }
   if (detail.cause === 'slow-disks') {

@@ -28,7 +28,7 @@ export function wordNode({ pids, detail }: Diagnosis<NodeDetail>, nodes: NodesTe
       )
     case 'hidden':
       return says(
-        `is reachable from ${nodes(...detail.witnesses)}, but the dashboard cannot reach it${because}`,
+        `is reachable from ${nodes(...detail.reporters)}, but the dashboard cannot reach it${because}`,
       )
     case 'link-down': {
       const back = detail.isOneWay ? ' The opposite direction works.' : ''

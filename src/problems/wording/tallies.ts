@@ -7,11 +7,11 @@ export function wordTally(diagnosis: Diagnosis<TallyDetail>, nodes: NodesText): 
   const { subject: name = '', pids, detail } = diagnosis
   const { cause, counts, spanMs } = detail
   const [most, all] = [Math.max(...counts.values()), sum([...counts.values()])]
-  const witnesses = nodes(...counts.keys())
+  const reporters = nodes(...counts.keys())
   const times = all === 1 ? 'once' : plural(all, 'time')
   const within = all === 1 ? '' : ` in ${duration(Math.max(1_000, spanMs))}`
   const lost = (what: string): Wording => ({
-    text: `A ${what} in the store “${name}” was lost ${times} on ${witnesses}${within}.`,
+    text: `A ${what} in the store “${name}” was lost ${times} on ${reporters}${within}.`,
     next: 'Check for stalls and elections, or raise ttlMs.',
     mark: `lost a ${what}`,
   })
@@ -22,7 +22,7 @@ export function wordTally(diagnosis: Diagnosis<TallyDetail>, nodes: NodesText): 
       mark: 'keeps restarting',
     },
     'link-lost': {
-      text: `The link from ${witnesses} to ${nodes(...pids)} has failed ${most} times${within}.`,
+      text: `The link from ${reporters} to ${nodes(...pids)} has failed ${most} times${within}.`,
       next: 'Check the network, and whether that process freezes.',
       mark: 'link flapping',
     },
@@ -34,34 +34,34 @@ export function wordTally(diagnosis: Diagnosis<TallyDetail>, nodes: NodesText): 
     rejected: {
       text:
         `The schema of the ${name.replace(/ (.*)/s, ' “$1”')} has rejected ` +
-        `${plural(all, 'value')} on ${witnesses}${within}.`,
+        `${plural(all, 'value')} on ${reporters}${within}.`,
       next: 'Check that all nodes use compatible schemas.',
       mark: 'rejects values',
     },
     evicted: {
-      text: `The topic “${name}” has lost ${plural(all, 'retained message')} on ${witnesses}${within}.`,
+      text: `The topic “${name}” has lost ${plural(all, 'retained message')} on ${reporters}${within}.`,
       next: 'Raise its retainBytes.',
       mark: 'evicts values',
     },
     'job-failed': {
-      text: `${describeJob(name)} has failed ${times} on ${witnesses}${within}.`,
+      text: `${describeJob(name)} has failed ${times} on ${reporters}${within}.`,
       next: 'Its subscriber receives the error.',
       mark: 'job fails',
     },
     'stream-failed': {
-      text: `${describeStream(name)} has ended with an error ${times} on ${witnesses}${within}.`,
+      text: `${describeStream(name)} has ended with an error ${times} on ${reporters}${within}.`,
       next: 'Look for the error in the log. The stream stays dead unless it is subscribed to again.',
       mark: 'stream died',
     },
     'lock-lost': lost('lock'),
     'lease-lost': lost('lease'),
     'member-missed': {
-      text: `The store “${name}” has left ${plural(all, 'request')} from ${witnesses} unserved${within}.`,
+      text: `The store “${name}” has left ${plural(all, 'request')} from ${reporters} unserved${within}.`,
       next: 'Check that the name of the group is right, and that a majority of its members runs.',
       mark: 'store not answering',
     },
     'group-replaced': {
-      text: `The store “${name}” has been recreated, so its client on ${witnesses} fails with GROUP_REPLACED.`,
+      text: `The store “${name}” has been recreated, so its client on ${reporters} fails with GROUP_REPLACED.`,
       next: 'Restart that process, or call connectStore again.',
       mark: 'store replaced',
     },
