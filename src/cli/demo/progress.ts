@@ -53,7 +53,7 @@ export function renderBar(received: number, expected: number): string {
   return `${'█'.repeat(full)}${'░'.repeat(BAR_WIDTH - full)} ${Math.floor(fraction * 100)}%`
 }
 
-/** A killed process is the news of the table. */
+/** Colors the state `killed`, which is the most important word of the table. */
 function painted(line: string, out: NodeJS.WriteStream): string {
   return line.replace(/\bkilled\b/, (state) => paint('problem', state, out))
 }

@@ -56,7 +56,7 @@ export type StoreRequest = {
         founding: number | undefined,
         pageBytes: number,
         /** How long the client may wait for the reply. Default: `ANSWER_MS`. */
-        patienceMs?: number,
+        replyTimeoutMs?: number,
       ]
     | undefined
 } & (
@@ -106,7 +106,7 @@ export type PackedAnswer = readonly [PackedRecords, revision: Revision, isPinned
 /** What a member tells a client. A member that cannot serve the request sends only `member`. */
 export interface PackedReply {
   readonly member: readonly [
-    standing: string,
+    replicationState: string,
     founding: number | undefined,
     version: number,
     voters: readonly Pid[],
