@@ -31,9 +31,9 @@ const AN_ADMISSION = oneOf(...ADMISSIONS)
 export interface Greeter {
   /** Where the node listens now, as its peers connect. */
   readonly endpoint: string
-  /** @returns why the asker is refused, if it is */
-  onAsker(asker: Peer, profile: string | undefined): string | undefined
-  profileFor(asker: Peer, profile: string): string
+  /** @returns why the requester is refused, if it is */
+  onMemberRequest(requester: Peer, profile: string | undefined): string | undefined
+  profileFor(requester: Peer, profile: string): string
 }
 
 /** What the answers depend on. */
@@ -74,15 +74,15 @@ export class Admissions {
    * those that may join.
    */
   answer(
-    asker: WireMember,
+    requester: WireMember,
     profile?: string,
     connection: ConnectionId = '',
   ): readonly WireMember[] | string | undefined {
-    if (!this.#limit.allows(this.#countedAs(asker))) return undefined
+    if (!this.#limit.allows(this.#countedAs(requester))) return undefined
     // A node that joins then waits until this one has closed, and does not overlap with its jobs.
     if (this.#parts.greeter !== undefined && this.#parts.isClosing()) return undefined
-    const answer = this.#decide(asker, profile, connection)
-    if (typeof answer !== 'string') this.#limit.count(this.#countedAs(asker))
+    const answer = this.#decide(requester, profile, connection)
+    if (typeof answer !== 'string') this.#limit.count(this.#countedAs(requester))
     return answer
   }
 
@@ -101,23 +101,24 @@ export class Admissions {
    * whether its link moves there, as about a node that is no peer.
    */
   #decide(
-    asker: WireMember,
+    requester: WireMember,
     profile: string | undefined,
     connection: ConnectionId,
   ): readonly WireMember[] | string {
-    const { pid, endpoint } = asker
+    const { pid, endpoint } = requester
     const { config, greeter, endpointOf } = this.#parts
-    // The asker may have no way to another endpoint than the one that it has called.
+    // The requester may have no way to another endpoint than the one that it has called.
     if (greeter !== undefined)
       return (
-        greeter().onAsker({ pid, endpoint }, profile) ?? this.#members(endpointOf?.(connection))
+        greeter().onMemberRequest({ pid, endpoint }, profile) ??
+        this.#members(endpointOf?.(connection))
       )
     // A name of this node is in its list of seeds.
     if (pid === config.pid && endpoint === config.members.get(pid)?.endpoint) return this.#members()
     const present = this.#parts.peers.current.get(pid)
     if (present?.endpoint === endpoint) return this.#members()
     const refusal = this.#refusalOf(
-      present === undefined ? this.#peerOf(asker) : { ...present, endpoint },
+      present === undefined ? this.#peerOf(requester) : { ...present, endpoint },
     )
     return refusal === undefined || present !== undefined ? this.#members() : refusal
   }
@@ -181,7 +182,7 @@ export class Admissions {
     const members: WireMember[] = []
     for (const peer of [...(self === undefined ? [] : [self]), ...peers.current.values()]) {
       if (members.length === MEMBERS_MAX) break
-      // The answer has no field for the mark, so the asker would count an occasional client.
+      // The answer has no field for the mark, so the requester would count an occasional client.
       if (peer.occasional || isGone(peer)) continue
       members.push({ pid: peer.pid, endpoint: peer.endpoint, publicKeys: publicKeysOf(peer) })
     }

@@ -29,7 +29,7 @@ import { systemError } from '../../common/base/system-error.ts'
 import { provesPids } from '../../common/model/endpoint.ts'
 
 /**
- * How long a question waits for its answer. Counted in ticks, so that a blocked event loop here
+ * How long a request waits for its answer. Counted in ticks, so that a blocked event loop here
  * does not cause a timeout.
  */
 const TIMEOUT_SECONDS = 5
@@ -58,8 +58,8 @@ export interface Greeting {
   readonly profile: string
 }
 
-/** The node that asks. */
-export interface AskerParts {
+/** The parts of a node that its requests for the members need. */
+export interface MemberRequestParts {
   readonly config: NodeConfig
   readonly environment: Environment
   readonly transport: Transport
@@ -78,7 +78,7 @@ export interface AskerParts {
  * @returns errors with `NOT_ADMITTED` or `NO_ANSWER`
  * @throws ClusterError `INVALID_ARGUMENT`
  */
-export function askMembers(parts: AskerParts, seed: Seed): Observable<Peers> {
+export function askMembers(parts: MemberRequestParts, seed: Seed): Observable<Peers> {
   const { config } = parts
   // The same list of seeds can be given to every node, the seeds among them.
   if (typeof seed?.endpoint === 'string' && listensAt(seed.endpoint, config)) {
@@ -97,7 +97,7 @@ export function askMembers(parts: AskerParts, seed: Seed): Observable<Peers> {
  *
  * @returns errors with `NOT_ADMITTED` or `NO_ANSWER`
  */
-export function askAsStranger(parts: AskerParts, endpoint: string): Observable<Answer> {
+export function askAsStranger(parts: MemberRequestParts, endpoint: string): Observable<Answer> {
   if (!mayDial(endpoint, parts.config)) {
     const problem = `node ${parts.config.pid} does not connect to ${endpoint}: it is not local, and this node has no secret`
     return throwError(() => new ClusterError('NO_ANSWER', problem))
@@ -136,7 +136,7 @@ function derived(keys: NodeKeys, pair: 'pair' | 'listenerPair'): readonly Connec
 
 /** Tries the next keys where the first are refused. */
 function askInTurn(
-  parts: AskerParts,
+  parts: MemberRequestParts,
   seed: Seed,
   [security, ...others]: readonly (ConnectionSecurity | undefined)[],
 ): Observable<Answer> {
@@ -155,7 +155,7 @@ function askInTurn(
 }
 
 function askOnce(
-  { config, environment, transport, incarnation, greeting, link }: AskerParts,
+  { config, environment, transport, incarnation, greeting, link }: MemberRequestParts,
   { endpoint, pid: to }: Seed & { readonly pid?: Pid },
   security: ConnectionSecurity | undefined,
 ): Observable<Answer> {
@@ -238,7 +238,7 @@ function askOnce(
  * key of a peer that this node has already, nor name its address or its key for another pid: that
  * would push the peer out, and the next answer could give its pid another key.
  */
-function peersOf(parts: AskerParts, members: readonly WireMember[]): Observable<Peers> {
+function peersOf(parts: MemberRequestParts, members: readonly WireMember[]): Observable<Peers> {
   const { config, environment, peers } = parts
   const present = peers()
   const isListed = config.keys?.isDerived === false

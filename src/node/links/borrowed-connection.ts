@@ -1,8 +1,8 @@
-/** Lets a question for the members share the connection of a link, which saves a handshake. */
+/** Lets a request for the members share the connection of a link, which saves a handshake. */
 import type { Connection, ConnectionHandler, Frame } from '../../common/ports/transport.ts'
 import type { LinkConnection } from './link-connection.ts'
 
-/** The open connection of a question that has been answered, which a new link may take over. */
+/** The open connection of a member request that has been answered, which a new link may take over. */
 export interface SpareConnection {
   readonly endpoint: string
   readonly connection: LinkConnection
@@ -11,7 +11,7 @@ export interface SpareConnection {
   isTaken: boolean
 }
 
-/** The questions on the connection of one link. Each picks its answer by the nonce. */
+/** The member requests on the connection of one link. Each picks its answer by the nonce. */
 export class Borrowers {
   readonly #handlers = new Set<Pick<ConnectionHandler, 'frame'>>()
 

@@ -102,7 +102,7 @@ export class LinkDriver implements ConnectionHandler {
   #closed = false
   /** An open connection to use instead of dialling. It is set only during `add`. */
   #spare: SpareConnection | undefined
-  /** The questions for the members that share the connection; undefined before the first. */
+  /** The requests for the members that share the connection; undefined before the first. */
   #borrowers: Borrowers | undefined
 
   /** @param onLag called when this process stalled for `lagMs` */
@@ -191,7 +191,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#flusher.schedule()
   }
 
-  /** Lends the open connection to a question for the members. */
+  /** Lends the open connection to a request for the members. */
   lend(handler: Pick<ConnectionHandler, 'frame'>): Connection {
     const connection = this.#connection
     return (this.#borrowers ??= new Borrowers()).add(handler, (frame) => {

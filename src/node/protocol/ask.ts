@@ -1,6 +1,6 @@
 /**
  * The step of a node that asks a listener for the members of the cluster, on a connection of its
- * own or on that of its link. `receiver/askers.ts` is the other end.
+ * own or on that of its link. `receiver/member-requests.ts` is the other end.
  */
 import type { Frame } from '../../common/ports/transport.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
@@ -54,13 +54,13 @@ export function createAsking(node: Omit<Asking, 'nonce' | 'members'>): Asking {
   return { ...node, nonce: 0, members: [] }
 }
 
-/** Applies one event. Ignores frames that answer no question of this node. */
+/** Applies one event. Ignores frames that answer no request of this node. */
 export function stepAsking(
   asking: Asking,
   event: AskingEvent,
   context: StepContext,
 ): readonly [Asking, readonly AskingEffect[]] {
-  if (event.type === 'opened') return [asking, [sendQuestion(asking, context)]]
+  if (event.type === 'opened') return [asking, [sendRequest(asking, context)]]
   const { frame } = event
   switch (frame.type) {
     case 'challenge':
@@ -75,7 +75,7 @@ export function stepAsking(
       if (frame.nonce !== asking.nonce && frame.nonce !== 0) return [asking, []]
       return [asking, [{ type: 'refused', detail: `${frame.reason}: ${frame.detail}` }]]
     case 'welcome':
-      // It does not know the flag, and has taken the question for an offer.
+      // It does not know the flag, and has taken the request for an offer.
       return [
         asking,
         [{ type: 'refused', detail: 'that node runs an older release, which cannot provide it' }],
@@ -87,7 +87,7 @@ export function stepAsking(
   }
 }
 
-function sendQuestion(asking: Asking, context: StepContext): AskingEffect {
+function sendRequest(asking: Asking, context: StepContext): AskingEffect {
   asking.nonce = randomNonce(context)
   const { cluster, endpoint, nonce } = asking
   const keyed = asking.keys !== undefined

@@ -77,16 +77,16 @@ export interface BatchConsumer {
 }
 
 /** Answers nodes that ask for the members: with them, with a refusal, or not at all. */
-export interface AskerConsumer {
+export interface MemberRequestHandler {
   /** Returns whether a pid that is no peer could be admitted. */
   mayAdmit(pid: Pid): boolean
   answer(
-    asker: WireMember,
+    requester: WireMember,
     profile?: string,
     connection?: ConnectionId,
   ): readonly WireMember[] | string | undefined
-  /** Returns the profile for an asker that has given its own, and has just been answered. */
-  profileFor?(asker: WireMember, profile: string): string | undefined
+  /** Returns the profile for a requester that has given its own, and has just been answered. */
+  profileFor?(requester: WireMember, profile: string): string | undefined
 }
 
 /** Learns which incarnations connect to this node, and what their DATA acknowledges. */
@@ -130,7 +130,7 @@ export class ReceiverDriver {
   readonly #budgets = new ReceiverBudgets()
   #receiver: Receiver
   #inbox: BatchConsumer | undefined
-  #askers: AskerConsumer | undefined
+  #memberRequests: MemberRequestHandler | undefined
   #heard: Set<ConnectionId | undefined> | undefined
   /** The connections whose frames may still be on the way without a handshake, until a new HELLO. */
   #excused: Map<ConnectionId, true> | undefined
@@ -168,16 +168,16 @@ export class ReceiverDriver {
   }
 
   /** Passes the batches of all senders to the inbox. */
-  start(inbox: BatchConsumer, askers?: AskerConsumer): void {
+  start(inbox: BatchConsumer, memberRequests?: MemberRequestHandler): void {
     this.#inbox = inbox
-    this.#askers = askers
+    this.#memberRequests = memberRequests
   }
 
   /** Adds the keys of the node, and the check of its callers, to the options of a binding. */
   withSecurity(options: BindOptions): BindOptions {
     const { keys, cluster, pid } = this.#receiver
     const admitsPid = (caller: Pid): boolean =>
-      this.#receiver.members.has(caller) || this.#askers?.mayAdmit(caller) === true
+      this.#receiver.members.has(caller) || this.#memberRequests?.mayAdmit(caller) === true
     if (keys === undefined) return { ...options, admitsPid }
     const admits = (publicKey: Uint8Array): boolean => admitsKey(this.#receiver, publicKey)
     const security = { keys: keys.listenerPair, domain: `${cluster} ${pid}`, admits }
@@ -186,12 +186,12 @@ export class ReceiverDriver {
 
   /** Returns whether a connection has sent this receiver a valid HELLO. */
   knows(connection: ConnectionId): boolean {
-    return this.#receiver.handshakes.has(connection) || this.#receiver.askers.has(connection)
+    return this.#receiver.handshakes.has(connection) || this.#receiver.requesting.has(connection)
   }
 
   /** The connections that have sent this receiver a valid HELLO. */
   get connections(): readonly ConnectionId[] {
-    return [...this.#receiver.handshakes.keys(), ...this.#receiver.askers.keys()]
+    return [...this.#receiver.handshakes.keys(), ...this.#receiver.requesting.keys()]
   }
 
   /** Asks an unknown connection for a HELLO. */
@@ -383,11 +383,11 @@ export class ReceiverDriver {
   }
 
   #countAnswers(event: ReceiverEvent, effects: readonly ReceiverEffect[]): void {
-    const asker = event.type === 'frame' && event.frame.type !== 'data' && event.connection
+    const requester = event.type === 'frame' && event.frame.type !== 'data' && event.connection
     for (const effect of effects) {
       if (effect.type !== 'send') continue
       const { connection, frame } = effect
-      const isAnswer = connection === asker
+      const isAnswer = connection === requester
       if (!isAnswer && effect.hasRejections !== true) continue
       const budget = isAnswer ? this.#budgets.control : this.#budgets.rejections
       budget.spend(connection, frame[0]?.length ?? 0, this.#environment.monotonicMs())
@@ -425,12 +425,13 @@ export class ReceiverDriver {
       this.#senders.senderAccepted(effect.pid, effect.incarnation)
       this.#onCall?.()
     } else if (effect.type === 'asked') {
-      const { question } = effect
-      const { asker, profile: theirs } = question
-      const answer = this.#askers?.answer(asker, theirs, question.connection)
+      const { request } = effect
+      const { requester, profile: theirs } = request
+      const answer = this.#memberRequests?.answer(requester, theirs, request.connection)
       if (answer === undefined) return
-      const profile = theirs === undefined ? undefined : this.#askers?.profileFor?.(asker, theirs)
-      this.#queue.run({ type: 'answer', question, answer, profile })
+      const profile =
+        theirs === undefined ? undefined : this.#memberRequests?.profileFor?.(requester, theirs)
+      this.#queue.run({ type: 'answer', request, answer, profile })
     } else this.#events.next(effect)
   }
 

@@ -137,8 +137,8 @@ export class PeerOutbox implements SessionObserver {
     return status === 'established' && (accepts.features & FEATURE.channels) === 0
   }
 
-  /** The link, if its peer is connected and accepts questions for the members on it. */
-  get linkForQuestions(): LinkDriver | undefined {
+  /** The link, if its peer is connected and accepts requests for the members on it. */
+  get linkForMemberRequests(): LinkDriver | undefined {
     const answers = (this.accepts.features & FEATURE.profiles) !== 0
     return answers && this.connectedTo !== undefined ? this.#link : undefined
   }

@@ -162,7 +162,7 @@ describe.each(Object.entries(securities))('a node that asks %s', (_, { options, 
     open(1, [3])
     const three = open(3, [])
     const results: unknown[] = []
-    // More questions than are answered in a second.
+    // More requests than are answered in a second.
     for (let asked = 0; asked < 9; asked++) {
       const error = ({ code }: { readonly code: string }): unknown => results.push(code)
       three.askMembers(peerOf(1)).subscribe({ next: () => results.push('answered'), error })

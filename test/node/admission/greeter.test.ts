@@ -30,7 +30,7 @@ function setUp(greeter?: Greeter, state = { isClosing: false }) {
 
 const greeter: Greeter = {
   endpoint: 'tcp://moved:1',
-  onAsker: ({ pid, endpoint }, profile) =>
+  onMemberRequest: ({ pid, endpoint }, profile) =>
     profile === 'stranger' ? `no ${pid} at ${endpoint}` : undefined,
   profileFor: ({ pid, endpoint }, profile) => `${profile} of ${pid} at ${endpoint}`,
 }

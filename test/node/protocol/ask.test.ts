@@ -1,4 +1,4 @@
-/** The two ends of a question for the members, step by step, and what they do not fall for. */
+/** The two ends of a request for the members, step by step, and what they do not fall for. */
 import { describe, expect, it } from 'vitest'
 import type { Asking, AskingEffect } from '../../../src/node/protocol/ask.ts'
 import type { Incarnation } from '../../../src/common/model/envelope.ts'
@@ -44,7 +44,7 @@ function seed(admitsOthers = true): Receiver {
   return receiver
 }
 
-function asker(pid: Pid, keys = keysOf(pid)): Asking {
+function requester(pid: Pid, keys = keysOf(pid)): Asking {
   const { endpoint } = peerOf(pid)
   const listenerKey = pairOf(1).publicKey
   const identity = { cluster: 'lab', pid, incarnation: incarnationOf(pid), endpoint }
@@ -57,29 +57,29 @@ const framesOf = (effects: readonly (ReceiverEffect | AskingEffect)[]): WireFram
 /** Passes the frames of one end to the other, and returns what is neither sent nor answered. */
 function exchange(receiver: Receiver, asking: Asking, alter = (frame: WireFrame) => frame) {
   const rest: (ReceiverEffect | AskingEffect)[] = []
-  let [, fromAsker] = stepAsking(asking, { type: 'opened' }, context)
-  while (fromAsker.length > 0) {
-    const answers = framesOf(fromAsker).flatMap((frame) => {
+  let [, fromRequester] = stepAsking(asking, { type: 'opened' }, context)
+  while (fromRequester.length > 0) {
+    const answers = framesOf(fromRequester).flatMap((frame) => {
       const event = { type: 'frame', connection: 'a', frame: alter(frame) } as const
       const [, effects] = stepReceiver(receiver, event, context)
       rest.push(...effects.filter(({ type }) => type !== 'send'))
       return framesOf(effects)
     })
-    fromAsker = answers.flatMap((frame) => stepAsking(asking, { type: 'frame', frame }, context)[1])
-    rest.push(...fromAsker.filter(({ type }) => type !== 'send'))
+    fromRequester = answers.flatMap((frame) => stepAsking(asking, { type: 'frame', frame }, context)[1])
+    rest.push(...fromRequester.filter(({ type }) => type !== 'send'))
   }
   return rest
 }
 
-describe('a question for the members', () => {
+describe('a request for the members', () => {
   it('reaches the application with the proven key, and is answered in several frames', () => {
     const receiver = seed()
-    const asking = asker(3)
+    const asking = requester(3)
     const [asked] = exchange(receiver, asking)
     const { pid, endpoint } = peerOf(3)
     const publicKeys = [pairOf(3).publicKey]
-    expect(asked).toMatchObject({ question: { asker: { pid, endpoint, publicKeys } } })
-    if (asked?.type !== 'asked') throw new Error('expected a question')
+    expect(asked).toMatchObject({ request: { requester: { pid, endpoint, publicKeys } } })
+    if (asked?.type !== 'asked') throw new Error('expected a request')
     const answer: WireMember[] = Array.from({ length: 600 }, (_, index) => ({
       pid: index,
       endpoint: `tcp://node-${index}:7000`,
@@ -87,7 +87,7 @@ describe('a question for the members', () => {
     }))
     const [, effects] = stepReceiver(
       receiver,
-      { type: 'answer', question: asked.question, answer },
+      { type: 'answer', request: asked.request, answer },
       context,
     )
     const frames = framesOf(effects)
@@ -103,7 +103,7 @@ describe('a question for the members', () => {
     ['another incarnation', 3, { incarnation: incarnationOf(4) }],
     ['the key of another node for a member', 2, { publicKey: pairOf(3).publicKey }],
   ])('is refused with %s, before the application is asked', (_, pid, change) => {
-    const effects = exchange(seed(), asker(pid), (frame) =>
+    const effects = exchange(seed(), requester(pid), (frame) =>
       frame.type === 'proof'
         ? { ...frame, offers: frame.offers.map((offer) => ({ ...offer, ...change })) }
         : frame,
@@ -115,7 +115,7 @@ describe('a question for the members', () => {
   })
 
   it('is refused by a node without `admit`, which lists no peers to a stranger', () => {
-    expect(exchange(seed(false), asker(3))).toEqual([
+    expect(exchange(seed(false), requester(3))).toEqual([
       expect.objectContaining({ type: 'refused-peer', pid: 3, reason: 'not-a-member' }),
       { type: 'refused', detail: 'not-a-member: node 1 does not admit node 3' },
     ])
@@ -123,8 +123,8 @@ describe('a question for the members', () => {
 
   it('is asked once per connection, which carries no sessions', () => {
     const receiver = seed()
-    expect(exchange(receiver, asker(3))).toMatchObject([{ type: 'asked' }])
-    expect(exchange(receiver, asker(3))).toEqual([])
+    expect(exchange(receiver, requester(3))).toMatchObject([{ type: 'asked' }])
+    expect(exchange(receiver, requester(3))).toEqual([])
     const hello = { type: 'hello', version: 2, nonce: 5, cluster: 'lab', to: 1 } as const
     const frame = { ...hello, ...PLAIN_HELLO, keyed: true, offers: [] }
     const event = { type: 'frame', connection: 'a', frame } as const
@@ -135,20 +135,20 @@ describe('a question for the members', () => {
 
   it('keeps an endpoint and a challenge of the last 1,024 connections', () => {
     const receiver = seed()
-    const [, effects] = stepAsking(asker(3), { type: 'opened' }, context)
+    const [, effects] = stepAsking(requester(3), { type: 'opened' }, context)
     const [frame] = framesOf(effects)
     if (frame?.type !== 'hello') throw new Error('expected HELLO')
     const long = { ...frame, endpoint: 'x'.repeat(60_000) }
     for (let index = 0; index < 2_000; index++) {
       stepReceiver(receiver, { type: 'frame', connection: `${index}`, frame: long }, context)
     }
-    expect([receiver.askers.size, receiver.askers.get('1999')?.endpoint]).toEqual([1_024, ''])
+    expect([receiver.requesting.size, receiver.requesting.get('1999')?.endpoint]).toEqual([1_024, ''])
     expect(receiver.handshakes.size).toBe(0)
   })
 
   it('proves nothing to a listener that repeats the challenge of a third node', () => {
     // The asking node knows node 2, too: its key alone must not suffice.
-    const asking = asker(3, keysOf(3, 1, 2))
+    const asking = requester(3, keysOf(3, 1, 2))
     const [, [hello]] = stepAsking(asking, { type: 'opened' }, context)
     expect(hello?.type).toBe('send')
     const { nonce } = asking
@@ -159,7 +159,7 @@ describe('a question for the members', () => {
   })
 
   it('takes 4,096 members of a listener that never ends', () => {
-    const asking = asker(3)
+    const asking = requester(3)
     stepAsking(asking, { type: 'opened' }, context)
     const members = Array.from({ length: 1_024 }, (_, pid) => ({
       pid,

@@ -7,12 +7,12 @@ const ABANDONED_MS = 10_000
 
 /** Returns the connections that carry no session, and have been silent for `ABANDONED_MS`. */
 export function abandonedConnections(
-  { askers, handshakes, sessions }: Receiver,
+  { requesting, handshakes, sessions }: Receiver,
   nowMs: number,
 ): ConnectionId[] {
   const silentSinceMs = nowMs - ABANDONED_MS
   const abandoned: ConnectionId[] = []
-  for (const [connection, { askedMs }] of askers) {
+  for (const [connection, { askedMs }] of requesting) {
     if (askedMs <= silentSinceMs && !handshakes.has(connection)) abandoned.push(connection)
   }
   for (const [connection, { heardMs, pids }] of handshakes) {

@@ -35,7 +35,7 @@ import {
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { remember } from '../../../common/base/remember.ts'
-import { onAskerFrame, onQuestion, possibleEndpoint } from './askers.ts'
+import { onRequesterFrame, onMemberRequest, possibleEndpoint } from './member-requests.ts'
 import { inviteLater, recallFormer, refuse, refuseSessions, reportRefusal } from './refuse.ts'
 import { UNOPENED } from './receiver-state.ts'
 import { askAgain, checkClaims, refuseOlder, reportClaim } from './claims.ts'
@@ -58,24 +58,24 @@ const UNKNOWN_INCARNATION = '0000000000000000' as Incarnation
  * decoded.
  */
 export function isExpected(
-  { askers, handshakes, sessions }: Receiver,
+  { requesting, handshakes, sessions }: Receiver,
   connection: ConnectionId,
   type: number | undefined,
 ): boolean {
   const pids = handshakes.get(connection)?.pids
   if (type === FRAME_TYPE.data) return pids?.some((pid) => sessions.has(pid)) === true
-  return type === FRAME_TYPE.hello || pids !== undefined || askers.has(connection)
+  return type === FRAME_TYPE.hello || pids !== undefined || requesting.has(connection)
 }
 
 /** Requires a HELLO in answer to a frame that is not `isExpected`. */
 export function onUnexpectedFrame(
-  { askers, handshakes }: Receiver,
+  { requesting, handshakes }: Receiver,
   connection: ConnectionId,
   effects: ReceiverEffect[],
 ): void {
   // A sender whose sessions have ended knows it from an earlier REFUSED, or has left.
   const hadSessions = (handshakes.get(connection)?.pids.length ?? 0) > 0
-  if (!askers.has(connection) && !hadSessions) requireHello(connection, effects)
+  if (!requesting.has(connection) && !hadSessions) requireHello(connection, effects)
 }
 
 /** Applies one frame of a sender. */
@@ -86,8 +86,8 @@ export function onCallerFrame(
   context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
-  if (receiver.askers.has(connection)) {
-    onAskerFrame(receiver, connection, given, context, effects)
+  if (receiver.requesting.has(connection)) {
+    onRequesterFrame(receiver, connection, given, context, effects)
     return
   }
   const nowMs = context.monotonicMs?.() ?? 0
@@ -229,7 +229,7 @@ function onHello(
     const detail = 'this connection belongs to another channel'
     refuse(connection, { ...linkRefusal, reason: 'wrong-cluster', detail }, effects)
   } else if (frame.asks) {
-    onQuestion(receiver, connection, frame, context, effects)
+    onMemberRequest(receiver, connection, frame, context, effects)
   } else {
     const { challenge } = rememberConnection(receiver, connection, frame, context)
     if (receiver.keys === undefined || challenge === undefined) {

@@ -53,7 +53,7 @@ export interface Receiver {
    */
   readonly leftBuffers: Map<Pid, PidBuffer>
   /** The connections that have asked for the members, oldest first. They carry no sessions. */
-  readonly askers: Map<ConnectionId, Asker>
+  readonly requesting: Map<ConnectionId, RequestingConnection>
   /** Where pids were refused: there they get `hello-required` once they are members. */
   readonly refusedPeers: Map<Pid, readonly ConnectionId[]>
   /** The last reported refusal of each pid: a refused node offers again and again. */
@@ -87,7 +87,7 @@ export interface Handshake {
 }
 
 /** A connection that has asked for the members. */
-export interface Asker {
+export interface RequestingConnection {
   /** Where the node that asks listens. */
   readonly endpoint: string
   readonly askedMs: number
@@ -127,9 +127,9 @@ export type ReceiverEvent =
   /** Answers an `asked`: with the members, or with a refusal, which says why. */
   | {
       readonly type: 'answer'
-      readonly question: Question
+      readonly request: MemberRequest
       readonly answer: readonly WireMember[] | string
-      /** Answers the profile of the question. */
+      /** Answers the profile of the request. */
       readonly profile?: string | undefined
     }
   /**
@@ -164,11 +164,11 @@ export type ReceiverEvent =
   | { readonly type: 'bye' }
 
 /** A proven node asks for the members. */
-export interface Question {
+export interface MemberRequest {
   readonly connection: ConnectionId
   readonly nonce: number
   /** The node that asks, with the key that it has proven. */
-  readonly asker: WireMember
+  readonly requester: WireMember
   readonly profile?: string | undefined
 }
 
@@ -193,7 +193,7 @@ export type ReceiverEffect =
   /** A sender has opened a session: it is the present incarnation of its pid. */
   | { readonly type: 'accepted-sender'; readonly pid: Pid; readonly incarnation: Incarnation }
   /** An `answer` may follow. */
-  | { readonly type: 'asked'; readonly question: Question }
+  | { readonly type: 'asked'; readonly request: MemberRequest }
   | {
       readonly type: 'refused-peer'
       readonly pid: Pid
@@ -225,7 +225,7 @@ export function createReceiver(
     handshakes: new Map(),
     sessions: new Map(),
     leftBuffers: new Map(),
-    askers: new Map(),
+    requesting: new Map(),
     refusedPeers: new Map(),
     reportedRefusals: new Map(),
     paused: false,

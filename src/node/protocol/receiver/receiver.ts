@@ -16,7 +16,7 @@ import {
 } from '../session/inbound-session.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { flushAcks, scheduleAck, scheduleReport, sendBye, sendTaken } from './acks.ts'
-import { answerQuestion } from './askers.ts'
+import { answerMemberRequest } from './member-requests.ts'
 import { onCallerFrame, onUnexpectedFrame } from './caller-frames.ts'
 import { disconnectFormerKeys } from './receiver-keys.ts'
 import { recallFormer, refuse, refuseSessions } from './refuse.ts'
@@ -69,7 +69,7 @@ export function stepReceiver(
       removeMember(receiver, event.pid, effects)
       break
     case 'answer':
-      answerQuestion(receiver, event.question, event.answer, effects, event.profile)
+      answerMemberRequest(receiver, event.request, event.answer, effects, event.profile)
       break
     case 'settled': {
       const { session, count, bytes, rejections } = event
@@ -104,11 +104,11 @@ export function stepReceiver(
 
 /** Keeps the sessions of the connection until their senders connect again. */
 function onDisconnected(
-  { askers, handshakes, sessions }: Receiver,
+  { requesting, handshakes, sessions }: Receiver,
   connection: ConnectionId,
   effects: ReceiverEffect[],
 ): void {
-  if (askers.delete(connection) && !handshakes.has(connection)) return
+  if (requesting.delete(connection) && !handshakes.has(connection)) return
   // The sessions of a forgotten connection are unknown: check all.
   for (const pid of handshakes.get(connection)?.pids ?? sessions.keys()) {
     const session = sessions.get(pid)

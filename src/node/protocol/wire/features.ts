@@ -16,7 +16,7 @@ export const FEATURE = {
   taken: 32,
   /** HELLO may name a channel. */
   channels: 64,
-  /** A question for the members may carry a profile, and share a connection with sessions. */
+  /** A request for the members may carry a profile, and share a connection with sessions. */
   profiles: 128,
 } as const
 

@@ -347,7 +347,7 @@ export interface MembersFrame {
   /** Whether another MEMBERS follows. */
   readonly more: boolean
   readonly members: readonly WireMember[]
-  /** Answers the profile of the question. The connection may then carry sessions. */
+  /** Answers the profile of the member request. The connection may then carry sessions. */
   readonly profile?: string | undefined
 }
 

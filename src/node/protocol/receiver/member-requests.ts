@@ -12,7 +12,7 @@ import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type { HelloFrame, SessionOffer, WireFrame, WireMember } from '../wire/frames.ts'
 import type { Pid } from '../../../common/model/pid.ts'
-import type { Question, Receiver, ReceiverContext, ReceiverEffect } from './receiver-state.ts'
+import type { MemberRequest, Receiver, ReceiverContext, ReceiverEffect } from './receiver-state.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { isHolder } from '../proof.ts'
@@ -29,32 +29,37 @@ export function possibleEndpoint(endpoint: string): string {
 }
 
 /** The oldest connection beyond this is forgotten: its proof is answered with `hello-required`. */
-const ASKERS_MAX = 1_024
+const REQUESTING_CONNECTIONS_MAX = 1_024
 /** A frame then has at most 140 KB, even while every key is rotated. */
 const MEMBERS_PER_FRAME = 256
 
 /** Applies a HELLO that asks for the members, after the checks that every HELLO passes. */
-export function onQuestion(
+export function onMemberRequest(
   receiver: Receiver,
   connection: ConnectionId,
   { nonce, endpoint, offers, profile }: HelloFrame,
   context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
-  const { askers, keys, pid, incarnation } = receiver
+  const { requesting, keys, pid, incarnation } = receiver
   const known = possibleEndpoint(endpoint)
-  const asker = offers[0] && { pid: offers[0].pid, endpoint: known, publicKeys: EMPTY_LIST }
+  const requester = offers[0] && { pid: offers[0].pid, endpoint: known, publicKeys: EMPTY_LIST }
   if (profile !== undefined && receiver.handshakes.has(connection)) {
-    const isProven = asker && receiver.sessions.get(asker.pid)?.connection === connection
-    if (isProven) ask(receiver, { connection, nonce, profile }, asker, effects)
+    const isProven = requester && receiver.sessions.get(requester.pid)?.connection === connection
+    if (isProven) ask(receiver, { connection, nonce, profile }, requester, effects)
     return
   }
   const challenge = keys === undefined ? undefined : context.challenge()
   const askedMs = context.monotonicMs?.() ?? 0
-  remember(askers, connection, { endpoint: known, askedMs, challenge, profile }, ASKERS_MAX)
+  remember(
+    requesting,
+    connection,
+    { endpoint: known, askedMs, challenge, profile },
+    REQUESTING_CONNECTIONS_MAX,
+  )
   if (keys === undefined || challenge === undefined) {
     if (refuseOlder(receiver, connection, nonce, offers[0], context, effects)) return
-    ask(receiver, { connection, nonce, profile }, asker, effects)
+    ask(receiver, { connection, nonce, profile }, requester, effects)
     return
   }
   const { publicKey } = keys.pair
@@ -66,19 +71,19 @@ export function onQuestion(
  * Applies a frame of a connection that has asked: its first PROOF. Ignores every other one, and
  * computes nothing for a node that is refused in any case.
  */
-export function onAskerFrame(
+export function onRequesterFrame(
   receiver: Receiver,
   connection: ConnectionId,
   frame: WireFrame,
   context: ReceiverContext,
   effects: ReceiverEffect[],
 ): void {
-  const asker = receiver.askers.get(connection)
+  const requester = receiver.requesting.get(connection)
   const { keys, cluster, pid: to, incarnation: toIncarnation } = receiver
-  if (frame.type !== 'proof' || asker?.challenge === undefined || keys === undefined) return
-  const { challenge, endpoint, profile } = asker
+  if (frame.type !== 'proof' || requester?.challenge === undefined || keys === undefined) return
+  const { challenge, endpoint, profile } = requester
   const { nonce } = frame
-  asker.challenge = undefined
+  requester.challenge = undefined
   const [offer] = frame.offers
   const recipient = { cluster, challenge, to, toIncarnation }
   if (offer && mayAsk(receiver, offer.pid) && !isHolder(keys, offer, recipient)) {
@@ -92,7 +97,10 @@ export function onAskerFrame(
   }
 }
 
-/** A question moves the peer to the asker's address, which a superseded process must not do. */
+/**
+ * Refuses the request of a superseded process, and returns whether it did. A request moves the peer
+ * to the requester's address, which such a process must not do.
+ */
 function refuseOlder(
   receiver: Receiver,
   connection: ConnectionId,
@@ -113,20 +121,20 @@ function refuseOlder(
 
 function ask(
   receiver: Receiver,
-  hello: Omit<Question, 'asker'>,
-  asker: WireMember | undefined,
+  hello: Omit<MemberRequest, 'requester'>,
+  requester: WireMember | undefined,
   effects: ReceiverEffect[],
 ): void {
-  if (asker === undefined) {
+  if (requester === undefined) {
     effects.push({
       type: 'bad-frame',
       detail: 'a node asked for the member list without giving its pid',
     })
     return
   }
-  const question = { ...hello, asker }
-  if (mayAsk(receiver, asker.pid)) effects.push({ type: 'asked', question })
-  else answerQuestion(receiver, question, `it is not a peer of node ${receiver.pid}`, effects)
+  const request = { ...hello, requester }
+  if (mayAsk(receiver, requester.pid)) effects.push({ type: 'asked', request })
+  else answerMemberRequest(receiver, request, `it is not a peer of node ${receiver.pid}`, effects)
 }
 
 function mayAsk({ members, admitsOthers }: Receiver, pid: Pid): boolean {
@@ -138,9 +146,9 @@ function mayAsk({ members, admitsOthers }: Receiver, pid: Pid): boolean {
  *
  * @param answer the members, or why the node is refused
  */
-export function answerQuestion(
+export function answerMemberRequest(
   receiver: Receiver,
-  { connection, nonce, asker: { pid, endpoint } }: Question,
+  { connection, nonce, requester: { pid, endpoint } }: MemberRequest,
   answer: readonly WireMember[] | string,
   effects: ReceiverEffect[],
   profile?: string,
@@ -149,12 +157,12 @@ export function answerQuestion(
     // The reason is for this node only: it may name a peer.
     const refusal = `node ${receiver.pid} does not admit node ${pid}`
     refuse(connection, { nonce, pids: [pid], reason: 'not-a-member', detail: refusal }, effects)
-    const asker = `node ${pid} at ${JSON.stringify(endpoint)}`
-    const detail = `${asker} was denied the member list: ${answer}`
+    const requester = `node ${pid} at ${JSON.stringify(endpoint)}`
+    const detail = `${requester} was denied the member list: ${answer}`
     reportRefusal(receiver, pid, 'not-a-member', detail, effects)
     return
   }
-  if (profile !== undefined) receiver.askers.delete(connection)
+  if (profile !== undefined) receiver.requesting.delete(connection)
   for (let from = 0; from === 0 || from < answer.length; from += MEMBERS_PER_FRAME) {
     const members = answer.slice(from, from + MEMBERS_PER_FRAME)
     const more = from + MEMBERS_PER_FRAME < answer.length
