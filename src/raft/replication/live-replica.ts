@@ -60,7 +60,7 @@ import { ReadOnlySubject } from '../../common/handlers/read-only-subject.ts'
 import type { RelayedCommands } from './commands/relayed-commands.ts'
 import { ReplicaCommands } from './commands/replica-commands.ts'
 import { ReplicaDisk } from './state/replica-disk.ts'
-import { ReplicaLife } from './replica-life.ts'
+import { ReplicaLifecycle } from './replica-lifecycle.ts'
 import { ReplicaMonitor } from './health/replica-monitor.ts'
 import type { ReplicaReport } from './admin/report.ts'
 import { SLOW_LINK_MS } from './health/replica-problems.ts'
@@ -130,12 +130,12 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
   readonly #driver: ReplicaDriver
   readonly #commands: ReplicaCommands<State, Command, Result>
   readonly #condition: ReplicaCondition
-  readonly #life: ReplicaLife
+  readonly #lifecycle: ReplicaLifecycle
   readonly #peers: MemberPeers
   readonly #changes: ChangeRequests
   readonly #guard: LateGuard
   readonly #reads = new ReplicaReads({
-    hasState: () => this.#life.end === undefined && this.hasState,
+    hasState: () => this.#lifecycle.end === undefined && this.hasState,
     onLocalRead: () => {
       if (this.mayBeStale)
         this.#condition.warnOnce(`has not found a leader since its crash, so ${STALE_READS}`)
@@ -162,7 +162,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#mailbox = mailbox
     this.#scheduler = scheduler
     this.#tuning = tuning
-    this.#guard = lateGuard(servicesOf(mailbox)?.late, () => this.#life.end !== undefined)
+    this.#guard = lateGuard(servicesOf(mailbox)?.late, () => this.#lifecycle.end !== undefined)
     this.#condition = new ReplicaCondition({
       ...{ mailbox, group },
       nowMs: () => scheduler.now(),
@@ -170,7 +170,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       problems: () => this.#monitor?.problems,
       figures: () => this.#figures(),
     })
-    this.#life = new ReplicaLife({
+    this.#lifecycle = new ReplicaLifecycle({
       ...{ group, scheduler, handOverMs: electionTimeoutMs },
       onEnding: () => (this.isLive = false),
       handOver: () => this.#handOver(),
@@ -205,7 +205,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.relayed = this.#commands.relayed
     this.replicationState = new ReadOnlySubject(this.#condition.replicationState)
     this.status = new ReadOnlySubject(this.#condition.status)
-    const { subscriptions } = this.#life
+    const { subscriptions } = this.#lifecycle
     const warnOnce = (text: string): void => this.#condition.warnOnce(text)
     this.#peers = new MemberPeers({ mailbox, group, scheduler, subscriptions, warnOnce })
     this.peers = new ReadOnlySubject(this.#peers.merged)
@@ -213,8 +213,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.events = inSubscriberContext(this.#condition.events)
     // `peers` completes before `closed` emits, and would end what is added to its subscription.
     subscriptions.add(mailbox.peers.subscribe(() => this.#updatePeers()))
-    subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#life.shutDown()))
-    servicesOf(mailbox)?.awaitRelease(this.#life.closed)
+    subscriptions.add(closedForOthers(mailbox).subscribe(() => this.#lifecycle.shutDown()))
+    servicesOf(mailbox)?.awaitRelease(this.#lifecycle.closed)
     replicasOfNode(mailbox).byGroup.set(group, this)
     this.jobs = workWithin(mailbox, scheduler)
     this.outOfContact = outOfContact(this, mailbox.links)
@@ -358,8 +358,8 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       // The jobs stop first, so that the next leader does not run them beside this one.
       work.add({ stage: 'jobs', finish: this.jobs.close() })
       if (finishesCommands) work.add(this.#pendingCommands())
-      work.close().subscribe({ complete: () => this.#life.close() })
-      return this.#life.closed
+      work.close().subscribe({ complete: () => this.#lifecycle.close() })
+      return this.#lifecycle.closed
     })
   }
 
@@ -369,13 +369,13 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
 
   /** Why calls that need the group fail. */
   get #refusal(): ClusterError | undefined {
-    return this.#life.end ?? this.#removal
+    return this.#lifecycle.end ?? this.#removal
   }
 
   /** Another node is to run the jobs of `whileLeader` while this one drains. */
   #onNodeClosing(): void {
     if (REPLICA_OWNERS.get(this.status)?.hasJobs !== true) return
-    const { subscriptions } = this.#life
+    const { subscriptions } = this.#lifecycle
     const complete = (): void => {
       if (this.#raft === undefined) return
       const passing = passLeadOn({
@@ -484,11 +484,11 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
       warn: (text) => this.#condition.warn(text),
       log: (text) => this.#condition.log(text),
     })
-    this.#life.subscriptions.add(this.#monitor.ticks)
+    this.#lifecycle.subscriptions.add(this.#monitor.ticks)
   }
 
   #onReplicationState(replicationState: ReplicationState): void {
-    if (this.#life.end !== undefined) return
+    if (this.#lifecycle.end !== undefined) return
     if (replicationState !== this.replicationState.value) {
       this.#removal = undefined
       if (replicationState === 'removed') this.#onRemoved()
@@ -518,7 +518,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     this.#peers.update(this.#raft)
     // Followers send each other nothing, but an election must not wait for a connection.
     const replicas =
-      this.#raft && !this.#life.isShutDown ? replicasOf(this.#raft.log.membership) : []
+      this.#raft && !this.#lifecycle.isShutDown ? replicasOf(this.#raft.log.membership) : []
     servicesOf(this.#mailbox)?.holdLinks(this, replicas)
   }
 
@@ -526,14 +526,14 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const { leader, term } = this.status.value
     this.#condition.setStatus(status)
     this.#monitor?.update()
-    if (this.#life.end === undefined) this.#condition.announce()
+    if (this.#lifecycle.end === undefined) this.#condition.announce()
     if (status.leader !== leader || status.term !== term) {
       this.#commands.onLeader(status.leader !== undefined)
     }
   }
 
   #onFailed(error: ClusterError): void {
-    if (this.#life.end !== undefined) {
+    if (this.#lifecycle.end !== undefined) {
       this.#condition.warn(`failed while it was closing: ${error.message}`)
       return
     }
@@ -541,12 +541,12 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const isLogged = servicesBehind(this.#mailbox)?.errors.isLogged === true
     const isSeen = this.#condition.status.observed && (isLogged || this.store !== undefined)
     this.#condition.setFailure(error)
-    this.#life.finish(error)
+    this.#lifecycle.finish(error)
     this.#condition.status.error(error)
     if (!isSeen) this.#condition.warn(`ended: ${error.message}`)
     // Releases the folder. The next start must not serve the state of a failed replica.
     this.#monitor = undefined
-    this.#life.shutDown()
+    this.#lifecycle.shutDown()
   }
 
   #handOver(): { readonly isOver: Observable<unknown>; start(): void } | undefined {

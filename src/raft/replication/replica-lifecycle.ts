@@ -17,7 +17,7 @@ import {
 import { ClusterError } from '../../common/model/cluster-error.ts'
 
 /** The parts of a replica, as they end. */
-export interface LifeSetup {
+export interface LifecycleSetup {
   readonly group: string
   readonly scheduler: SchedulerLike
   readonly handOverMs: number
@@ -32,18 +32,18 @@ export interface LifeSetup {
 }
 
 /** The end of one replica. */
-export class ReplicaLife {
+export class ReplicaLifecycle {
   /** Why it has ended. */
   end: ClusterError | undefined
   isShutDown = false
   /** Unsubscribed when the calls end. */
   readonly subscriptions = new Subscription()
   readonly closed = new ReplaySubject<void>()
-  readonly #setup: LifeSetup
+  readonly #setup: LifecycleSetup
   readonly #ending: Subscription
   #isClosing = false
 
-  constructor(setup: LifeSetup) {
+  constructor(setup: LifecycleSetup) {
     this.#setup = setup
     this.#ending = new Subscription(setup.onEnding)
   }
