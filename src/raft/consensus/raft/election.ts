@@ -7,7 +7,7 @@ import { becomeFollower, enterTerm, leaderTimeoutMs, postponeElection, setLeader
 import { isAsNew } from './raft-log.ts'
 import { isVoter, replicasOf } from './membership.ts'
 import { lead } from './leadership.ts'
-import { electionSlackMs, turnMs } from './pace.ts'
+import { electionSlackMs, staggerMs } from './pace.ts'
 import { promise, saveTerm, stallsAtMs } from './writes.ts'
 import { voteResult } from './quorum.ts'
 
@@ -62,13 +62,13 @@ export function hindranceOf(raft: Raft, nowMs: number): PeerPace['hindrance'] {
 export function extendElection(raft: Raft, nowMs: number): void {
   const neededMs = electionSlackMs(raft, nowMs)
   if (neededMs === 0) return
-  raft.electionAtMs = Math.max(raft.electionAtMs, nowMs + neededMs + turnMs(raft, nowMs))
+  raft.electionAtMs = Math.max(raft.electionAtMs, nowMs + neededMs + staggerMs(raft, nowMs))
 }
 
 /** Ends the wait for disks that have recovered, or that the quorum no longer needs. */
 export function shortenElection(raft: Raft, { nowMs, random }: StepContext): void {
   const { electionTimeoutMs } = raft.tuning
-  const fromMs = nowMs + electionSlackMs(raft, nowMs) + turnMs(raft, nowMs)
+  const fromMs = nowMs + electionSlackMs(raft, nowMs) + staggerMs(raft, nowMs)
   if (raft.electionAtMs <= fromMs + 2 * electionTimeoutMs) return
   raft.electionAtMs = fromMs + (electionTimeoutMs / 2) * (1 + random())
 }
@@ -205,5 +205,5 @@ function retrySoon(raft: Raft, { nowMs, random }: StepContext): void {
     (raft.lostLeader?.atMs ?? -Infinity) + electionTimeoutMs + electionSlackMs(raft, nowMs)
   if (nowMs >= untilMs) return
   const delayMs = (electionTimeoutMs / 10) * (0.5 + 2 * random())
-  raft.electionAtMs = nowMs + delayMs + turnMs(raft, nowMs)
+  raft.electionAtMs = nowMs + delayMs + staggerMs(raft, nowMs)
 }

@@ -130,11 +130,11 @@ function isOwnDiskAwaited(raft: Raft, nowMs: number): boolean {
 }
 
 /**
- * Returns how long a replica lets others stand first. The voters take turns in the order of their
- * pids, each long enough for a vote request to arrive: a random delay would have to be many times
- * as long to avoid a split vote.
+ * Returns how long a replica lets others stand first. The voters are staggered in the order of
+ * their pids, far enough apart for a vote request to arrive: a random delay would have to be many
+ * times as long to avoid a split vote.
  */
-export function turnMs(raft: Raft, nowMs: number): number {
+export function staggerMs(raft: Raft, nowMs: number): number {
   const stepMs = 2 * peersMs(raft, 'roundTripMs', nowMs) + ownSyncMs(raft, nowMs)
   if (stepMs === 0) return 0
   const { pid, leader, lostLeader, log } = raft

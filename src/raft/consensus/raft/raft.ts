@@ -31,7 +31,7 @@ import {
 } from './leadership.ts'
 import { answerLeader, checkRecovery, onAppendRequest } from './following.ts'
 import { awaitedBy, checkBootstrap, introduce, onIntroduction } from './bootstrap.ts'
-import { notePeer, noteSync, probesAtMs, turnMs } from './pace.ts'
+import { notePeer, noteSync, probesAtMs, staggerMs } from './pace.ts'
 import { becomeFollower, postponeElection } from './roles.ts'
 import {
   campaign,
@@ -290,7 +290,7 @@ function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
   raft.lostLeader = { pid, atMs: context.nowMs }
   // A short random delay: the others notice at the same time.
   const delayMs = (raft.tuning.electionTimeoutMs / 10) * context.random()
-  raft.electionAtMs = context.nowMs + delayMs + turnMs(raft, context.nowMs)
+  raft.electionAtMs = context.nowMs + delayMs + staggerMs(raft, context.nowMs)
 }
 
 /** Returns when the caller must step a `timer` event; it changes with every step. */

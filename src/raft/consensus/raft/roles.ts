@@ -5,7 +5,7 @@ import type { Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../../common/model/step.ts'
 import type { Index, Term } from './raft-log.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
-import { electionSlackMs, turnMs } from './pace.ts'
+import { electionSlackMs, staggerMs } from './pace.ts'
 import { saveTerm } from './writes.ts'
 
 /**
@@ -68,7 +68,7 @@ export function setLeader(raft: Raft, leader: Pid | undefined): void {
 export function postponeElection(raft: Raft, { nowMs, random }: StepContext): void {
   // Heartbeats wait for no disk and no answer, but an election does.
   const isElecting = raft.leader === undefined
-  const extraMs = turnMs(raft, nowMs) + (isElecting ? electionSlackMs(raft, nowMs) : 0)
+  const extraMs = staggerMs(raft, nowMs) + (isElecting ? electionSlackMs(raft, nowMs) : 0)
   raft.electionAtMs = nowMs + leaderTimeoutMs(raft) * (1 + random()) + extraMs
 }
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { extendElection, hindranceOf } from '../../../../src/raft/consensus/raft/election.ts'
 import { stepsDownAtMs } from '../../../../src/raft/consensus/raft/leadership.ts'
-import { notePeer, noteSync, ownSyncMs, slackMs, turnMs } from '../../../../src/raft/consensus/raft/pace.ts'
+import { notePeer, noteSync, ownSyncMs, slackMs, staggerMs } from '../../../../src/raft/consensus/raft/pace.ts'
 import type { Raft, RaftEvent } from '../../../../src/raft/consensus/raft/raft-state.ts'
 import { stepRaft } from '../../../../src/raft/consensus/raft/raft.ts'
 import { postponeElection } from '../../../../src/raft/consensus/raft/roles.ts'
@@ -82,20 +82,20 @@ describe('the measurements', () => {
 })
 
 describe('on a slow network', () => {
-  it('voters take turns by pid, without the leader that they miss', () => {
-    const turnsOf = (script: ScriptGroup, event?: RaftEvent) =>
+  it('voters are staggered by pid, without the leader that they miss', () => {
+    const staggersOf = (script: ScriptGroup, event?: RaftEvent) =>
       [2, 3].map((pid) => {
         const raft = script.raft(pid)
         notePeer(raft, 1, pace(100, 900), 0)
         noteSync(raft, 50, 0)
-        if (event === undefined) return turnMs(raft, 0)
+        if (event === undefined) return staggerMs(raft, 0)
         step(raft, event, 10)
         return raft.electionAtMs - 10
       })
-    expect([turnsOf(fresh()), turnsOf(ledByOne()), turnsOf(ledByOne(), { type: 'peer-lost', pid: 1 })]).toEqual([[250, 500], [0, 250], [0, 250]])
+    expect([staggersOf(fresh()), staggersOf(ledByOne()), staggersOf(ledByOne(), { type: 'peer-lost', pid: 1 })]).toEqual([[250, 500], [0, 250], [0, 250]])
   })
 
-  it('an election gets more time and never less, and a heartbeat gets only the turn', () => {
+  it('an election gets more time and never less, and a heartbeat gets only the stagger', () => {
     const [electing, following] = [fresh().raft(3), ledByOne().raft(3)]
     const { electionAtMs } = electing
     extendElection(electing, 9_000)
@@ -118,7 +118,7 @@ describe('on a slow network', () => {
     expect(raft.electionAtMs).toBe(10_500)
   })
 
-  it('a replica that has just lost its leader tries again soon and in its turn, for as long as an election takes', () => {
+  it('a replica that has just lost its leader tries again soon, staggered by its pid, for as long as an election takes', () => {
     const retryAfter = (nowMs: number) => {
       const raft = ledByOne().raft(3)
       notePeer(raft, 2, pace(500), 0)
