@@ -174,8 +174,8 @@ export class Broker {
     this.#sendBatch()
   }
 
-  readonly #sendBacklog = (turnBytes: number): void => {
-    for (let left = turnBytes; left > 0;) {
+  readonly #sendBacklog = (quotaBytes: number): void => {
+    for (let left = quotaBytes; left > 0;) {
       const message = this.#backlog.shift()
       if (message === undefined) return
       const size = sizeOf(...message)

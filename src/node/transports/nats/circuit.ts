@@ -67,7 +67,7 @@ export class Circuit {
   #receiveLimit = BASE_WINDOW_BYTES
   /** Undefined until the peer has had a backlog. */
   #recent: RecentBytes | undefined
-  #onTurn: ((bytes: number) => void) | undefined
+  #onQuota: ((bytes: number) => void) | undefined
 
   constructor(host: CircuitHost, address: string, maxPartBytes: number, handler: CircuitHandler) {
     this.#host = host
@@ -179,11 +179,11 @@ export class Circuit {
     if (failure !== undefined) this.drop(failure)
   }
 
-  /** @param turnBytes what the uplink allows, if it is this circuit's turn */
-  #write(turnBytes?: number): void {
+  /** @param quotaBytes what the uplink allows, if this circuit has waited for a quota */
+  #write(quotaBytes?: number): void {
     const { uplink } = this.#host.broker
     const isPaced = this.#chunk.length + this.#queue.bytes > UNPACED_BYTES_MAX
-    let allowed = isPaced ? (turnBytes ?? uplink.room) : Infinity
+    let allowed = isPaced ? (quotaBytes ?? uplink.room) : Infinity
     const pieceBytes = Math.min(this.#host.broker.maxBytes, PIECE_BYTES_MAX) - HEAD_BYTES
     while (this.#phase !== 'closed' && (this.#chunk.length > 0 || !this.#queue.isEmpty)) {
       if (this.#sent >= STREAM_BYTES_MAX)
@@ -191,7 +191,7 @@ export class Circuit {
       const room = Math.min(pieceBytes, this.#sendLimit - this.#sent)
       if (room <= 0) return this.#probeWhileWaiting()
       if (allowed <= 0) {
-        uplink.wait((this.#onTurn ??= (bytes) => this.#write(bytes)))
+        uplink.wait((this.#onQuota ??= (bytes) => this.#write(bytes)))
         return this.#probeWhileWaiting()
       }
       if (this.#chunk.length === 0) this.#chunk = this.#queue.take()

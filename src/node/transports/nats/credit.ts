@@ -8,8 +8,11 @@ export const BASE_WINDOW_BYTES = 64 * 1024
 
 const SHARED_BYTES = 16 * 2 ** 20
 const SHARE_BYTES_MAX = 2 * 2 ** 20
-/** Saves a busy sender a round trip per burst. Credit cannot be recalled, so only half goes to this. */
-const STANDING_BYTES = 2 ** 20
+/**
+ * The credit that is granted in advance, which saves a busy sender a round trip per burst. Credit
+ * cannot be recalled, so only half of `SHARED_BYTES` goes to this.
+ */
+const ADVANCE_BYTES = 2 ** 20
 
 /** The credit beyond the base windows. */
 export class CreditBudget {
@@ -22,8 +25,8 @@ export class CreditBudget {
    */
   shareFor(heldBytes: number, backlog: number, recentBytes: number): number {
     const free = SHARED_BYTES - this.#usedBytes + heldBytes
-    const standing = free > SHARED_BYTES / 2 ? STANDING_BYTES : 0
-    return Math.min(backlog + standing, SHARE_BYTES_MAX, free, recentBytes)
+    const advance = free > SHARED_BYTES / 2 ? ADVANCE_BYTES : 0
+    return Math.min(backlog + advance, SHARE_BYTES_MAX, free, recentBytes)
   }
 
   /** Takes credit, or returns it if `bytes` is negative. */

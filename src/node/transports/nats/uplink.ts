@@ -7,12 +7,15 @@ import { RecentBytes } from './recent-bytes.ts'
 
 const WINDOW_BYTES_MIN = 256 * 1024
 const WINDOW_BYTES_MAX = 4 * 2 ** 20
-const TURN_BYTES_MIN = 16 * 1024
+const QUOTA_BYTES_MIN = 16 * 1024
 
 /** Sends up to about `bytes`, and waits again if it has more. */
 export type Writer = (bytes: number) => void
 
-/** The window grows with the rate that the server confirms. Writers that find it full take turns. */
+/**
+ * The window grows with the rate that the server confirms. Writers that find it full wait in order,
+ * and each then gets a quota of bytes.
+ */
 export class Uplink {
   unconfirmedBytes = 0
   readonly #flush: () => Promise<boolean>
@@ -26,14 +29,14 @@ export class Uplink {
     this.#flush = flush
   }
 
-  /** What a writer may send without waiting for its turn. */
+  /** What a writer may send without waiting for a quota. */
   get room(): number {
     if (this.#waiting.size > 0) return 0
     if (this.unconfirmedBytes < WINDOW_BYTES_MIN) this.#measure(0)
     return this.#windowBytes - this.unconfirmedBytes
   }
 
-  /** Call it only if there is no room, or during a turn. */
+  /** Call it only if there is no room, or after using up a quota. */
   wait(writer: Writer): void {
     this.#waiting.add(writer)
   }
@@ -47,7 +50,7 @@ export class Uplink {
     void this.#flush().then((isFlushed) => {
       this.unconfirmedBytes -= flushed
       this.#measure(isFlushed ? flushed : 0)
-      this.#giveTurns()
+      this.#grantQuotas()
     })
   }
 
@@ -56,13 +59,13 @@ export class Uplink {
     this.#windowBytes = Math.min(WINDOW_BYTES_MIN + recent, WINDOW_BYTES_MAX)
   }
 
-  #giveTurns(): void {
+  #grantQuotas(): void {
     for (const writer of this.#waiting) {
       const room = this.#windowBytes - this.unconfirmedBytes
       if (room <= 0) return
       const share = Math.min(room, Math.floor(this.#windowBytes / this.#waiting.size))
       this.#waiting.delete(writer)
-      writer(Math.max(TURN_BYTES_MIN, share))
+      writer(Math.max(QUOTA_BYTES_MIN, share))
     }
   }
 }
