@@ -40,7 +40,7 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
     Math.floor(Math.min(roomPx, WIDTH_PX_MAX) / nodes.length) - (isDense ? 0 : SPACING_PX)
   const size = Math.max(3, Math.min(nodes.length < 5 ? 42 : 32, fitPx))
   const step = size >= LABEL_PX ? 1 : 5 * Math.ceil(8 / size)
-  const isTurned = digits > UPRIGHT_DIGITS_MAX || (step === 1 && digits * DIGIT_PX > size - 2)
+  const isRotated = digits > UPRIGHT_DIGITS_MAX || (step === 1 && digits * DIGIT_PX > size - 2)
   const label = ({ pid, state, host }: NodeView, index: number, scope: 'col' | 'row'): VNode => (
     <th
       scope={scope}
@@ -58,7 +58,7 @@ export function Links({ nodes, matrix }: LinksProps): VNode {
   return (
     <Panel title="Links" note="How each node (row) sees each peer (column)">
       <div
-        class={`links ${isDense ? 'dense' : ''} ${isTurned ? 'turned' : ''}`}
+        class={`links ${isDense ? 'dense' : ''} ${isRotated ? 'turned' : ''}`}
         style={{ '--label': `${digits * DIGIT_PX + 10}px` }}
       >
         <table class="matrix" style={{ '--cell': `${size}px` }}>

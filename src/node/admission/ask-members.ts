@@ -86,7 +86,7 @@ export function askMembers(parts: MemberRequestParts, seed: Seed): Observable<Pe
   }
   const problems = seedProblems(seed, config)
   if (problems.length > 0) throw invalidArgument('askMembers', problems)
-  return defer(() => askInTurn(parts, seed, securitiesOf(config, seed))).pipe(
+  return defer(() => askWithEachKey(parts, seed, securitiesOf(config, seed))).pipe(
     concatMap(({ members }) => peersOf(parts, members)),
   )
 }
@@ -104,7 +104,7 @@ export function askAsStranger(parts: MemberRequestParts, endpoint: string): Obse
   }
   const { keys } = parts.config
   if (parts.link !== undefined) return askOnce(parts, { endpoint }, undefined)
-  return askInTurn(
+  return askWithEachKey(
     parts,
     { endpoint },
     keys === undefined ? [undefined] : derived(keys, 'listenerPair'),
@@ -135,7 +135,7 @@ function derived(keys: NodeKeys, pair: 'pair' | 'listenerPair'): readonly Connec
 }
 
 /** Tries the next keys where the first are refused. */
-function askInTurn(
+function askWithEachKey(
   parts: MemberRequestParts,
   seed: Seed,
   [security, ...others]: readonly (ConnectionSecurity | undefined)[],
@@ -148,7 +148,7 @@ function askInTurn(
       const isOfListener = (other: ConnectionSecurity | undefined): boolean =>
         other?.serverKey === security?.serverKey
       const next = code === 'EACCES' && security?.isDerived ? others.filter(isOfListener) : others
-      if (isKeyRefused && next.length > 0) return askInTurn(parts, seed, next)
+      if (isKeyRefused && next.length > 0) return askWithEachKey(parts, seed, next)
       return throwError(() => error)
     }),
   )

@@ -45,7 +45,7 @@ export class FairQueue {
   #timerMs = Infinity
   #isTurnDue = false
   /** Whether waiting senders may be served in the present task. */
-  #isTurn = false
+  #mayServeWaiting = false
   #served: WaitingSender | undefined
   #servedFromMs = 0
   /** What senders that do not wait have used since the last turn of those that do. */
@@ -86,8 +86,9 @@ export class FairQueue {
     if (isTurnDue) this.#turnAskedMs = Infinity
     this.#isTurnDue = false
     if (this.#waiting.isEmpty) this.#othersMs = 0
-    this.#isTurn = slice.startMs - this.#last.othersSeenMs >= ALONE_MS
-    if (isTurnDue && this.#waiting.beginTurn(slice.startMs, this.#othersMs)) this.#isTurn = true
+    this.#mayServeWaiting = slice.startMs - this.#last.othersSeenMs >= ALONE_MS
+    if (isTurnDue && this.#waiting.beginTurn(slice.startMs, this.#othersMs))
+      this.#mayServeWaiting = true
     if (isTurnDue) this.#othersMs = 0
   }
 
@@ -102,7 +103,7 @@ export class FairQueue {
   }
 
   #nextWaiting(): PendingBatch | undefined {
-    if (!this.#isTurn) return undefined
+    if (!this.#mayServeWaiting) return undefined
     const { nowMs } = this.slice
     const served = this.#served
     if (served === undefined || served.batches.length === 0 || served.readyMs > nowMs) {
@@ -131,10 +132,10 @@ export class FairQueue {
 
   /** Ends the time of a task. @param isPaused whether nothing may be taken until further notice */
   finish(isPaused: boolean): void {
-    if (this.#isTurn) this.#chargeServed()
+    if (this.#mayServeWaiting) this.#chargeServed()
     // Who has used up the time was charged for it.
     else if (!this.slice.isOver) this.#othersMs += this.slice.usedMs
-    this.#isTurn = false
+    this.#mayServeWaiting = false
     this.#servedFromMs = 0
     if (isPaused || (!this.slice.isOver && this.#waiting.isEmpty)) return
     const { nowMs } = this.slice

@@ -100,7 +100,7 @@ export class Inbox implements BatchConsumer {
   readonly #pending: FairQueue
   /** The envelopes that no session carries. They take turns with the batches of peers. */
   #local: RingQueue<LocalEnvelope> | undefined
-  #isLocalTurn = false
+  #takesLocal = false
   readonly #divert: InboxParts['divert']
   readonly #rates: SenderRates
   /**
@@ -190,7 +190,7 @@ export class Inbox implements BatchConsumer {
         continue
       }
       const hasLocal = this.#local !== undefined && this.#local.length > 0
-      if (hasLocal && (this.#isLocalTurn = !this.#isLocalTurn)) {
+      if (hasLocal && (this.#takesLocal = !this.#takesLocal)) {
         const local = this.#local?.shift() as LocalEnvelope
         if (local.take()) this.#route(local.envelope, local.bytes)
         if (--slice.untilRead <= 0) slice.readClock()

@@ -82,7 +82,7 @@ export class SegmentSupply {
   /** What a snapshot that is being written may still need, and until when that is believed. */
   #claim = { bytes: 0, untilMs: -Infinity }
   /** The log has waited for one snapshot, and does not wait for the next one too. */
-  #hasTurn = false
+  #logHasPriority = false
   #isPreparing = false
   #attempts = 0
   #retry: Subscription | undefined
@@ -130,10 +130,10 @@ export class SegmentSupply {
   /** A snapshot is complete. Returns what ends its claim, but not that of a later one. */
   finishClaim(): () => void {
     const claim = this.#claim
-    this.#hasTurn = this.#waiting !== undefined
+    this.#logHasPriority = this.#waiting !== undefined
     return () => {
       if (this.#claim === claim) this.release()
-      else if (this.#hasTurn) this.#tryNow()
+      else if (this.#logHasPriority) this.#tryNow()
     }
   }
 
@@ -166,12 +166,12 @@ export class SegmentSupply {
 
   /** The disk has refused a record. Returns whether there is more room now. */
   onRecordRefused(): Steps<boolean> {
-    return this.#inTurn(() => this.#makeRoomForLog(true))
+    return this.#queued(() => this.#makeRoomForLog(true))
   }
 
   /** Gives up what the log does not need, and then the reserve. Returns whether that freed any. */
   makeRoom(): Steps<boolean> {
-    return this.#inTurn(() => this.#makeRoom())
+    return this.#queued(() => this.#makeRoom())
   }
 
   /**
@@ -180,23 +180,23 @@ export class SegmentSupply {
    */
   *removeBefore(first: number): Steps<void> {
     this.#neededFrom = Math.max(this.#neededFrom, first)
-    if (this.#old.length > 0) yield* this.#inTurn(() => this.#removeOld())
+    if (this.#old.length > 0) yield* this.#queued(() => this.#removeOld())
     if (this.#first >= first) return
-    while (this.#first < first) yield* this.#inTurn(() => this.#removeFirst(true))
-    yield* this.#inTurn(() => this.#review())
+    while (this.#first < first) yield* this.#queued(() => this.#removeFirst(true))
+    yield* this.#queued(() => this.#review())
     this.release()
   }
 
   /** Removes all spares but one. */
   *shrink(): Steps<void> {
-    yield* this.#inTurn(() => this.#removeSpares(1))
-    yield* this.#inTurn(() => this.#review())
+    yield* this.#queued(() => this.#removeSpares(1))
+    yield* this.#queued(() => this.#review())
     this.release()
   }
 
   /** Replaces all spares by one of the smallest size. Returns whether there is one. */
   prepareSmall(): Steps<boolean> {
-    return this.#inTurn(() => this.#prepareSmall())
+    return this.#queued(() => this.#prepareSmall())
   }
 
   /** Closes the file of the next segment. */
@@ -223,7 +223,7 @@ export class SegmentSupply {
   }
 
   #mayTake(bytes: number): boolean {
-    if (bytes <= 0 || this.#hasTurn || !this.#isClaimed) return true
+    if (bytes <= 0 || this.#logHasPriority || !this.#isClaimed) return true
     return this.#freeBytes - bytes >= this.#claim.bytes
   }
 
@@ -383,7 +383,7 @@ export class SegmentSupply {
     if (waiting === undefined || next === undefined) return
     if (!this.#mayTake(waiting.bytes - next.bytes)) return this.#retryLater()
     this.#waiting = undefined
-    this.#hasTurn = false
+    this.#logHasPriority = false
     this.#next = undefined
     this.#present = next.segment
     this.#spareBytes.delete(next.segment)
@@ -398,7 +398,7 @@ export class SegmentSupply {
     this.#queue.run(steps, done, (error) => this.#handler.failed(error))
   }
 
-  #inTurn<Result>(steps: () => Steps<Result>): Steps<Result> {
+  #queued<Result>(steps: () => Steps<Result>): Steps<Result> {
     return call<Result>((done) => this.#queue.run(steps, (result) => done(undefined, result), done))
   }
 }

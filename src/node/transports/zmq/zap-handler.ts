@@ -36,8 +36,8 @@ export class ZapHandler {
   readonly #bindings = new Map<string, BindingSecurity>()
   #nextBinding = 1
   #router: Router | undefined
-  /** Opening and closing take turns. */
-  #turns: Promise<void> = Promise.resolve()
+  /** The latest opening or closing of the router. Each waits for the one before it. */
+  #lastChange: Promise<void> = Promise.resolve()
 
   /** @param createRouter opens a socket in the context, or throws */
   constructor(createRouter: () => Router, released: (router: Router) => void) {
@@ -56,7 +56,7 @@ export class ZapHandler {
     const domain = `${this.#nextBinding++} ${name}`
     this.#bindings.set(domain, security)
     try {
-      await this.#takeTurn()
+      await this.#queueChange()
     } catch (thrown) {
       this.#bindings.delete(domain)
       const { code = 'EIO', message } = toSystemError(thrown)
@@ -69,13 +69,13 @@ export class ZapHandler {
   /** Forgets a binding that no longer listens. */
   async remove(domain: string): Promise<void> {
     this.#bindings.delete(domain)
-    await this.#takeTurn().catch(() => undefined)
+    await this.#queueChange().catch(() => undefined)
   }
 
-  #takeTurn(): Promise<void> {
-    const turn = this.#turns.then(() => this.#openOrClose())
-    this.#turns = turn.catch(() => undefined)
-    return turn
+  #queueChange(): Promise<void> {
+    const change = this.#lastChange.then(() => this.#openOrClose())
+    this.#lastChange = change.catch(() => undefined)
+    return change
   }
 
   async #openOrClose(): Promise<void> {

@@ -26,8 +26,8 @@ function parse(stream: Buffer, sizes: number[], maxPartBytes: number) {
   const frames: Frame[] = []
   const parser = new FrameParser({ maxPartBytes }, (frame) => frames.push(frame))
   let violation
-  for (let at = 0, turn = 0; at < stream.length; turn++) {
-    violation = parser.push(stream.subarray(at, (at += sizes[turn] ?? 40_000)))
+  for (let at = 0, chunk = 0; at < stream.length; chunk++) {
+    violation = parser.push(stream.subarray(at, (at += sizes[chunk] ?? 40_000)))
   }
   return { frames, violation }
 }

@@ -89,7 +89,7 @@ export class ExpiringWrites {
     this.#scheduler = scheduler
   }
 
-  /** Proposes a transaction once, as `StoreAccess.propose` does, in its turn among the writes. */
+  /** Proposes a transaction once, as `StoreAccess.propose` does, in the order of the writes. */
   propose(call: string, command: WriteCommand, heldMax?: number, attempt = 1): Observable<Answer> {
     const keys = keysOf(command) ?? []
     const isLatest = (key: string): boolean => this.#latest.get(key) === command
@@ -176,7 +176,7 @@ export class ExpiringWrites {
     return renewals
   }
 
-  /** Asks once more if the leases are over by the time that the write has its turn. */
+  /** Asks once more if the leases are over by the time that the write is next in order. */
   #liveGrant(call: string, command: WriteCommand): Observable<Granted> {
     const isOver = ({ leases, askedMs }: Granted): boolean => {
       const lastsMs = Math.min(EMPTY_LEASE_MS, ...leases.keys())
@@ -184,8 +184,8 @@ export class ExpiringWrites {
     }
     // An earlier write with another `ttlMs` may hold the gate until its own grant is answered.
     const [first, earlier] = [this.#grant(call, command), this.#untilGranted]
-    const inTurn = earlier === EMPTY ? first : concat(first, earlier).pipe(last())
-    return inTurn.pipe(switchMap((one) => (isOver(one) ? this.#grant(call, command) : of(one))))
+    const ordered = earlier === EMPTY ? first : concat(first, earlier).pipe(last())
+    return ordered.pipe(switchMap((one) => (isOver(one) ? this.#grant(call, command) : of(one))))
   }
 
   #grant(call: string, { then, else: otherwise }: WriteCommand): Observable<Granted> {

@@ -50,7 +50,7 @@ import { awaitable } from '../../../../common/runtime/awaitable.ts'
 import { checkWriteOptions, fullKey, fullPrefix, updateTtlOf } from './write-command.ts'
 import { type Sliced, inSlices, joinSlices, slicing } from '../watches/change-slices.ts'
 import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
-import { type KeySetup, decodedEntry, proposeInTurn, watchSchema, writeStep } from './key-steps.ts'
+import { type KeySetup, decodedEntry, proposeInOrder, watchSchema, writeStep } from './key-steps.ts'
 import type { ChangeBatch, ListQuery } from '../../state/store-query.ts'
 import { isObject, isPromiseLike } from '../../../../common/base/fields.ts'
 import { countedWatch } from '../../../replication/admin/store-meters.ts'
@@ -111,7 +111,7 @@ export class KeyCalls implements StoreView {
           `is still on an earlier version: ${advice}`,
       )
     }
-    return inSubscriberContext(proposeInTurn(this.#setup, command)).pipe(
+    return inSubscriberContext(proposeInOrder(this.#setup, command)).pipe(
       // A member of an earlier release throws at a command that it does not know.
       catchError((error: unknown) =>
         isClusterError(error, 'COMMAND_FAILED') ? unsupported() : throwError(() => error),

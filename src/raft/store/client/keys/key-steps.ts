@@ -56,12 +56,12 @@ export function writeStep(
   const written =
     command.then.some(expires) || command.else.some(expires)
       ? setup.expiring.propose(call, command, maxPending)
-      : proposeInTurn(setup, command)
+      : proposeInOrder(setup, command)
   return mapInSubscriberContext(written, outcomeOf, meterOf(call), guard)
 }
 
-/** Proposes a write that does not expire, in its turn. */
-export function proposeInTurn(
+/** Proposes a write that does not expire, in the order of the handle's writes. */
+export function proposeInOrder(
   setup: KeySetup,
   command: StoreCommand,
 ): ReturnType<StoreAccess['propose']> {

@@ -185,7 +185,7 @@ export class GroupRequests {
         // Only writes need a budget: all reads and watches share a few requests.
         const isBudgeted = pauseMs > 0 && value.type === 'propose'
         const due: Observable<unknown> = isBudgeted
-          ? pause.pipe(switchMap(() => this.#retries.turnOf(value.bytes, sinceMs)))
+          ? pause.pipe(switchMap(() => this.#retries.permitFor(value.bytes, sinceMs)))
           : pause
         subscriber.add(due.subscribe(attempt))
         this.#missed.next()

@@ -37,7 +37,7 @@ export class RetryBudget {
   }
 
   /** Emits once, when a block of commands may be repeated. @param sinceMs when it was first sent */
-  turnOf(block: Uint8Array, sinceMs: number): Observable<void> {
+  permitFor(block: Uint8Array, sinceMs: number): Observable<void> {
     return new Observable((subscriber) => {
       const nowMs = this.#scheduler.now()
       this.#outageSinceMs ??= sinceMs

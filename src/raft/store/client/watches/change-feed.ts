@@ -94,7 +94,7 @@ export class ChangeFeed {
   /** New watchers that are behind the live cohort, or outside the cover of its request. */
   #arrivals = new Cohort()
   readonly #behind: Cohort[] = []
-  #isLivesTurn = true
+  #isLiveNext = true
   readonly #watchers = new Set<Watcher>()
   #phase: 'idle' | 'scheduled' | 'fetching' | 'waiting' = 'idle'
   #request: Subscription | undefined
@@ -141,7 +141,7 @@ export class ChangeFeed {
   #step(): void {
     if (this.#live.watchers.size === 0) this.#live = new Cohort()
     const hasLive = this.#live.watchers.size > 0
-    const cohort = (hasLive && this.#isLivesTurn ? undefined : this.#nextBehind()) ?? this.#live
+    const cohort = (hasLive && this.#isLiveNext ? undefined : this.#nextBehind()) ?? this.#live
     if (cohort.watchers.size === 0) {
       this.#phase = 'idle'
       return
@@ -152,8 +152,9 @@ export class ChangeFeed {
     cohort.tidy()
     this.#request = this.#access.changes(cohort.cover, cohort.next, wait).subscribe({
       next: (batch) => {
-        // An interrupted wait is no turn, so a stream of arrivals cannot starve the live cohort.
-        this.#isLivesTurn = !isLive
+        // Alternate only after an answer, not after an interrupted wait, so that a stream of
+        // arrivals cannot starve the live cohort.
+        this.#isLiveNext = !isLive
         this.#schedule()
         // If the member has nothing newer, the live cohort waits from there.
         if (!isLive && batch.next === cohort.next) this.#live.rewind(batch.next)

@@ -23,11 +23,11 @@ export class WriteGate {
 
   /**
    * @param heldMax with this many writes held, it errors with `OVERLOADED`
-   * @param onTurn called at each subscription, when the write takes its place in the order
+   * @param onOrdered called at each subscription, when the write takes its place in the order
    */
-  pass<T>(write: Observable<T>, heldMax: number = Infinity, onTurn?: () => void): Observable<T> {
+  pass<T>(write: Observable<T>, heldMax: number = Infinity, onOrdered?: () => void): Observable<T> {
     return new Observable((subscriber) => {
-      onTurn?.()
+      onOrdered?.()
       if (this.#queue.size === 0) return write.subscribe(subscriber)
       if (this.#writes >= heldMax) {
         const advice = 'send fewer at a time, for example by limiting the concurrency of mergeMap'

@@ -81,9 +81,9 @@ it.each([
     const { memory, start, end } = messagePack().encode(command, COMMAND_OFFSET)
     return { kind: ENTRY_KIND.command, payload: memory.subarray(start, end) }
   })
-  const turn = budget.turnOf(encodeEntries(entries), -outageMs)
+  const permit = budget.permitFor(encodeEntries(entries), -outageMs)
   let begun = 0
-  for (let count = 0; count < 100; count++) turn.subscribe(() => begun++)
+  for (let count = 0; count < 100; count++) permit.subscribe(() => begun++)
   expect(begun).toBe(atOnce)
   budget.onServed()
   expect(begun).toBe(100)
