@@ -17,7 +17,7 @@ import { TOO_MANY_SUBSCRIPTIONS } from './broker.ts'
 import type { Circuit } from './circuit.ts'
 import { PACKET, PAYLOAD_BYTES_MIN, decodePacket } from './packets.ts'
 import { addressIn, listenerOf, senderOf, subjectOf } from './subjects.ts'
-import type { Attendant, Switchboard } from './switchboard.ts'
+import type { SwitchboardBinding, Switchboard } from './switchboard.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 
 /** A wildcard subscriber, or a stopped process, suppresses the server's "no responders". */
@@ -40,7 +40,7 @@ const SUBJECT_SHOWN_MAX = 120
  *
  * Both still open if their endpoints differ, they start together, or the first has stalled.
  */
-export class NatsBinding implements Binding, Attendant {
+export class NatsBinding implements Binding, SwitchboardBinding {
   readonly #board: Switchboard
   readonly #options: BindOptions
   readonly #handler: BindingHandler
@@ -107,7 +107,7 @@ export class NatsBinding implements Binding, Attendant {
   }
 
   async #bind(endpoint: string): Promise<void> {
-    const { broker, self, attendants } = this.#board
+    const { broker, self, bindings } = this.#board
     const { refusedSubscriptions } = broker
     const listener = listenerOf(endpoint, this.#options.security)
     if (broker.outage === undefined && broker.maxBytes < PAYLOAD_BYTES_MIN) {
@@ -118,9 +118,9 @@ export class NatsBinding implements Binding, Attendant {
     }
     const inUse = (): Error =>
       systemError('EADDRINUSE', `pid ${self.pid} is already running at ${endpoint}`)
-    if (attendants.has(listener)) throw inUse()
-    attendants.set(listener, this)
-    this.#listening.add(() => attendants.delete(listener))
+    if (bindings.has(listener)) throw inUse()
+    bindings.set(listener, this)
+    this.#listening.add(() => bindings.delete(listener))
     if (await this.#probe(listener)) throw inUse()
     let denial: string | undefined
     let denied = (reason: string): void => void (denial = reason)

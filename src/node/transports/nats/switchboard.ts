@@ -11,7 +11,7 @@ import { type Self, addressIn, senderOf, subjectOf } from './subjects.ts'
 const NO_RESPONDERS = 503
 
 /** The binding of a node, as far as its connections are concerned. */
-export interface Attendant {
+export interface SwitchboardBinding {
   foreign(subject: string): void
 }
 
@@ -20,7 +20,7 @@ export class Switchboard implements CircuitHost {
   readonly broker: Broker
   readonly self: Self
   /** The listeners that are bound or binding. */
-  readonly attendants = new Map<string, Attendant>()
+  readonly bindings = new Map<string, SwitchboardBinding>()
   /** Tells this process from another one of the same pid. */
   readonly #prefix = `c.${randomBytes(8).toString('hex')}.`
   readonly #circuits = new Map<string, Circuit>()
@@ -64,7 +64,7 @@ export class Switchboard implements CircuitHost {
   }
 
   closeIfUnused(): void {
-    if (this.#circuits.size + this.attendants.size === 0) this.#subscription.unsubscribe()
+    if (this.#circuits.size + this.bindings.size === 0) this.#subscription.unsubscribe()
   }
 
   /** Ends a peer's circuit that has no counterpart here. */
@@ -95,7 +95,7 @@ export class Switchboard implements CircuitHost {
     }
     const packet = decodePacket(data)
     if (from === undefined || packet === undefined || packet.type === PACKET.open) {
-      for (const attendant of this.attendants.values()) attendant.foreign(subject)
+      for (const binding of this.bindings.values()) binding.foreign(subject)
       return
     }
     if (circuit !== undefined && packet.type !== PACKET.opened) return circuit.receive(packet)
