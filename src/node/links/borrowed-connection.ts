@@ -2,7 +2,7 @@
 import type { Connection, ConnectionHandler, Frame } from '../../common/ports/transport.ts'
 import type { LinkConnection } from './link-connection.ts'
 
-/** The open connection of a member request that has been answered, which a new link may take over. */
+/** The open connection of an answered member request, which a new link may take over. */
 export interface SpareConnection {
   readonly endpoint: string
   readonly connection: LinkConnection
