@@ -229,10 +229,10 @@ export class ReplicaDriver {
     this.#stop()
     const index = this.#raft?.commitIndex ?? 0
     const term = this.#raft?.log.termAt(index)
-    const parting = term
+    const shutdownState = term
       ? { committed: { index, term }, hasState, disputed: this.#disputed }
       : undefined
-    this.#setup.storage.close(done, parting)
+    this.#setup.storage.close(done, shutdownState)
   }
 
   #stop(): void {

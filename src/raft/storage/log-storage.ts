@@ -3,7 +3,7 @@ import { type EntryBlock, type Index, isAsNew } from '../consensus/raft/raft-log
 import { type LogFolder, type OpenedLog, openLog } from './open-log.ts'
 import type {
   DiskUse,
-  Parting,
+  ShutdownState,
   ReplicaName,
   Storage,
   StorageHandler,
@@ -79,7 +79,7 @@ class LogStorage implements Storage {
   #held: LogWrite[] = []
   /** The end of a snapshot that is ahead of the log on the disk, which is compacted as it follows. */
   #coveredIndex: Index | undefined
-  #parting: Parting | undefined
+  #shutdownState: ShutdownState | undefined
   #closed: (() => void) | undefined
 
   constructor(folder: LogFolder) {
@@ -212,8 +212,8 @@ class LogStorage implements Storage {
     this.#queue(this.#snapshotQueue, () => this.#whenPossible(read), done)
   }
 
-  close(done: () => void, parting?: Parting): void {
-    this.#parting = parting
+  close(done: () => void, shutdownState?: ShutdownState): void {
+    this.#shutdownState = shutdownState
     this.#isClosing = true
     this.#closed = done
     this.#later(() => this.#close())
@@ -389,10 +389,10 @@ class LogStorage implements Storage {
   *#closeFiles(): Steps<void> {
     yield* this.#reader.close()
     if (this.#snapshot !== undefined) yield* this.#snapshot.close()
-    const [identity, parting] = [this.#identity, this.#parting]
-    if (parting === undefined || identity === undefined || this.#hasFailed) return
+    const [identity, shutdownState] = [this.#identity, this.#shutdownState]
+    if (shutdownState === undefined || identity === undefined || this.#hasFailed) return
     const { files, checksum } = this.#folder
-    const { committed, hasState, disputed = identity.disputed } = parting
+    const { committed, hasState, disputed = identity.disputed } = shutdownState
     // A recovering replica knows less than its folder.
     if (!isAsNew(committed, identity.committed ?? committed)) return
     const incarnation = hasState ? identity.incarnations.at(-1) : undefined

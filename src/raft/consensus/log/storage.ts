@@ -79,11 +79,11 @@ export interface Storage extends ReplicaStorage {
   /** Gives bytes of the snapshot with this id: none where it was replaced and not kept. */
   readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void
   /** Finishes the writes, and releases the folder. `done` is called once, also after a failure. */
-  close(done: () => void, parting?: Parting): void
+  close(done: () => void, shutdownState?: ShutdownState): void
 }
 
 /** What a replica leaves to its later runs. */
-export interface Parting {
+export interface ShutdownState {
   readonly committed: LogPosition
   /** Whether the next start may serve local reads from `committed`. */
   readonly hasState: boolean
