@@ -9,7 +9,7 @@ export interface LeaseView {
   has(lease: number): boolean
 }
 
-interface Tenure {
+interface LockOwner {
   readonly lease: number
   readonly sinceMs: number
   blocksSinceMs: number | undefined
@@ -19,37 +19,36 @@ interface Tenure {
 export class LockAges {
   /** The leases of singletons, which hold their locks for good while others stand by. */
   readonly singletons = new Set<number>()
-  readonly #tenures = new Map<string, Tenure>()
+  readonly #owners = new Map<string, LockOwner>()
 
   /** Call it whenever the clock advances. */
   update({ nowMs, queues }: LeaseView): void {
     for (const [name, queue] of queues) {
       const lease = queue[0] as number
-      let tenure = this.#tenures.get(name)
-      if (tenure?.lease !== lease) {
-        this.#tenures.set(name, (tenure = { lease, sinceMs: nowMs, blocksSinceMs: undefined }))
+      let owner = this.#owners.get(name)
+      if (owner?.lease !== lease) {
+        this.#owners.set(name, (owner = { lease, sinceMs: nowMs, blocksSinceMs: undefined }))
       }
       const blocks = queue.length > 1 && !this.singletons.has(lease)
-      tenure.blocksSinceMs = blocks ? (tenure.blocksSinceMs ?? nowMs) : undefined
+      owner.blocksSinceMs = blocks ? (owner.blocksSinceMs ?? nowMs) : undefined
     }
   }
 
   /** Forgets the leases that have ended. */
   sweep(leases: LeaseView): void {
     for (const lease of this.singletons) if (!leases.has(lease)) this.singletons.delete(lease)
-    for (const [name, { lease }] of this.#tenures)
-      if (!leases.has(lease)) this.#tenures.delete(name)
+    for (const [name, { lease }] of this.#owners) if (!leases.has(lease)) this.#owners.delete(name)
   }
 
   of(
     { nowMs, queues }: LeaseView,
     name: string,
   ): Required<Pick<LockReport, 'heldMs' | 'blockedMs'>> {
-    const tenure = this.#tenures.get(name)
-    if (tenure === undefined || tenure.lease !== queues.get(name)?.[0]) {
+    const owner = this.#owners.get(name)
+    if (owner === undefined || owner.lease !== queues.get(name)?.[0]) {
       return { heldMs: 0, blockedMs: 0 }
     }
-    const { sinceMs, blocksSinceMs = nowMs } = tenure
+    const { sinceMs, blocksSinceMs = nowMs } = owner
     return { heldMs: Math.round(nowMs - sinceMs), blockedMs: Math.round(nowMs - blocksSinceMs) }
   }
 
