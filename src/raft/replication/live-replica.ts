@@ -434,7 +434,7 @@ export class OpenReplica<State, Command, Result> implements Replica<State, Comma
     const tracker = this.#monitor?.tracker
     return {
       group: this.group,
-      problem: tracker?.obstacle(this.#mailbox.peers.value),
+      problem: tracker?.waitReason(this.#mailbox.peers.value),
       absences: this.#absences(),
       version: this.version,
       supportedVersion: this.#tuning.version,

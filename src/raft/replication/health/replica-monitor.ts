@@ -121,13 +121,13 @@ export class ReplicaMonitor {
     this.#replica.compaction.check()
     if (this.#setup.isCompared()) this.check.tick()
     this.update()
-    const obstacle = this.tracker.obstacle(this.#setup.peers())
-    if (obstacle === undefined) {
+    const waitReason = this.tracker.waitReason(this.#setup.peers())
+    if (waitReason === undefined) {
       if (this.#replicationState !== 'starting') this.#wellMs = nowMs
       this.#warned.clear()
-    } else if (nowMs >= this.#wellMs + WARN_MS && !this.#warned.has(obstacle)) {
-      this.#warned.add(obstacle)
-      this.#setup.warn(obstacle)
+    } else if (nowMs >= this.#wellMs + WARN_MS && !this.#warned.has(waitReason)) {
+      this.#warned.add(waitReason)
+      this.#setup.warn(waitReason)
     }
   }
 

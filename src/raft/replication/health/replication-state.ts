@@ -143,7 +143,7 @@ export class ReplicationStateTracker {
   }
 
   /** Returns what the replica waits for, as the rest of a sentence; undefined if for nothing. */
-  obstacle(peers: Peers): string | undefined {
+  waitReason(peers: Peers): string | undefined {
     const { pid, bootstrap, log, status, isExcluded, claim, foreigners } = this.#replica.raft
     if (this.#isForeign()) {
       const advice = 'stop it, move its folder aside, and restart it with an empty one'
