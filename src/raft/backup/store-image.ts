@@ -14,7 +14,7 @@ import { saveStore } from '../store/state/store-snapshot.ts'
 import { storeMachine } from '../store/server/store-machine.ts'
 
 /** A user's machine may well have a `lock` or `renew` of the same shape, but hardly these. */
-const TELLING_COMMANDS = new Set(['transact', 'time', 'limits', 'restore-begin'])
+const DISTINCTIVE_COMMANDS = new Set(['transact', 'time', 'limits', 'restore-begin'])
 
 /** A folder does not name its machine, so this judges by the content; undefined if that fits any. */
 export async function isStoreImage(
@@ -33,7 +33,7 @@ export async function isStoreImage(
     },
     apply: (_, command) => {
       if (bySnapshotOnly || !isStoreCommand(command)) verdict ??= false
-      else if (TELLING_COMMANDS.has(command.type)) verdict ??= true
+      else if (DISTINCTIVE_COMMANDS.has(command.type)) verdict ??= true
     },
   }
   await replay(image, detector, () => verdict !== undefined)

@@ -74,8 +74,8 @@ export function postponeElection(raft: Raft, { nowMs, random }: StepContext): vo
 
 /** Returns how long the leader may be silent: briefly, if its connection has just closed. */
 export function leaderTimeoutMs({ leader, lostLeader, tuning }: Raft): number {
-  const isDoubted = lostLeader !== undefined && lostLeader.pid === leader
-  return Math.min(tuning.electionTimeoutMs, isDoubted ? 2 * tuning.heartbeatMs : Infinity)
+  const isSuspected = lostLeader !== undefined && lostLeader.pid === leader
+  return Math.min(tuning.electionTimeoutMs, isSuspected ? 2 * tuning.heartbeatMs : Infinity)
 }
 
 /** Raises the commit index. */

@@ -71,7 +71,7 @@ export class ReplicaCondition {
   #announced: Partial<ReplicaReport> = { state: 'starting', voters: [] }
   #stateSinceMs: number
   #leaderChanges = 0
-  #stoodTerm = -1
+  #campaignTerm = -1
   /** The latest term in which the replica has known a leader. */
   #ledTerm = -1
 
@@ -122,8 +122,8 @@ export class ReplicaCondition {
       this.#leaderChanges++
       this.#count('leader-changed')
     }
-    if (status.role === 'candidate' && status.term !== this.#stoodTerm) {
-      this.#stoodTerm = status.term
+    if (status.role === 'candidate' && status.term !== this.#campaignTerm) {
+      this.#campaignTerm = status.term
       this.#count('election')
     }
     this.status.next(status)

@@ -152,12 +152,12 @@ export class ReplicationStateTracker {
     }
     if (this.#isRemoved()) return undefined
     const members = bootstrap?.members ?? replicasOf(log.membership)
-    const strangers = members.filter((one) => one !== pid && !peers.has(one))
-    if (strangers.length > 0) {
+    const nonPeers = members.filter((one) => one !== pid && !peers.has(one))
+    if (nonPeers.length > 0) {
       const advice =
         'add them to the config, or call replica.peers.subscribe(node.peers); ' +
         'if they were shut out, remove them from the group'
-      const who = `members that are not peers of its node (${pidsText(strangers)})`
+      const who = `members that are not peers of its node (${pidsText(nonPeers)})`
       return `is waiting for ${who}: ${advice}`
     }
     const clients = members.filter((one) => peers.get(one)?.occasional)

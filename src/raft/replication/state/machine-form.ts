@@ -26,7 +26,7 @@ const IN_PLACE =
 /** The checks of one replica. */
 export class MachineForm {
   readonly #warn: (problem: string) => void
-  readonly #promising = new Set<string>()
+  readonly #asyncCallbacks = new Set<string>()
   #commandsLeft = COMMANDS_MAX
   #valuesLeft = VALUES_MAX
 
@@ -36,8 +36,8 @@ export class MachineForm {
   }
 
   checkResult(callback: keyof typeof SYNCHRONOUS, result: unknown): void {
-    if (!isObject(result) || !isPromise(result) || this.#promising.has(callback)) return
-    this.#promising.add(callback)
+    if (!isObject(result) || !isPromise(result) || this.#asyncCallbacks.has(callback)) return
+    this.#asyncCallbacks.add(callback)
     this.#warn(
       `has a state machine whose ${callback} returns a promise, which is never awaited, so the ` +
         `replicas may differ: remove async, as in ${SYNCHRONOUS[callback]}, and await ` +
