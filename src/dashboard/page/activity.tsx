@@ -1,6 +1,6 @@
 /** The topics and the jobs of all nodes. */
 import type { VNode } from 'preact'
-import type { TallyType } from '../../common/ports/tallies.ts'
+import type { TallyType } from '../../common/ports/facilities/tallies.ts'
 import { jobRuns } from '../../problems/evidence.ts'
 import { amount, sum } from '../../problems/format.ts'
 import type { NodeView } from '../server/view.ts'
