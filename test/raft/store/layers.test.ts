@@ -3,10 +3,11 @@ import { expect, it } from 'vitest'
 import { readFileSync, readdirSync } from 'node:fs'
 
 it.each([
-  ['client', /from '\.\.\/server\//],
+  ['client', /from '(\.\.\/)+server\//],
   ['state', /from '(rxjs|node:|\.\.\/(server|client)\/|.*\/replication\/|.*\/system\.ts)/],
 ])('the %s of the store imports nothing above it', (layer, forbidden) => {
   const folder = new URL(`../../../src/raft/store/${layer}/`, import.meta.url)
   const offends = (name: string) => forbidden.test(readFileSync(new URL(name, folder), 'utf8'))
-  expect(readdirSync(folder).filter(offends)).toEqual([])
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+  expect(names.filter((name) => name.endsWith('.ts')).filter(offends)).toEqual([])
 })
