@@ -50,11 +50,11 @@ export const MESSAGE = {
   publish: 10,
   /** the last id of `open` that was read: the node closes */
   bye: 11,
-  /** service, count: asks for turns at a full provider. Only after a `refuse` has invited it. */
+  /** service, count: asks for permits at a full provider. Only after a `refuse` has invited it. */
   wait: 12,
   /** service, count: answers `wait`, and holds as many slots for a moment */
   turn: 13,
-  /** service, count: gives turns back */
+  /** service, count: gives permits back */
   pass: 14,
   /**
    * whether to hold back `publish`, because the listeners are behind; whether a closing node must,

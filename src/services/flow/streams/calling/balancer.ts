@@ -55,10 +55,10 @@ export class Balancer {
   }
 
   /**
-   * Chooses the offer with the least load; ties rotate. A slow provider gets the calls for which the
-   * others have no room, and a failing one gets calls only if no other is reachable. One that the
-   * call has tried gets it only if no other is free, and one that has rejected it only if no other
-   * could take it later.
+   * Chooses the offer with the least load; ties rotate. A slow provider gets the calls for which
+   * the others have no room, and a failing one gets calls only if no other is reachable. One that
+   * the call has tried gets it only if no other is free, and one that has rejected it only if no
+   * other could take it later.
    *
    * @param silent the first choice, if it is silent. Quicker providers then count as usual
    */
@@ -103,7 +103,7 @@ export class Balancer {
     )
       return undefined
     best.order = ++this.#lastOrder
-    if (best.turns > 0) best.turns--
+    if (best.permits > 0) best.permits--
     this.#outliers.started(best.reputation, nowMs, isProbe)
     return best
   }
@@ -134,7 +134,7 @@ export class Balancer {
     return draw * this.offers.size < 1 ? offer.pending - draw : offer.load(nowMs) + draw
   }
 
-  #rankOf({ reputation, turns, pid, order }: Offer, nowMs: number, setup: CallSetup): number {
+  #rankOf({ reputation, permits, pid, order }: Offer, nowMs: number, setup: CallSetup): number {
     const { ejectedAs, failing, slow, streak } = reputation
     const isStream = setup.service.kind === 'stream'
     if (setup.attempts.tried?.has(pid) === true)
@@ -144,13 +144,14 @@ export class Balancer {
       const isOften = !isStream || setup.policy !== undefined
       return this.#outliers.isProbeDue(reputation, nowMs, isOften) ? RANK.probe : RANK[ejectedAs]
     }
-    if (turns > 0) return RANK.turn
+    if (permits > 0) return RANK.permit
     // Beside long streams, a provider that loses its own always has the fewest. It would get all
-    // new ones, and leave none to compare it with. Two that fail alike have no comparison, but a streak.
+    // new ones, and leave none to compare it with. Two that fail alike have no comparison, but a
+    // streak.
     const isSuspect = isStream && ((failing ?? slow) !== undefined || streak < 0)
     return isSuspect && this.#lastOrder - order < this.offers.size - 1 ? RANK.suspect : RANK.usual
   }
 }
 
 /** The lowest is chosen first. */
-const RANK = { probe: 0, turn: 1, usual: 2, suspect: 3, slow: 4, tried: 5, failing: 6 } as const
+const RANK = { probe: 0, permit: 1, usual: 2, suspect: 3, slow: 4, tried: 5, failing: 6 } as const

@@ -1,4 +1,6 @@
-/** Learns from the calls of one service whether it is overloaded, and which providers are outliers. */
+/**
+ * Learns from the calls of one service whether it is overloaded, and which providers are outliers.
+ */
 import { ChurnSet } from '../../../../common/base/churn-map.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Environment } from '../../../../common/ports/environment.ts'
@@ -16,7 +18,7 @@ const JUDGE_EVERY_MS = 50
 
 /**
  * How a call has left its provider. `cancelled`: before any answer. `full`: it was refused, and may
- * ask for a turn.
+ * ask for a permit.
  */
 export type Outcome = 'done' | 'failed' | 'timed-out' | 'cancelled' | 'refused' | 'full'
 
@@ -33,8 +35,8 @@ export interface Placement {
   /** Only a stream is ever accepted. */
   isAccepted: boolean
   /**
-   * Whether a call with a `policy`, as those of NestJS have, has had no value yet. Only these can show
-   * a hang: any other stream may rightly be quiet, and a request is timed at its end anyway.
+   * Whether a call with a `policy`, as those of NestJS have, has had no value yet. Only these can
+   * show a hang: any other stream may rightly be quiet, and a request is timed at its end anyway.
    */
   awaitsAnswer: boolean
   /** Whether the reputation has counted the call's result, and its time to the first value. */

@@ -18,19 +18,23 @@ export class Offer {
   readonly concurrency: number
   readonly reputation = new Reputation()
   pending = 0
-  /** Whether the provider has just refused a call without offering a turn, as when it drains. */
+  /** Whether the provider has just refused a call without offering a permit, as when it drains. */
   isRefusing = false
-  /** Whether the provider has refused a call for lack of a slot, so further calls ask for turns. */
+  /**
+   * Whether the provider has refused a call for lack of a slot, so further calls ask for permits.
+   */
   isFull = false
-  /** The turns that were asked for and have not come, and those that have and are unused. */
-  askedTurns = 0
-  turns = 0
+  /** The permits that were asked for and have not come, and those that have and are unused. */
+  askedPermits = 0
+  permits = 0
   /** The reason for the provider's last refusal. */
   refusal: string | undefined
   /** When the provider was last chosen, as a count of choices. Zero or less before the first. */
   order: number
   readonly #failedAtMs = new RingQueue<number>()
-  /** The open calls that have left since the provider's last answer, and when the first of them did. */
+  /**
+   * The open calls that have left since the provider's last answer, and when the first of them did.
+   */
   #unanswered = 0
   #askedMs = 0
   /** When the latest call has left. */
@@ -49,13 +53,13 @@ export class Offer {
 
   get hasFreeSlot(): boolean {
     if (this.isRefusing || this.pending >= this.concurrency) return false
-    return this.turns > 0 || !(this.isFull || this.askedTurns > 0)
+    return this.permits > 0 || !(this.isFull || this.askedPermits > 0)
   }
 
   /** At most this many calls could be sent to the provider now. */
   get freeSlots(): number {
     if (!this.hasFreeSlot) return 0
-    return this.isFull || this.askedTurns > 0 ? this.turns : this.concurrency - this.pending
+    return this.isFull || this.askedPermits > 0 ? this.permits : this.concurrency - this.pending
   }
 
   asked(nowMs: number): void {

@@ -45,14 +45,16 @@ export class Router implements RecordIndex {
   readonly #bound = new Set<Call>()
   /** The calls whose provider is known, and is being connected. */
   readonly #connecting = new Set<Call>()
-  /** The offers at which this node waits in line. */
-  readonly #inLine = new Set<Offer>()
+  /** The offers of the full providers whose permits this node awaits or holds. */
+  readonly #awaitingPermits = new Set<Offer>()
   /** By service, what to call after its offers have changed. */
   readonly #watchers = new Map<string, Set<() => void>>()
   readonly #changed = new Set<string>()
   /** Whether the first offers are in: by service on demand, and otherwise of all services. */
   readonly #isSynced = new Map<string, boolean>()
-  /** The services for which a member on a bus still owes its offer, so that no key has an owner yet. */
+  /**
+   * The services for which a member on a bus still owes its offer, so that no key has an owner yet.
+   */
   readonly #partial = new Set<string>()
   /** By the ref of an own offer on a bus, what stops following the other offers of its service. */
   readonly #ownOffers = new Map<number, () => void>()
@@ -102,7 +104,7 @@ export class Router implements RecordIndex {
       balancer.allowsShedding
     this.#queues.set(name, (queue ?? new CallQueue()).add(call, hasBegun))
     if (mayShed && !call.wasSent) queue?.arrived(call)
-    if (mayShed || queue?.hasRejected === true || this.#inLine.size > 0) this.#schedule()
+    if (mayShed || queue?.hasRejected === true || this.#awaitingPermits.size > 0) this.#schedule()
   }
 
   /** Notes that a call waits no longer, or has left its provider. @param refusal the reason */
@@ -117,11 +119,11 @@ export class Router implements RecordIndex {
     call.placement = undefined
     placement.stopFollowing?.()
     offer.pending--
-    // The reason outlasts the calls that end while this node waits in line.
+    // The reason outlasts the calls that end while this node waits for permits.
     if (refusal !== undefined || !offer.isFull) offer.refusal = refusal
     if (outcome === 'full') {
       offer.isFull = true
-      this.#inLine.add(offer)
+      this.#awaitingPermits.add(offer)
     } else if (outcome === 'refused') this.#pause(offer)
     else if (offer.isRefusing) this.#resume(offer)
     placement.results.ended(placement, outcome, this.#mesh.environment.monotonicMs())
@@ -137,19 +139,19 @@ export class Router implements RecordIndex {
     for (const [name, { offers }] of this.#balancers) {
       for (const offer of offers.values()) {
         yield [`pending calls of ${name} at ${offer.pid}`, offer.pending]
-        if (!this.#inLine.has(offer))
-          yield [`turns of ${name} at ${offer.pid}`, offer.turns + offer.askedTurns]
+        if (!this.#awaitingPermits.has(offer))
+          yield [`turns of ${name} at ${offer.pid}`, offer.permits + offer.askedPermits]
       }
     }
   }
 
-  /** Takes turns that a provider has granted. */
+  /** Takes permits that a provider has granted. */
   granted(association: Association, name: string, count: number): void {
     const offer = this.#balancers.get(name)?.offers.get(association.pid)
     if (offer === undefined) return association.send([MESSAGE.pass, name, count])
-    offer.askedTurns = Math.max(0, offer.askedTurns - count)
-    offer.turns += count
-    this.#inLine.add(offer)
+    offer.askedPermits = Math.max(0, offer.askedPermits - count)
+    offer.permits += count
+    this.#awaitingPermits.add(offer)
     this.#schedule()
   }
 
@@ -170,16 +172,16 @@ export class Router implements RecordIndex {
   }
 
   waitsFor(pid: Pid): boolean {
-    return [...this.#inLine].some((offer) => offer.pid === pid)
+    return [...this.#awaitingPermits].some((offer) => offer.pid === pid)
   }
 
-  /** The turns at a provider end with the association, although a bus may keep its offer. */
+  /** The permits at a provider end with the association, although a bus may keep its offer. */
   lost(pid: Pid): void {
-    for (const offer of this.#inLine) {
+    for (const offer of this.#awaitingPermits) {
       if (offer.pid !== pid) continue
-      offer.askedTurns = offer.turns = 0
+      offer.askedPermits = offer.permits = 0
       offer.isFull = false
-      this.#inLine.delete(offer)
+      this.#awaitingPermits.delete(offer)
     }
   }
 
@@ -335,14 +337,14 @@ export class Router implements RecordIndex {
   }
 
   #schedule(): void {
-    const waiting = this.#queues.size + this.#inLine.size + this.#changed.size
+    const waiting = this.#queues.size + this.#awaitingPermits.size + this.#changed.size
     if (this.#isScheduled || (!this.#mustRetryBound && waiting === 0)) return
     this.#isScheduled = true
     this.#mesh.environment.microtask(() => {
       this.#isScheduled = false
       if (this.#mustRetryBound) this.#retryBound()
       for (const [name, queue] of this.#queues) this.#sendWaiting(queue, this.#balancers.get(name))
-      for (const offer of this.#inLine) this.#settleTurns(offer)
+      for (const offer of this.#awaitingPermits) this.#settlePermits(offer)
       for (const name of this.#changed) {
         this.#changed.delete(name)
         for (const watcher of [...(this.#watchers.get(name) ?? [])]) watcher()
@@ -362,7 +364,9 @@ export class Router implements RecordIndex {
     }
   }
 
-  /** Sends the calls of a queue in order. One that waits for particular providers holds up no other. */
+  /**
+   * Sends the calls of a queue in order. One that waits for particular providers holds up no other.
+   */
   #sendWaiting(queue: CallQueue, balancer: Balancer | undefined): void {
     if (queue.refusals > 0 && balancer?.results.shedding.overload) this.#shedStale(queue, balancer)
     for (const call of queue) {
@@ -373,7 +377,9 @@ export class Router implements RecordIndex {
     }
   }
 
-  /** Sheds stale calls from the front while a fresh one waits, and leaves a call for each free slot. */
+  /**
+   * Sheds stale calls from the front while a fresh one waits, and leaves a call for each free slot.
+   */
   #shedStale(queue: CallQueue, balancer: Balancer): void {
     if (!balancer.allowsShedding) return
     let free = 0
@@ -410,25 +416,25 @@ export class Router implements RecordIndex {
     if (queue?.size === 0) this.#queues.delete(name)
   }
 
-  /** Gives back the turns that no call has used, and asks for one per call that still waits. */
-  #settleTurns(offer: Offer): void {
+  /** Gives back the permits that no call has used, and asks for one per call that still waits. */
+  #settlePermits(offer: Offer): void {
     const { name } = offer.record
     const isOffered = this.#balancers.get(name)?.offers.get(offer.pid) === offer
     const association = this.#associationWith(offer.pid)
-    if (offer.turns > 0) {
-      association?.send([MESSAGE.pass, name, offer.turns])
-      offer.turns = 0
+    if (offer.permits > 0) {
+      association?.send([MESSAGE.pass, name, offer.permits])
+      offer.permits = 0
       offer.isFull = false
     }
     const waiting = isOffered && offer.isFull ? (this.#queues.get(name)?.size ?? 0) : 0
-    const count = Math.min(waiting, offer.concurrency - offer.pending) - offer.askedTurns
+    const count = Math.min(waiting, offer.concurrency - offer.pending) - offer.askedPermits
     if (count > 0 && association !== undefined) {
       association.send([MESSAGE.wait, name, count])
-      offer.askedTurns += count
+      offer.askedPermits += count
     }
-    if (offer.askedTurns > 0 && isOffered) return
+    if (offer.askedPermits > 0 && isOffered) return
     offer.isFull = false
-    this.#inLine.delete(offer)
+    this.#awaitingPermits.delete(offer)
   }
 
   #pause(offer: Offer): void {
@@ -525,7 +531,9 @@ export class Router implements RecordIndex {
     return pid === this.#mesh.pid ? this.#mesh.self : this.#mesh.peers.get(pid)?.association
   }
 
-  /** Returns undefined unless the provider is connected, and its calls are not held after a stall. */
+  /**
+   * Returns undefined unless the provider is connected, and its calls are not held after a stall.
+   */
   #connectionTo({ pid }: { readonly pid: Pid }): Association | undefined {
     const association = this.#associationWith(pid)
     if (association === undefined || association.carrier.isAway) return undefined

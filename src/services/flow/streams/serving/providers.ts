@@ -21,7 +21,7 @@ import { Lane, type Start, Starts } from './starts.ts'
 import { type ServedPeer, ServedStream } from './served-stream.ts'
 import { emitOrFail } from '../../../../common/handlers/sink.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
-import { Line, describeHolders, freeSlot, takeSlot } from './slots.ts'
+import { PermitQueue, describeHolders, freeSlot, takeSlot } from './slots.ts'
 import { AbandonedCalls } from './abandoned-calls.ts'
 import { CallGate } from './call-gate.ts'
 import type { Service } from './service.ts'
@@ -35,7 +35,9 @@ interface Provider {
   readonly subscriber: Subscriber<never>
   /** The unfinished calls: those that are open, and those whose handler has not settled. */
   readonly streams: ChurnSet<ServedStream>
-  /** The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's. */
+  /**
+   * The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's.
+   */
   readonly context: ReturnType<typeof currentContext>
   shedding: Shedding
   readonly abandoned: AbandonedCalls
@@ -56,7 +58,9 @@ type Refusal = readonly [code: string, message: string, mayWait?: true]
 
 /** The provider's side of streams. */
 export class Providers implements Feature {
-  /** The wire names of the streams that a closing node serves to its end, without waiting for them. */
+  /**
+   * The wire names of the streams that a closing node serves to its end, without waiting for them.
+   */
   readonly lasting = new Set<string>()
   readonly gate: CallGate
   readonly #mesh: Mesh
@@ -160,7 +164,8 @@ export class Providers implements Feature {
       if (service.isUnlisted === true) this.#mesh.listen()
       else if (offer) {
         this.#offer(provider)
-        if (slots.concurrency < Infinity) slots.line = new Line(name, slots, environment.scheduler)
+        if (slots.concurrency < Infinity)
+          slots.permitQueue = new PermitQueue(name, slots, environment.scheduler)
       }
       return until.pipe(take(1)).subscribe({
         next: () => this.#drain(provider),
@@ -241,7 +246,8 @@ export class Providers implements Feature {
     const { 0: type, 1: id, 2: limit, 3: byteLimit } = message.fields
     const caller = this.#callers.get(association)
     if (caller !== undefined && this.#postpones(caller, message)) return true
-    if (typeof id === 'string' && isCount(limit)) return this.#onTurns(association, type, id, limit)
+    if (typeof id === 'string' && isCount(limit))
+      return this.#onPermitMessage(association, type, id, limit)
     if (caller === undefined || !isCount(id)) return false
     if (type === MESSAGE.open) return this.#open(caller, id, message)
     const stream = caller.streams.get(id)
@@ -261,7 +267,7 @@ export class Providers implements Feature {
   uses(_: Pid, association: Association | undefined): boolean {
     if (association === undefined) return false
     if ((this.#callers.get(association)?.streams.size ?? 0) > 0) return true
-    return [...this.#all].some(({ service }) => service.slots.line?.has(association))
+    return [...this.#all].some(({ service }) => service.slots.permitQueue?.has(association))
   }
 
   away(association: Association, awayMs: number): number {
@@ -278,7 +284,7 @@ export class Providers implements Feature {
   lost(association: Association): void {
     const caller = this.#callers.get(association)
     this.#callers.delete(association)
-    for (const { service } of this.#all) service.slots.line?.dismiss(association)
+    for (const { service } of this.#all) service.slots.permitQueue?.dismiss(association)
     for (const stream of caller?.streams.values() ?? []) stream.release()
     this.#release()
   }
@@ -290,8 +296,8 @@ export class Providers implements Feature {
       yield [`services called by ${pid}`, counts.size]
     }
     for (const { service, streams } of this.#all) {
-      const { running, ofInbox, abandoned = 0, line } = service.slots
-      yield [`turns of ${service.id.wire}`, line?.unaccounted ?? 0]
+      const { running, ofInbox, abandoned = 0, permitQueue } = service.slots
+      yield [`turns of ${service.id.wire}`, permitQueue?.unaccounted ?? 0]
       if (streams.size > 0) continue
       yield [`slots of ${service.id.wire}`, running - (ofInbox?.size ?? 0)]
       yield [`abandoned calls of ${service.id.wire}`, abandoned]
@@ -333,12 +339,12 @@ export class Providers implements Feature {
       : all?.find(({ service }) => service.channel === channel)
   }
 
-  #onTurns(association: Association, type: unknown, name: string, count: number): boolean {
-    const line = this.#find(name)?.service.slots.line
-    if (type === MESSAGE.pass) line?.pass(association, count)
+  #onPermitMessage(association: Association, type: unknown, name: string, count: number): boolean {
+    const permitQueue = this.#find(name)?.service.slots.permitQueue
+    if (type === MESSAGE.pass) permitQueue?.pass(association, count)
     else if (type !== MESSAGE.wait) return false
-    else if (line === undefined) association.send([MESSAGE.turn, name, count])
-    else line.wait(association, count)
+    else if (permitQueue === undefined) association.send([MESSAGE.turn, name, count])
+    else permitQueue.wait(association, count)
     return true
   }
 
@@ -472,7 +478,7 @@ export class Providers implements Feature {
     if (takeSlot(slots, association)) return provider
     const full = `${quoteService(id)} on node ${pid} is at its concurrency limit of ${slots.concurrency}`
     const message = full + describeHolders(slots)
-    return slots.line === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
+    return slots.permitQueue === undefined ? ['OVERLOADED', message] : ['OVERLOADED', message, true]
   }
 
   #createStream(
@@ -526,8 +532,8 @@ export class Providers implements Feature {
     this.#directory.remove(provider.ref)
     provider.ref = 0
     this.#withheld.delete(provider)
-    slots.line?.close()
-    slots.line = undefined
+    slots.permitQueue?.close()
+    slots.permitQueue = undefined
   }
 
   #withdraw(provider: Provider): void {

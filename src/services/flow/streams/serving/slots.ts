@@ -1,9 +1,9 @@
-/** The slots of a provider with a `concurrency`, and the callers that take turns at them. */
+/** The slots of a provider with a `concurrency`, and the queue of the callers that wait for one. */
 import type { SchedulerLike, Unsubscribable } from 'rxjs'
 import type { Association } from '../../association/association.ts'
 import { MESSAGE } from '../../association/packet.ts'
 
-/** A caller that has not used its turn after this long is blocked or gone. */
+/** A caller that has not used its permit after this long is blocked or gone. */
 const SLOT_OFFER_MS_MAX = 1_000
 
 /** The calls that a provider is running. `handle` shares them with requests from its inbox. */
@@ -20,22 +20,22 @@ export interface CallSlots {
   replied?: number
   readonly onRefused?: () => void
   /** Both are set while a provider serves with these slots. */
-  line?: Line | undefined
+  permitQueue?: PermitQueue | undefined
   onFreed?: (() => void) | undefined
 }
 
 /** @param caller undefined for a request of the inbox @returns false if no slot is free for it */
 export function takeSlot(slots: CallSlots, caller?: Association): boolean {
-  const isFree = slots.line?.admits(caller) ?? slots.running < slots.concurrency
+  const isFree = slots.permitQueue?.admits(caller) ?? slots.running < slots.concurrency
   if (isFree) slots.running++
   else slots.onRefused?.()
   return isFree
 }
 
-/** Frees a slot, and offers it to the caller whose turn it is. */
+/** Frees a slot, and offers it to the next waiting caller. */
 export function freeSlot(slots: CallSlots): void {
   slots.running--
-  slots.line?.grant()
+  slots.permitQueue?.grant()
   slots.onFreed?.()
 }
 
@@ -60,20 +60,21 @@ export function describeHolders({ abandoned = 0, replied = 0 }: CallSlots): stri
 }
 
 /**
- * Gives free slots to the waiting callers in turn. The calls themselves wait at their callers,
- * which can still send them to any provider that has room sooner.
+ * Gives free slots to the waiting callers, round-robin. A permit is a slot that is reserved for one
+ * caller, and travels as the message `turn`. The calls themselves wait at their callers, which can
+ * still send them to any provider that has room sooner.
  */
-export class Line {
+export class PermitQueue {
   readonly #service: string
   readonly #slots: CallSlots
   readonly #scheduler: SchedulerLike
-  /** How many turns each caller has asked for, in the order in which they are served. */
+  /** How many permits each caller has asked for, in the order in which they are served. */
   readonly #waiting = new Map<Association, number>()
   readonly #granted = new Map<Association, { count: number; timer: Unsubscribable }>()
   #reserved = 0
   /**
-   * Calls that cannot wait, such as keyed ones, would never find a free slot beside a line. So one
-   * of them may take a reserved slot, but the next one may not.
+   * Calls that cannot wait, such as keyed ones, would never find a free slot while callers are
+   * queued. So one of them may take a reserved slot, but the next one may not.
    */
   #wasOvertaken = false
   /** The caller that has lost its slot in this way. It is served first. */
@@ -89,11 +90,11 @@ export class Line {
     return this.#waiting.has(caller) || this.#granted.has(caller)
   }
 
-  /** For tests: the reserved slots and the turns that no live caller accounts for. */
+  /** For tests: the reserved slots and the permits that no live caller accounts for. */
   get unaccounted(): number {
     let count = this.#reserved
     for (const [caller, granted] of this.#granted) if (!caller.isEnded) count -= granted.count
-    for (const [caller, turns] of this.#waiting) if (caller.isEnded) count += turns
+    for (const [caller, permits] of this.#waiting) if (caller.isEnded) count += permits
     return count
   }
 
@@ -134,7 +135,9 @@ export class Line {
     }
   }
 
-  /** Removes a caller. It gets the turns that it has asked for, without slots, and may try again. */
+  /**
+   * Removes a caller. It gets the permits that it has asked for, without slots, and may try again.
+   */
   dismiss(caller: Association): void {
     const count = this.#waiting.get(caller)
     this.#waiting.delete(caller)

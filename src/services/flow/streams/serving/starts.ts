@@ -5,8 +5,8 @@
  * sockets waiting, and peers would take the node for dead. So calls wait here, and start a slice at
  * a time. But a single queue would let one caller delay all others, and under overload every call
  * would start just as its caller gives up. So each caller has a lane, the lanes take turns, and a
- * stale call gives way to a fresh one. `shedding.ts` decides what is stale, and `intake.ts` when the
- * sockets must be read first.
+ * stale call gives way to a fresh one. `shedding.ts` decides what is stale, and `intake.ts` when
+ * the sockets must be read first.
  *
  *     push ──► a lane, or the retries ──► its turn ──┬──► start ──► ended
  *                                                    ├──► shed
@@ -33,7 +33,9 @@ import {
 import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
 
-/** Replies that a `cancel` may still cross: those of a round trip of 100 ms, at 2,500 per second. */
+/**
+ * Replies that a `cancel` may still cross: those of a round trip of 100 ms, at 2,500 per second.
+ */
 const LATE_MAX = 256
 /** Callers of 0.5.0 give no reason for `cancel`. After this share of the budget it is a timeout. */
 const NEAR_DEADLINE = 0.9
@@ -165,7 +167,9 @@ export class Starts {
     note('answered', { budget, waitedMs: startMs - arrivedMs, startMs, endMs: nowMs }, nowMs)
   }
 
-  /** Notes a caller's `cancel`. Behind a blocking handler, it is read only after the reply has left. */
+  /**
+   * Notes a caller's `cancel`. Behind a blocking handler, it is read only after the reply has left.
+   */
   cancelled(lane: Lane, id: number, reason: unknown): void {
     const late = lane.late.get(id)
     if (late === undefined) return
@@ -233,7 +237,7 @@ export class Starts {
           if (extra >= this.#extra || nowMs >= extraUntilMs) break
           extra++
         }
-        this.#takeTurn(queue)
+        this.#dequeue(queue)
         this.#start(start, nowMs)
         hasStarted = true
         // Async handlers that start together would queue in microtasks, where none can be shed,
@@ -263,7 +267,7 @@ export class Starts {
     return isDue && this.#retries.length > 0 ? this.#retries : this.#queues.at(0)
   }
 
-  #takeTurn(queue: Queue): void {
+  #dequeue(queue: Queue): void {
     queue.shift()
     const retries = this.#retries
     this.#overtakes = queue === retries || retries.length === 0 ? 0 : this.#overtakes + 1
@@ -288,7 +292,9 @@ export class Starts {
     this.#intake.returned(nowMs, this.#slicer.spentMs, budget !== undefined && !stream.hasSettled)
   }
 
-  /** Spends a refusal on the first call of a queue, if it is stale and a fresh one waits behind it. */
+  /**
+   * Spends a refusal on the first call of a queue, if it is stale and a fresh one waits behind it.
+   */
   #givesWay(queue: Queue, nowMs: number): boolean {
     if (this.#refusals === 0 || stateOf(queue.at(0), nowMs) !== 'stale') return false
     const rivals = [queue, this.#queues.at(this.#queues.length - 1) ?? queue]

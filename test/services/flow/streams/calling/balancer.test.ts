@@ -50,18 +50,18 @@ it('skips providers that are full, away, refusing, at their limit or to be waite
   Object.assign(states, { 1: 'full', 2: 'away' })
   at(3).isRefusing = true
   at(4).isFull = true
-  at(5).askedTurns = 1
+  at(5).askedPermits = 1
   balancer.add(recordOf(6, { concurrency: 2 }))
   at(6).pending = 2
   at(7).pending = 9
   expect(next(2)).toEqual([7, 7])
 })
 
-it('prefers a probe, a turn, a usual, a slow, a tried and a failing provider, whatever their loads', () => {
+it('prefers a probe, a permit, a usual, a slow, a tried and a failing provider, whatever their loads', () => {
   const { states, at, choose } = setUp(6)
   at(1).reputation.ejectedAs = 'failing'
   at(3).reputation.ejectedAs = 'slow'
-  at(5).turns = 1
+  at(5).permits = 1
   Object.assign(at(6).reputation, { ejectedAs: 'slow', quickProbes: 1 })
   for (const pid of [1, 2, 3, 4, 5, 6]) at(pid).pending = pid
   const order = upTo(7).map(() => {
@@ -81,10 +81,10 @@ it('judges the open streams before it chooses', () => {
   expect(at(1).reputation.streak).toBe(1)
 })
 
-it('uses each turn once', () => {
+it('uses each permit once', () => {
   const { at, next } = setUp()
-  Object.assign(at(3), { turns: 2, isFull: true })
-  expect([next(5), at(3).turns, at(1).turns]).toEqual([[3, 3, 1, 2, 1], 0, 0])
+  Object.assign(at(3), { permits: 2, isFull: true })
+  expect([next(5), at(3).permits, at(1).permits]).toEqual([[3, 3, 1, 2, 1], 0, 0])
 })
 
 describe('a failing provider', () => {

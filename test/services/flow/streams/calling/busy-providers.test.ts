@@ -19,7 +19,7 @@ describe('a full provider', () => {
     return callers
   }
 
-  it('gives its callers turns, however many calls each has', () =>
+  it('gives its callers permits, however many calls each has', () =>
     cluster((on, world) => {
       const callers = serveOneAtATime(on, 200)
       on(1, (node) => keepAsking(node, 20), 500)
@@ -51,7 +51,7 @@ describe('a full provider', () => {
       expect([keyed.end, others.end]).toEqual(['complete', 'open'])
     }))
 
-  it('gives the turn of a crashed caller to the next', () =>
+  it('gives the permit of a crashed caller to the next', () =>
     cluster((on, world) => {
       serveOneAtATime(on, 500)
       const waiting = on(2, (node) => ask(node).pipe(repeat(3)))

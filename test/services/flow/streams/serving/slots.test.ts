@@ -10,13 +10,13 @@ import type { Service } from '../../../../../src/services/flow/streams/serving/s
 import * as slotting from '../../../../../src/services/flow/streams/serving/slots.ts'
 import { manualTime, upTo } from '../../manual-time.ts'
 
-const { ABANDONED_ADVICE, FOLLOWED_ADVICE, Line, describeHolders, freeSlot, takeSlot } = slotting
+const { ABANDONED_ADVICE, FOLLOWED_ADVICE, PermitQueue, describeHolders, freeSlot, takeSlot } = slotting
 
 describe('a line', () => {
   function full(concurrency: number) {
     const time = manualTime()
     const slots: slotting.CallSlots = { concurrency, running: concurrency }
-    const line = (slots.line = new Line('work', slots, time.environment.scheduler))
+    const permitQueue = (slots.permitQueue = new PermitQueue('work', slots, time.environment.scheduler))
     const sent: string[] = []
     const caller = (name: string) =>
       ({
@@ -26,45 +26,45 @@ describe('a line', () => {
           sent.push(`${name}${count}`)
         },
       }) as unknown as Association
-    const turns = () => sent.splice(0).join(' ')
-    const free = (count = 1) => (upTo(count).forEach(() => freeSlot(slots)), turns())
-    return { time, slots, line, turns, free, a: caller('a'), b: caller('b') }
+    const permits = () => sent.splice(0).join(' ')
+    const free = (count = 1) => (upTo(count).forEach(() => freeSlot(slots)), permits())
+    return { time, slots, permitQueue, permits, free, a: caller('a'), b: caller('b') }
   }
 
-  it('gives each free slot to the next caller in turn', () => {
-    const { line, free, a, b } = full(9)
-    line.wait(a, 2)
-    line.wait(b, 1)
-    line.wait(a, 1)
-    expect([free(), free(), free(3), line.unaccounted]).toEqual(['a1', 'b1', 'a1 a1', 0])
+  it('gives each free slot to the next caller in rotation', () => {
+    const { permitQueue, free, a, b } = full(9)
+    permitQueue.wait(a, 2)
+    permitQueue.wait(b, 1)
+    permitQueue.wait(a, 1)
+    expect([free(), free(), free(3), permitQueue.unaccounted]).toEqual(['a1', 'b1', 'a1 a1', 0])
   })
 
-  it('gives a turn that is passed to the next caller', () => {
-    const { line, turns, free, a, b } = full(1)
-    line.wait(a, 1)
-    line.wait(b, 1)
+  it('gives a permit that is passed to the next caller', () => {
+    const { permitQueue, permits, free, a, b } = full(1)
+    permitQueue.wait(a, 1)
+    permitQueue.wait(b, 1)
     free()
-    line.pass(a, 1)
-    expect([turns(), line.has(a), line.has(b)]).toEqual(['b1', false, true])
+    permitQueue.pass(a, 1)
+    expect([permits(), permitQueue.has(a), permitQueue.has(b)]).toEqual(['b1', false, true])
   })
 
-  it('dismisses a caller a second after its first unused turn, with the turns that it waits for', () => {
-    const { time, line, turns, free, a, b } = full(2)
-    line.wait(a, 5)
+  it('dismisses a caller a second after its first unused permit, with the permits that it waits for', () => {
+    const { time, permitQueue, permits, free, a, b } = full(2)
+    permitQueue.wait(a, 5)
     free()
     time.run(500)
     free()
-    line.wait(b, 1)
+    permitQueue.wait(b, 1)
     time.run(499)
-    expect(turns()).toBe('')
+    expect(permits()).toBe('')
     time.run(1)
-    expect([turns(), line.has(a)]).toEqual(['a3 b1', false])
+    expect([permits(), permitQueue.has(a)]).toEqual(['a3 b1', false])
   })
 
   it('lets one call take a reserved slot, and then serves the overtaken caller first', () => {
-    const { slots, line, free, a, b } = full(1)
-    line.wait(a, 2)
-    line.wait(b, 1)
+    const { slots, permitQueue, free, a, b } = full(1)
+    permitQueue.wait(a, 2)
+    permitQueue.wait(b, 1)
     expect([takeSlot(slots), free()]).toEqual([false, 'a1'])
     expect([takeSlot(slots), takeSlot(slots, a), free()]).toEqual([true, false, 'a1'])
     expect([takeSlot(slots), takeSlot(slots, a), free()]).toEqual([false, true, 'b1'])
@@ -72,21 +72,21 @@ describe('a line', () => {
   })
 
   it('releases all callers and timers when it closes', () => {
-    const { time, line, turns, free, a, b } = full(1)
-    line.wait(a, 1)
-    line.wait(b, 2)
+    const { time, permitQueue, permits, free, a, b } = full(1)
+    permitQueue.wait(a, 1)
+    permitQueue.wait(b, 2)
     free()
-    line.close()
-    expect([turns(), line.has(a), line.has(b), time.tasks.size]).toEqual(['b2', false, false, 0])
+    permitQueue.close()
+    expect([permits(), permitQueue.has(a), permitQueue.has(b), time.tasks.size]).toEqual(['b2', false, false, 0])
   })
 
-  it('shows the turns of callers that have ended', () => {
-    const { line, free, a, b } = full(1)
-    line.wait(a, 3)
-    line.wait(b, 4)
+  it('shows the permits of callers that have ended', () => {
+    const { permitQueue, free, a, b } = full(1)
+    permitQueue.wait(a, 3)
+    permitQueue.wait(b, 4)
     free()
     Object.assign(a, { isEnded: true })
-    expect(line.unaccounted).toBe(3)
+    expect(permitQueue.unaccounted).toBe(3)
   })
 })
 
