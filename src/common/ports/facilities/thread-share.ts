@@ -6,10 +6,10 @@
  * would not do: each backlog would take the others for other work, and all would grow together.
  *
  * So all backlogs yield here, where their time is told from the rest. Each runs once in every turn.
- * After the last of them, they run again in extra rounds, while there is extra time:
+ * After the last of them, they run again in extra cycles, while there is extra time:
  *
  *     ── other work ──┤ A B │ A B │ A B │ A ├── other work ──
- *                           └ extra rounds ─┘
+ *                           └ extra cycles ─┘
  */
 import { type Environment, TASK_MS_MAX, runTask } from '../environment.ts'
 import { ExtraTime } from './extra-time.ts'
@@ -35,21 +35,21 @@ export class ThreadShare {
   starts = 0
   readonly #environment: ThreadEnvironment
   readonly #extra = new ExtraTime()
-  /** In the order of yielding. Each has a task, which does nothing if an extra round came first. */
+  /** In the order of yielding. Each has a task, which does nothing if an extra cycle came first. */
   readonly #waiting = new Set<Waiting>()
-  /** How many of the waiting still belong to the present round. */
+  /** How many of the waiting still belong to the present cycle. */
   #due = 0
   /**
-   * The kind of round that is running. It is `none` during other work.
+   * The kind of cycle that is running. It is `none` during other work.
    *
    *     none ── a backlog runs ──► usual ── all have run, after long other work ──► extra
    *      ▲                           │ all have run, otherwise                        │
    *      └───────────────────────────┴──────────── no backlog or extra time is left ──┘
    */
-  #round: 'none' | 'usual' | 'extra' = 'none'
+  #cycle: 'none' | 'usual' | 'extra' = 'none'
   /** What other work has taken of the latest turn. */
   #otherMs = 0
-  /** When the last round of the previous turn ended; undefined while turns are not timed. */
+  /** When the last cycle of the previous turn ended; undefined while turns are not timed. */
   #turnSinceMs: number | undefined
   /** What the backlogs have taken since then, without the present task. */
   #ownMs = 0
@@ -64,12 +64,14 @@ export class ThreadShare {
     this.#environment = environment
   }
 
-  /** Returns whether a slice that has waited this long is extra, and not the first after other work. */
+  /**
+   * Returns whether a slice that has waited this long is extra, and not the first after other work.
+   */
   isExtra(waitedMs: number): boolean {
-    return this.#round === 'extra' && waitedMs < this.#otherMs
+    return this.#cycle === 'extra' && waitedMs < this.#otherMs
   }
 
-  /** Runs the next slice of a backlog: in the next turn, or in an extra round of this one. */
+  /** Runs the next slice of a backlog: in the next turn, or in an extra cycle of this one. */
   defer(work: () => void): void {
     this.#hasYielded = true
     this.#add(work)
@@ -88,7 +90,9 @@ export class ThreadShare {
     this.#environment.atTaskEnd(this.#endTask)
   }
 
-  /** Keeps extra rounds from making a turn longer than `turnMs` returns. @returns lifts the limit */
+  /**
+   * Keeps extra cycles from making a turn longer than `turnMs` returns. @returns lifts the limit
+   */
   limitTurns(turnMs: () => number): () => void {
     this.#extra.limits.add(turnMs)
     return () => void this.#extra.limits.delete(turnMs)
@@ -102,7 +106,7 @@ export class ThreadShare {
 
   #run(waiting: Waiting): void {
     if (!this.#waiting.has(waiting)) return
-    if (this.#round === 'none') this.#round = 'usual'
+    if (this.#cycle === 'none') this.#cycle = 'usual'
     this.#due = (this.#due || this.#waiting.size) - 1
     this.#waiting.delete(waiting)
     const isOpen = this.#taskSinceMs !== undefined
@@ -123,20 +127,20 @@ export class ThreadShare {
     const nowMs = this.#environment.monotonicMs()
     this.#ownMs += nowMs - (this.#taskSinceMs ?? nowMs)
     this.#taskSinceMs = undefined
-    if (this.#round === 'usual' && this.#due === 0) this.#endUsualRound(nowMs)
-    else if (this.#round === 'extra') {
-      if (this.#due === 0) this.#extra.rounds++
+    if (this.#cycle === 'usual' && this.#due === 0) this.#endUsualCycle(nowMs)
+    else if (this.#cycle === 'extra') {
+      if (this.#due === 0) this.#extra.cycles++
       this.#runExtra(nowMs)
     }
   }
 
-  #endUsualRound(nowMs: number): void {
+  #endUsualCycle(nowMs: number): void {
     this.#otherMs = nowMs - (this.#turnSinceMs ?? nowMs) - this.#ownMs
     // In virtual time, work takes no time, and a long turn is a simulated pause.
     const isVirtual = this.#environment.task === undefined && this.#ownMs === 0
     if (isVirtual || this.#otherMs <= TASK_MS_MAX || !this.#hasYielded) return this.#endTurn(nowMs)
     if (this.#waiting.size > 0) this.#extra.grant(this.#otherMs, this.#ownMs, nowMs)
-    this.#round = 'extra'
+    this.#cycle = 'extra'
     this.#runExtra(nowMs)
   }
 
@@ -150,7 +154,7 @@ export class ThreadShare {
   }
 
   #endTurn(nowMs: number): void {
-    this.#round = 'none'
+    this.#cycle = 'none'
     this.#due = this.#ownMs = this.starts = 0
     this.#hasYielded = false
     this.#turnSinceMs = this.#waiting.size > 0 ? nowMs : undefined

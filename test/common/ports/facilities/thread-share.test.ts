@@ -108,7 +108,7 @@ describe('the backlogs of a thread', () => {
     expect(turnsOf(thread).at(-1)).toBe(200)
   })
 
-  it('go on after a slice has thrown in an extra round', () => {
+  it('go on after a slice has thrown in an extra cycle', () => {
     const thread = new Thread()
     thread.keepBusy(100)
     const count = backlog(thread, () => {
@@ -358,7 +358,7 @@ it('an inbox that takes its messages at once is not other work', () => {
   expect(Math.max(...turnsOf(thread, 1_000, [sender, thread]))).toBe(35)
 })
 
-it('the starts of handlers that only wait double in each turn, despite extra rounds', () => {
+it('the starts of handlers that only wait double in each turn, despite extra cycles', () => {
   const flood: Flood = (from, to, work) => {
     const waiting = ({ msg }: { msg: number }) => new Observable<number>(() => void work(msg))
     rx.serve(to, Numbers, waiting as never).subscribe()
