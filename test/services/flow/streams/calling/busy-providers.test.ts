@@ -41,7 +41,7 @@ describe('a full provider', () => {
       expect(callers).toEqual([1, 2])
     }))
 
-  it('lets keyed calls in beside the line', () =>
+  it('lets keyed calls in beside the queue for permits', () =>
     cluster((on, world) => {
       serveOneAtATime(on, 20)
       const others = on(1, (node) => keepAsking(node, 20), 200)

@@ -1,4 +1,4 @@
-/** The line at a full provider, and the slots of calls whose callers have left. */
+/** The queue for permits at a full provider, and the slots of calls whose callers have left. */
 import { Subscription } from 'rxjs'
 import { describe, expect, it } from 'vitest'
 import type { Association } from '../../../../../src/services/flow/association/association.ts'
@@ -12,7 +12,7 @@ import { manualTime, upTo } from '../../manual-time.ts'
 
 const { ABANDONED_ADVICE, FOLLOWED_ADVICE, PermitQueue, describeHolders, freeSlot, takeSlot } = slotting
 
-describe('a line', () => {
+describe('a PermitQueue', () => {
   function full(concurrency: number) {
     const time = manualTime()
     const slots: slotting.CallSlots = { concurrency, running: concurrency }
