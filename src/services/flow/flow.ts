@@ -213,7 +213,7 @@ export class Flow {
           : flush()
       last = new LastMessages(mesh, this.directory, publishers)
       subscriber.add(() => {
-        last?.endSearch()
+        last?.endLookup()
         const reported = this.handover?.end()
         last?.end(reported)
         work.ended.subscribe({ complete: () => last?.report() })

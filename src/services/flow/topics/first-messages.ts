@@ -1,9 +1,9 @@
 /**
- * The search for listeners among nodes with direct connections.
+ * The lookup of listeners among nodes with direct connections.
  *
  * A node exchanges records only once it uses services or topics. So at its first message it knows
  * no listener, although some may have been ready for long. It therefore keeps its first messages,
- * and gives them to each peer whose records arrive. One search serves all topics, and ends when all
+ * and gives them to each peer whose records arrive. One lookup serves all topics, and ends when all
  * reachable peers have sent their records, or after 10 s.
  */
 import { Subscription, noop, of, race, timer } from 'rxjs'
@@ -16,7 +16,10 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { KEPT_BYTES, type Published, type Rendezvous, type TopicSender } from './rendezvous.ts'
 
-/** The longest that the search waits for the records of peers. It is longer than an attempt to connect. */
+/**
+ * The longest that the lookup waits for the records of peers. It is longer than an attempt to
+ * connect.
+ */
 const KEEP_MS_MAX = 10_000
 
 /**
@@ -38,7 +41,10 @@ export class FirstMessages implements Rendezvous {
   /** The peers to which a call waits to leave, so that it does not overtake their kept messages. */
   readonly #owed = new Set<Pid>()
   #keptBytes = 0
-  /** The search. It is undefined before the first publisher, and closed once the peers' records are in. */
+  /**
+   * The lookup. It is undefined before the first publisher, and closed once the peers' records are
+   * in.
+   */
   #finding: Subscription | undefined
 
   constructor(mesh: Mesh, directory: Directory, sender: TopicSender, counters: FlowCounters) {
@@ -146,7 +152,7 @@ export class FirstMessages implements Rendezvous {
 
   #forget(): void {
     const mayHaveMissed = [...this.#mesh.peers.values()].some((peer) => this.#mayListen(peer))
-    this.#sender.searched(mayHaveMissed ? [...this.keptCounts.keys()] : [])
+    this.#sender.onLookupEnded(mayHaveMissed ? [...this.keptCounts.keys()] : [])
     this.#counters.unheard += this.#kept.splice(0).filter(({ isHeard }) => !isHeard).length
     this.#unkept.clear()
     this.#loaded.clear()

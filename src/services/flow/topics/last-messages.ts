@@ -18,11 +18,17 @@ interface Rest {
   readonly queue: TopicQueue
   /** The number of queued messages for each topic that the peer still listens to. */
   readonly counts: Map<string, number>
-  /** Whether the peer is away. A close does not wait for its queue, so a longer timeout would not help. */
+  /**
+   * Whether the peer is away. A close does not wait for its queue, so a longer timeout would not
+   * help.
+   */
   readonly isAway: boolean
 }
 
-/** Counts the unsent messages for all peers, except those that have been away since this object was created. */
+/**
+ * Counts the unsent messages for all peers, except those that have been away since this object was
+ * created.
+ */
 export class LastMessages {
   readonly #mesh: Mesh
   readonly #directory: Directory
@@ -30,7 +36,7 @@ export class LastMessages {
   readonly #unreachable: ReadonlySet<Association>
   /** What was left in the queues just before the node's goodbye. */
   #rests: Rest[] = []
-  /** The parts of the warning about kept messages whose search for listeners was cut short. */
+  /** The parts of the warning about kept messages whose lookup of listeners was cut short. */
   #first: string[] = []
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
@@ -45,8 +51,10 @@ export class LastMessages {
     return [...describe(this.#measure()), ...this.#describeFirst()]
   }
 
-  /** Ends the search for listeners, which hands the kept messages to the listeners that it has found. */
-  endSearch(): void {
+  /**
+   * Ends the lookup of listeners, which hands the kept messages to the listeners that it has found.
+   */
+  endLookup(): void {
     this.#first = this.#describeFirst()
     this.#publishers.rendezvous.close()
   }
@@ -62,13 +70,16 @@ export class LastMessages {
       for (const topic of reported?.get(to) ?? []) counts.delete(topic)
   }
 
-  /** Turns what is still in flight into dead letters, and warns. It is called just before the links close. */
+  /**
+   * Turns what is still in flight into dead letters, and warns. It is called just before the links
+   * close.
+   */
   report(): void {
     const { losses } = this.#mesh
     for (const rest of this.#rests) this.#failInFlight(rest)
     losses.flush()
     // An application that handles dead letters needs no warning about the queues. The messages of a
-    // search still get one, since they have no receiver and become no dead letters.
+    // lookup still get one, since they have no receiver and become no dead letters.
     const rests = this.#rests.filter(() => !this.#mesh.listen().handlesDeadLetters())
     const late = describe(rests.filter(({ isAway }) => !isAway))
     const cutOff = describe(rests.filter(({ isAway }) => isAway))

@@ -161,7 +161,7 @@ export class Publishers implements Feature, TopicSender {
     }
   }
 
-  searched(possiblyLost: readonly string[]): void {
+  onLookupEnded(possiblyLost: readonly string[]): void {
     for (const topic of possiblyLost) this.confirmations.fail(topic)
     this.confirmations.found()
   }

@@ -170,7 +170,7 @@ describe.each<[string, Partial<SimulationOptions>]>([
         expect([publishAndWait(world).isTrue, ofWorker!.length]).toEqual([true, 2])
       }))
 
-    it('a first wait that times out ends the search, and is the only false one', () =>
+    it('a first wait that times out ends the lookup, and is the only false one', () =>
       beside('serves requests', (world) => {
         keepBusy(world, 1_000)
         const { values } = wait(world, 3_000, Other)
@@ -205,7 +205,7 @@ describe.each<[string, Partial<SimulationOptions>]>([
         expect([values, heard!.length]).toEqual([[true], 1])
       }))
 
-    it('a full buffer ends a prolonged search, and spares that of a later topic', () =>
+    it('a full buffer ends a prolonged lookup, and spares that of a later topic', () =>
       beside(
         'serves requests',
         (world) => {

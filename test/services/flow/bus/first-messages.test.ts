@@ -20,7 +20,7 @@ it.each([true, false])('keep their order across topics, with a roster: %s', (has
   })
 })
 
-it('do not wait for a listener that leaves as the search begins', () => {
+it('do not wait for a listener that leaves as the lookup begins', () => {
   withBus()
   cluster((on, world) => {
     const [topic] = TOPICS

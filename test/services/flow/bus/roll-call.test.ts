@@ -261,7 +261,7 @@ describe('behind an idle link, whose records are outdated, the first wait', () =
   })
 })
 
-it('a search that waits for a silent peer gives up its room for the first messages of others', () =>
+it('a lookup that waits for a silent peer gives up its room for the first messages of others', () =>
   onBus({ limits: { bufBytes: 20_000 } }, (world) => {
     const heard = [listen(world, 3), listen(world, 3, Other)]
     const deadLetters = see(world.node(1).deadLetters).values

@@ -232,7 +232,7 @@ it.each(['mesh', 'bus'])(
 )
 
 it.each([true, false])(
-  'a search on a bus that knows of no listener causes no warning, with a roster: %s',
+  'a lookup on a bus that knows of no listener causes no warning, with a roster: %s',
   (hasRoster) => {
     withBus({ hasRoster })
     cluster(

@@ -157,7 +157,7 @@ describe.each([
       expect([results, heard.values]).toEqual([[false], []])
     }))
 
-  it('is false if a listener falls silent during the search', () =>
+  it('is false if a listener falls silent during the lookup', () =>
     run((on, world) => {
       follow(on, 2)
       const results = send(on, 1, 0, Infinity)
@@ -324,7 +324,7 @@ it('beside a lost listener, it still waits for the others', () =>
     expect([results, heard.values.length]).toEqual([[false], 2])
   }, STALLS))
 
-it('is false if the server of a bus has not heard the search', () =>
+it('is false if the server of a bus has not heard the lookup', () =>
   onBus((on, _, server) => {
     follow(on, 2)
     server.isDown = true

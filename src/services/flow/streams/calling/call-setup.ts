@@ -60,13 +60,15 @@ export interface CallPolicy {
   readonly waitsIfBusy: boolean
   /** Replaces `graceMs` at the provider. */
   readonly providerGraceMs?: number | undefined
-  /** Whether `timeoutMs` limits only the search for a provider. */
+  /** Whether `timeoutMs` limits only the lookup of a provider. */
   readonly outlastsTimeout: boolean
   /** Whether it is shed like a request. If not, it is never shed. */
   readonly isSheddable: boolean
   /** Whether the subscriber relies on the context of its subscription. */
   readonly needsContext: boolean
-  /** Returns the providers that get the call only if no other offers the service, if there are any. */
+  /**
+   * Returns the providers that get the call only if no other offers the service, if there are any.
+   */
   readonly avoids: (() => ReadonlySet<Pid> | undefined) | undefined
   /** Returns whether an encoded value reports an error of the handler. */
   isFailure(cell: Bytes): boolean

@@ -42,7 +42,7 @@ interface Receiver {
    */
   end: number
   /**
-   * The messages that a search has queued while calls waited for it, each with its number and the
+   * The messages that a lookup has queued while calls waited for it, each with its number and the
    * `end` before it. So a call waits only for the messages that were published before it.
    */
   found?: RingQueue<{ readonly number: number; readonly end: number }> | undefined
@@ -110,7 +110,7 @@ export class Confirmations {
       this.#ask(waiter)
       this.checkSoon()
       const onTimeout = (): void => {
-        // Stop asking before emitting. That may end the search and note a possible loss, which this
+        // Stop asking before emitting. That may end the lookup and note a possible loss, which this
         // call's false then reports. Otherwise the next call would be false too.
         asking.unsubscribe()
         this.#end([waiter], false)
@@ -138,7 +138,7 @@ export class Confirmations {
   /**
    * Notes that a message was queued for a listening node.
    *
-   * @param number the message's number, if a search had kept it
+   * @param number the message's number, if a lookup had kept it
    */
   queued(topic: string, to: Association, number: number | undefined): void {
     const receiver = this.#receivers.get(topic)?.get(to)
@@ -159,7 +159,7 @@ export class Confirmations {
   }
 
   /**
-   * Notes a possible loss if a node listens to a topic, and misses messages that a search had no
+   * Notes a possible loss if a node listens to a topic, and misses messages that a lookup had no
    * room to keep.
    */
   skipped(topic: string, to: Association): void {
@@ -221,7 +221,7 @@ export class Confirmations {
   }
 
   /**
-   * Asks for the receipts of the calls that were waiting for a search, or for the records of a
+   * Asks for the receipts of the calls that were waiting for a lookup, or for the records of a
    * peer.
    */
   found(): void {
@@ -274,7 +274,7 @@ export class Confirmations {
     for (const [at, { subscriber }] of waiters.entries()) subscriber.next(results[at] === true)
   }
 
-  /** Returns whether a receiver has yet to confirm a message, or to get one that a search keeps. */
+  /** Returns whether a receiver has yet to confirm a message, or to get one that a lookup keeps. */
   #mayLack({ topic, to, queue, end }: Receiver): boolean {
     return queue.receipts.confirmed < end || this.#rendezvous.keptFor(to.pid, topic).length > 0
   }
