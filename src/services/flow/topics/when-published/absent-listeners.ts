@@ -17,14 +17,14 @@ import { peerRecordsMaxOf } from '../../directory/record.ts'
  * - `dismissed`: the listener has stayed away for too long, and no longer counts.
  * - `queued`: what the listener misses is kept for it in an offline queue.
  */
-type Standing = 'new' | 'counted' | 'dismissed' | 'queued'
+type ListenerState = 'new' | 'counted' | 'dismissed' | 'queued'
 
 /** The lost listeners of one topic on one node. */
 interface Absent {
   readonly lostProcess: LostProcess
   /** Whether the node was lost in an outage of the NATS server, and so may still be running. */
   readonly isOfOutage: boolean
-  standing: Standing
+  state: ListenerState
 }
 
 /** The listeners that this node has lost, until it has received their node's records again. */
@@ -46,12 +46,12 @@ export class AbsentListeners {
     if (lostProcess === undefined) return
     const isOfOutage = busRoster?.reception.explainsLoss === true
     const nodes = this.#topics.get(topic) ?? new Map<Pid, Absent>()
-    nodes.set(association.pid, { lostProcess, isOfOutage, standing: isCounted ? 'counted' : 'new' })
+    nodes.set(association.pid, { lostProcess, isOfOutage, state: isCounted ? 'counted' : 'new' })
     remember(this.#topics, topic, nodes, peerRecordsMaxOf(limits))
   }
 
   /**
-   * Updates the standing of the lost listeners before each message. @returns whether one that
+   * Updates the states of the lost listeners before each message. @returns whether one that
    * counts will miss it
    */
   publishing(topic: string): boolean {
@@ -61,8 +61,8 @@ export class AbsentListeners {
     let isMissed = false
     for (const [pid, one] of nodes) {
       const isAbsent = lostProcesses.all.get(pid) === one.lostProcess
-      const counts = isAbsent && this.#counts(pid, one.standing, one.isOfOutage)
-      one.standing = counts ? 'counted' : 'dismissed'
+      const counts = isAbsent && this.#counts(pid, one.state, one.isOfOutage)
+      one.state = counts ? 'counted' : 'dismissed'
       isMissed ||= counts
       // A dismissed listener is forgotten, unless it is still a peer on a bus, where it counts
       // again in an outage.
@@ -80,15 +80,15 @@ export class AbsentListeners {
     return this.#counts(pid, 'queued', false)
   }
 
-  #counts(pid: Pid, standing: Standing, isOfOutage: boolean): boolean {
+  #counts(pid: Pid, state: ListenerState, isOfOutage: boolean): boolean {
     const mesh = this.#mesh
     // A lost listener counts at least once, so that a program which stops at the first false gets
     // one.
-    if (standing === 'new' || mesh.lacksServer) return true
-    if (standing === 'dismissed') return false
+    if (state === 'new' || mesh.lacksServer) return true
+    if (state === 'dismissed') return false
     // A listener with an offline queue also counts while this node is cut off, which makes it
     // forget even running peers.
-    if (standing === 'queued') return mesh.listen().isPeer(pid) || mesh.isolation.reachesNobody
+    if (state === 'queued') return mesh.listen().isPeer(pid) || mesh.isolation.reachesNobody
     const peer = mesh.peers.get(pid)
     if (peer?.isReachable === true) return true
     // A member that is away after an outage still counts, because it may need longer to reconnect
