@@ -10,7 +10,10 @@ const LONG_WAIT = 1 / 12
 const MEMORY = 16
 /** The share of its starts that a service may waste: it promises four fifths of its capacity. */
 const WASTE_MAX = 0.2
-/** The allowed wait falls to this share of a miss's wait. Two cuts fit handlers of 40% of the timeout. */
+/**
+ * The allowed wait falls to this share of a miss's wait. Two cuts fit handlers of 40% of the
+ * timeout.
+ */
 const CUT = 0.75
 /** The reserve shrinks by this share of elapsed time, which undoes a cut in about ten timeouts. */
 const REGAIN = 0.025
@@ -44,9 +47,10 @@ export interface Ending {
 export interface Shedding {
   /** The share of recent starts that were misses: calls that ran out of time after a long wait. */
   readonly waste: number
-  /** The greatest age that a recent call has reached, and for how many more calls it counts. */
-  readonly patienceMs: number
-  readonly patienceCalls: number
+  /** The callers' apparent timeout: the greatest age that a recent call has reached. */
+  readonly inferredTimeoutMs: number
+  /** For how many more calls `inferredTimeoutMs` counts. */
+  readonly inferredTimeoutCalls: number
   /** Undefined while nothing is shed. */
   readonly overload: Overload | undefined
 }
@@ -64,8 +68,8 @@ interface Overload {
 
 export const NO_EVIDENCE: Shedding = {
   waste: 0,
-  patienceMs: 0,
-  patienceCalls: 0,
+  inferredTimeoutMs: 0,
+  inferredTimeoutCalls: 0,
   overload: undefined,
 }
 
@@ -97,19 +101,19 @@ export function learn(state: Shedding, call: Ending, nowMs: number): Shedding {
   if (state === NO_EVIDENCE && !hasWaited) return state
   const ageMs = call.waitedMs + call.ranMs
   // A caller that changes its mind leaves at any age, while others stay for longer.
-  const isOutOfPatience = Math.abs(ageMs - state.patienceMs) <= SAME_AGE * ageMs
-  const isLate = call.type === 'timed-out' || (call.type === 'left' && isOutOfPatience)
+  const isAtInferredTimeout = Math.abs(ageMs - state.inferredTimeoutMs) <= SAME_AGE * ageMs
+  const isLate = call.type === 'timed-out' || (call.type === 'left' && isAtInferredTimeout)
   const isMiss = hasWaited && isLate
   const waste = state.waste + (Number(isMiss) - state.waste) / MEMORY
   let overload = isOverloaded(state, nowMs) ? state.overload : undefined
   if (isMiss && (overload || waste > WASTE_MAX)) overload = tighten(overload, call, nowMs)
   else if (overload && call.type === 'answered' && ageMs <= call.timeoutMs)
     overload = adjust(overload, call, nowMs)
-  const isOldest = ageMs >= state.patienceMs || state.patienceCalls === 0
+  const isOldest = ageMs >= state.inferredTimeoutMs || state.inferredTimeoutCalls === 0
   return {
     waste,
-    patienceMs: isOldest ? ageMs : state.patienceMs,
-    patienceCalls: isOldest ? 2 * MEMORY : state.patienceCalls - 1,
+    inferredTimeoutMs: isOldest ? ageMs : state.inferredTimeoutMs,
+    inferredTimeoutCalls: isOldest ? 2 * MEMORY : state.inferredTimeoutCalls - 1,
     overload,
   }
 }
@@ -130,7 +134,10 @@ function tighten(former: Overload | undefined, miss: Ending, nowMs: number): Ove
   return { reserveMs, scaleMs, ageMs, unusedMs: Math.max(0, timeoutMs - ageMs), atMs: nowMs }
 }
 
-/** Answers after a long wait keep the reserve that they have used. Quick ones show that a stall has ended. */
+/**
+ * Answers after a long wait keep the reserve that they have used. Quick ones show that a stall has
+ * ended.
+ */
 function adjust(overload: Overload, call: Ending, nowMs: number): Overload {
   const { unusedMs, ageMs } = overload
   const formerMs = reserveAt(overload, nowMs)

@@ -101,7 +101,7 @@ describe('a stream', () => {
     const placement = accepted({ isSheddable: true, waitedMs: 500 })
     results.progressed(placement, true, 1_030)
     results.ended(placement, 'done', 1_090)
-    expect([results.shedding.patienceMs, noted]).toEqual([501, ['answered 30', 'success 90']])
+    expect([results.shedding.inferredTimeoutMs, noted]).toEqual([501, ['answered 30', 'success 90']])
   })
 
   it.each([
