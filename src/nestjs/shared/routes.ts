@@ -1,4 +1,6 @@
-/** Servers announce their patterns in a presence, where a client without `service` looks them up. */
+/**
+ * Servers announce their patterns in a presence, where a client without `service` looks them up.
+ */
 import type { MessageHandler } from '@nestjs/microservices'
 import { Observable } from 'rxjs'
 import type { Pid } from '../../common/model/pid.ts'
@@ -18,7 +20,7 @@ export const PATTERNS: PresenceDefinition<typeof isTexts> = {
   name: PATTERNS_PRESENCE,
   value: isTexts,
   // The router waits as long for the first offers.
-  patienceMs: 1_000,
+  syncTimeoutMs: 1_000,
 }
 const MARKS = { message: 'm', event: 'e', fanOut: 'a' }
 /** MessagePack needs at most this many bytes before a list or a text of an entry. */
@@ -60,7 +62,9 @@ export function announce(
   })
 }
 
-/** Many patterns share an entry, because all nodes hold it. A server without any has an empty one. */
+/**
+ * Many patterns share an entry, because all nodes hold it. A server without any has an empty one.
+ */
 function entriesOf(handlers: ReadonlyMap<unknown, MessageHandler>, eventMark: string): string[][] {
   let entry: string[] = []
   let entryBytes = HEADER_BYTES

@@ -16,7 +16,7 @@ import { A_TEXT } from '../../common/handlers/service-rules.ts'
 export type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 
 /** A blocked event loop uses up only one step, so that the entries in its sockets still count. */
-const PATIENCE_STEPS = 20
+const SYNC_TIMEOUT_STEPS = 20
 
 /** Options for `presence`. */
 export interface PresenceOptions {
@@ -102,14 +102,14 @@ function updatesOf<Value extends AnySchema>(
     flow.directory.noteRead(definition)
     subscriber.add(flow.directory.follow('presence', definition.name, flow.presences))
     // On a bus, entries come only on request, so a busy member has not sent them beforehand.
-    const patienceMs =
-      definition.patienceMs && flow.mesh.busRoster ? BUSY_MS : definition.patienceMs
-    const patience = patienceMs
-      ? interval(patienceMs / PATIENCE_STEPS, flow.mesh.environment.scheduler).pipe(
-          elementAt(PATIENCE_STEPS - 1),
+    const syncTimeoutMs =
+      definition.syncTimeoutMs && flow.mesh.busRoster ? BUSY_MS : definition.syncTimeoutMs
+    const timeout = syncTimeoutMs
+      ? interval(syncTimeoutMs / SYNC_TIMEOUT_STEPS, flow.mesh.environment.scheduler).pipe(
+          elementAt(SYNC_TIMEOUT_STEPS - 1),
         )
       : NEVER
-    return race(flow.directory.synced(definition), patience).subscribe(() =>
+    return race(flow.directory.synced(definition), timeout).subscribe(() =>
       subscriber.add(flow.presences.view(definition.name, options.key, viewer)),
     )
   }) as Observable<PresenceUpdate<OutputOf<Value>>>

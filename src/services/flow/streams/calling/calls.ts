@@ -1,4 +1,6 @@
-/** The calls of a node: sends them, reads the answers, and moves them on when a provider is lost. */
+/**
+ * The calls of a node: sends them, reads the answers, and moves them on when a provider is lost.
+ */
 import { Observable, type Subscriber, type Unsubscribable } from 'rxjs'
 import { ChurnMap, ChurnSet } from '../../../../common/base/churn-map.ts'
 import { countIn } from '../../../../common/base/count-in.ts'
@@ -12,7 +14,7 @@ import {
   type Feature,
   type Loss,
   PEER_BYTES_MAX,
-  patienceMs,
+  awayTimeoutMs,
 } from '../../association/association.ts'
 import { type Bytes, LENGTH_BYTES, excessOf } from '../../association/cells.ts'
 import { namingOutage } from '../../../../common/ports/bus-members.ts'
@@ -77,7 +79,9 @@ export class Calls implements Feature, CallSender {
     return new Observable((subscriber) => this.start(setup, subscriber))
   }
 
-  /** Makes a call, which ends with its subscriber. @param owner is given the call before it leaves */
+  /**
+   * Makes a call, which ends with its subscriber. @param owner is given the call before it leaves
+   */
   start(
     setup: CallSetup,
     subscriber: Subscriber<unknown>,
@@ -203,7 +207,7 @@ export class Calls implements Feature, CallSender {
     for (const call of this.#sent.get(association)?.calls.values() ?? []) {
       const { graceMs, policy } = call.setup
       const waitsIfBusy = call.state === 'sent' || policy?.waitsIfBusy === true
-      const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
+      const untilMs = awayTimeoutMs(association, awayMs, graceMs, waitsIfBusy)
       if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
       else this.#onLost(call, describeUnreachable(association.pid, awayMs), true)
     }
@@ -246,14 +250,14 @@ export class Calls implements Feature, CallSender {
     const [first] = doubted
     if (first === undefined) return
     const waitMs = Math.max(RETURN_MS, graceMs)
-    const patience = this.#mesh.clock.after(waitMs).subscribe(() => {
+    const timeout = this.#mesh.clock.after(waitMs).subscribe(() => {
       if (call.state !== 'waiting' || call.wasSent || this.router.candidatesFor(call).length > 0)
         return
       if (typeof target !== 'number' && doubted.some(({ pid }) => this.#hasWithdrawn(pid))) return
       const message = `${quoteService(service)} failed: ${describeUnreachable(first.pid, waitMs)}`
       this.#fail(call, new ClusterError('PEER_DOWN', message))
     })
-    call.subscriber.add(patience)
+    call.subscriber.add(timeout)
   }
 
   /** Returns whether a former provider still runs, or has left a bus in order. */
@@ -423,7 +427,9 @@ export class Calls implements Feature, CallSender {
   }
 }
 
-/** Under overload most calls fail. Their stacks would cost more than the calls, and show only ours. */
+/**
+ * Under overload most calls fail. Their stacks would cost more than the calls, and show only ours.
+ */
 export function withoutStack(code: ErrorCode, message: string): ClusterError {
   const { stackTraceLimit } = Error
   Reflect.set(Error, 'stackTraceLimit', 0)

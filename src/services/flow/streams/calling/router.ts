@@ -322,13 +322,13 @@ export class Router implements RecordIndex {
     if (this.#isSynced.has(scope)) return
     this.#isSynced.set(scope, false)
     this.#following.add(this.#directory.follow('offer', name, this))
-    const patience = timer(FIRST_SYNC_MS_MAX, this.#mesh.environment.scheduler)
+    const timeout = timer(FIRST_SYNC_MS_MAX, this.#mesh.environment.scheduler)
     const synced = this.#directory.synced({ kind: 'offer', name })
     if (this.#mesh.busRoster !== undefined) {
       this.#partial.add(name)
       this.#following.add(synced.subscribe(() => this.#partial.delete(name) && this.retryAll()))
     }
-    const first = race(synced, patience).subscribe(() => {
+    const first = race(synced, timeout).subscribe(() => {
       this.#isSynced.set(scope, true)
       for (const watched of this.#watchers.keys()) this.#changed.add(watched)
       this.retryAll()

@@ -8,7 +8,7 @@ import { runTask } from '../../../../common/ports/environment.ts'
 import { invalidArgument } from '../../../../common/model/check-arguments.ts'
 import type { Envelope } from '../../../../common/model/envelope.ts'
 import { currentContext } from '../../../../common/runtime/subscriber-context.ts'
-import { type Association, type Feature, patienceMs } from '../../association/association.ts'
+import { type Association, type Feature, awayTimeoutMs } from '../../association/association.ts'
 import { describeUnreachable } from '../../association/flow-peer.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import { MESSAGE, type Message, isHeaders, tryDecode } from '../../association/packet.ts'
@@ -274,7 +274,7 @@ export class Providers implements Feature {
     let nextMs = Infinity
     for (const stream of this.#callers.get(association)?.streams.values() ?? []) {
       const { id, graceMs, waitsIfBusy } = stream.setup
-      const untilMs = patienceMs(association, awayMs, graceMs, waitsIfBusy)
+      const untilMs = awayTimeoutMs(association, awayMs, graceMs, waitsIfBusy)
       if (untilMs > awayMs) nextMs = Math.min(nextMs, untilMs)
       else stream.release([MESSAGE.abort, id, describeUnreachable(association.pid, awayMs)])
     }
