@@ -1,6 +1,7 @@
 /**
  * A Nest service is one stream and one topic. The pattern travels in the request, so an unknown one
- * is answered at once. Payloads are JSON, so they are converted exactly as over Nest's TCP transport.
+ * is answered at once. Payloads are JSON, so they are converted exactly as over Nest's TCP
+ * transport.
  */
 import { isObject } from '../../common/base/fields.ts'
 import type { CallMeter } from '../../services/flow/call-meters.ts'
@@ -94,7 +95,7 @@ export function callSetup(
     idempotent: false,
     attempts: { left: ATTEMPTS_MAX },
     history,
-    errand: undefined,
+    childCalls: undefined,
     decode: decoderOf(isText),
     demand: DEMAND,
     demandBytes: DEMAND_BYTES,

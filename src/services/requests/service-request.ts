@@ -12,7 +12,7 @@ import { GRACE_MS } from '../flow/tuning.ts'
 import type { CallMeter } from '../flow/call-meters.ts'
 import type { Flow } from '../flow/flow.ts'
 import type { Attempts, History } from '../flow/streams/calling/call-setup.ts'
-import { errandOf } from '../flow/streams/shedding/errand.ts'
+import { childCallsOf } from '../flow/streams/shedding/child-calls.ts'
 import type { ServiceId } from '../flow/streams/shared/service-id.ts'
 import { isClusterError } from '../../common/model/cluster-error.ts'
 import type { Envelope, ReplyError } from '../../common/model/envelope.ts'
@@ -67,7 +67,7 @@ export function serviceRequest(
           idempotent,
           attempts: shared ?? { left: maxAttempts },
           history,
-          errand: errandOf(request.signal, service, timeoutMs),
+          childCalls: childCallsOf(request.signal, service, timeoutMs),
           decode: undefined,
           demand: 1,
           demandBytes: 1,

@@ -18,7 +18,7 @@ import { isLibraryCall } from '../call-meters.ts'
 import { type StreamDefinition, checkDefinition, decoderOf } from '../definitions.ts'
 import { flowOf } from '../flow.ts'
 import { ATTEMPTS_MAX } from './calling/call-setup.ts'
-import { errandOf } from './shedding/errand.ts'
+import { childCallsOf } from './shedding/child-calls.ts'
 import { serviceId } from './shared/service-id.ts'
 import type { OpenValve, Valve } from './shared/valve.ts'
 
@@ -51,8 +51,8 @@ export interface ObserveOptions {
   readonly followKey?: boolean | undefined
   readonly headers?: EnvelopeHeaders | undefined
   /**
-   * Cancels the call, which then errors with the signal's reason. A handler's own `signal` also limits
-   * `timeoutMs` to the time that the handler has left.
+   * Cancels the call, which then errors with the signal's reason. A handler's own `signal` also
+   * limits `timeoutMs` to the time that the handler has left.
    */
   readonly signal?: AbortSignal | undefined
 }
@@ -105,7 +105,7 @@ export function streamOf<Value extends AnySchema>(
         idempotent,
         attempts: { left: maxAttempts },
         history,
-        errand: errandOf(options.signal, service, timeoutMs),
+        childCalls: childCallsOf(options.signal, service, timeoutMs),
         decode,
         demand,
         demandBytes,

@@ -1,7 +1,7 @@
 /** The calls of one service that wait for a provider. */
 import type { Call } from './call.ts'
 import { isChoosy } from './call-setup.ts'
-import type { Errand } from '../shedding/errand.ts'
+import type { ChildCalls } from '../shedding/child-calls.ts'
 import { OVERTAKES_MAX, REFUSALS_PER_ARRIVAL, isLongWait } from '../shedding/shedding.ts'
 
 /**
@@ -13,14 +13,19 @@ export class CallQueue {
   refusals = 0
   /** The call that has arrived last. It may have left since. */
   latest: Call | undefined
-  /** Whether a call has waited here that some providers must not get, so that later ones may pass it. */
+  /**
+   * Whether a call has waited here that some providers must not get, so that later ones may pass
+   * it.
+   */
   hasRejected = false
   readonly #returned = new Set<Call>()
   readonly #begun = new Set<Call>()
   readonly #unsent = new Set<Call>()
   readonly #retries = new Set<Call>()
-  /** The calls in `#unsent` of each handler. They move ahead with a later one, to keep their order. */
-  readonly #unsentOf = new Map<Errand, Set<Call>>()
+  /**
+   * The calls in `#unsent` of each handler. They move ahead with a later one, to keep their order.
+   */
+  readonly #unsentOf = new Map<ChildCalls, Set<Call>>()
   #overtakes = 0
 
   get size(): number {
@@ -38,26 +43,28 @@ export class CallQueue {
     yield* this.#retries
   }
 
-  /** The parts of the queue, each with its oldest call first, in the order in which they are shed. */
+  /**
+   * The parts of the queue, each with its oldest call first, in the order in which they are shed.
+   */
   get parts(): readonly Iterable<Call>[] {
     return [this.#returned, this.#unsent, this.#retries, this.#begun]
   }
 
   /** @param hasBegun whether the call goes ahead of the first calls of other handlers */
   add(call: Call, hasBegun = false): this {
-    const { errand } = call.setup
+    const { childCalls } = call.setup
     this.hasRejected ||= isChoosy(call.setup)
     if (call.wasSent) this.#returned.add(call)
     else if (call.isRetry) this.#retries.add(call)
-    else if (errand === undefined) this.#unsent.add(call)
+    else if (childCalls === undefined) this.#unsent.add(call)
     else if (hasBegun) {
-      for (const one of [...(this.#unsentOf.get(errand) ?? []), call]) {
+      for (const one of [...(this.#unsentOf.get(childCalls) ?? []), call]) {
         this.delete(one)
         this.#begun.add(one)
       }
     } else {
       this.#unsent.add(call)
-      this.#unsentOf.set(errand, (this.#unsentOf.get(errand) ?? new Set<Call>()).add(call))
+      this.#unsentOf.set(childCalls, (this.#unsentOf.get(childCalls) ?? new Set<Call>()).add(call))
     }
     return this
   }
@@ -81,8 +88,9 @@ export class CallQueue {
       if (!this.#returned.delete(call) && !this.#begun.delete(call)) this.#retries.delete(call)
       return
     }
-    const { errand } = call.setup
-    const others = errand && this.#unsentOf.get(errand)
-    if (others?.delete(call) === true && others.size === 0) this.#unsentOf.delete(errand as Errand)
+    const { childCalls } = call.setup
+    const others = childCalls && this.#unsentOf.get(childCalls)
+    if (others?.delete(call) === true && others.size === 0)
+      this.#unsentOf.delete(childCalls as ChildCalls)
   }
 }

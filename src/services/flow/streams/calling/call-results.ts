@@ -5,7 +5,7 @@ import { ChurnSet } from '../../../../common/base/churn-map.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Environment } from '../../../../common/ports/environment.ts'
 import type { OneOf } from '../../../../common/ports/flow-port.ts'
-import { AT_DEADLINE, type Errand } from '../shedding/errand.ts'
+import { AT_DEADLINE, type ChildCalls } from '../shedding/child-calls.ts'
 import { HiddenTimeout } from '../shedding/hidden-timeout.ts'
 import { type Ending, NO_EVIDENCE, type Shedding, learn } from '../shedding/shedding.ts'
 import type { CallSetup } from './call-setup.ts'
@@ -30,7 +30,7 @@ export interface Placement {
   readonly timeoutMs: number
   /** How long the call has waited for a slot, up to its timeout; undefined if it is never shed. */
   readonly waitedMs: number | undefined
-  readonly errand: Errand | undefined
+  readonly childCalls: ChildCalls | undefined
   readonly isKeyed: boolean
   /** Only a stream is ever accepted. */
   isAccepted: boolean
@@ -75,7 +75,7 @@ export class CallResults {
 
   /** Notes that a call goes to an offer. */
   place(call: PlacedCall, offer: Offer, nowMs: number): Placement {
-    const { service, target, timeoutMs, errand, policy } = call.setup
+    const { service, target, timeoutMs, childCalls, policy } = call.setup
     // Some keys fail or take longer than others, whichever provider has them.
     const isKeyed = (target as OneOf).key !== undefined
     const placement: Placement = {
@@ -84,7 +84,7 @@ export class CallResults {
       startMs: nowMs,
       timeoutMs,
       waitedMs: call.isSheddable ? Math.min(call.waitedMs, timeoutMs) : undefined,
-      errand,
+      childCalls,
       isAccepted: false,
       awaitsAnswer: policy !== undefined,
       isKeyed,
@@ -92,8 +92,8 @@ export class CallResults {
       isTimed: false,
       stopFollowing: undefined,
     }
-    if (errand !== undefined && !isKeyed)
-      errand.waitedMs = Math.max(errand.waitedMs, call.priorMs + (placement.waitedMs ?? 0))
+    if (childCalls !== undefined && !isKeyed)
+      childCalls.waitedMs = Math.max(childCalls.waitedMs, call.priorMs + (placement.waitedMs ?? 0))
     if (service.kind === 'stream' && !isKeyed && this.#offers.size > 1) this.#open.add(placement)
     offer.asked(nowMs)
     return placement
@@ -159,11 +159,11 @@ export class CallResults {
    */
   left(placement: Placement, isReplaced: boolean, nowMs: number): boolean {
     // The end of its handler counts instead.
-    if (placement.errand?.isAwaited === true) return false
+    if (placement.childCalls?.isAwaited === true) return false
     const ageMs = (placement.waitedMs ?? 0) + nowMs - placement.startMs
     // This node cannot see whether the caller of a handler has replaced its call.
     const isDoubtful =
-      placement.errand === undefined ? isReplaced : ageMs < AT_DEADLINE * placement.timeoutMs
+      placement.childCalls === undefined ? isReplaced : ageMs < AT_DEADLINE * placement.timeoutMs
     const isCounted = this.#hiddenTimeout.left(ageMs) || !isDoubtful
     if (isCounted) this.#learn(placement, 'left', nowMs)
     return isCounted
@@ -190,17 +190,18 @@ export class CallResults {
   }
 
   #learn(placement: Placement, end: Ending['type'] | 'failed', nowMs: number): void {
-    const { waitedMs, timeoutMs, startMs, isAccepted, errand } = placement
+    const { waitedMs, timeoutMs, startMs, isAccepted, childCalls } = placement
     if (waitedMs === undefined || isAccepted) return
     const ranMs = nowMs - startMs
     const isOver = end !== 'answered' && waitedMs + ranMs >= AT_DEADLINE * timeoutMs
     const type = isOver ? 'timed-out' : end === 'failed' ? 'answered' : end
-    if (type === 'answered' && errand?.hasBegun === true) return errand.awaitEnd(this.#onErrandEnd)
+    if (type === 'answered' && childCalls?.hasBegun === true)
+      return childCalls.awaitEnd(this.#onHandlerEnd)
     if (type === 'answered') this.#hiddenTimeout.answered(waitedMs + ranMs)
     this.shedding = learn(this.shedding, { type, timeoutMs, waitedMs, ranMs }, nowMs)
   }
 
-  readonly #onErrandEnd = (ending: Ending, ageMs: number): void => {
+  readonly #onHandlerEnd = (ending: Ending, ageMs: number): void => {
     if (ending.type === 'answered') this.#hiddenTimeout.answered(ageMs)
     if (ending.type === 'left' && !this.#hiddenTimeout.left(ageMs)) return
     this.shedding = learn(this.shedding, ending, this.#clock.monotonicMs())

@@ -5,7 +5,7 @@ import type { Decode } from '../../../../common/handlers/decode-with.ts'
 import type { FlowRequest } from '../../../../common/ports/flow-port.ts'
 import type { Bytes } from '../../association/cells.ts'
 import type { CallMeter } from '../../call-meters.ts'
-import type { Errand } from '../shedding/errand.ts'
+import type { ChildCalls } from '../shedding/child-calls.ts'
 import type { Offer } from './offer.ts'
 import type { ServiceId } from '../shared/service-id.ts'
 import type { OpenValve } from '../shared/valve.ts'
@@ -39,7 +39,7 @@ export interface CallSetup extends Omit<FlowRequest, 'name'> {
   readonly attempts: Attempts
   readonly history: History | undefined
   /** Set if a handler has passed its signal. */
-  readonly errand: Errand | undefined
+  readonly childCalls: ChildCalls | undefined
   /** Checks the values of a stream. A request emits its one value as an envelope. */
   readonly decode: Decode<unknown> | undefined
   readonly demand: number

@@ -25,7 +25,9 @@ import type { OpenValve } from '../shared/valve.ts'
 export interface CallParts {
   readonly codec: CellCodec
   readonly slicer: TimeSlicer
-  /** The calls that wait for time to emit. Many go in one task, so that what they send is batched. */
+  /**
+   * The calls that wait for time to emit. Many go in one task, so that what they send is batched.
+   */
   readonly deferred: SlicedQueue
   readonly scheduler: SchedulerLike
   readonly deadlines: Deadlines
@@ -108,7 +110,7 @@ export class Call {
     this.context = contextOf(setup)
     this.#limit = setup.demand
     this.#byteLimit = setup.demandBytes
-    this.priorMs = setup.errand?.waitedMs ?? 0
+    this.priorMs = setup.childCalls?.waitedMs ?? 0
     this.isRetry = setup.history?.wasTooLate === true
     if (setup.history !== undefined) setup.history.wasTooLate = false
     setup.meter?.wait(1)

@@ -99,7 +99,7 @@ export class Router implements RecordIndex {
     const mayShed = balancer?.results.shedding.overload !== undefined
     const hasBegun =
       mayShed &&
-      call.setup.errand?.hasBegun === true &&
+      call.setup.childCalls?.hasBegun === true &&
       isOverloaded(balancer.results.shedding, this.#mesh.environment.monotonicMs()) &&
       balancer.allowsShedding
     this.#queues.set(name, (queue ?? new CallQueue()).add(call, hasBegun))

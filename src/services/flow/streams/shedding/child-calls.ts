@@ -1,7 +1,7 @@
 /**
- * The calls that one handler makes to one service.
+ * The child calls of a handler: all calls that one run of it makes to one service.
  *
- * An inner call can be answered in time and still waste its slot: its wait has used up the time that
+ * A child call can be answered in time and still waste its slot: its wait has used up the time that
  * the handler needs for its next call, or for its own work. So once a handler has waited long, its
  * answers count only when it ends, and by its own deadline.
  */
@@ -9,31 +9,31 @@ import { type CallContext, contextOf } from '../../../../common/handlers/handler
 import type { ServiceId } from '../shared/service-id.ts'
 import { type Ending, isLongWait } from './shedding.ts'
 
-/** An inner call that has inherited the deadline fails a timer's tick before that deadline. */
+/** A child call that has inherited the deadline fails a timer's tick before that deadline. */
 export const AT_DEADLINE = 0.99
 
-const errands = new WeakMap<CallContext, Map<string, Errand>>()
+const byHandler = new WeakMap<CallContext, Map<string, ChildCalls>>()
 
 /**
  * Returns undefined unless the signal is that of a handler with a deadline.
  *
  * @param timeoutMs the call's own
  */
-export function errandOf(
+export function childCallsOf(
   signal: AbortSignal | undefined,
   service: ServiceId,
   timeoutMs: number,
-): Errand | undefined {
+): ChildCalls | undefined {
   const handler = signal && contextOf(signal)
   if (handler === undefined) return undefined
-  const ofHandler = errands.get(handler) ?? new Map<string, Errand>()
-  const errand = ofHandler.get(service.wire) ?? new Errand(handler, timeoutMs)
-  errands.set(handler, ofHandler.set(service.wire, errand))
-  return errand
+  const ofHandler = byHandler.get(handler) ?? new Map<string, ChildCalls>()
+  const childCalls = ofHandler.get(service.wire) ?? new ChildCalls(handler, timeoutMs)
+  byHandler.set(handler, ofHandler.set(service.wire, childCalls))
+  return childCalls
 }
 
 /** What one handler has spent on one service. */
-export class Errand {
+export class ChildCalls {
   /** How long the handler has waited for slots. Calls that wait side by side count once. */
   waitedMs = 0
   /** Whether its end will be learnt from, in place of its answers. */
