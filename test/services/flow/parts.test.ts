@@ -70,7 +70,7 @@ it('a node that has not published remembers its peers, and forgets the former on
   const mesh = { peers, listen: () => ({ link: () => undefined }), limits: DEFAULT_LIMITS, environment: { scheduler: new VirtualTimeScheduler() } }
   const resent: number[] = []
   const send = (_: unknown, to?: { pid: number }) => to !== undefined && resent.push(to.pid) > 0
-  const first = new FirstMessages(mesh as never, { synced: () => NEVER } as never, { send, searched: () => {} } as never, {} as never)
+  const first = new FirstMessages(mesh as never, { synced: () => NEVER } as never, { send, onLookupEnded: () => {} } as never, {} as never)
   const load = (pid: number) => first.loaded({ pid } as never)
   load(1)
   for (let pid = 2; pid <= 100; pid++) {
