@@ -8,7 +8,7 @@ import type { Mailbox } from '../../common/ports/mailbox.ts'
 import type { AnySchema, OutputOf } from '../../common/ports/schema.ts'
 import { type PresenceDefinition, checkDefinition, decoderOf } from './definitions.ts'
 import { flowOf } from './flow.ts'
-import { EntryViewer } from './presence/entry-viewer.ts'
+import { EntrySubscriber } from './presence/entry-subscriber.ts'
 import type { PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 import { BUSY_MS } from './tuning.ts'
 import { A_TEXT } from '../../common/handlers/service-rules.ts'
@@ -95,7 +95,7 @@ function updatesOf<Value extends AnySchema>(
   const { rejected = flow.warnOfRejected(definition) } = options
   const decode = decoderOf(definition.value)
   return flow.whileOpen<PresenceUpdate>((subscriber) => {
-    const viewer = new EntryViewer(flow.mesh, subscriber, decode, (message) => {
+    const entrySubscriber = new EntrySubscriber(flow.mesh, subscriber, decode, (message) => {
       servicesOf(node)?.tallies?.add('rejected', `presence ${definition.name}`)
       emitTo(rejected, message)
     })
@@ -110,7 +110,7 @@ function updatesOf<Value extends AnySchema>(
         )
       : NEVER
     return race(flow.directory.synced(definition), timeout).subscribe(() =>
-      subscriber.add(flow.presences.view(definition.name, options.key, viewer)),
+      subscriber.add(flow.presences.view(definition.name, options.key, entrySubscriber)),
     )
   }) as Observable<PresenceUpdate<OutputOf<Value>>>
 }

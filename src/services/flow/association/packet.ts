@@ -37,8 +37,8 @@ export const MESSAGE = {
   /** ref, and unless it is removed: kind, name, key, headers; for presence, one value */
   record: 7,
   /**
-   * version, whether to confirm, features, two fields of a `Greeting`, whether to wait for viewers:
-   * all changes of records up to this version were sent
+   * version, whether to confirm, features, two fields of a `Greeting`, whether to wait for
+   * subscribers: all changes of records up to this version were sent
    */
   mark: 8,
   /** version */

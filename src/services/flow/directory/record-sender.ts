@@ -13,7 +13,7 @@ export interface OwnRecords {
   readonly features: number
   readonly awaitsConfirmation: boolean
   /** Whether a peer is to confirm only what its subscribers of presences have got. */
-  readonly awaitsViewers: boolean
+  readonly awaitsSubscribers: boolean
   /** The first version after the node's last stall, or 0. */
   readonly wokenVersion: number
 }
@@ -105,7 +105,7 @@ export class RecordSender implements OrderedWriter {
       const features = this.#records.features & ~(this.#wasUnused ? 0 : FEATURE.unused)
       const mark = [MESSAGE.mark, this.#markedVersion, mustConfirm, features]
       const greeting = fieldsOfGreeting(this.#greeting)
-      const rest = this.#records.awaitsViewers ? [greeting[0], greeting[1], true] : greeting
+      const rest = this.#records.awaitsSubscribers ? [greeting[0], greeting[1], true] : greeting
       packet.message([...mark, ...rest])
       this.#greeting = undefined
     }

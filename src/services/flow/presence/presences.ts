@@ -7,32 +7,44 @@ import { MESSAGE } from '../association/packet.ts'
 import type { FlowCounters } from '../counters.ts'
 import type { DirectoryRecord, RecordIndex, RecordOwner } from '../directory/record.ts'
 import type { TimeSlicer } from '../time-slicer.ts'
-import { Audience, type AudienceHost, type RecordChange, type Viewer } from './audience.ts'
+import {
+  PresenceSubscribers,
+  type SubscribersHost,
+  type RecordChange,
+  type PresenceSubscriber,
+} from './presence-subscribers.ts'
 
 /** The presence of `onOneNode`. Its subscribers decide by what has arrived, so they cannot lag. */
 export const JOBS_PRESENCE = 'rx-cluster/jobs'
-/** The patterns of NestJS servers. Calls are routed by them, so they cannot lag behind the offers. */
+/**
+ * The patterns of NestJS servers. Calls are routed by them, so they cannot lag behind the offers.
+ */
 export const PATTERNS_PRESENCE = 'rx-cluster/nestjs'
 
 /** The records of a definition, or of one of its keys. */
 interface Room {
   readonly records: Set<DirectoryRecord>
-  audience: Audience | undefined
+  subscribers: PresenceSubscribers | undefined
 }
 
-/** Gives viewers the changes of one task together, so that a peer's snapshot arrives at once. */
-export class Presences implements RecordIndex, AudienceHost, Emitter {
+/**
+ * Gives subscribers the changes of one task together, so that a peer's snapshot arrives at once.
+ */
+export class Presences implements RecordIndex, SubscribersHost, Emitter {
   readonly slicer: TimeSlicer
-  /** Emits each record that a peer has removed itself, before viewers see it leave. */
+  /** Emits each record that a peer has removed itself, before subscribers see it leave. */
   readonly withdrawn = new Subject<DirectoryRecord>()
   readonly #mesh: Mesh
   readonly #counters: FlowCounters
   readonly #rooms = new Map<string, Room>()
   /** The definitions whose keys have rooms, too: those that were ever looked up by key. */
   readonly #indexed = new Set<string>()
-  readonly #unflushed = new Set<Audience>()
-  /** By owner, the audiences that have not got all its changes. */
-  readonly #behind = new Map<Pid, { readonly sinceMs: number; readonly all: Set<Audience> }>()
+  readonly #unflushed = new Set<PresenceSubscribers>()
+  /** By owner, the groups of subscribers that have not got all its changes. */
+  readonly #behind = new Map<
+    Pid,
+    { readonly sinceMs: number; readonly all: Set<PresenceSubscribers> }
+  >()
 
   constructor(mesh: Mesh, counters: FlowCounters) {
     this.slicer = mesh.slicer
@@ -41,16 +53,16 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
   }
 
   /** Shows the records of all keys or of one, and then their changes. @returns stops that */
-  view(name: string, key: string | undefined, viewer: Viewer): () => void {
+  view(name: string, key: string | undefined, subscriber: PresenceSubscriber): () => void {
     if (key !== undefined) this.#index(name)
     const id = idOf(name, key)
     const room = this.#roomOf(id)
     const isSliced = name !== JOBS_PRESENCE && name !== PATTERNS_PRESENCE
-    const audience = (room.audience ??= new Audience(this, room.records, isSliced))
-    audience.add(viewer)
+    const subscribers = (room.subscribers ??= new PresenceSubscribers(this, room.records, isSliced))
+    subscribers.add(subscriber)
     return () => {
-      audience.delete(viewer)
-      if (audience.isEmpty) room.audience = undefined
+      subscribers.delete(subscriber)
+      if (subscribers.isEmpty) room.subscribers = undefined
       this.#prune(id, room)
     }
   }
@@ -73,7 +85,7 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
 
   whenShown({ pid }: RecordOwner, onShown: () => void): void {
     from(this.#behind.get(pid)?.all ?? [])
-      .pipe(mergeMap((audience) => audience.caughtUp()))
+      .pipe(mergeMap((subscribers) => subscribers.caughtUp()))
       .subscribe({ complete: onShown })
   }
 
@@ -83,9 +95,9 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
     return this.#behind.get(pid)?.sinceMs ?? Infinity
   }
 
-  onDelivered(owner: Pid, audience: Audience): void {
+  onDelivered(owner: Pid, subscribers: PresenceSubscribers): void {
     const all = this.#behind.get(owner)?.all
-    all?.delete(audience)
+    all?.delete(subscribers)
     if (all?.size === 0) this.#behind.delete(owner)
   }
 
@@ -109,34 +121,34 @@ export class Presences implements RecordIndex, AudienceHost, Emitter {
     const { size } = room.records
     if (before !== undefined) room.records.delete(before)
     if (after !== undefined) room.records.add(after)
-    if (room.audience !== undefined) this.#push(room.audience, owner, change)
+    if (room.subscribers !== undefined) this.#push(room.subscribers, owner, change)
     this.#prune(id, room)
     return room.records.size - size
   }
 
-  #push(audience: Audience, owner: Pid, change: RecordChange): void {
-    audience.push(owner, change)
+  #push(subscribers: PresenceSubscribers, owner: Pid, change: RecordChange): void {
+    subscribers.push(owner, change)
     const behind = this.#behind.get(owner) ?? { sinceMs: this.slicer.nowMs, all: new Set() }
     this.#behind.set(owner, behind)
-    behind.all.add(audience)
+    behind.all.add(subscribers)
     if (this.#unflushed.size === 0) this.#mesh.environment.microtask(this.#flush)
-    this.#unflushed.add(audience)
+    this.#unflushed.add(subscribers)
   }
 
   readonly #flush = (): void => {
-    const audiences = [...this.#unflushed]
+    const unflushed = [...this.#unflushed]
     this.#unflushed.clear()
-    for (const audience of audiences) audience.flush()
+    for (const subscribers of unflushed) subscribers.flush()
   }
 
   #roomOf(id: string): Room {
-    const room = this.#rooms.get(id) ?? { records: new Set(), audience: undefined }
+    const room = this.#rooms.get(id) ?? { records: new Set(), subscribers: undefined }
     this.#rooms.set(id, room)
     return room
   }
 
-  #prune(id: string, { records, audience }: Room): void {
-    if (records.size === 0 && audience === undefined) this.#rooms.delete(id)
+  #prune(id: string, { records, subscribers }: Room): void {
+    if (records.size === 0 && subscribers === undefined) this.#rooms.delete(id)
   }
 }
 

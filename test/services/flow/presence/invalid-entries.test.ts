@@ -1,4 +1,4 @@
-/** An entry that does not match the viewer's schema counts as absent. */
+/** An entry that does not match the subscriber's schema counts as absent. */
 import { Subject } from 'rxjs'
 import { expect, it } from 'vitest'
 import { presence, track } from '../../../../src/index.ts'

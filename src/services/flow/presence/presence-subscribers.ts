@@ -12,16 +12,16 @@ export interface RecordChange {
 }
 
 /** One subscriber. It makes its copy of an update in the work that it returns. */
-export interface Viewer {
+export interface PresenceSubscriber {
   showState(records: readonly DirectoryRecord[]): SlicedWork
   showChanges(changes: readonly RecordChange[]): SlicedWork
 }
 
-/** What an audience needs of the node's presences. */
-export interface AudienceHost {
+/** What `PresenceSubscribers` needs of the node's presences. */
+export interface SubscribersHost {
   readonly slicer: TimeSlicer
-  /** Every viewer has got all changes of this owner's records. */
-  onDelivered(owner: Pid, audience: Audience): void
+  /** Every subscriber has got all changes of this owner's records. */
+  onDelivered(owner: Pid, subscribers: PresenceSubscribers): void
 }
 
 interface Change extends RecordChange {
@@ -30,49 +30,52 @@ interface Change extends RecordChange {
 }
 
 /**
- * Serves its viewers in rounds, one after another, from one list of changes. So only one copy
- * exists at a time, and a change costs nothing per viewer until its round.
+ * Serves the subscribers one after another, from one batch of changes. So only one copy exists at
+ * a time, and a change costs nothing per subscriber until its batch is delivered.
  */
-export class Audience {
-  readonly #host: AudienceHost
+export class PresenceSubscribers {
+  readonly #host: SubscribersHost
   readonly #records: ReadonlySet<DirectoryRecord>
-  /** Undefined if the viewers do not wait for the time slice. */
+  /** Undefined if the subscribers do not wait for the time slice. */
   readonly #queue: SlicedQueue | undefined
-  readonly #newcomers = new Set<Viewer>()
+  readonly #newcomers = new Set<PresenceSubscriber>()
   /** Each with the number of the last change that its state included. */
-  readonly #viewers = new Map<Viewer, number>()
+  readonly #subscribers = new Map<PresenceSubscriber, number>()
   readonly #pending = new Set<Change>()
   /** By their result, the pending changes into which a later one may merge. */
   readonly #mergeable = new Map<DirectoryRecord | undefined, Change>()
-  /** Emits after each round the number of its last change. */
-  readonly #rounds = new Subject<number>()
+  /** Emits the number of the last change of each batch, once that batch is delivered. */
+  readonly #delivered = new Subject<number>()
   #owners = new Set<Pid>()
   #changes = 0
   #isDue = false
-  /** Set while it is serving viewers. */
+  /** Set while it is serving subscribers. */
   #busySinceMs: number | undefined
 
-  constructor(host: AudienceHost, records: ReadonlySet<DirectoryRecord>, isSliced: boolean) {
+  constructor(host: SubscribersHost, records: ReadonlySet<DirectoryRecord>, isSliced: boolean) {
     this.#host = host
     this.#records = records
     this.#queue = isSliced ? new SlicedQueue(host.slicer) : undefined
   }
 
   get isEmpty(): boolean {
-    return this.#newcomers.size + this.#viewers.size === 0
+    return this.#newcomers.size + this.#subscribers.size === 0
   }
 
-  add(viewer: Viewer): void {
-    this.#newcomers.add(viewer)
+  add(subscriber: PresenceSubscriber): void {
+    this.#newcomers.add(subscriber)
     this.#start()
   }
 
-  delete(viewer: Viewer): void {
-    this.#newcomers.delete(viewer)
-    this.#viewers.delete(viewer)
+  delete(subscriber: PresenceSubscriber): void {
+    this.#newcomers.delete(subscriber)
+    this.#subscribers.delete(subscriber)
   }
 
-  /** Keeps a change until `flush`. Slow viewers get only the latest value, which bounds the list. */
+  /**
+   * Keeps a change until `flush`. Slow subscribers get only the latest value, which bounds the
+   * list.
+   */
   push(owner: Pid, { before, after }: RecordChange): void {
     this.#owners.add(owner)
     const earlier = this.#mergeable.get(before)
@@ -89,10 +92,10 @@ export class Audience {
     this.#start()
   }
 
-  /** Emits once the viewers have got the changes so far. Some must still be under way. */
+  /** Emits once the subscribers have got the changes so far. Some must still be under way. */
   caughtUp(): Observable<unknown> {
     const changes = this.#changes
-    return this.#rounds.pipe(first((last) => last >= changes))
+    return this.#delivered.pipe(first((last) => last >= changes))
   }
 
   get #isBehind(): boolean {
@@ -112,39 +115,39 @@ export class Audience {
   *#serve(): Generator<void> {
     try {
       while (this.#isDue || this.#newcomers.size > 0) {
-        yield* this.#isDue ? this.#round() : this.#greet()
+        yield* this.#isDue ? this.#deliverBatch() : this.#greet()
       }
     } finally {
       this.#busySinceMs = undefined
     }
   }
 
-  *#round(): Generator<void> {
+  *#deliverBatch(): Generator<void> {
     const [changes, owners] = [[...this.#pending], this.#owners]
     this.#pending.clear()
     this.#mergeable.clear()
     this.#owners = new Set()
     this.#isDue = false
     const last = this.#changes
-    for (const [viewer, seen] of this.#viewers) {
-      // The viewers from here on have come during this round.
+    for (const [subscriber, seen] of this.#subscribers) {
+      // The subscribers from here on have come during this batch.
       if (seen >= last) break
       const isWhole = seen < (changes[0]?.number ?? Infinity)
       yield* this.#run(
-        viewer.showChanges(isWhole ? changes : changes.filter((one) => one.number > seen)),
+        subscriber.showChanges(isWhole ? changes : changes.filter((one) => one.number > seen)),
       )
       if (this.#newcomers.size > 0) yield* this.#greet()
     }
     for (const owner of owners) if (!this.#owners.has(owner)) this.#host.onDelivered(owner, this)
-    this.#rounds.next(last)
+    this.#delivered.next(last)
   }
 
   *#greet(): Generator<void> {
-    const [viewer] = this.#newcomers as Set<Viewer> & [Viewer]
-    this.#newcomers.delete(viewer)
-    this.#viewers.set(viewer, this.#changes)
+    const [subscriber] = this.#newcomers as Set<PresenceSubscriber> & [PresenceSubscriber]
+    this.#newcomers.delete(subscriber)
+    this.#subscribers.set(subscriber, this.#changes)
     this.#mergeable.clear()
-    yield* this.#run(viewer.showState([...this.#records]))
+    yield* this.#run(subscriber.showState([...this.#records]))
   }
 
   *#run(work: SlicedWork): Generator<void> {

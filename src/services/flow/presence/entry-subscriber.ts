@@ -11,7 +11,7 @@ import type { DirectoryRecord } from '../directory/record.ts'
 import { copyOfFlat, isFlat } from '../flat-value.ts'
 import { type SlicedWork, eachInSlices } from '../time-slicer.ts'
 import type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence-update.ts'
-import type { RecordChange, Viewer } from './audience.ts'
+import type { RecordChange, PresenceSubscriber } from './presence-subscribers.ts'
 
 /** What the subscribers of a record share. */
 interface Original {
@@ -23,7 +23,7 @@ interface Original {
 const ORIGINALS = new WeakMap<DirectoryRecord, Original>()
 
 /** Keeps no entry: one that leaves is decoded again. */
-export class EntryViewer implements Viewer {
+export class EntrySubscriber implements PresenceSubscriber {
   readonly #mesh: Mesh
   readonly #subscriber: Subscriber<PresenceUpdate>
   readonly #decode: Decode<unknown>
@@ -92,7 +92,9 @@ export class EntryViewer implements Viewer {
     return undefined
   }
 
-  /** The entry must leave even if the schema has changed its mind, as one that reads a clock may. */
+  /**
+   * The entry must leave even if the schema has changed its mind, as one that reads a clock may.
+   */
   #showAgain(record: DirectoryRecord): PresenceEntry {
     const original = this.#originalOf(record)
     const msg = this.#copyOf(record, original)
