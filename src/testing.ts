@@ -75,7 +75,7 @@ export type {
 export type { MarbleDrawing, MarbleMark, MarbleSign } from './testing/marbles/drawing.ts'
 export type { MarbleNotation, MarbleReference } from './testing/marbles/notation.ts'
 export type { MarbleContext } from './testing/marbles/context.ts'
-export { renderSvg } from './testing/marbles/svg/document.ts'
+export { renderSvg } from './testing/marbles/svg/render-svg.ts'
 export type { MarbleOutputs, MarbleRunner, MarbleCommand } from './testing/marbles/command.ts'
 
 export { explore, type Exploration, type ExploreOptions } from './testing/explore/explore.ts'

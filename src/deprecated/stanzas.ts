@@ -4,7 +4,7 @@ import { type Rule, checkArgument } from '../common/model/check-arguments.ts'
 import { MarbleTestError } from '../testing/marbles/marble-test.ts'
 import { parseMarbleTests } from '../testing/marbles/parse.ts'
 import { compareMarbleTest, rewriteMarbleTests } from '../testing/marbles/run-marble-tests.ts'
-import { renderSvg } from '../testing/marbles/svg/document.ts'
+import { renderSvg } from '../testing/marbles/svg/render-svg.ts'
 import { clusterCommand } from '../testing/simulation/cluster-command/cluster-command.ts'
 import {
   commandOf,

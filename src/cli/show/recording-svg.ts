@@ -6,7 +6,7 @@ import type { MarbleMark } from '../../testing/marbles/drawing.ts'
 import type { Recording } from '../../node/recording/recording.ts'
 import type { TimelineMark } from '../../testing/marbles/timeline.ts'
 import { recordingTimeline } from './recording-marks.ts'
-import { renderSvg } from '../../testing/marbles/svg/document.ts'
+import { renderSvg } from '../../testing/marbles/svg/render-svg.ts'
 import { escapeText } from '../../common/base/escape-text.ts'
 
 const LETTERS = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ']

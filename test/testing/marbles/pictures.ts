@@ -5,7 +5,7 @@ import { OPERATOR_SOURCES } from '../../docs/operator-sources.ts'
 import { callTextOf, remarksOf } from './calls.ts'
 import { parseMarbleTests } from '../../../src/testing/marbles/parse.ts'
 import { renderMarbleTest } from '../../../src/testing/marbles/render.ts'
-import { renderSvg } from '../../../src/testing/marbles/svg/document.ts'
+import { renderSvg } from '../../../src/testing/marbles/svg/render-svg.ts'
 
 /** A file in `docs/marbles` with its content. */
 export interface Page {
