@@ -1,4 +1,4 @@
-/** The rounds in which the subscribers of a presence get its changes. */
+/** The batches in which the subscribers of a presence get its changes. */
 import { expect, it } from 'vitest'
 import type { DirectoryRecord } from '../../../../src/services/flow/directory/record.ts'
 import { TimeSlicer } from '../../../../src/services/flow/time-slicer.ts'
@@ -73,7 +73,7 @@ it('shows a newcomer only the changes that its state has not included', () => {
   expect(take()).toEqual(['a: []', 'b: [x]', 'c: [x,y]', 'a: >x,>y', 'b: >y', 'all have 2'])
 })
 
-it('greets newcomers within a round, except those that have left', () => {
+it('greets newcomers within a batch, except those that have left', () => {
   const { subscribers, add, change, stickAt, take } = setUp()
   const [a, b] = [add('a'), add('b')]
   change('>x')
@@ -104,7 +104,7 @@ it('reports an owner only when no later change of it waits', () => {
 it.each([
   [150, 'a: x>x1,>y,x1>x2,y>,>z,x2>x3,z>z1'],
   [151, 'a: x>x3,>z1'],
-])('after a round of %i ms, shows %s', (ms, expected) => {
+])('after a batch of %i ms, shows %s', (ms, expected) => {
   const { time, subscribers, add, change, stickAt, take } = setUp()
   const a = add('a')
   change('>x')
