@@ -8,7 +8,7 @@ function survivors(...places: Place[]): string[] {
     type: 'state',
     entries: places.map((value) => ({ ref: value.id, value })),
   } as never)
-  return places.filter((place) => queue.isTurnOf(place)).map(({ id }) => id)
+  return places.filter((place) => queue.mayRun(place)).map(({ id }) => id)
 }
 const running = (id: string, ticket: number, ranMs?: Place['ranMs']): Place => ({
   id,

@@ -17,7 +17,7 @@ export const UNLOADED_BYTES = 4 * 1024
 /** The most that the turns of both ends count: a third of the time that a PING may take. */
 const TURNS_MS_MAX = 1_000
 /** For how many times its delay a peer's report counts. A busy peer reports in each round trip. */
-const REPORT_LIFE = 4
+const REPORT_TTL_FACTOR = 4
 
 interface Packet {
   readonly envelopes: number
@@ -90,7 +90,7 @@ export class SendWindow {
   /** Notes the peer's report of what its long turns add to a round trip. */
   notePeerDelay(delayMs: number): void {
     const ms = Math.min(delayMs, TURNS_MS_MAX)
-    this.#peerDelay = { ms, untilMs: this.#environment.monotonicMs() + REPORT_LIFE * ms }
+    this.#peerDelay = { ms, untilMs: this.#environment.monotonicMs() + REPORT_TTL_FACTOR * ms }
   }
 
   add(envelopes: number, bytes: number, mayBeLate = false): void {

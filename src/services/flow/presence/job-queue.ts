@@ -59,9 +59,10 @@ export class JobQueue {
 
   /**
    * A running job stays where it is. Of two, as after a partition, the one that has run longer
-   * stays, and both go on until both times are published. Beside a node of 0.4.0, the ticket decides.
+   * stays, and both go on until both times are published. Beside a node of 0.4.0, the ticket
+   * decides.
    */
-  isTurnOf(own: Place): boolean {
+  mayRun(own: Place): boolean {
     if (!own.isRunning) {
       const others = [...this.#places.values()].filter(({ id }) => id !== own.id)
       return others.every((other) => !other.isRunning && isBefore(own, other))

@@ -158,13 +158,15 @@ class Candidate<T> {
     subscriber.add(settled.subscribe({ complete }))
   }
 
-  /** @param isConfirmed whether the queue is current. On a bus, it may date from before an outage */
+  /**
+   * @param isConfirmed whether the queue is current. On a bus, it may date from before an outage
+   */
   #decide(isConfirmed = this.#flow.mesh.busRoster === undefined): void {
     const place = this.#place
     if (place === undefined || !this.#isSettled) return
     if (place.value.isRunning) this.#publishTimes(place)
     if (this.#isLeaving) return
-    if (!this.#queue.isTurnOf(place.value)) return this.#run?.unsubscribe()
+    if (!this.#queue.mayRun(place.value)) return this.#run?.unsubscribe()
     if (this.#run !== undefined) return
     if (isConfirmed) this.#context.runInAsyncScope(() => this.#runJob(place))
     else this.#turns.next()
