@@ -12,16 +12,16 @@ export type { Seed } from './node/admission/ask-members.ts'
 export type { Admission, Admit } from './common/model/admission.ts'
 
 export { BROADCAST, type Pid } from './common/model/pid.ts'
-export {
-  type Envelope,
-  type EnvelopeHeaders,
-  type Incarnation,
-  type MsgId,
-  type OutgoingEnvelope,
-  type ReplyError,
-  type Receipt,
-  reply,
+export type {
+  Envelope,
+  EnvelopeHeaders,
+  Incarnation,
+  MsgId,
+  OutgoingEnvelope,
+  ReplyError,
+  Receipt,
 } from './common/model/envelope.ts'
+export { reply } from './common/model/reply.ts'
 export type { Link, Links, LinkState, Peer, Peers } from './common/model/peer.ts'
 export type { DeadLetter, DeadReason, Outcome } from './common/model/dead-letter.ts'
 export type { NodeEvent, RefusalReason } from './common/model/node-event.ts'

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { createNode } from '../../src/node/create-node.ts'
 import { memoryTransport } from '../../src/node/transports/memory/memory-transport.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { reply } from '../../src/common/model/envelope.ts'
+import { reply } from '../../src/common/model/reply.ts'
 import { systemEnvironment } from '../../src/common/runtime/system.ts'
 
 const CONFIG = { peers: [{ pid: 1, endpoint: 'inproc://arguments' }] }

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { firstValueFrom, lastValueFrom, take, toArray } from 'rxjs'
 import type { DeadLetter } from '../../src/common/model/dead-letter.ts'
-import { reply } from '../../src/common/model/envelope.ts'
+import { reply } from '../../src/common/model/reply.ts'
 import { BROADCAST } from '../../src/common/model/pid.ts'
 import type { ClusterNode } from '../../src/node/cluster-node.ts'
 import { createNode } from '../../src/node/create-node.ts'

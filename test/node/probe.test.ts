@@ -7,7 +7,7 @@ import { BROADCAST } from '../../src/common/model/pid.ts'
 import { World } from './world.ts'
 import { messagePack } from '../../src/common/codec/message-pack.ts'
 import { openNode } from '../../src/node/open-node.ts'
-import { reply } from '../../src/common/model/envelope.ts'
+import { reply } from '../../src/common/model/reply.ts'
 
 type Notification = readonly [what: string, ...rest: unknown[]]
 

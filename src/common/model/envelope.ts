@@ -1,5 +1,4 @@
 /** Envelopes: the items of an outbox and of an inbox. */
-import { AN_OBJECT, checkArgument } from './check-arguments.ts'
 import type { Pid } from './pid.ts'
 
 /**
@@ -74,9 +73,9 @@ export interface OutgoingEnvelope<T = unknown> {
   /**
    * The buffers to transfer rather than copy, as with `postMessage`. Each must back a `Uint8Array`
    * in `msg`. Afterwards their `byteLength` is 0. A buffer that cannot be detached is copied as
-   * usual, and counted in `stats().copied`: WebAssembly memory, shared memory, a pooled `Buffer`, or
-   * memory received over ZeroMQ. Nothing is detached if this node refuses the envelope as invalid,
-   * unencodable or too large. A later dead letter contains a copy.
+   * usual, and counted in `stats().copied`: WebAssembly memory, shared memory, a pooled `Buffer`,
+   * or memory received over ZeroMQ. Nothing is detached if this node refuses the envelope as
+   * invalid, unencodable or too large. A later dead letter contains a copy.
    */
   readonly transfer?: readonly ArrayBufferLike[] | undefined
   /**
@@ -131,31 +130,4 @@ export function toReplyError({ code, message, data, cause, refused }: ReplyError
 /** Returns whether a value is a valid `msgId`. */
 export function isMsgId(value: unknown): value is MsgId {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
-}
-
-/**
- * Creates a reply to the sender of `envelope`, with `re` set to the envelope's `msgId`.
- *
- * The reply is addressed to the incarnation that sent the envelope. A restarted sender reuses the
- * same `msgId`s, so it could otherwise mistake the reply for the answer to another request.
- *
- * The request's headers are not copied. To pass them on, write
- * `{ ...reply(envelope, msg), headers }`.
- */
-export function reply<T extends { readonly type: K }, K extends string>(
-  envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
-  msg: T,
-): OutgoingEnvelope<T>
-/** Creates a reply whose message has no `type` to keep as a literal. */
-export function reply<T>(
-  envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
-  msg: T,
-): OutgoingEnvelope<T>
-export function reply<T>(
-  envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
-  msg: T,
-): OutgoingEnvelope<T> {
-  checkArgument('reply', 'envelope', envelope, AN_OBJECT)
-  const { pid, incarnation, msgId } = envelope
-  return { pid, toIncarnation: incarnation, re: msgId, msg }
 }

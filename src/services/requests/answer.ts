@@ -8,12 +8,8 @@ import {
   isObservable,
 } from 'rxjs'
 import { isPromise } from '../../common/base/built-ins.ts'
-import {
-  ALREADY_SENT,
-  type Envelope,
-  type OutgoingEnvelope,
-  reply,
-} from '../../common/model/envelope.ts'
+import { ALREADY_SENT, type Envelope, type OutgoingEnvelope } from '../../common/model/envelope.ts'
+import { reply } from '../../common/model/reply.ts'
 import { OPERATIONS } from '../../common/runtime/diagnostics.ts'
 import { handlers } from '../../common/ports/handler-observer.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'

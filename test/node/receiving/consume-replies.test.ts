@@ -22,7 +22,7 @@ import { World } from '../world.ts'
 import { boundedMergeMap } from '../../../src/operators/bounded-merge-map.ts'
 import { collect } from '../collect.ts'
 import { replyWith } from '../../../src/services/requests/reply-with.ts'
-import { reply } from '../../../src/common/model/envelope.ts'
+import { reply } from '../../../src/common/model/reply.ts'
 import { request } from '../../../src/services/requests/request.ts'
 import { simulate } from '../../../src/testing.ts'
 
