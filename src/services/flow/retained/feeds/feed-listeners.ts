@@ -1,9 +1,11 @@
 /**
- * The listeners of one feed. Each begins with a replay of the history, and then gets the feed's entries.
+ * The listeners of one feed. Each begins with a replay of the history, and then gets the feed's
+ * entries.
  *
- * The history may already have prefetched entries, for which the running listeners still wait. Making a
- * new listener wait for them too would delay its current values by the publisher's whole backlog. So its
- * replay includes them, and it then *skips* the live entries that would take it back behind that replay.
+ * The history may already have prefetched entries, for which the running listeners still wait.
+ * Making a new listener wait for them too would delay its current values by the publisher's whole
+ * backlog. So its replay includes them, and it then *skips* the live entries that would take it
+ * back behind that replay.
  */
 import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import type { Entry } from '../history/entry.ts'
@@ -12,19 +14,21 @@ import { Marks } from './marks.ts'
 import type { PrefetchedEntries } from './prefetched-entries.ts'
 
 /**
- * How a message differs from the others in the backlog.
+ * The priority of a message in the backlog. An ordinary message has none.
  *
  * - `joining`: it is part of a new listener's replay, and may pass overtaken messages.
  * - `overtaken`: a fetch has already brought it, or a later one of its subject, to the maps.
  */
-export type Turn = 'joining' | 'overtaken'
+export type Priority = 'joining' | 'overtaken'
 
 /** What the listeners of a feed need of their topic. */
 export interface ListenersHost {
   readonly retention: Retention
   /** Adds an entry to the backlog, from which these listeners get it. */
-  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, turn?: Turn): void
-  /** Calls back for each listener, once the entries that were emitted before have been delivered. */
+  emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, priority?: Priority): void
+  /**
+   * Calls back for each listener, once the entries that were emitted before have been delivered.
+   */
   tell(
     listeners: readonly Listener[],
     visit: (listener: Listener) => void,
@@ -43,7 +47,9 @@ export class FeedListeners {
    * never edited.
    */
   #listed: readonly Listener[] | undefined
-  /** By listener, the marks up to which it skips live entries. Empty while nothing is prefetched. */
+  /**
+   * By listener, the marks up to which it skips live entries. Empty while nothing is prefetched.
+   */
   readonly #skips = new Map<Listener, Marks>()
 
   constructor(
@@ -57,7 +63,8 @@ export class FeedListeners {
   }
 
   /**
-   * Replays to a listener those retained entries that have passed or are prefetched, and then adds it.
+   * Replays to a listener those retained entries that have passed or are prefetched, and then adds
+   * it.
    *
    * @param isActive returns false once the listener has left
    */
@@ -88,10 +95,10 @@ export class FeedListeners {
   }
 
   /** Gives an entry to all listeners, except new ones whose replay has covered it. */
-  emit(entry: Entry, isReplayed: boolean, turn?: Turn): void {
+  emit(entry: Entry, isReplayed: boolean, priority?: Priority): void {
     const isForAll = this.#skips.size === 0 || entry.stamp === 0
     const listeners = isForAll ? this.#all : this.#all.filter((one) => !this.#isStale(entry, one))
-    this.#host.emit(listeners, entry, isReplayed, turn)
+    this.#host.emit(listeners, entry, isReplayed, priority)
   }
 
   /** Tells all listeners of a gap, behind the entries that were emitted before. */
@@ -99,7 +106,9 @@ export class FeedListeners {
     this.#host.tell(this.#all, (one) => one.missed({ ...gap }))
   }
 
-  /** Ends the skipping of all listeners. The feed calls this once it has no prefetched entry left. */
+  /**
+   * Ends the skipping of all listeners. The feed calls this once it has no prefetched entry left.
+   */
   endSkips(): void {
     this.#skips.clear()
   }
@@ -117,7 +126,10 @@ export class FeedListeners {
     return (this.#listed ??= [...this.#listeners])
   }
 
-  /** Returns whether a listener has already had this entry replayed, or a later one that replaces it. */
+  /**
+   * Returns whether a listener has already had this entry replayed, or a later one that replaces
+   * it.
+   */
   #isStale(entry: Entry, listener: Listener): boolean {
     const marks = this.#skips.get(listener)
     if (marks === undefined) return false

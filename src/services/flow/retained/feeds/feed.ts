@@ -30,7 +30,10 @@ import { Progress, type Round, isOutOfReach } from './progress.ts'
 /** What a feed needs of its topic. */
 export interface FeedHost extends ListenersHost, TargetsHost {
   readonly history: History
-  /** The entries that any feed of the topic has prefetched, which its other feeds find in the history. */
+  /**
+   * The entries that any feed of the topic has prefetched, which its other feeds find in the
+   * history.
+   */
   readonly everPrefetched: WeakSet<Entry>
   /** Returns the retained entries that match, in their order. */
   entriesOf(pattern: string): readonly Entry[]
@@ -45,18 +48,29 @@ export interface FeedHost extends ListenersHost, TargetsHost {
  */
 type FeedState = 'loading' | 'live' | 'catching-up'
 
-/** What a feed holds: a live entry, or an action that keeps its place among them, such as a listener's join. */
+/**
+ * What a feed holds: a live entry, or an action that keeps its place among them, such as a
+ * listener's join.
+ */
 type Held = Entry | (() => void)
 
-/** The order of one pattern's entries. `violations` checks what the comments of the fields promise. */
+/**
+ * The order of one pattern's entries. `violations` checks what the comments of the fields promise.
+ */
 export class Feed {
   readonly pattern: string
   readonly targets: FetchTargets
   readonly listeners: FeedListeners
-  /** Whether the feed has had its first round, or was copied. Until then, it has no listener and no mark. */
+  /**
+   * Whether the feed has had its first round, or was copied. Until then, it has no listener and no
+   * mark.
+   */
   #isLoaded = false
   readonly #host: FeedHost
-  /** How far the feed has come. Only subjects of the history have marks, so `retainBytes` bounds them. */
+  /**
+   * How far the feed has come. Only subjects of the history have marks, so `retainBytes` bounds
+   * them.
+   */
   readonly #marks = new Marks()
   readonly #progress: Progress
   readonly #prefetched = new PrefetchedEntries()
@@ -105,7 +119,10 @@ export class Feed {
     return !this.#prefetched.isEmpty
   }
 
-  /** Returns whether the feed needs no fetch from a keeper, because all that it lacks will come live. */
+  /**
+   * Returns whether the feed needs no fetch from a keeper, because all that it lacks will come
+   * live.
+   */
   hasAllOf(pid: Pid): boolean {
     return !this.#holds(pid) && !this.targets.awaits(pid) && !this.targets.repairsOnLeave.has(pid)
   }
@@ -161,7 +178,10 @@ export class Feed {
     } else this.interrupted({ pid, reason: 'dropped', count: 1 })
   }
 
-  /** Reports a gap in a publisher's live entries to the listeners, and holds its later ones for a round. */
+  /**
+   * Reports a gap in a publisher's live entries to the listeners, and holds its later ones for a
+   * round.
+   */
   interrupted(gap: Missed): void {
     const { pid } = gap
     const report = (): void => this.listeners.report(gap)
@@ -174,7 +194,10 @@ export class Feed {
     this.targets.interrupted(gap)
   }
 
-  /** Returns one entry of each publisher whose prefetched entries may never come live, for a recheck. */
+  /**
+   * Returns one entry of each publisher whose prefetched entries may never come live, for a
+   * recheck.
+   */
   possiblyLostEntries(): Entry[] {
     const { keepers } = this.#host
     this.#prunePrefetched((entry) => entry.stamp > this.#marks.of(entry))
@@ -309,7 +332,10 @@ export class Feed {
     if (this.#prefetched.isEmpty) this.listeners.endSkips()
   }
 
-  /** Returns whether an entry was prefetched and its subject has gone since, which adding it would undo. */
+  /**
+   * Returns whether an entry was prefetched and its subject has gone since, which adding it would
+   * undo.
+   */
   #isOutdated(entry: Entry): boolean {
     return this.#isOvertaken(entry) && !this.#host.history.has(entry.subject)
   }
@@ -353,7 +379,10 @@ export class Feed {
     return isOutOfReach(round, entry) || keepers.get(entry.pid) !== entry.incarnation
   }
 
-  /** Adds an entry to the history and emits it, unless it has passed before. @returns whether it was new */
+  /**
+   * Adds an entry to the history and emits it, unless it has passed before. @returns whether it was
+   * new
+   */
   #pass(entry: Entry, isReplayed: boolean): boolean {
     const host = this.#host
     const { pid, incarnation, subject, stamp, previous } = entry
@@ -377,8 +406,8 @@ export class Feed {
     else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)
     const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
     if (isGap) this.listeners.report({ pid, reason: 'lost' })
-    const turn = this.#isOvertaken(entry) ? 'overtaken' : undefined
-    if (isCurrent && !entry.isClearing) this.listeners.emit(entry, isReplayed, turn)
+    const priority = this.#isOvertaken(entry) ? 'overtaken' : undefined
+    if (isCurrent && !entry.isClearing) this.listeners.emit(entry, isReplayed, priority)
     return true
   }
 }
