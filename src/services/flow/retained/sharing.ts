@@ -1,9 +1,9 @@
 /**
  * Finds out for `whenShared` when the followers of a subject have this node's write of it.
  *
- * A receipt for the message would not do: a follower may hold it behind a gap, or get it by a fetch
- * after a drop. So this node fetches the subject from each follower's history, until that has the
- * write or a later one. This needs nothing new of the follower. All waiting writes share one
+ * A receipt for the message would not do: a follower may buffer it behind a gap, or get it by a
+ * fetch after a drop. So this node fetches the subject from each follower's history, until that has
+ * the write or a later one. This needs nothing new of the follower. All waiting writes share one
  * exchange per follower at a time, so that they do not use up the streams that rounds need.
  */
 import { Observable, type Subscriber, onErrorResumeNext } from 'rxjs'
@@ -15,7 +15,10 @@ import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
 import type { Keepers } from './rounds/keepers.ts'
 import type { UpkeepHost } from './upkeep.ts'
 
-/** The pause before a follower is asked again doubles up to this time, which a person hardly notices. */
+/**
+ * The pause before a follower is asked again doubles up to this time, which a person hardly
+ * notices.
+ */
 const PAUSE_MS_MAX = 100
 /**
  * What each waiting write adds to the pause. It is several times the work for one subject, so that
@@ -29,7 +32,9 @@ const POLL_MS = 10
 export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'lifetime'> {
   readonly self: Origin
   hold(end: () => void): () => void
-  /** Returns the stamp of this node's latest write of a subject; undefined if that is not retained. */
+  /**
+   * Returns the stamp of this node's latest write of a subject; undefined if that is not retained.
+   */
   ownStampOf(subject: string): number | undefined
   /** Adds an entry to the history that was fetched outside a round. */
   keep(entry: Entry): void
@@ -104,7 +109,10 @@ export class Sharing {
     for (const [pid, waiters] of questions) if (!this.#busy.has(pid)) this.#ask(pid, waiters)
   }
 
-  /** Returns whether the followers are known. A peer that has just connected has yet to send its patterns. */
+  /**
+   * Returns whether the followers are known. A peer that has just connected has yet to send its
+   * patterns.
+   */
   #knowsFollowers(): boolean {
     const { mesh, directory, publishers } = this.#host.shared.flow
     if (!this.#keepers.isListed || publishers.rendezvous.isFinding(this.#host.name)) return false
@@ -113,7 +121,10 @@ export class Sharing {
     )
   }
 
-  /** Returns the followers that are not known to have a write, except those away for longer than `RESET_MS`. */
+  /**
+   * Returns the followers that are not known to have a write, except those away for longer than
+   * `RESET_MS`.
+   */
   #lacking({ subject, confirmed }: Waiter): Association[] {
     const { mesh, publishers } = this.#host.shared.flow
     const awayMs = (pid: Pid): number =>

@@ -18,12 +18,21 @@ const SWEEP_MS = 10_000
  * history, and this keeps them below 1% of a core.
  */
 const BYTES_PER_PAUSE_MS = 2 ** 15
-/** How long clearings wait to be confirmed in one batch. In a history over half full, they wait less. */
+/**
+ * How long clearings wait to be confirmed in one batch. In a history over half full, they wait
+ * less.
+ */
 const CONFIRM_MS = 1_000
 const CONFIRM_SOON_MS = 20
-/** How long an unused, empty topic stays. Subjects outlive their listeners for as long, in case one returns. */
+/**
+ * How long an unused, empty topic stays. Subjects outlive their listeners for as long, in case one
+ * returns.
+ */
 const RELEASE_MS = 2 * SWEEP_MS
-/** The time until prefetched entries are rechecked. Most have come live by then, and need no question. */
+/**
+ * The time until prefetched entries are rechecked. Most have come live by then, and need no
+ * question.
+ */
 const RECHECK_MS = 1_000
 
 /** What the upkeep needs of its topic. */
@@ -157,7 +166,10 @@ export class Upkeep {
     return [...spare, ...history.clearings('unconfirmed')]
   }
 
-  /** Fetches the cleared subjects from all keepers, and confirms each clearing if none has an earlier entry. */
+  /**
+   * Fetches the cleared subjects from all keepers, and confirms each clearing if none has an
+   * earlier entry.
+   */
   #confirmClearings(): void {
     const host = this.#host
     const { history, shared } = host
@@ -175,7 +187,7 @@ export class Upkeep {
       if (clearing && compareEntries(entry, clearing) < 0) clearings.delete(entry.subject)
     })
     // A clearing is not confirmed while a feed of its subject is loading or catching up, since that
-    // feed may hold an earlier entry.
+    // feed may have an earlier entry in its reorder buffer.
     const isSettled = ({ subject }: Entry): boolean =>
       host.feedsCovering(subject).every(({ state }) => state === 'live')
     const complete = (): void => {

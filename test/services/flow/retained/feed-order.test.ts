@@ -128,7 +128,7 @@ describe('a live entry', () => {
     expect([finish([], { 2: 3 }), listener.take()]).toEqual([false, 'lost:2 3'])
   })
 
-  it('is held again if the round has not asked its publisher', () => {
+  it('is buffered again if the round has not asked its publisher', () => {
     const { feed, listener, finish, receive } = loaded()
     receive(entry(2, 3, 2))
     finish([], { 3: 3 })
@@ -248,7 +248,7 @@ describe('an interruption', () => {
     },
   )
 
-  it('is reported once for all that exceeds retainBytes while it is held', () => {
+  it('is reported once for all that exceeds retainBytes while it is buffered', () => {
     const { feed, listener, finish, receive } = loading({ bytes: 2 * 513 })
     receive(...[1, 2, 3, 4, 5].map((stamp) => entry(2, stamp, stamp - 1)))
     expect([...feed.targets.wanted]).toEqual([2])

@@ -3,10 +3,10 @@
  *
  * Live entries can have gaps: a publisher's queue may overflow, and a new feed has missed all
  * earlier ones. A fetch fills a gap, but it takes time, and its answer overlaps with what has come
- * live meanwhile. Emitting both as they arrive would repeat and reorder entries. So the feed
- * *holds* a publisher's live entries from a gap on, and a round sorts the fetched ones in between.
- * To *pass* an entry is to add it to the history and emit it, unless the feed's marks show that it
- * has passed before.
+ * live meanwhile. Emitting both as they arrive would repeat and reorder entries. So the feed keeps
+ * a publisher's live entries in a *reorder buffer* from a gap on, and a round sorts the fetched
+ * ones in between. To *pass* an entry is to add it to the history and emit it, unless the feed's
+ * marks show that it has passed before.
  *
  *     loading ── first round, or copy of a wider feed ──▶ live ── gap, or news ──▶ catching-up
  *                                                          ▲────────── round ──────────┘
@@ -42,17 +42,18 @@ export interface FeedHost extends ListenersHost, TargetsHost {
 }
 
 /**
- * - `loading`: all entries and new listeners are held until the first round has ended.
+ * - `loading`: all entries and new listeners are buffered until the first round has ended.
  * - `live`: each entry passes as it arrives.
- * - `catching-up`: a round is due or running. Only the entries of publishers with a gap are held.
+ * - `catching-up`: a round is due or running. Only the entries of publishers with a gap are
+ *   buffered.
  */
 type FeedState = 'loading' | 'live' | 'catching-up'
 
 /**
- * What a feed holds: a live entry, or an action that keeps its place among them, such as a
- * listener's join.
+ * An item of the reorder buffer: a live entry, or an action that keeps its place among them, such
+ * as a listener's join.
  */
-type Held = Entry | (() => void)
+type Buffered = Entry | (() => void)
 
 /**
  * The order of one pattern's entries. `violations` checks what the comments of the fields promise.
@@ -80,17 +81,17 @@ export class Feed {
    */
   readonly #openedAt: number
   /**
-   * The publishers whose live entries are held, because an earlier one is missing. Each round
+   * The publishers whose live entries are buffered, because an earlier one is missing. Each round
    * empties the set.
    */
   readonly #gaps = new Set<Pid>()
   /**
-   * What is held, in the order of arrival, and so by stamp for each publisher. A loaded feed holds
-   * only entries of the publishers in `#gaps`, and nothing at all without a gap.
+   * The buffered items, in the order of arrival, and so by stamp for each publisher. A loaded feed
+   * buffers only entries of the publishers in `#gaps`, and nothing at all without a gap.
    */
-  #held: Held[] = []
-  /** The size of the held entries. Without the last of them, it is below `retainBytes`. */
-  #heldBytes = 0
+  #reorderBuffer: Buffered[] = []
+  /** The size of the buffered entries. Without the last of them, it is below `retainBytes`. */
+  #bufferedBytes = 0
 
   constructor(host: FeedHost, pattern: string, clock: number, openedAt = 0) {
     this.#openedAt = openedAt
@@ -111,8 +112,8 @@ export class Feed {
   }
 
   /** The retained entries that have come live, and wait for a round. */
-  get heldEntries(): Entry[] {
-    return entriesAmong(this.#held).filter(({ stamp }) => stamp > 0)
+  get bufferedEntries(): Entry[] {
+    return entriesAmong(this.#reorderBuffer).filter(({ stamp }) => stamp > 0)
   }
 
   get hasPrefetched(): boolean {
@@ -124,7 +125,9 @@ export class Feed {
    * live.
    */
   hasAllOf(pid: Pid): boolean {
-    return !this.#holds(pid) && !this.targets.awaits(pid) && !this.targets.repairsOnLeave.has(pid)
+    return (
+      !this.#isBuffering(pid) && !this.targets.awaits(pid) && !this.targets.repairsOnLeave.has(pid)
+    )
   }
 
   /** Loads without a round, by copying the matching part of a loaded feed that covers this one. */
@@ -133,34 +136,38 @@ export class Feed {
     this.#isLoaded = true
     this.#marks.copyFrom(wider.#marks, this.#host.history.subjects(this.pattern))
     this.#progress.copyFrom(wider.#progress)
-    const held = entriesAmong(wider.#held).filter(({ subject }) => covers(tokens, subject))
-    this.#held = held
-    this.#heldBytes = held.reduce((sum, entry) => sum + sizeOf(entry), 0)
+    const buffered = entriesAmong(wider.#reorderBuffer).filter(({ subject }) =>
+      covers(tokens, subject),
+    )
+    this.#reorderBuffer = buffered
+    this.#bufferedBytes = buffered.reduce((sum, entry) => sum + sizeOf(entry), 0)
     this.#prefetched.copyFrom(wider.#prefetched, ({ subject }) => covers(tokens, subject))
     for (const pid of wider.#gaps) this.#gaps.add(pid)
     this.targets.copyFrom(wider.targets)
   }
 
   /**
-   * Adds a listener, which begins with a replay. While the feed is loading, the join is held among
-   * the live entries, so that the listener gets the later ones live.
+   * Adds a listener, which begins with a replay. While the feed is loading, the join is buffered
+   * among the live entries, so that the listener gets the later ones live.
    *
    * @param isActive returns false once the listener has left
-   * @param wasHeld whether the join was held. Its replay then leaves out what other feeds have
+   * @param wasBuffered whether the join was buffered. Its replay then leaves out what other feeds
+   * have
    *   prefetched, which the listener would otherwise skip when it comes live
    */
-  join(listener: Listener, isActive: () => boolean, wasHeld = false): void {
-    if (!this.#isLoaded) return void this.#held.push(() => this.join(listener, isActive, true))
+  join(listener: Listener, isActive: () => boolean, wasBuffered = false): void {
+    if (!this.#isLoaded)
+      return void this.#reorderBuffer.push(() => this.join(listener, isActive, true))
     if (!isActive()) return
     const { everPrefetched } = this.#host
     const entries = this.#host.entriesOf(this.pattern)
     for (const entry of entries)
-      if (!wasHeld && everPrefetched.has(entry) && entry.stamp > this.#marks.of(entry))
+      if (!wasBuffered && everPrefetched.has(entry) && entry.stamp > this.#marks.of(entry))
         this.#prefetched.add(entry, false)
     this.listeners.add(listener, entries, isActive)
   }
 
-  /** Passes a live entry, or holds it if an earlier one of its publisher is missing. */
+  /** Passes a live entry, or buffers it if an earlier one of its publisher is missing. */
   receive(entry: Entry): void {
     const { pid, incarnation, previous, stamp } = entry
     const { fetched } = this.#progress
@@ -171,25 +178,26 @@ export class Feed {
       this.#gaps.add(pid)
       this.targets.want(pid)
     }
-    if (!this.#holds(pid)) this.#pass(entry, false)
-    else if (this.#heldBytes < this.#host.retention.bytes) {
-      this.#held.push(entry)
-      this.#heldBytes += sizeOf(entry)
+    if (!this.#isBuffering(pid)) this.#pass(entry, false)
+    else if (this.#bufferedBytes < this.#host.retention.bytes) {
+      this.#reorderBuffer.push(entry)
+      this.#bufferedBytes += sizeOf(entry)
     } else this.interrupted({ pid, reason: 'dropped', count: 1 })
   }
 
   /**
-   * Reports a gap in a publisher's live entries to the listeners, and holds its later ones for a
+   * Reports a gap in a publisher's live entries to the listeners, and buffers its later ones for a
    * round.
    */
   interrupted(gap: Missed): void {
     const { pid } = gap
     const report = (): void => this.listeners.report(gap)
-    // An overflow of the held entries is reported only once, or its reports would fill memory
+    // An overflow of the reorder buffer is reported only once, or its reports would fill memory
     // instead.
-    const isRepeated = this.#heldBytes >= this.#host.retention.bytes && this.targets.wanted.has(pid)
-    if (!this.#holds(pid)) report()
-    else if (!isRepeated) this.#held.push(report)
+    const isRepeated =
+      this.#bufferedBytes >= this.#host.retention.bytes && this.targets.wanted.has(pid)
+    if (!this.#isBuffering(pid)) report()
+    else if (!isRepeated) this.#reorderBuffer.push(report)
     this.#gaps.add(pid)
     this.targets.interrupted(gap)
   }
@@ -213,28 +221,28 @@ export class Feed {
   }
 
   /**
-   * Ends a round: passes the fetched and the held entries in order, and prefetches those that are
-   * under way.
+   * Ends a round: passes the fetched and the buffered entries in order, and prefetches those that
+   * are under way.
    *
    * @returns whether other keepers may lack some of these entries, so that this node must announce
    *   them
    */
   finish(round: Round): boolean {
     const isFirst = !this.#isLoaded
-    const { heldEntries } = this
-    const held = this.#release()
+    const { bufferedEntries } = this
+    const buffered = this.#drainReorderBuffer()
     const progress = this.#progress
     const informed = new Set(progress.fetched.keys())
-    const limits = progress.limitsOf(round, heldEntries, this.#prefetched.entries.keys())
+    const limits = progress.limitsOf(round, bufferedEntries, this.#prefetched.entries.keys())
     const isPrefetched = ({ incarnation, stamp }: Entry): boolean =>
       stamp > (limits.get(incarnation) ?? stamp)
     for (const entry of round.entries) if (isPrefetched(entry)) this.#host.everPrefetched.add(entry)
-    const live = isFirst ? this.#skipBacklogs(heldEntries, limits) : heldEntries
-    progress.advance(round, heldEntries)
+    const live = isFirst ? this.#skipBacklogs(bufferedEntries, limits) : bufferedEntries
+    progress.advance(round, bufferedEntries)
     const fetched = round.entries.filter((entry) => !progress.comesLive(entry))
     progress.limitTo(limits)
     const due = fetched.filter((entry) => !isPrefetched(entry))
-    const hasPassed = this.#passInOrder(round, new Backfill(due, live), held, isFirst)
+    const hasPassed = this.#passInOrder(round, new Backfill(due, live), buffered, isFirst)
     const hasNews = this.#keepPrefetched(fetched.filter(isPrefetched), informed) || hasPassed
     const isUnderWay = (entry: Entry): boolean => isPrefetched(entry) || progress.comesLive(entry)
     for (const pid of this.#prefetched.lostPublishers(round.entries, isUnderWay))
@@ -244,63 +252,65 @@ export class Feed {
     // keepers, unless one of those has left.
     const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true
-    return heldEntries.some((entry) => this.#isOrphan(round, entry))
+    return bufferedEntries.some((entry) => this.#isOrphan(round, entry))
   }
 
   /** For tests: names each invariant of the fields that does not hold. */
   *violations(round: RoundState): Iterable<string> {
     const { history, retention } = this.#host
-    const [held, marked] = [entriesAmong(this.#held), this.#marks.subjects]
-    const sizes = held.map(sizeOf)
+    const [buffered, marked] = [entriesAmong(this.#reorderBuffer), this.#marks.subjects]
+    const sizes = buffered.map(sizeOf)
     const stamps = new Map<Incarnation, number>()
     yield* this.targets.violations(round)
     yield* this.listeners.violations(this.#isLoaded)
     if (round === 'none' && this.#isLoaded && this.needsRound) yield 'its round is not due'
     if (!this.#isLoaded && marked.length > 0) yield 'it passes while loading'
     if (!marked.every((subject) => history.has(subject))) yield 'a mark has no subject'
-    if (this.#isLoaded && this.#gaps.size === 0 && this.#held.length > 0) yield 'it holds a step'
-    if (sizes.reduce((sum, size) => sum + size, 0) !== this.#heldBytes) yield 'it miscounts bytes'
-    if (this.#heldBytes - (sizes.at(-1) ?? 0) >= retention.bytes) yield 'it holds too much'
-    for (const { pid, incarnation, stamp } of held) {
-      if (!this.#holds(pid)) yield 'it holds an entry without a gap'
+    if (this.#isLoaded && this.#gaps.size === 0 && this.#reorderBuffer.length > 0)
+      yield 'it holds a step'
+    if (sizes.reduce((sum, size) => sum + size, 0) !== this.#bufferedBytes)
+      yield 'it miscounts bytes'
+    if (this.#bufferedBytes - (sizes.at(-1) ?? 0) >= retention.bytes) yield 'it holds too much'
+    for (const { pid, incarnation, stamp } of buffered) {
+      if (!this.#isBuffering(pid)) yield 'it holds an entry without a gap'
       if (stamp > 0 && stamp <= (stamps.get(incarnation) ?? 0)) yield 'it holds out of order'
       if (stamp > 0) stamps.set(incarnation, stamp)
     }
   }
 
-  #holds(pid: Pid): boolean {
+  #isBuffering(pid: Pid): boolean {
     return !this.#isLoaded || this.#gaps.has(pid)
   }
 
-  /** Ends the holding of live entries, at the end of a round. @returns what was held */
-  #release(): Held[] {
+  /** Stops buffering live entries, at the end of a round. @returns what was in the buffer */
+  #drainReorderBuffer(): Buffered[] {
     this.#isLoaded = true
     this.targets.end()
     this.#gaps.clear()
-    this.#heldBytes = 0
-    return this.#held.splice(0)
+    this.#bufferedBytes = 0
+    return this.#reorderBuffer.splice(0)
   }
 
   /**
    * Lets a first round pass the entries that are still under way, so that the first replay does not
    * wait for a publisher's queue. It does so by deleting their `limits`. A publisher keeps its
-   * limit only if its first held entry is later than the feed's opening, since the listeners then
-   * get all the rest live.
+   * limit only if its first buffered entry is later than the feed's opening, since the listeners
+   * then get all the rest live.
    *
-   * @returns the held entries, without those that the replay supersedes
+   * @returns the buffered entries, without those that the replay supersedes
    */
-  #skipBacklogs(held: readonly Entry[], limits: Map<Incarnation, number>): Entry[] {
-    const firsts = new Map(held.toReversed().map((entry) => [entry.incarnation, entry]))
+  #skipBacklogs(buffered: readonly Entry[], limits: Map<Incarnation, number>): Entry[] {
+    const firsts = new Map(buffered.toReversed().map((entry) => [entry.incarnation, entry]))
     const superseded = new Set<Incarnation>()
     for (const incarnation of limits.keys()) {
       const first = firsts.get(incarnation)
       if (first === undefined || first.stamp <= this.#openedAt) limits.delete(incarnation)
-      // Held entries are superseded only if an earlier feed has asked for them. Stamps cannot prove
-      // that, since clocks differ, so the history must also have their subject.
+      // Buffered entries are superseded only if an earlier feed has asked for them. Stamps cannot
+      // prove that, since clocks differ, so the history must also have their subject.
       if (first && !limits.has(incarnation) && this.#host.history.has(first.subject))
         superseded.add(incarnation)
     }
-    return held.filter(({ incarnation }) => !superseded.has(incarnation))
+    return buffered.filter(({ incarnation }) => !superseded.has(incarnation))
   }
 
   /**
@@ -346,21 +356,21 @@ export class Feed {
   }
 
   /**
-   * Passes the fetched entries and what was held, each in its place.
+   * Passes the fetched entries and the items of the reorder buffer, each in its place.
    *
    * @returns whether the round has brought an entry that had not passed before
    */
-  #passInOrder(round: Round, backfill: Backfill, held: Held[], isFirst: boolean): boolean {
+  #passInOrder(round: Round, backfill: Backfill, buffered: Buffered[], isFirst: boolean): boolean {
     let hasNews = false
     const pass = (entries: Iterable<Entry>, isReplayed: boolean): void => {
       for (const entry of entries) if (this.#pass(entry, isReplayed)) hasNews = true
     }
     pass(backfill.earlier, true)
-    for (const step of held) {
+    for (const step of buffered) {
       if (typeof step === 'function') step()
       else {
-        // The fetched entries between held ones count as replayed, except in the first round. There
-        // they were published after the listeners had subscribed.
+        // The fetched entries between buffered ones count as replayed, except in the first round.
+        // There they were published after the listeners had subscribed.
         pass(backfill.takeBefore(step), !isFirst)
         // An entry of a publisher that is out of reach passes at once, as replayed, because other
         // nodes may already have supplied later ones.
@@ -412,6 +422,6 @@ export class Feed {
   }
 }
 
-function entriesAmong(held: readonly Held[]): Entry[] {
-  return held.filter((step) => typeof step !== 'function')
+function entriesAmong(buffered: readonly Buffered[]): Entry[] {
+  return buffered.filter((step) => typeof step !== 'function')
 }

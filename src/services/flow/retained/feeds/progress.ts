@@ -31,9 +31,15 @@ export function isOutOfReach({ asked, clocks }: Round, { pid, incarnation }: Ori
 export class Progress {
   /** The nodes that did not answer when they were last asked. */
   silent = new Set<Pid>()
-  /** By publisher, the stamp up to which the feed has fetched its entries. Later ones are to come live. */
+  /**
+   * By publisher, the stamp up to which the feed has fetched its entries. Later ones are to come
+   * live.
+   */
   fetched = new Map<Incarnation, number>()
-  /** By publisher, its clock in the first round. Older entries precede the feed, so lacking one is no gap. */
+  /**
+   * By publisher, its clock in the first round. Older entries precede the feed, so lacking one is
+   * no gap.
+   */
   began: Round['clocks'] | undefined
   readonly #self: Origin
   /** This node's clock when the feed opened. */
@@ -58,17 +64,20 @@ export class Progress {
     this.began = began
   }
 
-  /** Returns the highest stamp that a round may pass, for each publisher that still has entries under way. */
+  /**
+   * Returns the highest stamp that a round may pass, for each publisher that still has entries
+   * under way.
+   */
   limitsOf(
     round: Round,
-    held: readonly Entry[],
+    buffered: readonly Entry[],
     prefetched: Iterable<Entry>,
   ): Map<Incarnation, number> {
     const origins = new Map([...this.#keepers].map(([pid, incarnation]) => [incarnation, pid]))
     for (const { pid, incarnation } of [...round.entries, ...prefetched])
       origins.set(incarnation, pid)
     origins.delete(this.#self.incarnation)
-    const arrived = new Map(held.map(({ incarnation, stamp }) => [incarnation, stamp]))
+    const arrived = new Map(buffered.map(({ incarnation, stamp }) => [incarnation, stamp]))
     const limits = new Map<Incarnation, number>()
     for (const [incarnation, pid] of origins) {
       const from = round.liveFrom?.({ pid, incarnation }) ?? Infinity
@@ -90,20 +99,21 @@ export class Progress {
   /**
    * Records who has answered in a round, and with which clock.
    *
-   * @param held the live entries that have waited for the round
+   * @param buffered the live entries that have waited for the round
    */
-  advance(round: Round, held: readonly Entry[]): void {
+  advance(round: Round, buffered: readonly Entry[]): void {
     const { fetched, silent, running } = this
     const isFirst = this.began === undefined
     this.began ??= new Map([
-      // For a publisher that has closed without an answer, the feed begins with its first live entry.
-      ...held.toReversed().map(({ incarnation, stamp }) => [incarnation, stamp] as const),
+      // For a publisher that has closed without an answer, the feed begins with its first live
+      // entry.
+      ...buffered.toReversed().map(({ incarnation, stamp }) => [incarnation, stamp] as const),
       ...round.clocks,
       [this.#self.incarnation, this.#ownClock],
     ])
     for (const known of fetched.keys()) if (!running.has(known)) fetched.delete(known)
     for (const [incarnation, clock] of round.clocks) fetched.set(incarnation, clock)
-    for (const entry of held) {
+    for (const entry of buffered) {
       const hasLeft = isFirst && !round.asked.has(entry.pid) && !running.has(entry.incarnation)
       if (hasLeft || isOutOfReach(round, entry)) fetched.set(entry.incarnation, entry.stamp)
     }

@@ -20,7 +20,10 @@ import { type Fetched, entriesOfAll } from './fetch.ts'
 import { fetchOneCopy, outcomeOf } from './one-copy.ts'
 import type { Rechecks } from './rechecks.ts'
 
-/** The most rounds that run at a time. It bounds their memory, since each may hold `retainBytes` of answers. */
+/**
+ * The most rounds that run at a time. It bounds their memory, since each may hold `retainBytes` of
+ * answers.
+ */
 const ROUNDS_MAX = 32
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 8_000
@@ -31,11 +34,17 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
   feedsCovering(pattern: string): readonly Feed[]
   readonly rechecks?: Pick<Rechecks, 'hiddenSince'>
-  /** Returns the oldest stamp among a node's messages in the backlog here. It is slow, since it scans them. */
+  /**
+   * Returns the oldest stamp among a node's messages in the backlog here. It is slow, since it
+   * scans them.
+   */
   waitingSince?(pid: Pid): number | undefined
   /** Advances this node's logical clock to a stamp that it has received. */
   witness(stamp: number): void
-  /** Called after a feed's round. @param hasNews whether it has got entries that other nodes may lack */
+  /**
+   * Called after a feed's round. @param hasNews whether it has got entries that other nodes may
+   * lack
+   */
   onFinished(feed: Feed, hasNews: boolean): void
 }
 
@@ -84,7 +93,9 @@ export class Rounds {
     this.#wake()
   }
 
-  /** Returns whether a feed's last round has already fetched the version that a keeper announces. */
+  /**
+   * Returns whether a feed's last round has already fetched the version that a keeper announces.
+   */
   hasFetched(feed: Feed, pid: Pid, version: number): boolean {
     const [, incarnation, , , fetched = -1] = this.#members.get(feed)?.heads.get(pid) ?? []
     return incarnation === this.#host.keepers.get(pid) && fetched >= version
@@ -140,9 +151,9 @@ export class Rounds {
     const merged = (): History =>
       this.#merge(patterns, found, new Set(exchanges.flatMap(({ described }) => [...described])))
     const renew = (): Exchange => {
-      // The new checksums include the held live entries, or the other keepers would send those
+      // The new checksums include the buffered live entries, or the other keepers would send those
       // again.
-      for (const { feed } of members) for (const entry of feed.heldEntries) found.add(entry)
+      for (const { feed } of members) for (const entry of feed.bufferedEntries) found.add(entry)
       const known = merged()
       return exchangeOf({
         name: host.name,
