@@ -51,7 +51,9 @@ class RetainedTopics implements Shared, Emitter, Feature {
   readonly #rejoin: PeerRejoin
   readonly #later: (() => void)[] = []
 
-  /** Begins to answer fetches. @throws ClusterError `OVERLOADED` if the node has too many records */
+  /**
+   * Begins to answer fetches. @throws ClusterError `OVERLOADED` if the node has too many records
+   */
   constructor(node: Mailbox<unknown, never>, flow: Flow) {
     this.node = node
     this.flow = flow
@@ -200,7 +202,10 @@ class RetainedTopics implements Shared, Emitter, Feature {
   }
 }
 
-/** Returns this node's part of a retained topic. @throws ClusterError `OVERLOADED`, `INVALID_ARGUMENT` */
+/**
+ * Returns this node's part of a retained topic. @throws ClusterError `OVERLOADED`,
+ * `INVALID_ARGUMENT`
+ */
 export function retainedTopicOf(
   call: string,
   node: Mailbox<unknown, never>,
@@ -231,7 +236,7 @@ export function carrierOf(
       ? topic
       : (topic = retainedTopicOf(call, node, flow, definition))
   return {
-    announce: () => open().hold(flow.publishers.announce(definition.name)),
+    announce: () => open().pin(flow.publishers.announce(definition.name)),
     publish: (_name, subject, value, headers) => open().publish(subject, { value, headers }),
     listen: (_name, pattern, listener) => open().listen(pattern, listener),
   }

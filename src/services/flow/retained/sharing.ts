@@ -31,7 +31,7 @@ const POLL_MS = 10
 /** What `whenShared` needs of its topic. */
 export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'lifetime'> {
   readonly self: Origin
-  hold(end: () => void): () => void
+  pin(end: () => void): () => void
   /**
    * Returns the stamp of this node's latest write of a subject; undefined if that is not retained.
    */
@@ -81,7 +81,7 @@ export class Sharing {
       subscriber.add(timeout.subscribe(() => subscriber.next(isShared())))
       this.#waiters.add(waiter)
       this.#checkSoon()
-      return this.#host.hold(() => this.#waiters.delete(waiter))
+      return this.#host.pin(() => this.#waiters.delete(waiter))
     })
   }
 
