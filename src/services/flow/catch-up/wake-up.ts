@@ -101,7 +101,7 @@ export class WakeUp {
     const { mesh, directory, providers } = this.#flow
     const confirmations = merge(this.changes, directory.answers).pipe(
       startWith(undefined),
-      tap(() => this.#await([...mesh.peers.keys()].filter((pid) => this.#owesAnswer(pid)))),
+      tap(() => this.#await([...mesh.peers.keys()].filter((pid) => this.#hasYetToConfirm(pid)))),
       takeWhile(() => this.#awaited.length > 0),
     )
     const fetches = defer(() => from([...this.#topics.values()])).pipe(
@@ -141,7 +141,7 @@ export class WakeUp {
     return peer.isReachable || (peer.state === 'away' && this.#known?.has(pid) === true)
   }
 
-  #owesAnswer(pid: Pid): boolean {
+  #hasYetToConfirm(pid: Pid): boolean {
     const association = this.#flow.mesh.peers.get(pid)?.association
     return this.#counts(pid) && !(association && this.#flow.directory.isCurrent(association))
   }

@@ -195,7 +195,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
         // arrived.
         const arrived = at >= DEMAND ? entries[at - DEMAND] : undefined
         if (arrived !== undefined && arrived === topic?.history.last(arrived.subject))
-          handover.settle(to, name, arrived.subject, clock)
+          handover.removePending(to, name, arrived.subject, clock)
       }
       handover.answered(to, name, subjects, clock)
     })()

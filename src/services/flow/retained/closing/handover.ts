@@ -1,10 +1,11 @@
 /**
  * Lets a closing node repair the gaps that it has caused.
  *
- * A full queue drops messages, and tells the peer so. A keeper then fetches them from their publisher,
- * which must still be there. So the node notes what it *owes* each peer, until it has answered a fetch
- * that began later. It goes on answering while it closes, and waits for that. This needs nothing new
- * of the peer. A peer that closes withdraws its listeners and its presence, and so is owed nothing.
+ * A full queue drops messages, and tells the peer so. A keeper then fetches them from their
+ * publisher, which must still be there. So the node notes a *pending handover* for that peer and
+ * subject, until it has answered a fetch that began later. It goes on answering while it closes,
+ * and waits for that. This needs nothing new of the peer. A peer that closes withdraws its
+ * listeners and its presence, and so no handover to it is pending.
  */
 import { Subscription, filter, first, interval, race, take, timer } from 'rxjs'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -15,7 +16,10 @@ import type { FeedHost } from '../feeds/feed.ts'
 import type { Origin } from '../history/entry.ts'
 import { KEEPERS } from '../rounds/fetch.ts'
 
-/** How often a closing node checks whether it still owes anything. Small beside any `closeTimeoutMs`. */
+/**
+ * How often a closing node checks whether a handover is still pending. Small beside any
+ * `closeTimeoutMs`.
+ */
 const POLL_MS = 10
 /** How long a closing node waits for the keepers to confirm. Above a round trip between regions. */
 const CONFIRM_MS = 500
@@ -27,21 +31,30 @@ const CONFIRM_MS = 500
 type Topic = Pick<FeedHost, 'keepers'> & { versionOfAnswer(): number }
 
 /** The retained messages of one subject that a peer's queue has dropped. */
-interface Debt {
+interface PendingHandover {
   count: number
-  /** This node's logical clock at the last drop. An answer with this clock or a later one has the messages. */
+  /**
+   * This node's logical clock at the last drop. An answer with this clock or a later one has the
+   * messages.
+   */
   clock: number
 }
 
-/** By subject, what one peer is owed of one topic. Only subjects of the history are in it. */
-type Debts = Map<string, Debt>
+/**
+ * The pending handovers of one topic to one peer, by subject. Only subjects of the history are in
+ * it.
+ */
+type PendingBySubject = Map<string, PendingHandover>
 
-/** Notes which retained messages each peer has yet to fetch, and lets a close wait for those fetches. */
+/**
+ * Notes which retained messages each peer has yet to fetch, and lets a close wait for those
+ * fetches.
+ */
 export class Handover {
   readonly #flow: Flow
   readonly #topics: ReadonlyMap<string, Topic>
-  /** The debts, by peer and topic. A topic without debts is removed. */
-  readonly #debts = new Map<Association, Map<string, Debts>>()
+  /** The pending handovers, by peer and topic. A topic that has none left is removed. */
+  readonly #pending = new Map<Association, Map<string, PendingBySubject>>()
   /** The peers that were reachable when the handover began. It waits for no other. */
   #reachable: readonly Association[] | undefined
   /** By reachable peer, the topics of which it still lacked messages at the last check. */
@@ -61,46 +74,59 @@ export class Handover {
    *
    * @param countMax how many messages of a subject are retained
    */
-  owe(to: Association, topic: string, subject: string, clock: number, countMax: number): void {
+  noteDropped(
+    to: Association,
+    topic: string,
+    subject: string,
+    clock: number,
+    countMax: number,
+  ): void {
     if (to.pid === this.#flow.mesh.pid) return
-    const topics = this.#debts.get(to) ?? new Map<string, Debts>()
-    const debts = topics.get(topic) ?? new Map<string, Debt>()
-    const count = Math.min(countMax, (debts.get(subject)?.count ?? 0) + 1)
-    this.#debts.set(to, topics.set(topic, debts.set(subject, { count, clock })))
-  }
-
-  /** Drops the debts of a subject that has left the history, and so can no longer be fetched. */
-  forget(topic: string, subject: string): void {
-    for (const to of this.#debts.keys()) this.settle(to, topic, subject, Infinity)
-  }
-
-  /** Notes that a peer has fetched a subject as it was at `clock`, which settles the drops up to then. */
-  settle(to: Association, topic: string, subject: string, clock: number): void {
-    const topics = this.#debts.get(to)
-    const debts = topics?.get(topic)
-    if (debts === undefined || (debts.get(subject)?.clock ?? Infinity) > clock) return
-    debts.delete(subject)
-    if (debts.size === 0) topics?.delete(topic)
+    const topics = this.#pending.get(to) ?? new Map<string, PendingBySubject>()
+    const bySubject = topics.get(topic) ?? new Map<string, PendingHandover>()
+    const count = Math.min(countMax, (bySubject.get(subject)?.count ?? 0) + 1)
+    this.#pending.set(to, topics.set(topic, bySubject.set(subject, { count, clock })))
   }
 
   /**
-   * Settles the debts of all subjects of a finished answer. A closing node first waits until the
-   * answer has arrived.
+   * Drops the pending handovers of a subject that has left the history, and so can no longer be
+   * fetched.
+   */
+  forget(topic: string, subject: string): void {
+    for (const to of this.#pending.keys()) this.removePending(to, topic, subject, Infinity)
+  }
+
+  /**
+   * Notes that a peer has fetched a subject as it was at `clock`, which repairs the drops up to
+   * then.
+   */
+  removePending(to: Association, topic: string, subject: string, clock: number): void {
+    const topics = this.#pending.get(to)
+    const bySubject = topics?.get(topic)
+    if (bySubject === undefined || (bySubject.get(subject)?.clock ?? Infinity) > clock) return
+    bySubject.delete(subject)
+    if (bySubject.size === 0) topics?.delete(topic)
+  }
+
+  /**
+   * Removes the pending handovers of all subjects of a finished answer. A closing node first waits
+   * until the answer has arrived.
    */
   answered(to: Association, topic: string, subjects: () => string[], clock: number): void {
-    if (this.#debts.get(to)?.has(topic) !== true) return
-    const settle = (): void => subjects().forEach((one) => this.settle(to, topic, one, clock))
-    if (!this.#flow.isEnded) return settle()
+    if (this.#pending.get(to)?.has(topic) !== true) return
+    const remove = (): void =>
+      subjects().forEach((one) => this.removePending(to, topic, one, clock))
+    if (!this.#flow.isEnded) return remove()
     const { window } = to
-    this.#poll(() => to.isFlushed && window.acknowledged === window.sent, settle)
+    this.#poll(() => to.isFlushed && window.acknowledged === window.sent, remove)
   }
 
   lost(to: Association, { reason }: Loss): void {
     for (const topic of reason === 'closed' ? [] : (this.#lacking.get(to) ?? [])) {
-      const owed = [...(this.#debts.get(to)?.get(topic)?.values() ?? [])]
-      if (owed.length > 0 || this.#isQueued(to, topic)) this.#warn(to, topic, owed, true)
+      const pending = [...(this.#pending.get(to)?.get(topic)?.values() ?? [])]
+      if (pending.length > 0 || this.#isQueued(to, topic)) this.#warn(to, topic, pending, true)
     }
-    this.#debts.delete(to)
+    this.#pending.delete(to)
   }
 
   /**
@@ -109,12 +135,15 @@ export class Handover {
    */
   whenDone(onDone: () => void): void {
     const isDone = (): boolean =>
-      [...this.#check()].every(([to, topics]) => !topics.some((one) => this.#isOwed(to, one)))
+      [...this.#check()].every(([to, topics]) => !topics.some((one) => this.#hasPending(to, one)))
     if (isDone()) onDone()
     else this.#poll(isDone, onDone)
   }
 
-  /** The keepers of all topics. The close serves them first, because their maps wait for the farewell. */
+  /**
+   * The keepers of all topics. The close serves them first, because their maps wait for the
+   * farewell.
+   */
   get keepers(): ReadonlySet<Pid> {
     return new Set([...this.#topics.values()].flatMap(({ keepers }) => [...keepers.keys()]))
   }
@@ -131,7 +160,10 @@ export class Handover {
     }
   }
 
-  /** Returns the association with a process, or undefined if there is none or its release has no farewells. */
+  /**
+   * Returns the association with a process, or undefined if there is none or its release has no
+   * farewells.
+   */
   partnerOf({ pid, incarnation }: Origin): Association | undefined {
     const to = this.#flow.mesh.peers.get(pid)?.association
     return to?.incarnation === incarnation && to.features & FEATURE.farewell ? to : undefined
@@ -147,7 +179,7 @@ export class Handover {
     const topics = [...this.#topics].map(([name, topic]) => {
       const partners = [...topic.keepers]
         .flatMap(([pid, incarnation]) => this.partnerOf({ pid, incarnation }) ?? [])
-        .filter((to) => !this.#isQueued(to, name) && !this.#isOwed(to, name))
+        .filter((to) => !this.#isQueued(to, name) && !this.#hasPending(to, name))
       return { name, topic, partners }
     })
     const asked = new Set(topics.flatMap(({ partners }) => partners))
@@ -172,7 +204,8 @@ export class Handover {
   }
 
   /**
-   * Stops waiting, and warns of the retained messages that are still owed or queued.
+   * Stops waiting, and warns of the retained messages that are still to be fetched, or still
+   * queued.
    *
    * @returns by peer, the topics of those warnings
    */
@@ -180,7 +213,7 @@ export class Handover {
     const lacking = new Map(this.#check())
     for (const [to, topics] of lacking) {
       for (const topic of topics)
-        this.#warn(to, topic, [...this.#owed(to, topic)], to.carrier.isAway)
+        this.#warn(to, topic, [...this.#pendingOf(to, topic)], to.carrier.isAway)
     }
     this.#lacking.clear()
     this.#lifetime.unsubscribe()
@@ -192,25 +225,28 @@ export class Handover {
     this.#reachable ??= [...associations].filter((one) => one.pid !== pid && !one.carrier.isAway)
     for (const to of this.#reachable) {
       const lacks = (topic: string): boolean =>
-        this.#isOwed(to, topic) || (this.#isQueued(to, topic) && this.#isKeeper(to, topic))
+        this.#hasPending(to, topic) || (this.#isQueued(to, topic) && this.#isKeeper(to, topic))
       this.#lacking.set(to, [...this.#topics.keys()].filter(lacks))
     }
     return this.#lacking
   }
 
-  #isOwed(to: Association, topic: string): boolean {
-    return this.#debts.get(to)?.has(topic) === true && !this.#owed(to, topic).next().done
+  #hasPending(to: Association, topic: string): boolean {
+    return this.#pending.get(to)?.has(topic) === true && !this.#pendingOf(to, topic).next().done
   }
 
   #isQueued(to: Association, topic: string): boolean {
     return this.#flow.publishers.queueOf(to)?.has(topic) === true
   }
 
-  /** Yields a peer's debts of one topic, but only for the subjects that it still follows. */
-  *#owed(to: Association, topic: string): Generator<Debt> {
+  /**
+   * Yields the pending handovers of one topic to a peer, but only for the subjects that the peer
+   * still follows.
+   */
+  *#pendingOf(to: Association, topic: string): Generator<PendingHandover> {
     if (!this.#isKeeper(to, topic)) return
-    for (const [subject, debt] of this.#debts.get(to)?.get(topic) ?? [])
-      if (this.#flow.publishers.listenersOf(topic, subject).includes(to)) yield debt
+    for (const [subject, pending] of this.#pending.get(to)?.get(topic) ?? [])
+      if (this.#flow.publishers.listenersOf(topic, subject).includes(to)) yield pending
   }
 
   #isKeeper({ pid }: Association, topic: string): boolean {
@@ -222,11 +258,11 @@ export class Handover {
     this.#lifetime.add(polls.pipe(first(holds)).subscribe(work))
   }
 
-  #warn(to: Association, topic: string, owed: Debt[], isLost: boolean): void {
+  #warn(to: Association, topic: string, pending: PendingHandover[], isLost: boolean): void {
     const advice = isLost ? 'check that node, and publish them again' : 'raise closeTimeoutMs'
     const { pid, environment } = this.#flow.mesh
     const unconfirmed = this.#flow.publishers.queueOf(to)?.unconfirmed(topic) ?? 0
-    const count = owed.reduce((sum, debt) => sum + debt.count, unconfirmed)
+    const count = pending.reduce((sum, one) => sum + one.count, unconfirmed)
     environment.warn?.(
       `node ${pid} is closing although node ${to.pid} lacks up to ${count} of its retained messages ` +
         `of topic "${topic}": ${advice}`,
