@@ -4,7 +4,7 @@ import type { Incarnation } from '../../../../src/common/model/envelope.ts'
 import type { Entry } from '../../../../src/services/flow/retained/history/entry.ts'
 import { Feed } from '../../../../src/services/flow/retained/feeds/feed.ts'
 import type { Retention } from '../../../../src/services/flow/retained/history/history.ts'
-import { Marks } from '../../../../src/services/flow/retained/feeds/marks.ts'
+import { Watermarks } from '../../../../src/services/flow/retained/feeds/watermarks.ts'
 import { upTo } from '../manual-time.ts'
 import { entry, hostOf, listenerOf, processOf } from './entries.ts'
 
@@ -200,14 +200,14 @@ describe('publishers that have gone', () => {
   /** Each of the pids from 10 on publishes once, with its pid as the stamp. */
   const jobs = (count: number, subject = 'a') => upTo(count).map((at) => entry(10 + at, 10 + at, 0, { subject }))
 
-  it.each([1, 3])('leave a mark per retained message, and running ones keep theirs, with retain: %i', (count) => {
+  it.each([1, 3])('leave a watermark per retained message, and running ones keep theirs, with retain: %i', (count) => {
     const { receive } = loaded({ count })
-    const retire = vi.spyOn(Marks.prototype, 'retire')
+    const retire = vi.spyOn(Watermarks.prototype, 'retire')
     onTestFinished(() => retire.mockRestore())
     receive(entry(2, 1), ...jobs(200), entry(2, 0))
-    const marks = retire.mock.contexts[0] as Marks
-    expect(marks.sizeOf('a')).toBe(count + 1)
-    expect(marks.of(entry(2, 0))).toBe(1)
+    const watermarks = retire.mock.contexts[0] as Watermarks
+    expect(watermarks.sizeOf('a')).toBe(count + 1)
+    expect(watermarks.of(entry(2, 0))).toBe(1)
   })
 
   it('have nothing emitted twice, and hide neither a slow clock nor a subject that comes late', () => {

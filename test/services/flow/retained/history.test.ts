@@ -5,7 +5,7 @@ import { compareEntries, entryOf } from '../../../../src/services/flow/retained/
 import type { Entry } from '../../../../src/services/flow/retained/history/entry.ts'
 import { FETCH, differing, entriesOfAll, sumsOf } from '../../../../src/services/flow/retained/rounds/fetch.ts'
 import { History } from '../../../../src/services/flow/retained/history/history.ts'
-import { Marks } from '../../../../src/services/flow/retained/feeds/marks.ts'
+import { Watermarks } from '../../../../src/services/flow/retained/feeds/watermarks.ts'
 import { diceOf, upTo } from '../manual-time.ts'
 
 const cellOf = (bytes: number) => ({ memory: new Uint8Array(bytes + 2), start: 2, end: bytes + 2 })
@@ -87,23 +87,23 @@ describe('Entry', () => {
   })
 })
 
-describe('Marks', () => {
+describe('Watermarks', () => {
   it('only rise, by publisher and subject, and leave a floor when a subject is forgotten', () => {
-    const marks = new Marks()
-    for (const one of [entry('a', 9), entry('a', 5), entry('b', 3), entry('c', 7), entry('a', 2, of('other'))]) marks.set(one)
-    const read = () => [...'abcd'].map((subject) => marks.of(entry(subject, 0)))
+    const watermarks = new Watermarks()
+    for (const one of [entry('a', 9), entry('a', 5), entry('b', 3), entry('c', 7), entry('a', 2, of('other'))]) watermarks.set(one)
+    const read = () => [...'abcd'].map((subject) => watermarks.of(entry(subject, 0)))
     expect(read()).toEqual([9, 3, 7, 0])
-    marks.forget('a')
-    marks.forget('c')
-    expect([read(), marks.of(entry('d', 0, of('other')))]).toEqual([[9, 3, 9, 9], 2])
+    watermarks.forget('a')
+    watermarks.forget('c')
+    expect([read(), watermarks.of(entry('d', 0, of('other')))]).toEqual([[9, 3, 9, 9], 2])
   })
 
   it('forget the publishers with the oldest stamps, after very many restarts', () => {
-    const marks = new Marks()
-    marks.set(entry('a', 5_000, of('lasting')))
-    for (const index of upTo(1_030)) marks.set(entry('a', index + 1, of(index)))
-    marks.forget('a')
-    expect(['lasting', 0, 500, 1_029].map((name) => marks.of(entry('a', 0, of(name))))).toEqual([5_000, 0, 501, 1_030])
+    const watermarks = new Watermarks()
+    watermarks.set(entry('a', 5_000, of('lasting')))
+    for (const index of upTo(1_030)) watermarks.set(entry('a', index + 1, of(index)))
+    watermarks.forget('a')
+    expect(['lasting', 0, 500, 1_029].map((name) => watermarks.of(entry('a', 0, of(name))))).toEqual([5_000, 0, 501, 1_030])
   })
 })
 

@@ -12,7 +12,7 @@ import {
   differing,
   sumsOf,
 } from '../../../../src/services/flow/retained/rounds/fetch.ts'
-import { Marks } from '../../../../src/services/flow/retained/feeds/marks.ts'
+import { Watermarks } from '../../../../src/services/flow/retained/feeds/watermarks.ts'
 import { Rounds } from '../../../../src/services/flow/retained/rounds/rounds.ts'
 import { manualTime, upTo } from '../manual-time.ts'
 import { entry, hostOf, listenerOf, processOf } from './entries.ts'
@@ -257,16 +257,16 @@ it('a fetch leaves out the buckets of subjects in which both sides agree', () =>
   ).toEqual([0, 1, 2, 64])
 })
 
-it('marks outlive a forgotten subject, and keep the 1,024 latest publishers', () => {
-  const marks = new Marks()
-  for (const one of [entry(2, 7), entry(2, 6), entry(2, 5, 0, { subject: 'b' })]) marks.set(one)
-  const of = (subject: string) => marks.of(entry(2, 0, 0, { subject }))
+it('watermarks outlive a forgotten subject, and keep the 1,024 latest publishers', () => {
+  const watermarks = new Watermarks()
+  for (const one of [entry(2, 7), entry(2, 6), entry(2, 5, 0, { subject: 'b' })]) watermarks.set(one)
+  const of = (subject: string) => watermarks.of(entry(2, 0, 0, { subject }))
   expect(['a', 'b', 'c'].map(of)).toEqual([7, 5, 0])
-  marks.forget('a')
+  watermarks.forget('a')
   expect(['a', 'b', 'c'].map(of)).toEqual([7, 5, 7])
-  marks.forget('b')
+  watermarks.forget('b')
   expect(of('b')).toBe(7)
-  for (const index of upTo(1_025)) marks.set(entry(10 + index, index === 1 ? 1 : 9))
-  marks.forget('a')
-  expect([10, 11, 12, 1_034].map((pid) => marks.of(entry(pid, 0)))).toEqual([9, 0, 9, 9])
+  for (const index of upTo(1_025)) watermarks.set(entry(10 + index, index === 1 ? 1 : 9))
+  watermarks.forget('a')
+  expect([10, 11, 12, 1_034].map((pid) => watermarks.of(entry(pid, 0)))).toEqual([9, 0, 9, 9])
 })

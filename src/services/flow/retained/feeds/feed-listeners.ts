@@ -10,7 +10,7 @@
 import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import type { Entry } from '../history/entry.ts'
 import type { Retention } from '../history/history.ts'
-import { Marks } from './marks.ts'
+import { Watermarks } from './watermarks.ts'
 import type { PrefetchedEntries } from './prefetched-entries.ts'
 
 /**
@@ -39,8 +39,8 @@ export interface ListenersHost {
 /** Decides which listeners get an entry, and what a new one has replayed. */
 export class FeedListeners {
   readonly #host: ListenersHost
-  readonly #passed: Pick<Marks, 'of'>
-  readonly #prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'marks'>
+  readonly #passed: Pick<Watermarks, 'of'>
+  readonly #prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'watermarks'>
   readonly #listeners = new Set<Listener>()
   /**
    * A cache of the listeners as an array. Entries in the backlog refer to it, so it is replaced and
@@ -48,14 +48,15 @@ export class FeedListeners {
    */
   #listed: readonly Listener[] | undefined
   /**
-   * By listener, the marks up to which it skips live entries. Empty while nothing is prefetched.
+   * By listener, the watermarks up to which it skips live entries. Empty while nothing is
+   * prefetched.
    */
-  readonly #skips = new Map<Listener, Marks>()
+  readonly #skips = new Map<Listener, Watermarks>()
 
   constructor(
     host: ListenersHost,
-    passed: Pick<Marks, 'of'>,
-    prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'marks'>,
+    passed: Pick<Watermarks, 'of'>,
+    prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'watermarks'>,
   ) {
     this.#host = host
     this.#passed = passed
@@ -70,12 +71,12 @@ export class FeedListeners {
    */
   add(listener: Listener, retained: readonly Entry[], isActive: () => boolean): void {
     const [host, only] = [this.#host, [listener]]
-    const replayed = new Marks()
-    const prefetched = this.#prefetched.marks
+    const replayed = new Watermarks()
+    const prefetched = this.#prefetched.watermarks
     for (const entry of retained) {
       if (entry.stamp > Math.max(this.#passed.of(entry), prefetched.of(entry))) continue
-      const mark = replayed.of(entry)
-      if (mark > 0 && entry.previous > mark)
+      const watermark = replayed.of(entry)
+      if (watermark > 0 && entry.previous > watermark)
         host.tell(only, (one) => one.missed({ pid: entry.pid, reason: 'lost' }), true)
       replayed.set(entry)
       if (!entry.isClearing) host.emit(only, entry, true, 'joining')
@@ -131,9 +132,9 @@ export class FeedListeners {
    * it.
    */
   #isStale(entry: Entry, listener: Listener): boolean {
-    const marks = this.#skips.get(listener)
-    if (marks === undefined) return false
+    const watermarks = this.#skips.get(listener)
+    if (watermarks === undefined) return false
     const isOnlyLatest = this.#host.retention.count === 1
-    return entry.stamp <= marks.of(entry) || (isOnlyLatest && !marks.isLatest(entry))
+    return entry.stamp <= watermarks.of(entry) || (isOnlyLatest && !watermarks.isLatest(entry))
   }
 }

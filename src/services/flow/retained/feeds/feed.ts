@@ -6,7 +6,7 @@
  * live meanwhile. Emitting both as they arrive would repeat and reorder entries. So the feed keeps
  * a publisher's live entries in a *reorder buffer* from a gap on, and a round sorts the fetched
  * ones in between. To *pass* an entry is to add it to the history and emit it, unless the feed's
- * marks show that it has passed before.
+ * watermarks show that it has passed before.
  *
  *     loading ── first round, or copy of a wider feed ──▶ live ── gap, or news ──▶ catching-up
  *                                                          ▲────────── round ──────────┘
@@ -23,7 +23,7 @@ import type { History } from '../history/history.ts'
 import { Backfill } from './backfill.ts'
 import { FeedListeners, type ListenersHost } from './feed-listeners.ts'
 import { FetchTargets, type RoundState, type TargetsHost } from './fetch-targets.ts'
-import { Marks } from './marks.ts'
+import { Watermarks } from './watermarks.ts'
 import { PrefetchedEntries } from './prefetched-entries.ts'
 import { Progress, type Round, isOutOfReach } from './progress.ts'
 
@@ -64,15 +64,15 @@ export class Feed {
   readonly listeners: FeedListeners
   /**
    * Whether the feed has had its first round, or was copied. Until then, it has no listener and no
-   * mark.
+   * watermark.
    */
   #isLoaded = false
   readonly #host: FeedHost
   /**
-   * How far the feed has come. Only subjects of the history have marks, so `retainBytes` bounds
-   * them.
+   * How far the feed has come. Only subjects of the history have watermarks, so `retainBytes`
+   * bounds them.
    */
-  readonly #marks = new Marks()
+  readonly #watermarks = new Watermarks()
   readonly #progress: Progress
   readonly #prefetched = new PrefetchedEntries()
   /**
@@ -99,7 +99,7 @@ export class Feed {
     this.pattern = pattern
     this.#progress = new Progress(host.self, host.keepers, clock)
     this.targets = new FetchTargets(host, this.#progress, () => host.schedule(this))
-    this.listeners = new FeedListeners(host, this.#marks, this.#prefetched)
+    this.listeners = new FeedListeners(host, this.#watermarks, this.#prefetched)
   }
 
   get state(): FeedState {
@@ -134,7 +134,7 @@ export class Feed {
   copyFrom(wider: Feed): void {
     const tokens = this.pattern.split('.')
     this.#isLoaded = true
-    this.#marks.copyFrom(wider.#marks, this.#host.history.subjects(this.pattern))
+    this.#watermarks.copyFrom(wider.#watermarks, this.#host.history.subjects(this.pattern))
     this.#progress.copyFrom(wider.#progress)
     const buffered = entriesAmong(wider.#reorderBuffer).filter(({ subject }) =>
       covers(tokens, subject),
@@ -162,7 +162,7 @@ export class Feed {
     const { everPrefetched } = this.#host
     const entries = this.#host.entriesOf(this.pattern)
     for (const entry of entries)
-      if (!wasBuffered && everPrefetched.has(entry) && entry.stamp > this.#marks.of(entry))
+      if (!wasBuffered && everPrefetched.has(entry) && entry.stamp > this.#watermarks.of(entry))
         this.#prefetched.add(entry, false)
     this.listeners.add(listener, entries, isActive)
   }
@@ -173,7 +173,7 @@ export class Feed {
     const { fetched } = this.#progress
     this.#prefetched.noteLive(entry)
     if (pid === this.#host.self.pid) fetched.set(incarnation, stamp)
-    const known = Math.max(this.#marks.of(entry), fetched.get(incarnation) ?? 0)
+    const known = Math.max(this.#watermarks.of(entry), fetched.get(incarnation) ?? 0)
     if (previous > known && this.#isLoaded) {
       this.#gaps.add(pid)
       this.targets.want(pid)
@@ -208,7 +208,7 @@ export class Feed {
    */
   possiblyLostEntries(): Entry[] {
     const { keepers } = this.#host
-    this.#prunePrefetched((entry) => entry.stamp > this.#marks.of(entry))
+    this.#prunePrefetched((entry) => entry.stamp > this.#watermarks.of(entry))
     const publishers = new Map<Incarnation, Entry>()
     for (const [entry, isSent] of this.#prefetched.entries)
       if (!isSent || !keepers.has(entry.pid)) publishers.set(entry.incarnation, entry)
@@ -216,7 +216,7 @@ export class Feed {
   }
 
   forgetSubject(subject: string): void {
-    this.#marks.forget(subject)
+    this.#watermarks.forget(subject)
     this.#prefetched.kept?.forget(subject)
   }
 
@@ -258,14 +258,14 @@ export class Feed {
   /** For tests: names each invariant of the fields that does not hold. */
   *violations(round: RoundState): Iterable<string> {
     const { history, retention } = this.#host
-    const [buffered, marked] = [entriesAmong(this.#reorderBuffer), this.#marks.subjects]
+    const [buffered, withWatermark] = [entriesAmong(this.#reorderBuffer), this.#watermarks.subjects]
     const sizes = buffered.map(sizeOf)
     const stamps = new Map<Incarnation, number>()
     yield* this.targets.violations(round)
     yield* this.listeners.violations(this.#isLoaded)
     if (round === 'none' && this.#isLoaded && this.needsRound) yield 'its round is not due'
-    if (!this.#isLoaded && marked.length > 0) yield 'it passes while loading'
-    if (!marked.every((subject) => history.has(subject))) yield 'a mark has no subject'
+    if (!this.#isLoaded && withWatermark.length > 0) yield 'it passes while loading'
+    if (!withWatermark.every((subject) => history.has(subject))) yield 'a mark has no subject'
     if (this.#isLoaded && this.#gaps.size === 0 && this.#reorderBuffer.length > 0)
       yield 'it holds a step'
     if (sizes.reduce((sum, size) => sum + size, 0) !== this.#bufferedBytes)
@@ -324,7 +324,7 @@ export class Feed {
     const { history } = this.#host
     let hasNews = false
     for (const entry of entries) {
-      if (entry.stamp <= this.#marks.of(entry)) continue
+      if (entry.stamp <= this.#watermarks.of(entry)) continue
       const last = history.last(entry.subject)
       if (!this.#isOutdated(entry)) history.add(entry)
       hasNews ||= history.last(entry.subject) !== last
@@ -400,21 +400,21 @@ export class Feed {
       this.listeners.emit(entry, isReplayed)
       return true
     }
-    const mark = this.#marks.of(entry)
-    if (stamp <= mark) {
+    const watermark = this.#watermarks.of(entry)
+    if (stamp <= watermark) {
       // The history still takes an old entry, which it may lack, unless its subject was evicted.
       if (host.history.has(subject)) host.history.add(entry)
       return false
     }
-    const isNewPublisher = this.#marks.set(entry)
-    const isCurrent = host.retention.count > 1 || this.#marks.setLatest(entry)
+    const isNewPublisher = this.#watermarks.set(entry)
+    const isCurrent = host.retention.count > 1 || this.#watermarks.setLatest(entry)
     // An entry of this node is not added again: the history got it when it was published, and may
     // have evicted it since.
     if (incarnation !== host.self.incarnation && !this.#isOutdated(entry)) host.history.add(entry)
     const oldest = host.history.first(subject)
-    if (oldest === undefined) this.#marks.forget(subject)
-    else if (isNewPublisher) this.#marks.retire(oldest, this.#progress.running)
-    const isGap = previous > (mark || (this.#progress.began?.get(incarnation) ?? 0))
+    if (oldest === undefined) this.#watermarks.forget(subject)
+    else if (isNewPublisher) this.#watermarks.retire(oldest, this.#progress.running)
+    const isGap = previous > (watermark || (this.#progress.began?.get(incarnation) ?? 0))
     if (isGap) this.listeners.report({ pid, reason: 'lost' })
     const priority = this.#isOvertaken(entry) ? 'overtaken' : undefined
     if (isCurrent && !entry.isClearing) this.listeners.emit(entry, isReplayed, priority)

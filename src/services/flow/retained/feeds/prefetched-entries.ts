@@ -9,17 +9,19 @@
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Entry } from '../history/entry.ts'
-import { Marks } from './marks.ts'
+import { Watermarks } from './watermarks.ts'
 
 /** The prefetched entries of one feed. */
 export class PrefetchedEntries {
-  /** Maps each entry to whether it was surely sent, because its publisher knew the feed's pattern. */
+  /**
+   * Maps each entry to whether it was surely sent, because its publisher knew the feed's pattern.
+   */
   readonly entries = new Map<Entry, boolean>()
   /**
    * The highest prefetched stamps. They remain if the history drops the entries, until nothing is
    * prefetched.
    */
-  kept: Marks | undefined
+  kept: Watermarks | undefined
   /** By publisher, the last stamp that has come live since the first entry was prefetched. */
   #arrived = new Map<Incarnation, number>()
 
@@ -29,7 +31,7 @@ export class PrefetchedEntries {
 
   add(entry: Entry, isSent: boolean): void {
     if (!this.entries.has(entry)) this.entries.set(entry, isSent)
-    this.kept ??= new Marks()
+    this.kept ??= new Watermarks()
     this.kept.set(entry)
   }
 
@@ -60,13 +62,13 @@ export class PrefetchedEntries {
     return new Set(lost.map(({ pid }) => pid))
   }
 
-  get marks(): Marks {
-    const marks = new Marks()
+  get watermarks(): Watermarks {
+    const watermarks = new Watermarks()
     for (const entry of this.entries.keys()) {
-      marks.set(entry)
-      marks.setLatest(entry)
+      watermarks.set(entry)
+      watermarks.setLatest(entry)
     }
-    return marks
+    return watermarks
   }
 
   keepOnly(isUnderWay: (entry: Entry) => boolean): void {
