@@ -94,11 +94,11 @@ export class Exchange {
    * Fetches all patterns from a peer, and gives each entry to `onEntry`. It then emits the head of
    * the first answer.
    *
-   * @param patienceMs how long to wait for that head to arrive
+   * @param headTimeoutMs how long to wait for that head to arrive
    */
-  ask(pid: Pid, patienceMs: number = SILENCE_MS): Observable<Fetched> {
+  ask(pid: Pid, headTimeoutMs: number = SILENCE_MS): Observable<Fetched> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
-    return this.#fetch(pid, first, patienceMs).pipe(
+    return this.#fetch(pid, first, headTimeoutMs).pipe(
       concatMap((head) => {
         const takesBatches = head[4] !== undefined
         return from(takesBatches ? others : this.#patterns.slice(1).map((one) => [one])).pipe(

@@ -16,7 +16,7 @@ import type { Fetched } from './fetch.ts'
  * How long a first fetch waits for one silent keeper before it turns to others. Far above a round
  * trip between regions.
  */
-const PATIENCE_MS = 1_000
+const SILENT_KEEPER_TIMEOUT_MS = 1_000
 
 /** The result of asking one keeper: the head of its answer, or the error. */
 export type Outcome = { readonly pid: Pid } & (
@@ -24,8 +24,12 @@ export type Outcome = { readonly pid: Pid } & (
 )
 
 /** Fetches from one keeper all entries that differ, and emits the outcome. */
-export function outcomeOf(exchange: Exchange, pid: Pid, patienceMs?: number): Observable<Outcome> {
-  return exchange.ask(pid, patienceMs).pipe(
+export function outcomeOf(
+  exchange: Exchange,
+  pid: Pid,
+  headTimeoutMs?: number,
+): Observable<Outcome> {
+  return exchange.ask(pid, headTimeoutMs).pipe(
     map((head) => ({ pid, head })),
     catchError((error: unknown) => of({ pid, error })),
   )
@@ -52,14 +56,14 @@ export function fetchOneCopy(
   const done = new Set<Pid>()
   let hasCopy = false
   const first = sources.pipe(
-    takeUntil(sources.pipe(take(1), delay(PATIENCE_MS, scheduler))),
+    takeUntil(sources.pipe(take(1), delay(SILENT_KEEPER_TIMEOUT_MS, scheduler))),
     toArray(),
     map((all) => all.sort((one, other) => other.count - one.count).slice(0, 2)),
     mergeMap((two) => two.map(({ pid }) => ({ pid, isLast: pid === two.at(-1)?.pid }))),
     // Of the two fullest keepers, the last gets all the time that it needs. Otherwise a slow link
     // would time out twice, and then fetch a copy from every keeper.
     concatMap(({ pid, isLast }) =>
-      hasCopy ? EMPTY : outcomeOf(exchange, pid, isLast ? undefined : PATIENCE_MS),
+      hasCopy ? EMPTY : outcomeOf(exchange, pid, isLast ? undefined : SILENT_KEEPER_TIMEOUT_MS),
     ),
     filter((outcome) => !isTooSlow(outcome)),
     tap((outcome) => {
@@ -75,7 +79,10 @@ export function fetchOneCopy(
   return merge(counts.pipe(filter(({ count }) => count === 0)), concat(first, others))
 }
 
-/** Returns whether a keeper has sent nothing within `PATIENCE_MS`. It is then asked again with the others. */
+/**
+ * Returns whether a keeper has sent nothing within `SILENT_KEEPER_TIMEOUT_MS`. It is then asked
+ * again with the others.
+ */
 function isTooSlow(outcome: Outcome): boolean {
   return (
     'error' in outcome && outcome.error instanceof TimeoutError && outcome.error.info?.seen === 0
