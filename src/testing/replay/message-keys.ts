@@ -32,7 +32,7 @@ export class MessageKeys {
     if (type === MESSAGE.end) return code === undefined ? ['complete'] : []
     return message.values.map((cell) => {
       if (type === MESSAGE.publish) return this.#ofPublished(cell)
-      if (opensFetch(message)) return this.#ofQuestion(cell)
+      if (opensFetch(message)) return this.#ofFetchRequest(cell)
       return this.answersFetch(message) ? this.#ofFetched(cell) : keyOf(cell)
     })
   }
@@ -43,10 +43,10 @@ export class MessageKeys {
   }
 
   /** Leaves out the checksums, which cover stamps. */
-  #ofQuestion(cell: Bytes): string {
-    const question = tryDecode(this.#codec, cell, false)
-    if (!FETCH.request(question)) return keyOf(cell)
-    const [topic, pattern, , more] = question
+  #ofFetchRequest(cell: Bytes): string {
+    const request = tryDecode(this.#codec, cell, false)
+    if (!FETCH.request(request)) return keyOf(cell)
+    const [topic, pattern, , more] = request
     return `fetch ${topic} ${pattern} ${more}`
   }
 

@@ -25,7 +25,7 @@ import { RetainedTopic } from './retained-topic.ts'
 import {
   FETCH,
   type Fetched,
-  type Question,
+  type FetchRequest,
   differing,
   entriesOfAll,
   sumsIn,
@@ -169,16 +169,16 @@ class RetainedTopics implements Shared, Emitter, Feature {
    * Answers a fetch. The snapshot and its clock are taken at once, and the entries are sent as
    * demand allows.
    */
-  #answer(asker: Pid, question: Question): Iterable<Fetched> {
-    const [name, pattern, , more, , isCounting] = question
+  #answer(caller: Pid, request: FetchRequest): Iterable<Fetched> {
+    const [name, pattern, , more, , isCounting] = request
     const { flow, handover, clock } = this
     const { mesh } = flow
     const topic = this.#topics.get(name)
     const patterns = [...new Set([pattern, ...(more?.split(' ') ?? [])])]
-    const entries = differing(topic ? entriesOfAll(topic, patterns) : [], sumsIn(question))
+    const entries = differing(topic ? entriesOfAll(topic, patterns) : [], sumsIn(request))
     const version = topic?.versionOfAnswer() ?? 0
     const head = [mesh.pid, mesh.incarnation, clock] as const
-    const to = mesh.peers.get(asker)?.association ?? mesh.self
+    const to = mesh.peers.get(caller)?.association ?? mesh.self
     const subjects = (): string[] => patterns.flatMap((one) => topic?.history.subjects(one) ?? [])
     const count = isCounting ? entries.length : undefined
     const since = queuedSince(flow, name, to)
@@ -191,7 +191,7 @@ class RetainedTopics implements Shared, Emitter, Feature {
       if (isCounting && entries.length > 0) return
       for (const [at, { pid, incarnation, bornMs, cell }] of entries.entries()) {
         yield [pid, incarnation, Math.max(0, Math.ceil(mesh.slicer.nowMs - bornMs)), cell.memory]
-        // The asker renews its demand as it reads, so the entry `DEMAND` places earlier has
+        // The caller renews its demand as it reads, so the entry `DEMAND` places earlier has
         // arrived.
         const arrived = at >= DEMAND ? entries[at - DEMAND] : undefined
         if (arrived !== undefined && arrived === topic?.history.last(arrived.subject))

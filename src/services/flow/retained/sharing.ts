@@ -22,7 +22,7 @@ import type { UpkeepHost } from './upkeep.ts'
 const PAUSE_MS_MAX = 100
 /**
  * What each waiting write adds to the pause. It is several times the work for one subject, so that
- * a follower with many questions has time left to catch up.
+ * a follower that is asked about many subjects has time left to catch up.
  */
 const PAUSE_MS_PER_WAITER = 0.1
 /** How often to check again while the followers are unknown or away. Small beside a round trip. */
@@ -55,7 +55,7 @@ export class Sharing {
   readonly #host: SharingHost
   readonly #keepers: Keepers
   readonly #waiters = new Set<Waiter>()
-  /** The followers that are being asked, or are in the pause before their next question. */
+  /** The followers that are being asked, or are in the pause before the next request to them. */
   readonly #busy = new Set<Pid>()
   #isCheckDue = false
 
@@ -96,17 +96,18 @@ export class Sharing {
   #check(): void {
     this.#isCheckDue = false
     if (!this.#knowsFollowers()) return this.#checkSoon(POLL_MS)
-    const questions = new Map<Pid, Waiter[]>()
+    const waitersByFollower = new Map<Pid, Waiter[]>()
     for (const waiter of [...this.#waiters]) {
       const lacking = this.#lacking(waiter)
       if (lacking.length === 0) waiter.subscriber.next(true)
       for (const { pid, carrier } of lacking) {
         if (carrier.isAway) this.#checkSoon(POLL_MS)
-        else if (questions.has(pid)) questions.get(pid)?.push(waiter)
-        else questions.set(pid, [waiter])
+        else if (waitersByFollower.has(pid)) waitersByFollower.get(pid)?.push(waiter)
+        else waitersByFollower.set(pid, [waiter])
       }
     }
-    for (const [pid, waiters] of questions) if (!this.#busy.has(pid)) this.#ask(pid, waiters)
+    for (const [pid, waiters] of waitersByFollower)
+      if (!this.#busy.has(pid)) this.#ask(pid, waiters)
   }
 
   /**
@@ -163,7 +164,7 @@ export class Sharing {
       else host.shared.after(host.lifetime, pauseMs, () => this.#resume(pid))
       this.#checkSoon()
     }
-    // The question has no checksums, or an empty answer could mean either the same entries or none.
+    // The request has no checksums, or an empty answer could mean either the same entries or none.
     const side = { name: host.name, entriesOf: () => [], fetch: host.fetch.bind(host) }
     const subjects = [...new Set(waiters.map(({ subject }) => subject))]
     const answer = new Exchange(side, host.shared.flow.mesh, subjects, onEntry).ask(pid)

@@ -30,8 +30,7 @@ const CONFIRM_SOON_MS = 20
  */
 const RELEASE_MS = 2 * SWEEP_MS
 /**
- * The time until prefetched entries are rechecked. Most have come live by then, and need no
- * question.
+ * The time until prefetched entries are rechecked. Most have come live by then, and need no fetch.
  */
 const RECHECK_MS = 1_000
 

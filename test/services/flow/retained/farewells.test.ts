@@ -20,8 +20,8 @@ const SLOW = { tags: 'slow' }
 function tools(on: On, world: World) {
   const maps = new Map<number, rx.RetainedMap<string>>()
   const warnings: string[] = []
-  let questions = 0
-  Object.assign(FETCH, { request: (value: unknown) => (questions++, request(value)) })
+  let fetchRequests = 0
+  Object.assign(FETCH, { request: (value: unknown) => (fetchRequests++, request(value)) })
   onTestFinished(() => void Object.assign(FETCH, { request }))
   const flow = (pid: number) => world.as(pid, (node) => flowOf('test', node))
   const open = (pid: number, pattern = '>') => {
@@ -45,11 +45,11 @@ function tools(on: On, world: World) {
       write(1, 'first')
       world.run(3_000)
     },
-    questionsAfter(closing: number[], ms = 7_000) {
-      questions = 0
+    fetchRequestsAfter(closing: number[], ms = 7_000) {
+      fetchRequests = 0
       closing.forEach(close)
       world.run(ms)
-      return questions
+      return fetchRequests
     },
   }
 }
@@ -63,9 +63,9 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
 
   it.each([[[1]], [[3]], [[1, 2]]])('the close of %j causes no repair', (pids) =>
     run(
-      ({ start, questionsAfter }) => {
+      ({ start, fetchRequestsAfter }) => {
         start([1, 2, 3, 4])
-        expect(questionsAfter(pids)).toBe(0)
+        expect(fetchRequestsAfter(pids)).toBe(0)
       },
       { peers: 4 },
     ),
@@ -73,7 +73,7 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
 
   it.each(['frozen', 'slow'])('a %s node without the topic keeps no map incomplete at a close', (state) =>
     run(
-      ({ on, world, start, questionsAfter }) => {
+      ({ on, world, start, fetchRequestsAfter }) => {
         on(4, (node) => rx.listen(node, AnyNews))
         const send = () => world.as(1, (node) => rx.publishOne(node, AnyNews, 'a', 'x'.repeat(50_000)))
         send()
@@ -81,7 +81,7 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
         const updates = on(2, (node) => rx.retainedMap(node, Stock)).values
         world.inject(state === 'frozen' ? 'pause 4' : 'bandwidth 100000 1>4')
         upTo(state === 'frozen' ? 1 : 60).forEach(send)
-        expect([questionsAfter([1], 100), updates.at(-1)?.complete]).toEqual([0, true])
+        expect([fetchRequestsAfter([1], 100), updates.at(-1)?.complete]).toEqual([0, true])
       },
       { peers: 4 },
     ),
@@ -112,32 +112,32 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
     }))
 
   it('a close whose last writes arrive after its withdrawal causes no repair', SLOW, () =>
-    run(({ world, start, write, subjects, questionsAfter }) => {
+    run(({ world, start, write, subjects, fetchRequestsAfter }) => {
       start()
       world.inject('delay 10ms')
       for (const id of upTo(300)) write(1, `sku.${id}`, 'x'.repeat(5_000))
       world.run(1)
-      expect([questionsAfter([1]), subjects(2).length, subjects(3).length]).toEqual([0, 301, 301])
+      expect([fetchRequestsAfter([1]), subjects(2).length, subjects(3).length]).toEqual([0, 301, 301])
     }))
 
   it.each([1, 3])('a close causes a repair at once if node %i knows no farewell', (older) =>
-    run(({ on, flow, start, questionsAfter }) => {
+    run(({ on, flow, start, fetchRequestsAfter }) => {
       Object.defineProperty(flow(older).directory, 'features', { value: FEATURES & ~FEATURE.farewell })
       start()
       const versions = on(2, (node) => rx.presenceList(node, { kind: 'presence', name: FETCH.name, value: t.number })).values
-      expect(questionsAfter([1], 1_000)).toBeGreaterThanOrEqual(2)
+      expect(fetchRequestsAfter([1], 1_000)).toBeGreaterThanOrEqual(2)
       expect(versions.at(-1)!.map(({ value }) => value > 0)).toEqual([true, true])
     }),
   )
 
   it.each([0, 200, 5_000])('a keeper that a close of %i ms has missed gets the last write from another', (closeTimeoutMs) =>
     run(
-      ({ world, start, write, questionsAfter, subjects }) => {
+      ({ world, start, write, fetchRequestsAfter, subjects }) => {
         start()
         world.inject('cut 1-3')
         write(1, 'last')
         world.run(10)
-        expect(questionsAfter([1], closeTimeoutMs === 0 ? 5_500 : 1_000)).toBeGreaterThan(0)
+        expect(fetchRequestsAfter([1], closeTimeoutMs === 0 ? 5_500 : 1_000)).toBeGreaterThan(0)
         world.run(15_000)
         expect(subjects(3)).toEqual(['first', 'last'])
       },
@@ -146,13 +146,13 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
   )
 
   it('a close causes a repair if its node had news to announce', () =>
-    run(({ world, flow, start, questionsAfter }) => {
+    run(({ world, flow, start, fetchRequestsAfter }) => {
       start()
       world.as(1, (node) => {
         const topic = retainedTopicOf('test', node, flow(1), Stock)
         topic.onFinished(topic.feeds[0]!, true)
       })
-      expect(questionsAfter([1], 400)).toBe(2)
+      expect(fetchRequestsAfter([1], 400)).toBe(2)
     }))
 
   it('the others agree after closes that race with writes, new maps and slow links', SLOW, () => {
@@ -178,47 +178,47 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
   })
 
   it.each([7_500, 30_000, 700_000])('a node that has been cut off for %i ms warns of its writes', SLOW, (ms) =>
-    run(({ world, warnings, start, write, questionsAfter }) => {
+    run(({ world, warnings, start, write, fetchRequestsAfter }) => {
       start()
       world.inject('partition 1,2|3')
       world.run(ms)
       for (const subject of ['a', 'b']) write(3, subject)
-      questionsAfter([3])
+      fetchRequestsAfter([3])
       expect(warnings).toEqual([expect.stringMatching(/^node 3 is closing with the only copy of up to 2 .* "stock"/)])
     }),
   )
 
   it('a node that is cut off stays quiet about its earlier writes', SLOW, () =>
-    run(({ world, warnings, start, questionsAfter }) => {
+    run(({ world, warnings, start, fetchRequestsAfter }) => {
       start()
       world.run(15_000)
       world.inject('partition 1|2,3')
       world.run(15_000)
-      questionsAfter([1])
+      fetchRequestsAfter([1])
       expect(warnings).toEqual([])
     }))
 
   it.each(['nothing', 'a crash', 'an outage'])('the last of an orderly shutdown stays quiet, after %s', SLOW, (event) =>
-    run(({ world, warnings, start, write, questionsAfter }) => {
+    run(({ world, warnings, start, write, fetchRequestsAfter }) => {
       start()
       if (event !== 'nothing') world.inject(event === 'a crash' ? 'crash 3' : 'partition 1|2,3')
       world.run(15_000)
       world.heal()
       world.run(10_000)
-      questionsAfter(event === 'a crash' ? [2] : [2, 3])
+      fetchRequestsAfter(event === 'a crash' ? [2] : [2, 3])
       write(1, 'last')
-      questionsAfter([1])
+      fetchRequestsAfter([1])
       expect(warnings).toEqual([])
     }),
   )
 
   it('a lone keeper stays quiet, also if it has lost other peers', () =>
-    run(({ world, warnings, start, write, questionsAfter }) => {
+    run(({ world, warnings, start, write, fetchRequestsAfter }) => {
       start([1])
       world.crash(2)
       world.run(15_000)
       write(1, 'last')
-      questionsAfter([1])
+      fetchRequestsAfter([1])
       expect(warnings).toEqual([])
     }))
 })
@@ -254,11 +254,11 @@ it('a map is not complete while a closing node is handing over', SLOW, () =>
 
 it('of two nodes that are cut off together, the last one warns', () =>
   cluster((on, world) => {
-    const { warnings, start, write, questionsAfter } = tools(on, world)
+    const { warnings, start, write, fetchRequestsAfter } = tools(on, world)
     start()
     world.inject('partition 1|2,3')
     world.run(15_000)
     for (const pid of [2, 3]) write(pid, `of.${pid}`)
-    for (const pid of [2, 3]) questionsAfter([pid], 3_000)
+    for (const pid of [2, 3]) fetchRequestsAfter([pid], 3_000)
     expect(warnings).toEqual([expect.stringMatching(/^node 3 /)])
   }))

@@ -135,6 +135,6 @@ describe('a fetch', () => {
     expect([listAt(5).length, listAt(10).length]).toEqual([159, 1])
   })
 
-  it('asks a question that is accepted, however much the node has', () =>
+  it('makes a fetch request that is accepted, however much the node has', () =>
     expect(FETCH.request(['t', '>', sumsOf(upTo(1_100).map((index) => entry('a', index)))])).toBe(true))
 })

@@ -8,7 +8,7 @@ import { TimeSlicer } from '../../../../src/services/flow/time-slicer.ts'
 import { Feed } from '../../../../src/services/flow/retained/feeds/feed.ts'
 import {
   type Fetched,
-  type Question,
+  type FetchRequest,
   differing,
   sumsOf,
 } from '../../../../src/services/flow/retained/rounds/fetch.ts'
@@ -28,16 +28,16 @@ const fetched = (pid: number, stamp: number, ageMs = 0): Fetched => [
 function setUp(keepers = [2]) {
   const time = manualTime()
   const events: string[] = []
-  const fetches: { pid: number; question: Question; atMs: number; values: Subject<Fetched> }[] = []
+  const fetches: { pid: number; request: FetchRequest; atMs: number; values: Subject<Fetched> }[] = []
   const host = {
     ...hostOf(),
     name: 'lines',
     keepers: new Map(keepers.map((pid) => [pid, processOf(pid)])),
     clock: 0,
     schedule: (feed: Feed) => rounds.schedule(feed),
-    fetch: (pid: number, question: Question) => {
+    fetch: (pid: number, request: FetchRequest) => {
       const values = new Subject<Fetched>()
-      fetches.push({ pid, question, atMs: time.nowMs, values })
+      fetches.push({ pid, request, atMs: time.nowMs, values })
       return values
     },
     witness: (stamp: number) => void (host.clock = stamp),
@@ -77,7 +77,7 @@ it('the first round asks all keepers for a count, then one and then the others f
   const { feed, listener } = follow('a')
   for (const pid of [1, 4]) feed.targets.want(pid)
   const counts = take()
-  expect(counts.map(({ pid, question }) => [pid, question])).toEqual(
+  expect(counts.map(({ pid, request }) => [pid, request])).toEqual(
     [2, 3, 4].map((pid) => [pid, ['lines', 'a', sumsOf([own]), undefined, undefined, true]]),
   )
   host.history.forget('a')
@@ -89,7 +89,7 @@ it('the first round asks all keepers for a count, then one and then the others f
   const first = take()
   answer(first[0], fetched(2, 3, 250), fetched(2, 8, 60_000))
   const others = take()
-  expect([...first, ...others].map(({ pid, question }) => [pid, question[2]])).toEqual([
+  expect([...first, ...others].map(({ pid, request }) => [pid, request[2]])).toEqual([
     [2, sumsOf([own])],
     [3, sumsOf([own, entry(2, 3), entry(5, 4)])],
   ])
@@ -194,7 +194,7 @@ it('32 rounds run at a time, first ones before others, and none of a feed that h
   follow('ended').lifetime.unsubscribe()
   follow('new')
   const running = take()
-  const next = () => take().map(({ question }) => question[1])
+  const next = () => take().map(({ request }) => request[1])
   expect(running).toHaveLength(32)
   feeds[0]?.lifetime.unsubscribe()
   expect([running[0]?.values.observed, next()]).toEqual([false, ['new']])
@@ -208,11 +208,11 @@ it.each([
   ['this release', 0, ['e f']],
   ['0.5.0', undefined, ['b', 'c', 'd', 'e', 'f']],
 ])(
-  'feeds share questions as far as a message has room, and a node of %s understands them',
+  'feeds share fetch requests as far as a message has room, and a node of %s understands them',
   (_, version, further) => {
     const { follow, take, answer } = setUp()
     const listeners = [...'abcdef'].map((pattern) => follow(pattern).listener)
-    const patternsOf = ({ question: [, pattern, , more = ''] }: { question: Question }) =>
+    const patternsOf = ({ request: [, pattern, , more = ''] }: { request: FetchRequest }) =>
       `${pattern} ${more}`.trim()
     const first = take()
     first[0]?.values.next(
@@ -235,7 +235,7 @@ it('rounds begin over several turns if they take time', () => {
   const { time, host, follow, take } = setUp([])
   const { fetch } = host
   let begun = 0
-  host.fetch = (pid, question) => (time.block(20), begun++, fetch(pid, question))
+  host.fetch = (pid, request) => (time.block(20), begun++, fetch(pid, request))
   for (const index of upTo(20)) follow(`${index}`).feed.targets.want(2 + index)
   time.runMicrotasks()
   expect(begun).toBeLessThan(10)

@@ -40,7 +40,7 @@ it('a map names what health() misses in a partition, and is never sure meanwhile
 it.each([
   ['alone', [3], {}],
   ['alone, without waiting', [3], { minPeers: 0 }],
-  ['beside another, before its questions have timed out', [3, 4], {}],
+  ['beside another, before its requests have timed out', [3, 4], {}],
 ])('an instance that starts behind a partition %s names the others from its first update', { tags: 'slow' }, (_, side, options) =>
   deploy((deployment, world) => {
     deployment.joinAll([1, 2]).forEach(follow)

@@ -34,12 +34,18 @@ type Host = Pick<UpkeepHost, 'shared' | 'lifetime'> & {
 export class Farewells {
   /**
    * The awaited keepers whose late entries this node need not announce: the farewell will tell who
-   * has them. An answer to a fetch empties the set, because the asker may then lack those entries.
+   * has them. An answer to a fetch empties the set, because the caller may then lack those entries.
    */
   readonly covered = new Set<Incarnation>()
-  /** The keepers that have left and may yet say farewell. When `wait` ends, this node decides on the repair. */
+  /**
+   * The keepers that have left and may yet say farewell. When `wait` ends, this node decides on the
+   * repair.
+   */
   readonly #awaited = new Map<Incarnation, { readonly pid: Pid; readonly wait: Subscription }>()
-  /** The farewells that have come, by keeper. On a bus, one can arrive before its keeper's entry has gone. */
+  /**
+   * The farewells that have come, by keeper. On a bus, one can arrive before its keeper's entry has
+   * gone.
+   */
   readonly #said = new Map<Incarnation, Farewell>()
   readonly #host: Host
   readonly #keepers: Keepers

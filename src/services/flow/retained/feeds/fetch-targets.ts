@@ -3,7 +3,8 @@
  *
  *     idle ── `want` ──▶ wanted ── `begin` ──▶ asked ── `end` ──▶ idle, or silent without an answer
  *
- * A node can be wanted again while it is asked, because its answer may be older than the new reason.
+ * A node can be wanted again while it is asked, because its answer may be older than the new
+ * reason.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -31,9 +32,13 @@ export class FetchTargets {
    * emit that entry.
    */
   readonly repairsOnLeave = new Set<Pid>()
-  /** The nodes that were last wanted only to check on prefetched entries. Maps do not wait for them. */
+  /**
+   * The nodes that were last wanted only to check on prefetched entries. Maps do not wait for them.
+   */
   readonly #rechecked = new Set<Pid>()
-  /** The nodes that the running round asks. The set is defined exactly while the feed is in a round. */
+  /**
+   * The nodes that the running round asks. The set is defined exactly while the feed is in a round.
+   */
   #asked: ReadonlySet<Pid> | undefined
   readonly #host: TargetsHost
   readonly #progress: Pick<Progress, 'silent'>
@@ -56,7 +61,7 @@ export class FetchTargets {
 
   /**
    * Returns whether the feed still awaits a node's answer: it is to be asked, is being asked, or
-   * has failed to answer. A question that only rechecks prefetched entries does not count, so that
+   * has failed to answer. A fetch that only rechecks prefetched entries does not count, so that
    * maps stay complete.
    */
   awaits(pid: Pid): boolean {
@@ -64,20 +69,25 @@ export class FetchTargets {
     return (isAsked && !this.#rechecked.has(pid)) || this.#progress.silent.has(pid)
   }
 
-  /** Takes over the open questions of the feed that this one is copied from. */
+  /** Takes over the outstanding fetches of the feed that this one is copied from. */
   copyFrom(wider: FetchTargets): void {
     for (const pid of [...wider.wanted, ...(wider.#asked ?? []), ...wider.unanswered])
       this.wanted.add(pid)
   }
 
-  /** Makes the next round ask a node. With this node's own pid, the round only reads the local history. */
+  /**
+   * Makes the next round ask a node. With this node's own pid, the round only reads the local
+   * history.
+   */
   want(pid: Pid): void {
     this.#rechecked.delete(pid)
     this.wanted.add(pid)
     this.#scheduleRound()
   }
 
-  /** Schedules a round for a reported gap. A lost publisher is asked only if it is still a keeper. */
+  /**
+   * Schedules a round for a reported gap. A lost publisher is asked only if it is still a keeper.
+   */
   interrupted({ pid, reason }: Missed): void {
     if (this.#host.keepers.has(pid) || reason === 'dropped') this.wanted.add(pid)
     this.#rechecked.delete(pid)
@@ -91,7 +101,9 @@ export class FetchTargets {
     this.#rechecked.add(pid)
   }
 
-  /** Returns the other nodes that a round would ask now, ascending. A first round asks all keepers. */
+  /**
+   * Returns the other nodes that a round would ask now, ascending. A first round asks all keepers.
+   */
   toAsk(isFirstRound: boolean): Pid[] {
     const { keepers, self } = this.#host
     const pids = isFirstRound ? new Set([...keepers.keys(), ...this.wanted]) : this.wanted

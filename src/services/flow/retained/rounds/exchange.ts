@@ -20,26 +20,26 @@ import type { Mesh } from '../../association/mesh.ts'
 import { tryFieldsOf } from '../../topics/topic-cell.ts'
 import { GRACE_MS } from '../../tuning.ts'
 import { type Entry, entryOf } from '../history/entry.ts'
-import { type Fetched, type Question, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
+import { type Fetched, type FetchRequest, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 
 /**
  * How long a fetch waits for a node that sends nothing. The round then goes on, and asks that node
  * again later.
  */
 const SILENCE_MS = GRACE_MS
-/** The bytes that a question needs besides its patterns: the topic's name, and 64 checksums. */
-const QUESTION_BYTES = 1_024
+/** The bytes that a request needs besides its patterns: the topic's name, and 64 checksums. */
+const REQUEST_BYTES = 1_024
 /**
- * The most questions that a node of 0.5.0 gets at a time, one per pattern. That release has the
- * same limit for its own questions.
+ * The most requests that a node of 0.5.0 gets at a time, one per pattern. That release has the
+ * same limit for its own requests.
  */
-const QUESTIONS_MAX = 32
+const REQUESTS_MAX = 32
 
 /** What an exchange needs of its topic. */
 export interface ExchangeHost {
   readonly name: string
   entriesOf(pattern: string): readonly Entry[]
-  fetch(pid: Pid, question: Question): Observable<Fetched>
+  fetch(pid: Pid, request: FetchRequest): Observable<Fetched>
 }
 
 /**
@@ -48,7 +48,7 @@ export interface ExchangeHost {
  */
 export class Exchange {
   /**
-   * The entries of this node that the checksums of the questions cover, and that answers may
+   * The entries of this node that the checksums of the requests cover, and that answers may
    * therefore omit.
    */
   readonly described = new Set<Entry>()
@@ -56,8 +56,8 @@ export class Exchange {
   readonly #mesh: Mesh
   readonly #patterns: readonly string[]
   readonly #onEntry: (entry: Entry) => void
-  /** A cache of the questions, so that their checksums are computed once for all peers. */
-  readonly #questions = new Map<string, Question>()
+  /** A cache of the requests, so that their checksums are computed once for all peers. */
+  readonly #requests = new Map<string, FetchRequest>()
 
   constructor(
     host: ExchangeHost,
@@ -77,7 +77,7 @@ export class Exchange {
    */
   count(pid: Pid): Observable<{ readonly head: Fetched; readonly count: number }> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
-    const [name, pattern, sums, more, fineSums] = this.#questionOf(pid, first)
+    const [name, pattern, sums, more, fineSums] = this.#requestOf(pid, first)
     return defer(() => this.#host.fetch(pid, [name, pattern, sums, more, fineSums, true])).pipe(
       timeout({ each: SILENCE_MS, scheduler: this.#mesh.environment.scheduler }),
       take(2),
@@ -102,7 +102,7 @@ export class Exchange {
       concatMap((head) => {
         const takesBatches = head[4] !== undefined
         return from(takesBatches ? others : this.#patterns.slice(1).map((one) => [one])).pipe(
-          mergeMap((patterns) => this.#fetch(pid, patterns), QUESTIONS_MAX),
+          mergeMap((patterns) => this.#fetch(pid, patterns), REQUESTS_MAX),
           tap(([, incarnation]) => {
             if (incarnation !== head[1])
               throw new ClusterError('PEER_DOWN', `peer ${pid} restarted`)
@@ -114,10 +114,10 @@ export class Exchange {
     )
   }
 
-  /** Asks one question, reads the entries of the answer, and then emits its head. */
+  /** Sends one request, reads the entries of the answer, and then emits its head. */
   #fetch(pid: Pid, patterns: readonly string[], first = SILENCE_MS): Observable<Fetched> {
     let head: Fetched | undefined
-    return defer(() => this.#host.fetch(pid, this.#questionOf(pid, patterns))).pipe(
+    return defer(() => this.#host.fetch(pid, this.#requestOf(pid, patterns))).pipe(
       timeout({ first, each: SILENCE_MS, scheduler: this.#mesh.environment.scheduler }),
       map((value) => {
         if (head !== undefined) this.#read(pid, value)
@@ -127,24 +127,24 @@ export class Exchange {
     )
   }
 
-  /** Returns how many bytes a question to a peer may spend on its patterns and its `fineSums`. */
+  /** Returns how many bytes a request to a peer may spend on its patterns and its `fineSums`. */
   #roomAt(pid: Pid): number {
-    return (this.#mesh.peers.get(pid) ?? this.#mesh).limits.maxMessageBytes - QUESTION_BYTES
+    return (this.#mesh.peers.get(pid) ?? this.#mesh).limits.maxMessageBytes - REQUEST_BYTES
   }
 
-  #questionOf(pid: Pid, patterns: readonly string[]): Question {
+  #requestOf(pid: Pid, patterns: readonly string[]): FetchRequest {
     const key = `${this.#roomAt(pid)} ${patterns.join(' ')}`
-    const known = this.#questions.get(key)
+    const known = this.#requests.get(key)
     if (known !== undefined) return known
     const own = entriesOfAll(this.#host, patterns)
     for (const entry of own) this.described.add(entry)
     const start = [this.#host.name, patterns[0] as string, sumsOf(own)] as const
     const more = patterns.length > 1 ? patterns.slice(1).join(' ') : undefined
     const fineSums = fineSumsOf(own, this.#roomAt(pid) - Buffer.byteLength(key))
-    const plain: Question = more === undefined ? start : [...start, more]
-    const question: Question = fineSums === undefined ? plain : [...start, more, fineSums]
-    this.#questions.set(key, question)
-    return question
+    const plain: FetchRequest = more === undefined ? start : [...start, more]
+    const request: FetchRequest = fineSums === undefined ? plain : [...start, more, fineSums]
+    this.#requests.set(key, request)
+    return request
   }
 
   #read(sender: Pid, [pid, incarnation, ageMs, memory]: Fetched): void {

@@ -1,7 +1,7 @@
 /**
  * The wire format of fetching retained entries, and the presence by which keepers find each other.
  *
- * Histories are mostly equal, so sending them whole would be wasteful. A question therefore hashes
+ * Histories are mostly equal, so sending them whole would be wasteful. A request therefore hashes
  * the subjects into *buckets*, and has a checksum for each. The answer has only the entries of the
  * buckets that differ.
  */
@@ -28,7 +28,10 @@ const BUCKETS_MAX = 64
 const FINE = { entriesMin: 16 * BUCKETS_MAX, entriesPerBucket: 8, bucketsMax: 4_096 }
 /** The bytes that an answer adds to each entry's cell, such as its publisher and its age. */
 const FETCHED_EXTRA_BYTES = 96
-/** Caches of each entry's hash, and of each list's last checksums. Entries and their lists never change. */
+/**
+ * Caches of each entry's hash, and of each list's last checksums. Entries and their lists never
+ * change.
+ */
 const HASHES = new WeakMap<Entry, number>()
 const SUMS = new WeakMap<readonly Entry[], readonly number[]>()
 
@@ -38,7 +41,7 @@ const SUMS = new WeakMap<readonly Entry[], readonly number[]>()
  * `fineSums` replaces `sums`, and `isCounting` asks for a head alone; nodes before 0.7.0 ignore
  * both.
  */
-export type Question = readonly [
+export type FetchRequest = readonly [
   topic: string,
   pattern: string,
   sums: readonly number[],
@@ -47,10 +50,10 @@ export type Question = readonly [
   isCounting?: true,
 ]
 /**
- * The first value of an answer is its head, which has the provider's clock and no cell. A head with a
- * `version`, as in `KEEPERS`, tells that `more` was understood. `count` answers `isCounting` with
- * the number of entries that differ. `queuedSince` is the first stamp that the provider has yet to send
- * live to the caller. The other values are entries.
+ * The first value of an answer is its head, which has the provider's clock and no cell. A head with
+ * a `version`, as in `KEEPERS`, tells that `more` was understood. `count` answers `isCounting` with
+ * the number of entries that differ. `queuedSince` is the first stamp that the provider has yet to
+ * send live to the caller. The other values are entries.
  */
 export type Fetched = readonly [
   Pid,
@@ -73,10 +76,10 @@ export const KEEPERS: PresenceDefinition<TypeGuard<number>> = {
 }
 
 /** The stream that answers a fetch with a snapshot of the matching subjects. */
-export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = {
+export const FETCH: StreamDefinition<TypeGuard<FetchRequest>, TypeGuard<Fetched>> = {
   kind: 'stream',
   name: 'rx-cluster/retained',
-  request: (value): value is Question =>
+  request: (value): value is FetchRequest =>
     Array.isArray(value) &&
     typeof value[0] === 'string' &&
     A_PATTERN.accepts(value[1]) &&
@@ -97,7 +100,10 @@ export const FETCH: StreamDefinition<TypeGuard<Question>, TypeGuard<Fetched>> = 
     (value[6] === undefined || isCount(value[6])),
 }
 
-/** Encodes the fields of an entry, or says why it cannot. It must stay so small that an answer can carry it. */
+/**
+ * Encodes the fields of an entry, or says why it cannot. It must stay so small that an answer can
+ * carry it.
+ */
 export function retainableCell(
   { codec, limits }: Mesh,
   fields: TopicFields,
@@ -154,8 +160,8 @@ export function fineSumsOf(entries: readonly Entry[], roomBytes: number): Uint8A
   return bytes
 }
 
-/** Returns the checksums of a question: its `fineSums` if it has them, and otherwise its `sums`. */
-export function sumsIn([, , sums, , fine]: Question): readonly number[] {
+/** Returns the checksums of a request: its `fineSums` if it has them, and otherwise its `sums`. */
+export function sumsIn([, , sums, , fine]: FetchRequest): readonly number[] {
   if (fine === undefined) return sums
   const view = new DataView(fine.buffer, fine.byteOffset, fine.length)
   return Array.from({ length: fine.length / 4 }, (_, at) => view.getUint32(4 * at))

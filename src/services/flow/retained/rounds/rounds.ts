@@ -158,7 +158,7 @@ export class Rounds {
       return exchangeOf({
         name: host.name,
         entriesOf: (pattern) => known.of(pattern, this.#mesh.slicer.nowMs),
-        fetch: (pid, question) => host.fetch(pid, question),
+        fetch: (pid, request) => host.fetch(pid, request),
       })
     }
     const exchange = exchangeOf(host)
