@@ -1,4 +1,4 @@
-/** Retained topics: publishers, early and late listeners, maps, clearings and full queues, under faults. */
+/** Retained topics: publishers, early and late listeners, maps, tombstones and full queues, under faults. */
 import * as t from 'io-ts'
 import { EMPTY, type Observable, defer, finalize, ignoreElements, interval, merge, mergeMap, takeUntil, takeWhile, tap, timer } from 'rxjs'
 import { type ClusterNode, type RetainedMap, type TopicMessage, clearRetained, defineTopic, listen, publishOne, retainedMap } from '../../../src/index.ts'

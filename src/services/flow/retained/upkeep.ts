@@ -1,6 +1,6 @@
 /**
  * The timed chores of a retained topic. They remove expired entries and unfollowed subjects,
- * confirm clearings, recheck prefetched entries, and release the topic once it is idle.
+ * confirm tombstones, recheck prefetched entries, and release the topic once it is idle.
  */
 import { EMPTY, Subscription, catchError, from, mergeMap } from 'rxjs'
 import type { Feed } from './feeds/feed.ts'
@@ -19,7 +19,7 @@ const SWEEP_MS = 10_000
  */
 const BYTES_PER_PAUSE_MS = 2 ** 15
 /**
- * How long clearings wait to be confirmed in one batch. In a history over half full, they wait
+ * How long tombstones wait to be confirmed in one batch. In a history over half full, they wait
  * less.
  */
 const CONFIRM_MS = 1_000
@@ -98,7 +98,7 @@ export class Upkeep {
     this.#keepers = keepers
     this.#expiry = new Chore(host, () => this.#expire())
     this.#sweep = new Chore(host, () => this.#forgetUnwanted())
-    this.#confirmation = new Chore(host, () => this.#confirmClearings())
+    this.#confirmation = new Chore(host, () => this.#confirmTombstones())
     this.#release = new Chore(host, () => host.lifetime.unsubscribe())
     this.#recheck = new Chore(host, () => host.rechecks.run() && this.recheckSoon())
   }
@@ -108,11 +108,11 @@ export class Upkeep {
     losses.measure(history)
     this.#expiry.runBy(Math.max(history.nextExpiryMs, this.#expireFromMs))
     this.afterUse()
-    if (!history.hasClearings('unconfirmed') && !history.hasClearings('spare')) return
+    if (!history.hasTombstones('unconfirmed') && !history.hasTombstones('spare')) return
     const { present, isListed, areAllPresent } = this.#keepers
     if (present.size === 0 && isListed)
-      for (const clearing of this.#dueClearings()) history.confirm(clearing, areAllPresent)
-    const isUrgent = history.bytes > retention.bytes / 2 && history.hasClearings('unconfirmed')
+      for (const tombstone of this.#dueTombstones()) history.confirm(tombstone, areAllPresent)
+    const isUrgent = history.bytes > retention.bytes / 2 && history.hasTombstones('unconfirmed')
     const delayMs = isUrgent ? CONFIRM_SOON_MS : CONFIRM_MS
     this.#confirmation.runBy(Math.max(this.#nowMs + delayMs, this.#confirmFromMs))
   }
@@ -156,20 +156,20 @@ export class Upkeep {
   }
 
   /**
-   * Returns the clearings to ask the keepers about. Spare ones wait until no keeper is lost, since
+   * Returns the tombstones to ask the keepers about. Spare ones wait until no keeper is lost, since
    * only that keeper's answer could confirm them.
    */
-  #dueClearings(): Entry[] {
+  #dueTombstones(): Entry[] {
     const { history } = this.#host
-    const spare = this.#keepers.areAllPresent ? history.clearings('spare') : []
-    return [...spare, ...history.clearings('unconfirmed')]
+    const spare = this.#keepers.areAllPresent ? history.tombstones('spare') : []
+    return [...spare, ...history.tombstones('unconfirmed')]
   }
 
   /**
-   * Fetches the cleared subjects from all keepers, and confirms each clearing if none has an
+   * Fetches the cleared subjects from all keepers, and confirms each tombstone if none has an
    * earlier entry.
    */
-  #confirmClearings(): void {
+  #confirmTombstones(): void {
     const host = this.#host
     const { history, shared } = host
     const end = (hasProgressed: boolean): void => {
@@ -177,21 +177,21 @@ export class Upkeep {
       this.afterWrite()
     }
     if (!this.#keepers.isListed) return end(false)
-    const clearings = new Map(this.#dueClearings().map((entry) => [entry.subject, entry]))
-    if (clearings.size === 0) return end(true)
+    const tombstones = new Map(this.#dueTombstones().map((entry) => [entry.subject, entry]))
+    if (tombstones.size === 0) return end(true)
     const { areAllPresent } = this.#keepers
     let hasFailed = false
-    const exchange = new Exchange(host, shared.flow.mesh, [...clearings.keys()], (entry) => {
-      const clearing = clearings.get(entry.subject)
-      if (clearing && compareEntries(entry, clearing) < 0) clearings.delete(entry.subject)
+    const exchange = new Exchange(host, shared.flow.mesh, [...tombstones.keys()], (entry) => {
+      const tombstone = tombstones.get(entry.subject)
+      if (tombstone && compareEntries(entry, tombstone) < 0) tombstones.delete(entry.subject)
     })
-    // A clearing is not confirmed while a feed of its subject is loading or catching up, since that
-    // feed may have an earlier entry in its reorder buffer.
+    // A tombstone is not confirmed while a feed of its subject is loading or catching up, since
+    // that feed may have an earlier entry in its reorder buffer.
     const isSettled = ({ subject }: Entry): boolean =>
       host.feedsCovering(subject).every(({ state }) => state === 'live')
     const complete = (): void => {
-      const confirmed = [...clearings.values()].filter(isSettled)
-      for (const clearing of confirmed) history.confirm(clearing, areAllPresent && !hasFailed)
+      const confirmed = [...tombstones.values()].filter(isSettled)
+      for (const tombstone of confirmed) history.confirm(tombstone, areAllPresent && !hasFailed)
       end(confirmed.length > 0 && !hasFailed)
     }
     this.#confirmFromMs = Infinity

@@ -16,7 +16,7 @@ export function entry(pid: number, stamp: number, previous = 0, parts: Partial<E
     subject: 'a',
     stamp,
     previous,
-    isClearing: false,
+    isTombstone: false,
     bornMs: 0,
     cell,
     ...parts,

@@ -81,9 +81,9 @@ describe('the first round', () => {
 })
 
 describe('a late listener', () => {
-  it('gets what has passed, with its gaps but without clearings, and what follows until it leaves', () => {
+  it('gets what has passed, with its gaps but without tombstones, and what follows until it leaves', () => {
     const { host, feed, join, finish, receive, listener } = loading()
-    const cleared = entry(3, 9, 0, { subject: 'b', isClearing: true })
+    const cleared = entry(3, 9, 0, { subject: 'b', isTombstone: true })
     finish([entry(2, 2, 1), entry(2, 3, 2), entry(2, 5, 4), cleared], { 2: 9, 3: 9 })
     host.history.add(entry(2, 10, 5))
     const late = join()
@@ -265,7 +265,7 @@ it.each([
   [2, '5 4 7 0 3'],
 ])('with retain: %i, listeners get %s, so that one value never goes back', (count, expected) => {
   const { feed, listener, receive } = loaded({ count })
-  receive(entry(2, 5), entry(3, 4), entry(3, 6, 4, { isClearing: true }), entry(2, 7, 5))
+  receive(entry(2, 5), entry(3, 4), entry(3, 6, 4, { isTombstone: true }), entry(2, 7, 5))
   receive(entry(2, 0))
   feed.forgetSubject('a')
   receive(entry(4, 3))

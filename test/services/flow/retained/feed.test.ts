@@ -31,7 +31,7 @@ it.each<[string, [number, Incarnation][]]>([
   const nothing: Round = { entries: [], clocks: new Map(), asked: new Set(), failed: new Set() }
   feed.finish(nothing)
   const cell = { memory: new Uint8Array(1), start: 0, end: 1 }
-  feed.receive({ pid: 2, incarnation: FORMER, subject: 'a', stamp: 9, previous: 8, isClearing: false, bornMs: 0, cell })
+  feed.receive({ pid: 2, incarnation: FORMER, subject: 'a', stamp: 9, previous: 8, isTombstone: false, bornMs: 0, cell })
   expect([[...feed.targets.wanted], emitted]).toEqual([[2], []])
   feed.targets.wanted.clear()
   feed.finish({ ...nothing, asked: new Set([2]), clocks: new Map([[NEXT, 20]]) })

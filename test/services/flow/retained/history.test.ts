@@ -10,7 +10,7 @@ import { diceOf, upTo } from '../manual-time.ts'
 
 const cellOf = (bytes: number) => ({ memory: new Uint8Array(bytes + 2), start: 2, end: bytes + 2 })
 const cell = cellOf(0)
-const entry = (subject: string, stamp: number, rest: Partial<Entry> = {}): Entry => ({ pid: 1, incarnation: 'a' as Incarnation, subject, stamp, previous: 0, isClearing: false, bornMs: 0, cell, ...rest })
+const entry = (subject: string, stamp: number, rest: Partial<Entry> = {}): Entry => ({ pid: 1, incarnation: 'a' as Incarnation, subject, stamp, previous: 0, isTombstone: false, bornMs: 0, cell, ...rest })
 const of = (name: string | number) => ({ incarnation: `${name}` as Incarnation })
 
 describe('History', () => {
@@ -26,13 +26,13 @@ describe('History', () => {
       const [seen, expected]: [string[], string[]] = [[], []]
       for (const nowMs of upTo(40)) {
         const subject = 'abcd'.charAt(dice(4))
-        const one = entry(subject, 1 + dice(12), { isClearing: dice(7) === 0, bornMs: nowMs, cell: cellOf(256 * dice(2)) })
+        const one = entry(subject, 1 + dice(12), { isTombstone: dice(7) === 0, bornMs: nowMs, cell: cellOf(256 * dice(2)) })
         const former = model.find(([name]) => name === subject)?.[1] ?? []
         history.add(one)
         const fits = 768 + 510 + one.cell.end <= limits.bytes
-        if (fits && !former.some(({ stamp, isClearing }) => stamp === one.stamp || (isClearing && stamp > one.stamp))) {
+        if (fits && !former.some(({ stamp, isTombstone }) => stamp === one.stamp || (isTombstone && stamp > one.stamp))) {
           const all = [...former, one].toSorted((a, b) => a.stamp - b.stamp)
-          const at = all.findLastIndex(({ isClearing }) => isClearing)
+          const at = all.findLastIndex(({ isTombstone }) => isTombstone)
           model = [...model.filter(([name]) => name !== subject), [subject, [...(at < 0 ? [] : all.slice(at, at + 1)), ...all.slice(at + 1).slice(-limits.count)]]]
         }
         const prune = () => (model = model.filter(([name, all]) => all.length > 0 || !dropped.push(name)))
@@ -71,9 +71,9 @@ describe('Entry', () => {
   })
 
   it.each([
-    [['t', 'a', 1], { stamp: 0, previous: 0, isClearing: false }],
-    [['t', 'a', 1, { k: 'v' }, 7, 5], { stamp: 7, previous: 5, isClearing: false }],
-    [['', 'a', undefined, undefined, 7, 5, 't'], { stamp: 7, previous: 5, isClearing: true }],
+    [['t', 'a', 1], { stamp: 0, previous: 0, isTombstone: false }],
+    [['t', 'a', 1, { k: 'v' }, 7, 5], { stamp: 7, previous: 5, isTombstone: false }],
+    [['', 'a', undefined, undefined, 7, 5, 't'], { stamp: 7, previous: 5, isTombstone: true }],
     [['', 'a', undefined, undefined, 0, 0, 't'], undefined],
     [['t', 'a.*', 1], undefined],
     [['t', 'a', 1, 5], undefined],

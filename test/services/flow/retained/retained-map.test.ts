@@ -85,7 +85,7 @@ describe('a map', () => {
       expect([after(100), read()]).toEqual([['lot.a cleared'], { 'lot.b': 50 }])
     }))
 
-  it('removes a value when it expires, and says nothing when a clearing does', () =>
+  it('removes a value when it expires, and says nothing when a tombstone does', () =>
     lots(
       ({ world, set, clear, open }) => {
         set(1, 'a', 1)
@@ -246,7 +246,7 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
       options(),
     ))
 
-  it('clearings make room for values, also through a deploy', { tags: 'slow' }, () =>
+  it('tombstones make room for values, also through a deploy', { tags: 'slow' }, () =>
     lots(
       ({ world, set, open, churn, metric }) => {
         for (const pid of world.pids) open(pid)
@@ -438,7 +438,7 @@ describe('the limits', () => {
   it.each([
     ['reaches it while there is room', 'a', {}],
     ['goes before older values when the topic is full', 'ab', { gone: 1 }],
-  ])('a clearing that a lost keeper lacks %s', { tags: 'slow' }, (_, added, afar) =>
+  ])('a tombstone that a lost keeper lacks %s', { tags: 'slow' }, (_, added, afar) =>
     lots(
       ({ world, set, clear, open }) => {
         const [near, , far] = [open(1), open(2), open(3, 'gone')]
@@ -456,7 +456,7 @@ describe('the limits', () => {
       { retainBytes: 4_096 },
     ))
 
-  it('a crash costs no value, neither on the other nodes nor on one that joins a topic full of clearings', { tags: 'slow' }, () =>
+  it('a crash costs no value, neither on the other nodes nor on one that joins a topic full of tombstones', { tags: 'slow' }, () =>
     lots(
       ({ world, set, open, churn, metric }) => {
         const maps = [1, 2, 3].map((pid) => open(pid))
@@ -473,7 +473,7 @@ describe('the limits', () => {
       { peers: 4 },
     ))
 
-  it('a keeper that was lost ten minutes ago no longer holds up clearings', () =>
+  it('a keeper that was lost ten minutes ago no longer holds up tombstones', () =>
     lots(
       ({ world, set, open, churn }) => {
         const [{ read }] = [open(1), open(2)]

@@ -78,7 +78,7 @@ it.each([
   }),
 )
 
-it('with retain: 1, a value that arrives after its clearing stays cleared', () =>
+it('with retain: 1, a value that arrives after its tombstone stays cleared', () =>
   cluster((on, world) => {
     const { say, hear } = tools(on, world, Last)
     const [, near, far] = world.pids.map((pid) => hear(pid))
@@ -168,7 +168,7 @@ it('a listener catches up with what a full queue has dropped', () =>
     { limits: { topicBufBytes: 4_096 } },
   ))
 
-it('a clearing reaches a node that was cut off, and does not bring its messages back', () =>
+it('a tombstone reaches a node that was cut off, and does not bring its messages back', () =>
   cluster((on, world) => {
     const { say, hear } = tools(on, world, Three)
     const heard = world.pids.map((pid) => hear(pid))

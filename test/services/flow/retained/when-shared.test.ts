@@ -44,7 +44,7 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
     cluster((on, world) => body(tools(on, world)), { limits: { ...lazy, ...limits } })
   }
 
-  it('waits for the first write of a node, for a later one, and for a clearing', () =>
+  it('waits for the first write of a node, for a later one, and for a tombstone', () =>
     run(({ world, follow, write, wait }) => {
       follow(2)
       follow(3)

@@ -79,7 +79,7 @@ export class FeedListeners {
       if (watermark > 0 && entry.previous > watermark)
         host.tell(only, (one) => one.missed({ pid: entry.pid, reason: 'lost' }), true)
       replayed.set(entry)
-      if (!entry.isClearing) host.emit(only, entry, true, 'joining')
+      if (!entry.isTombstone) host.emit(only, entry, true, 'joining')
     }
     // `ready` promises that live messages follow, so it waits behind the backlog, as those do.
     if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())

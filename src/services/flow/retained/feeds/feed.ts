@@ -417,7 +417,7 @@ export class Feed {
     const isGap = previous > (watermark || (this.#progress.began?.get(incarnation) ?? 0))
     if (isGap) this.listeners.report({ pid, reason: 'lost' })
     const priority = this.#isOvertaken(entry) ? 'overtaken' : undefined
-    if (isCurrent && !entry.isClearing) this.listeners.emit(entry, isReplayed, priority)
+    if (isCurrent && !entry.isTombstone) this.listeners.emit(entry, isReplayed, priority)
     return true
   }
 }

@@ -58,7 +58,9 @@ export class PrefetchedEntries {
     // A subject that is still retained needs no report here, because its next entry reveals the
     // gap.
     const subjects = new Set(retained.map(({ subject }) => subject))
-    const lost = overdue.filter(({ subject, isClearing }) => !isClearing && !subjects.has(subject))
+    const lost = overdue.filter(
+      ({ subject, isTombstone }) => !isTombstone && !subjects.has(subject),
+    )
     return new Set(lost.map(({ pid }) => pid))
   }
 

@@ -1,4 +1,4 @@
-/** One message of a retained topic, or the clearing of a subject. */
+/** One message of a retained topic, or a tombstone, which clears a subject. */
 import { isCount } from '../../../../common/base/fields.ts'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -14,7 +14,9 @@ import {
   subjectIn,
 } from '../../topics/topic-cell.ts'
 
-/** The bytes that an entry is counted as against `retainBytes`, in addition to its encoded message. */
+/**
+ * The bytes that an entry is counted as against `retainBytes`, in addition to its encoded message.
+ */
 const ENTRY_BYTES = 512
 
 /** The process that has published a message. */
@@ -26,22 +28,27 @@ export interface Origin {
 /** The fields by which entries are ordered. */
 export type Stamped = Pick<Entry, 'pid' | 'incarnation' | 'stamp'>
 
-/** A retained message or a clearing. It never changes, so a history and its feeds share the object. */
+/**
+ * A retained message or a tombstone. It never changes, so a history and its feeds share the object.
+ */
 export interface Entry extends Origin {
   readonly subject: string
   /** The time of the publisher's hybrid logical clock; 0 for a message that is not retained. */
   readonly stamp: number
   /** The stamp of the publisher's former entry of this subject; 0 if it knows none. */
   readonly previous: number
-  readonly isClearing: boolean
-  /** Whether a clearing was fetched from another keeper's history, and did not come live. */
+  readonly isTombstone: boolean
+  /** Whether a tombstone was fetched from another keeper's history, and did not come live. */
   readonly isFetched?: boolean
   /** When the message was published, on this node's monotonic clock. */
   readonly bornMs: number
   readonly cell: Bytes
 }
 
-/** Makes an entry of a published cell and its decoded fields. Returns undefined if they are malformed. */
+/**
+ * Makes an entry of a published cell and its decoded fields. Returns undefined if they are
+ * malformed.
+ */
 export function entryOf(
   { pid, incarnation }: Origin,
   fields: TopicFields,
@@ -52,15 +59,15 @@ export function entryOf(
   const [stamp = 0, previous = 0] = [stampIn(fields), previousStampIn(fields)]
   if (!A_SUBJECT.accepts(subject) || !isHeaders(headersIn(fields))) return undefined
   if (!isCount(stamp) || !isCount(previous)) return undefined
-  const isClearing = isTombstoneIn(fields)
-  if (isClearing && stamp === 0) return undefined
+  const isTombstone = isTombstoneIn(fields)
+  if (isTombstone && stamp === 0) return undefined
   return {
     pid,
     incarnation,
     subject: subject as string,
     stamp,
     previous,
-    isClearing,
+    isTombstone,
     bornMs,
     cell: copyOf(cell),
   }

@@ -3,7 +3,7 @@
  *
  * Entries arrive in any order, live and from fetches. A history sorts them by stamp, so two nodes
  * that have got the same entries have the same history, within its limits of size and age. A
- * clearing stays as an entry, because a fetch would otherwise bring back what it has removed.
+ * tombstone stays as an entry, because a fetch would otherwise bring back what it has removed.
  */
 import { remember } from '../../../../common/base/remember.ts'
 import { Chain, Link } from './chain.ts'
@@ -13,10 +13,10 @@ import { SubjectIndex } from './subject-index.ts'
 /** The bytes that a subject is counted as against `retainBytes`, in addition to its entries. */
 const SUBJECT_BYTES = 768
 /**
- * The share of `retainBytes` above which confirmed clearings are dropped. The rest is room for a
- * node of 0.6.0, which keeps the clearings that it fetches until it has confirmed them itself.
+ * The share of `retainBytes` above which confirmed tombstones are dropped. The rest is room for a
+ * node of 0.6.0, which keeps the tombstones that it fetches until it has confirmed them itself.
  */
-const CLEARINGS_SHARE = 0.75
+const TOMBSTONES_SHARE = 0.75
 /**
  * How many patterns have their list of entries cached, at 8 bytes per entry. The instances of an
  * application ask for the same few patterns.
@@ -35,7 +35,7 @@ export interface Retention {
 export type Cause = 'added' | 'expired' | 'evicted'
 
 /**
- * How much a clearing is still needed, which decides when the history may drop it:
+ * How much a tombstone is still needed, which decides when the history may drop it:
  * - `unconfirmed`: a reachable keeper may lack it, so it is as valuable as a message.
  * - `spare`: only a lost keeper may lack it, or it was fetched from a keeper that keeps it until
  *   the others have it. It goes only when the history is full.
@@ -50,12 +50,14 @@ export interface HistoryObserver {
   evicted?(entry: Entry, isTooLarge: boolean): void
 }
 
-/** The entries of one subject, in their order. A clearing can only be the first. */
+/** The entries of one subject, in their order. A tombstone can only be the first. */
 class Slot {
   readonly subject: string
   readonly entries: Entry[] = []
   readonly written: Link<Slot> = new Link(this)
-  /** If the subject has a clearing, its place in the list of the clearings with the same `Need`. */
+  /**
+   * If the subject has a tombstone, its place in the list of the tombstones with the same `Need`.
+   */
   cleared: Link<Slot> | undefined
 
   constructor(subject: string) {
@@ -64,7 +66,7 @@ class Slot {
 }
 
 /**
- * The entries of one topic. When it is full, it drops the confirmed and spare clearings first, and
+ * The entries of one topic. When it is full, it drops the confirmed and spare tombstones first, and
  * then the subjects that were written least recently.
  */
 export class History {
@@ -80,7 +82,7 @@ export class History {
   /** A cache of the results of `of`, by pattern. In a repair, every peer asks for the same ones. */
   readonly #lists = new Map<string, readonly Entry[]>()
   readonly #written = new Chain<Slot>()
-  readonly #clearings: Record<Need, Chain<Slot>> = {
+  readonly #tombstones: Record<Need, Chain<Slot>> = {
     unconfirmed: new Chain(),
     spare: new Chain(),
     confirmed: new Chain(),
@@ -98,8 +100,8 @@ export class History {
     return this.#slots.size
   }
 
-  hasClearings(need: Need): boolean {
-    return this.#clearings[need].first !== undefined
+  hasTombstones(need: Need): boolean {
+    return this.#tombstones[need].first !== undefined
   }
 
   subjects(pattern = '>'): string[] {
@@ -144,37 +146,37 @@ export class History {
     const { entries } = slot
     const at = entries.findLastIndex((one) => compareEntries(one, entry) <= 0) + 1
     const [before, former] = [entries[at - 1], entries.at(-1)]
-    if (before === undefined ? entries[0]?.isClearing : compareEntries(before, entry) === 0) return
+    if (before === undefined ? entries[0]?.isTombstone : compareEntries(before, entry) === 0) return
     this.#written.append(slot.written)
     entries.splice(at, 0, entry)
     if (this.#lists.size > 0) this.#lists.clear()
     this.bytes += sizeOf(entry)
     this.nextExpiryMs = Math.min(this.nextExpiryMs, this.#expiryOf(entry))
-    if (entry.isClearing) {
+    if (entry.isTombstone) {
       this.#remove(slot, 0, at)
-      this.#clearings[entry.isFetched ? 'spare' : 'unconfirmed'].append(
+      this.#tombstones[entry.isFetched ? 'spare' : 'unconfirmed'].append(
         (slot.cleared ??= new Link(slot)),
       )
     }
-    const first = entries[0]?.isClearing === true ? 1 : 0
+    const first = entries[0]?.isTombstone === true ? 1 : 0
     this.#remove(slot, first, entries.length - first - this.#retention.count)
     if (before === former) this.#observer.changed?.(subject, entry, former, 'added')
     this.#makeRoom()
   }
 
-  clearings(need: Need): Entry[] {
-    return this.#clearings[need].toArray().map(({ entries }) => entries[0] as Entry)
+  tombstones(need: Need): Entry[] {
+    return this.#tombstones[need].toArray().map(({ entries }) => entries[0] as Entry)
   }
 
   /**
-   * Notes that no reachable keeper has what a clearing removes.
+   * Notes that no reachable keeper has what a tombstone removes.
    *
    * @param byAll whether all keepers are reachable
    */
-  confirm(clearing: Entry, byAll: boolean): void {
-    const slot = this.#slots.get(clearing.subject)
-    if (slot?.cleared && slot.entries[0] === clearing)
-      this.#clearings[byAll ? 'confirmed' : 'spare'].append(slot.cleared)
+  confirm(tombstone: Entry, byAll: boolean): void {
+    const slot = this.#slots.get(tombstone.subject)
+    if (slot?.cleared && slot.entries[0] === tombstone)
+      this.#tombstones[byAll ? 'confirmed' : 'spare'].append(slot.cleared)
   }
 
   expire(nowMs: number): void {
@@ -222,14 +224,14 @@ export class History {
     if (this.#lists.size > 0) this.#lists.clear()
     for (const entry of slot.entries.splice(at, count)) {
       this.bytes -= sizeOf(entry)
-      if (entry.isClearing) slot.cleared?.unlink()
+      if (entry.isTombstone) slot.cleared?.unlink()
     }
   }
 
   #makeRoom(): void {
     const { bytes } = this.#retention
-    const { confirmed, spare } = this.#clearings
-    while (confirmed.first !== undefined && this.bytes > CLEARINGS_SHARE * bytes)
+    const { confirmed, spare } = this.#tombstones
+    while (confirmed.first !== undefined && this.bytes > TOMBSTONES_SHARE * bytes)
       this.#removeFirst(confirmed.first)
     while (spare.first !== undefined && this.bytes > bytes) this.#removeFirst(spare.first)
     while (this.bytes > bytes) {

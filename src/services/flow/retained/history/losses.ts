@@ -10,7 +10,10 @@ import type { Shared } from '../shared.ts'
 import type { Entry } from './entry.ts'
 import type { Cause, History, Retention } from './history.ts'
 
-/** Two messages that are published within this time count as concurrent, because fetches round their ages. */
+/**
+ * Two messages that are published within this time count as concurrent, because fetches round their
+ * ages.
+ */
 const CONCURRENT_MS = 100
 /**
  * The kinds of warnings given in simulations, by topic. All nodes share them, because a search
@@ -52,9 +55,9 @@ export class Losses {
     this.#counted.size = size
   }
 
-  evicted({ subject, isClearing }: Entry, isTooLarge: boolean): void {
+  evicted({ subject, isTombstone }: Entry, isTooLarge: boolean): void {
     this.#tallies?.add('evicted', this.#definition.name)
-    const what = `${isClearing ? 'the clearing' : 'a message'} of subject "${subject}"`
+    const what = `${isTombstone ? 'the clearing' : 'a message'} of subject "${subject}"`
     const limit = `retainBytes (${this.#retention.bytes})`
     const problem = isTooLarge
       ? `cannot retain ${what}, which alone exceeds ${limit}`
@@ -64,7 +67,7 @@ export class Losses {
 
   /** Notes that an entry is no longer the last one of its subject. */
   replaced(former: Entry, last: Entry | undefined, cause: Cause): void {
-    if (cause === 'expired' && !former.isClearing && this.#definition.retainMs === undefined) {
+    if (cause === 'expired' && !former.isTombstone && this.#definition.retainMs === undefined) {
       const problem = `has dropped the only value of subject "${former.subject}" after the default of 24 hours`
       this.#warn('age', `${problem}: set retainMs to Infinity, or to the age that you want`)
     }

@@ -25,7 +25,10 @@ interface Reader {
   told: string | undefined
 }
 
-/** The map of one pattern. Its values change with the history at once, and its subscribers are told later. */
+/**
+ * The map of one pattern. Its values change with the history at once, and its subscribers are told
+ * later.
+ */
 export class MapView implements Watcher {
   readonly values = new Map<string, unknown>()
   readonly rejected = new Set<string>()
@@ -40,7 +43,9 @@ export class MapView implements Watcher {
   /** How often `rejected` has changed. */
   #rejections = 0
 
-  /** Begins to watch the topic. @throws ClusterError `OVERLOADED` if the node has too many records */
+  /**
+   * Begins to watch the topic. @throws ClusterError `OVERLOADED` if the node has too many records
+   */
   constructor(
     topic: RetainedTopic,
     pattern: string,
@@ -108,7 +113,7 @@ export class MapView implements Watcher {
   }
 
   #changeOf(subject: string, last: Entry | undefined, cause: Cause): RetainedChange {
-    if (last === undefined || last.isClearing)
+    if (last === undefined || last.isTombstone)
       return { type: 'remove', subject, reason: cause === 'added' ? 'cleared' : cause }
     const { shared } = this.#topic
     const msg = valueIn(fieldsOf(shared.flow.mesh.codec, last.cell))

@@ -154,7 +154,7 @@ export class Exchange {
       cell &&
       entryOf({ pid, incarnation }, tryFieldsOf(codec, cell, false), cell, slicer.nowMs - ageMs)
     if (entry !== undefined && entry.stamp > 0)
-      this.#onEntry(entry.isClearing ? { ...entry, isFetched: true } : entry)
+      this.#onEntry(entry.isTombstone ? { ...entry, isFetched: true } : entry)
     else this.#mesh.listen().badMessage(sender, 'a retained message is malformed')
   }
 }
