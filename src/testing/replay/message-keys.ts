@@ -1,7 +1,7 @@
 /** Turns the values of a message into keys that are equal if the application has sent the same. */
 import { type Bytes, CellCodec } from '../../services/flow/association/cells.ts'
 import { MESSAGE, type Message, tryDecode } from '../../services/flow/association/packet.ts'
-import { FETCH } from '../../services/flow/retained/rounds/fetch.ts'
+import { FETCH } from '../../services/flow/retained/fetching/fetch.ts'
 import { serviceId } from '../../services/flow/streams/shared/service-id.ts'
 import { tryFieldsOf, withoutStamps } from '../../services/flow/topics/topic-cell.ts'
 import type { Recording } from '../../node/recording/recording.ts'

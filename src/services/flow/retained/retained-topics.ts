@@ -29,8 +29,8 @@ import {
   differing,
   entriesOfAll,
   sumsIn,
-} from './rounds/fetch.ts'
-import { queuedSince } from './rounds/under-way.ts'
+} from './fetching/fetch.ts'
+import { queuedSince } from './fetching/under-way.ts'
 import type { Shared } from './shared.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20

@@ -4,15 +4,15 @@
  * A receipt for the message would not do: a follower may buffer it behind a gap, or get it by a
  * fetch after a drop. So this node fetches the subject from each follower's history, until that has
  * the write or a later one. This needs nothing new of the follower. All waiting writes share one
- * exchange per follower at a time, so that they do not use up the streams that rounds need.
+ * exchange per follower at a time, so that they do not use up the streams that fetch rounds need.
  */
 import { Observable, type Subscriber, onErrorResumeNext } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import { RESET_MS } from '../tuning.ts'
 import { type Entry, type Origin, type Stamped, compareEntries } from './history/entry.ts'
-import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
-import type { Keepers } from './rounds/keepers.ts'
+import { Exchange, type ExchangeHost } from './fetching/exchange.ts'
+import type { Keepers } from './fetching/keepers.ts'
 import type { UpkeepHost } from './upkeep.ts'
 
 /**
@@ -36,7 +36,7 @@ export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | '
    * Returns the stamp of this node's latest write of a subject; undefined if that is not retained.
    */
   ownStampOf(subject: string): number | undefined
-  /** Adds an entry to the history that was fetched outside a round. */
+  /** Adds an entry to the history that was fetched outside a fetch round. */
   keep(entry: Entry): void
 }
 

@@ -7,9 +7,9 @@ import type { Feed } from './feeds/feed.ts'
 import { type Entry, compareEntries } from './history/entry.ts'
 import type { History, Retention } from './history/history.ts'
 import type { Losses } from './history/losses.ts'
-import { Exchange, type ExchangeHost } from './rounds/exchange.ts'
-import type { Keepers } from './rounds/keepers.ts'
-import type { Rechecks } from './rounds/rechecks.ts'
+import { Exchange, type ExchangeHost } from './fetching/exchange.ts'
+import type { Keepers } from './fetching/keepers.ts'
+import type { Rechecks } from './fetching/rechecks.ts'
 import type { Shared } from './shared.ts'
 
 const SWEEP_MS = 10_000

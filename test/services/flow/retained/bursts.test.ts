@@ -251,7 +251,7 @@ describe('a publisher that is cut off before it is known', () => {
   })
 })
 
-it("a round reads a node's backlog once, however many scripts have had its pid", () => {
+it("a fetch round reads a node's backlog once, however many scripts have had its pid", () => {
   cluster((on, world) => {
     const { listen, publish } = toolsOf(on, world)
     listen(2)

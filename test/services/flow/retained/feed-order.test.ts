@@ -40,15 +40,15 @@ function loading(limits?: Partial<Retention>, clock = 0) {
 function loaded(limits?: Partial<Retention>, clock = 0) {
   const all = loading(limits)
   all.finish([], { 2: clock, 3: clock })
-  expect([all.listener.take(), all.feed.needsRound]).toEqual(['ready', false])
+  expect([all.listener.take(), all.feed.needsFetchRound]).toEqual(['ready', false])
   return all
 }
 
-describe('the first round', () => {
+describe('the first fetch round', () => {
   it('is replayed, followed by ready and by what has come live meanwhile, once', () => {
     const { feed, listener, finish, receive } = loading()
     receive(entry(2, 3, 2), entry(2, 0), entry(2, 5, 4))
-    expect([listener.take(), feed.needsRound, feed.targets.wanted.size]).toEqual(['', true, 0])
+    expect([listener.take(), feed.needsFetchRound, feed.targets.wanted.size]).toEqual(['', true, 0])
     const fetched = [1, 2, 3, 4, 5, 6, 7].map((stamp) => entry(2, stamp, stamp - 1))
     expect(finish(fetched, { 2: 7 })).toBe(false)
     expect(listener.take()).toBe('(1) (2) ready 3 0 4 5 6 7')
@@ -105,30 +105,30 @@ describe('a live entry', () => {
     ])
   })
 
-  it('follows one from before the first round without a fetch or a report', () => {
+  it('follows one from before the first fetch round without a fetch or a report', () => {
     const { feed, listener, receive } = loaded({}, 5)
     receive(entry(2, 6, 5))
-    expect([listener.take(), feed.needsRound]).toEqual(['6', false])
+    expect([listener.take(), feed.needsFetchRound]).toEqual(['6', false])
   })
 
-  it('behind a gap holds up its publisher only, until a round has filled the gap', () => {
+  it('behind a gap holds up its publisher only, until a fetch round has filled the gap', () => {
     const { feed, state, listener, finish, receive } = loaded()
     receive(entry(2, 3, 2), entry(2, 0), entry(3, 4), entry(2, 5, 0, { subject: 'b' }))
     expect([listener.take(), [...feed.targets.wanted], state.scheduled]).toEqual(['4', [2], 1])
     feed.targets.wanted.clear()
-    expect(feed.needsRound).toBe(true)
+    expect(feed.needsFetchRound).toBe(true)
     const fetched = [entry(2, 2), entry(2, 3, 2), entry(2, 4, 3), entry(2, 6, 4), entry(2, 7, 6)]
     expect(finish(fetched, { 2: 7 })).toBe(true)
-    expect([listener.take(), feed.needsRound]).toEqual(['(2) 3 0 (4) 5 (6) (7)', false])
+    expect([listener.take(), feed.needsFetchRound]).toEqual(['(2) 3 0 (4) 5 (6) (7)', false])
   })
 
-  it('behind a gap that no round fills follows a report, and brings others nothing', () => {
+  it('behind a gap that no fetch round fills follows a report, and brings others nothing', () => {
     const { listener, finish, receive } = loaded()
     receive(entry(2, 3, 2))
     expect([finish([], { 2: 3 }), listener.take()]).toEqual([false, 'lost:2 3'])
   })
 
-  it('is buffered again if the round has not asked its publisher', () => {
+  it('is buffered again if the fetch round has not asked its publisher', () => {
     const { feed, listener, finish, receive } = loaded()
     receive(entry(2, 3, 2))
     finish([], { 3: 3 })
@@ -149,7 +149,7 @@ describe('a live entry', () => {
     ['a node that retains nothing', entry(4, 0), [], false],
     ['this node', entry(1, 1), [], false],
   ])(
-    'that %s has sent during the first round is announced if nobody else supplies it',
+    'that %s has sent during the first fetch round is announced if nobody else supplies it',
     (_, live, failed, isOrphan) => {
       const { finish, receive } = loading()
       receive(live)
@@ -160,7 +160,7 @@ describe('a live entry', () => {
   it('of this node never waits for a fetch', () => {
     const { feed, listener, receive } = loaded()
     receive(entry(1, 3, 2))
-    expect([listener.take(), feed.needsRound]).toEqual(['lost:1 3', false])
+    expect([listener.take(), feed.needsFetchRound]).toEqual(['lost:1 3', false])
   })
 })
 

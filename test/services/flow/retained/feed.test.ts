@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { Incarnation } from '../../../../src/common/model/envelope.ts'
 import { Feed } from '../../../../src/services/flow/retained/feeds/feed.ts'
-import type { Round } from '../../../../src/services/flow/retained/feeds/progress.ts'
+import type { FetchRound } from '../../../../src/services/flow/retained/feeds/progress.ts'
 import { History } from '../../../../src/services/flow/retained/history/history.ts'
 
 const [OWN, FORMER, NEXT] = ['own', 'former', 'next'] as [Incarnation, Incarnation, Incarnation]
@@ -28,12 +28,12 @@ it.each<[string, [number, Incarnation][]]>([
     '>',
     0,
   )
-  const nothing: Round = { entries: [], clocks: new Map(), asked: new Set(), failed: new Set() }
+  const nothing: FetchRound = { entries: [], clocks: new Map(), asked: new Set(), failed: new Set() }
   feed.finish(nothing)
   const cell = { memory: new Uint8Array(1), start: 0, end: 1 }
   feed.receive({ pid: 2, incarnation: FORMER, subject: 'a', stamp: 9, previous: 8, isTombstone: false, bornMs: 0, cell })
   expect([[...feed.targets.wanted], emitted]).toEqual([[2], []])
   feed.targets.wanted.clear()
   feed.finish({ ...nothing, asked: new Set([2]), clocks: new Map([[NEXT, 20]]) })
-  expect([feed.needsRound, emitted]).toEqual([false, [9]])
+  expect([feed.needsFetchRound, emitted]).toEqual([false, [9]])
 })

@@ -11,7 +11,7 @@ import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Feed } from '../feeds/feed.ts'
 import type { Origin } from '../history/entry.ts'
-import type { Keepers, Leave } from '../rounds/keepers.ts'
+import type { Keepers, Leave } from '../fetching/keepers.ts'
 import type { UpkeepHost } from '../upkeep.ts'
 
 /**

@@ -14,7 +14,7 @@ import { FEATURE, MESSAGE } from '../../association/packet.ts'
 import type { Flow } from '../../flow.ts'
 import type { FeedHost } from '../feeds/feed.ts'
 import type { Origin } from '../history/entry.ts'
-import { KEEPERS } from '../rounds/fetch.ts'
+import { KEEPERS } from '../fetching/fetch.ts'
 
 /**
  * How often a closing node checks whether a handover is still pending. Small beside any

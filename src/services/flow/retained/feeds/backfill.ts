@@ -1,5 +1,6 @@
 /**
- * Places the entries that a round has fetched around the live entries that were buffered meanwhile.
+ * Places the entries that a fetch round has fetched around the live entries that were buffered
+ * meanwhile.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Entry } from '../history/entry.ts'

@@ -4,12 +4,12 @@
  * Live entries can have gaps: a publisher's queue may overflow, and a new feed has missed all
  * earlier ones. A fetch fills a gap, but it takes time, and its answer overlaps with what has come
  * live meanwhile. Emitting both as they arrive would repeat and reorder entries. So the feed keeps
- * a publisher's live entries in a *reorder buffer* from a gap on, and a round sorts the fetched
- * ones in between. To *pass* an entry is to add it to the history and emit it, unless the feed's
- * watermarks show that it has passed before.
+ * a publisher's live entries in a *reorder buffer* from a gap on, and a fetch round sorts the
+ * fetched ones in between. To *pass* an entry is to add it to the history and emit it, unless the
+ * feed's watermarks show that it has passed before.
  *
- *     loading ── first round, or copy of a wider feed ──▶ live ── gap, or news ──▶ catching-up
- *                                                          ▲────────── round ──────────┘
+ *     loading ── first fetch round, or copy ──▶ live ── gap, or new entries ──▶ catching-up
+ *                of a wider feed                 ▲─────────── fetch round ───────────┘
  *
  * While a publisher is out of reach, its order holds only within each subject. With `retain: 1`, a
  * message older than an emitted one is skipped.
@@ -22,10 +22,10 @@ import { type Entry, sizeOf } from '../history/entry.ts'
 import type { History } from '../history/history.ts'
 import { Backfill } from './backfill.ts'
 import { FeedListeners, type ListenersHost } from './feed-listeners.ts'
-import { FetchTargets, type RoundState, type TargetsHost } from './fetch-targets.ts'
+import { FetchTargets, type FetchRoundState, type TargetsHost } from './fetch-targets.ts'
 import { Watermarks } from './watermarks.ts'
 import { PrefetchedEntries } from './prefetched-entries.ts'
-import { Progress, type Round, isOutOfReach } from './progress.ts'
+import { Progress, type FetchRound, isOutOfReach } from './progress.ts'
 
 /** What a feed needs of its topic. */
 export interface FeedHost extends ListenersHost, TargetsHost {
@@ -37,14 +37,14 @@ export interface FeedHost extends ListenersHost, TargetsHost {
   readonly everPrefetched: WeakSet<Entry>
   /** Returns the retained entries that match, in their order. */
   entriesOf(pattern: string): readonly Entry[]
-  /** Starts a round for the feed soon, unless the feed is in one. */
+  /** Starts a fetch round for the feed soon, unless the feed is in one. */
   schedule(feed: Feed): void
 }
 
 /**
- * - `loading`: all entries and new listeners are buffered until the first round has ended.
+ * - `loading`: all entries and new listeners are buffered until the first fetch round has ended.
  * - `live`: each entry passes as it arrives.
- * - `catching-up`: a round is due or running. Only the entries of publishers with a gap are
+ * - `catching-up`: a fetch round is due or running. Only the entries of publishers with a gap are
  *   buffered.
  */
 type FeedState = 'loading' | 'live' | 'catching-up'
@@ -63,8 +63,8 @@ export class Feed {
   readonly targets: FetchTargets
   readonly listeners: FeedListeners
   /**
-   * Whether the feed has had its first round, or was copied. Until then, it has no listener and no
-   * watermark.
+   * Whether the feed has had its first fetch round, or was copied. Until then, it has no listener
+   * and no watermark.
    */
   #isLoaded = false
   readonly #host: FeedHost
@@ -81,8 +81,8 @@ export class Feed {
    */
   readonly #openedAt: number
   /**
-   * The publishers whose live entries are buffered, because an earlier one is missing. Each round
-   * empties the set.
+   * The publishers whose live entries are buffered, because an earlier one is missing. Each fetch
+   * round empties the set.
    */
   readonly #gaps = new Set<Pid>()
   /**
@@ -104,14 +104,14 @@ export class Feed {
 
   get state(): FeedState {
     if (!this.#isLoaded) return 'loading'
-    return this.needsRound || this.targets.isInRound ? 'catching-up' : 'live'
+    return this.needsFetchRound || this.targets.isInFetchRound ? 'catching-up' : 'live'
   }
 
-  get needsRound(): boolean {
+  get needsFetchRound(): boolean {
     return !this.#isLoaded || this.targets.wanted.size + this.#gaps.size > 0
   }
 
-  /** The retained entries that have come live, and wait for a round. */
+  /** The retained entries that have come live, and wait for a fetch round. */
   get bufferedEntries(): Entry[] {
     return entriesAmong(this.#reorderBuffer).filter(({ stamp }) => stamp > 0)
   }
@@ -130,7 +130,10 @@ export class Feed {
     )
   }
 
-  /** Loads without a round, by copying the matching part of a loaded feed that covers this one. */
+  /**
+   * Loads without a fetch round, by copying the matching part of a loaded feed that covers this
+   * one.
+   */
   copyFrom(wider: Feed): void {
     const tokens = this.pattern.split('.')
     this.#isLoaded = true
@@ -187,7 +190,7 @@ export class Feed {
 
   /**
    * Reports a gap in a publisher's live entries to the listeners, and buffers its later ones for a
-   * round.
+   * fetch round.
    */
   interrupted(gap: Missed): void {
     const { pid } = gap
@@ -221,49 +224,51 @@ export class Feed {
   }
 
   /**
-   * Ends a round: passes the fetched and the buffered entries in order, and prefetches those that
-   * are under way.
+   * Ends a fetch round: passes the fetched and the buffered entries in order, and prefetches those
+   * that are under way.
    *
    * @returns whether other keepers may lack some of these entries, so that this node must announce
    *   them
    */
-  finish(round: Round): boolean {
+  finish(fetchRound: FetchRound): boolean {
     const isFirst = !this.#isLoaded
     const { bufferedEntries } = this
     const buffered = this.#drainReorderBuffer()
     const progress = this.#progress
     const informed = new Set(progress.fetched.keys())
-    const limits = progress.limitsOf(round, bufferedEntries, this.#prefetched.entries.keys())
+    const limits = progress.limitsOf(fetchRound, bufferedEntries, this.#prefetched.entries.keys())
     const isPrefetched = ({ incarnation, stamp }: Entry): boolean =>
       stamp > (limits.get(incarnation) ?? stamp)
-    for (const entry of round.entries) if (isPrefetched(entry)) this.#host.everPrefetched.add(entry)
+    for (const entry of fetchRound.entries)
+      if (isPrefetched(entry)) this.#host.everPrefetched.add(entry)
     const live = isFirst ? this.#skipBacklogs(bufferedEntries, limits) : bufferedEntries
-    progress.advance(round, bufferedEntries)
-    const fetched = round.entries.filter((entry) => !progress.comesLive(entry))
+    progress.advance(fetchRound, bufferedEntries)
+    const fetched = fetchRound.entries.filter((entry) => !progress.comesLive(entry))
     progress.limitTo(limits)
     const due = fetched.filter((entry) => !isPrefetched(entry))
-    const hasPassed = this.#passInOrder(round, new Backfill(due, live), buffered, isFirst)
+    const hasPassed = this.#passInOrder(fetchRound, new Backfill(due, live), buffered, isFirst)
     const hasNews = this.#keepPrefetched(fetched.filter(isPrefetched), informed) || hasPassed
     const isUnderWay = (entry: Entry): boolean => isPrefetched(entry) || progress.comesLive(entry)
-    for (const pid of this.#prefetched.lostPublishers(round.entries, isUnderWay))
+    for (const pid of this.#prefetched.lostPublishers(fetchRound.entries, isUnderWay))
       this.listeners.report({ pid, reason: 'lost' })
     this.#prunePrefetched(isUnderWay)
-    // What a first round brings needs no announcement, because others can fetch it from the same
-    // keepers, unless one of those has left.
-    const hasLostSource = [...round.asked].some((pid) => !this.#host.keepers.has(pid))
+    // What a first fetch round brings needs no announcement, because others can fetch it from the
+    // same keepers, unless one of those has left.
+    const hasLostSource = [...fetchRound.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNews && (!isFirst || hasLostSource)) return true
-    return bufferedEntries.some((entry) => this.#isOrphan(round, entry))
+    return bufferedEntries.some((entry) => this.#isOrphan(fetchRound, entry))
   }
 
   /** For tests: names each invariant of the fields that does not hold. */
-  *violations(round: RoundState): Iterable<string> {
+  *violations(fetchRound: FetchRoundState): Iterable<string> {
     const { history, retention } = this.#host
     const [buffered, withWatermark] = [entriesAmong(this.#reorderBuffer), this.#watermarks.subjects]
     const sizes = buffered.map(sizeOf)
     const stamps = new Map<Incarnation, number>()
-    yield* this.targets.violations(round)
+    yield* this.targets.violations(fetchRound)
     yield* this.listeners.violations(this.#isLoaded)
-    if (round === 'none' && this.#isLoaded && this.needsRound) yield 'its round is not due'
+    if (fetchRound === 'none' && this.#isLoaded && this.needsFetchRound)
+      yield 'its round is not due'
     if (!this.#isLoaded && withWatermark.length > 0) yield 'it passes while loading'
     if (!withWatermark.every((subject) => history.has(subject))) yield 'a mark has no subject'
     if (this.#isLoaded && this.#gaps.size === 0 && this.#reorderBuffer.length > 0)
@@ -282,7 +287,7 @@ export class Feed {
     return !this.#isLoaded || this.#gaps.has(pid)
   }
 
-  /** Stops buffering live entries, at the end of a round. @returns what was in the buffer */
+  /** Stops buffering live entries, at the end of a fetch round. @returns what was in the buffer */
   #drainReorderBuffer(): Buffered[] {
     this.#isLoaded = true
     this.targets.end()
@@ -292,10 +297,10 @@ export class Feed {
   }
 
   /**
-   * Lets a first round pass the entries that are still under way, so that the first replay does not
-   * wait for a publisher's queue. It does so by deleting their `limits`. A publisher keeps its
-   * limit only if its first buffered entry is later than the feed's opening, since the listeners
-   * then get all the rest live.
+   * Lets a first fetch round pass the entries that are still under way, so that the first replay
+   * does not wait for a publisher's queue. It does so by deleting their `limits`. A publisher keeps
+   * its limit only if its first buffered entry is later than the feed's opening, since the
+   * listeners then get all the rest live.
    *
    * @returns the buffered entries, without those that the replay supersedes
    */
@@ -317,7 +322,8 @@ export class Feed {
    * Adds prefetched entries to the history, and so to maps, while the running listeners go on
    * waiting for them.
    *
-   * @param informed the publishers that have answered in an earlier round, and so knew the pattern
+   * @param informed the publishers that have answered in an earlier fetch round, and so knew the
+   * pattern
    * @returns whether a subject has a new last entry
    */
   #keepPrefetched(entries: readonly Entry[], informed: ReadonlySet<Incarnation>): boolean {
@@ -358,9 +364,14 @@ export class Feed {
   /**
    * Passes the fetched entries and the items of the reorder buffer, each in its place.
    *
-   * @returns whether the round has brought an entry that had not passed before
+   * @returns whether the fetch round has brought an entry that had not passed before
    */
-  #passInOrder(round: Round, backfill: Backfill, buffered: Buffered[], isFirst: boolean): boolean {
+  #passInOrder(
+    fetchRound: FetchRound,
+    backfill: Backfill,
+    buffered: Buffered[],
+    isFirst: boolean,
+  ): boolean {
     let hasNews = false
     const pass = (entries: Iterable<Entry>, isReplayed: boolean): void => {
       for (const entry of entries) if (this.#pass(entry, isReplayed)) hasNews = true
@@ -369,12 +380,12 @@ export class Feed {
     for (const step of buffered) {
       if (typeof step === 'function') step()
       else {
-        // The fetched entries between buffered ones count as replayed, except in the first round.
-        // There they were published after the listeners had subscribed.
+        // The fetched entries between buffered ones count as replayed, except in the first fetch
+        // round. There they were published after the listeners had subscribed.
         pass(backfill.takeBefore(step), !isFirst)
         // An entry of a publisher that is out of reach passes at once, as replayed, because other
         // nodes may already have supplied later ones.
-        if (step.stamp > 0 && isOutOfReach(round, step)) pass([step], true)
+        if (step.stamp > 0 && isOutOfReach(fetchRound, step)) pass([step], true)
         else this.receive(step)
       }
     }
@@ -383,10 +394,10 @@ export class Feed {
   }
 
   /** Returns whether other nodes cannot fetch an entry from its publisher. */
-  #isOrphan(round: Round, entry: Entry): boolean {
+  #isOrphan(fetchRound: FetchRound, entry: Entry): boolean {
     const { keepers, self } = this.#host
     if (entry.pid === self.pid) return false
-    return isOutOfReach(round, entry) || keepers.get(entry.pid) !== entry.incarnation
+    return isOutOfReach(fetchRound, entry) || keepers.get(entry.pid) !== entry.incarnation
   }
 
   /**

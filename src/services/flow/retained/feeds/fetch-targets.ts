@@ -12,8 +12,8 @@ import type { Missed } from '../../topics/topic-carrier.ts'
 import type { Origin } from '../history/entry.ts'
 import type { Progress } from './progress.ts'
 
-/** Whether a feed is in a round, waits for its next one, or neither. */
-export type RoundState = 'none' | 'due' | 'running'
+/** Whether a feed is in a fetch round, waits for its next one, or neither. */
+export type FetchRoundState = 'none' | 'due' | 'running'
 
 /** What the fetch targets need of their topic. */
 export interface TargetsHost {
@@ -22,14 +22,16 @@ export interface TargetsHost {
   readonly keepers: ReadonlyMap<Pid, Incarnation>
 }
 
-/** Says whom the next round of a feed asks, and whose answer the feed still awaits. */
+/** Says whom the next fetch round of a feed asks, and whose answer the feed still awaits. */
 export class FetchTargets {
-  /** The nodes that the next round asks. While there are any, a round is due or running. */
+  /**
+   * The nodes that the next fetch round asks. While there are any, a fetch round is due or running.
+   */
   readonly wanted = new Set<Pid>()
   /**
    * The keepers of which `whenShared` has added an entry to the history, without giving it to this
-   * feed. If one of them leaves, the feed needs a round even after a farewell, or it might never
-   * emit that entry.
+   * feed. If one of them leaves, the feed needs a fetch round even after a farewell, or it might
+   * never emit that entry.
    */
   readonly repairsOnLeave = new Set<Pid>()
   /**
@@ -37,20 +39,25 @@ export class FetchTargets {
    */
   readonly #rechecked = new Set<Pid>()
   /**
-   * The nodes that the running round asks. The set is defined exactly while the feed is in a round.
+   * The nodes that the running fetch round asks. The set is defined exactly while the feed is in a
+   * fetch round.
    */
   #asked: ReadonlySet<Pid> | undefined
   readonly #host: TargetsHost
   readonly #progress: Pick<Progress, 'silent'>
-  readonly #scheduleRound: () => void
+  readonly #scheduleFetchRound: () => void
 
-  constructor(host: TargetsHost, progress: Pick<Progress, 'silent'>, scheduleRound: () => void) {
+  constructor(
+    host: TargetsHost,
+    progress: Pick<Progress, 'silent'>,
+    scheduleFetchRound: () => void,
+  ) {
     this.#host = host
     this.#progress = progress
-    this.#scheduleRound = scheduleRound
+    this.#scheduleFetchRound = scheduleFetchRound
   }
 
-  get isInRound(): boolean {
+  get isInFetchRound(): boolean {
     return this.#asked !== undefined
   }
 
@@ -76,25 +83,26 @@ export class FetchTargets {
   }
 
   /**
-   * Makes the next round ask a node. With this node's own pid, the round only reads the local
-   * history.
+   * Makes the next fetch round ask a node. With this node's own pid, the fetch round only reads the
+   * local history.
    */
   want(pid: Pid): void {
     this.#rechecked.delete(pid)
     this.wanted.add(pid)
-    this.#scheduleRound()
+    this.#scheduleFetchRound()
   }
 
   /**
-   * Schedules a round for a reported gap. A lost publisher is asked only if it is still a keeper.
+   * Schedules a fetch round for a reported gap. A lost publisher is asked only if it is still a
+   * keeper.
    */
   interrupted({ pid, reason }: Missed): void {
     if (this.#host.keepers.has(pid) || reason === 'dropped') this.wanted.add(pid)
     this.#rechecked.delete(pid)
-    this.#scheduleRound()
+    this.#scheduleFetchRound()
   }
 
-  /** Makes the next round ask a node whether prefetched entries will still come live. */
+  /** Makes the next fetch round ask a node whether prefetched entries will still come live. */
   recheck(pid: Pid): void {
     if (this.awaits(pid)) return
     this.want(pid)
@@ -102,11 +110,12 @@ export class FetchTargets {
   }
 
   /**
-   * Returns the other nodes that a round would ask now, ascending. A first round asks all keepers.
+   * Returns the other nodes that a fetch round would ask now, ascending. A first fetch round asks
+   * all keepers.
    */
-  toAsk(isFirstRound: boolean): Pid[] {
+  toAsk(isFirstFetchRound: boolean): Pid[] {
     const { keepers, self } = this.#host
-    const pids = isFirstRound ? new Set([...keepers.keys(), ...this.wanted]) : this.wanted
+    const pids = isFirstFetchRound ? new Set([...keepers.keys(), ...this.wanted]) : this.wanted
     return [...pids].filter((pid) => pid !== self.pid).sort((one, other) => one - other)
   }
 
@@ -120,7 +129,7 @@ export class FetchTargets {
   }
 
   /** For tests: names each invariant of the fields that does not hold. */
-  *violations(round: RoundState): Iterable<string> {
-    if ((round === 'running') !== this.isInRound) yield 'it asks outside a round'
+  *violations(fetchRound: FetchRoundState): Iterable<string> {
+    if ((fetchRound === 'running') !== this.isInFetchRound) yield 'it asks outside a round'
   }
 }

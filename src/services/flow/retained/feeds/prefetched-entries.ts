@@ -4,7 +4,7 @@
  * A fetch passes the queues in which a publisher's live entries wait. If a feed emitted what it
  * brings, running listeners would have to skip all those. If the feed ignored it, maps would lag by
  * the whole queue. So these entries go to the history alone, and the feed remembers them until they
- * have come live, or a later round finds that they will not.
+ * have come live, or a later fetch round finds that they will not.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'

@@ -9,21 +9,23 @@ import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Entry, Origin } from '../history/entry.ts'
 
-/** What one round of fetches has brought. */
-export interface Round {
+/** What one fetch round has brought. */
+export interface FetchRound {
   /** The fetched entries, merged with those of this node's history, in their order. */
   readonly entries: readonly Entry[]
   /** By process that has answered, its logical clock at the time of its snapshot. */
   readonly clocks: ReadonlyMap<Incarnation, number>
-  /** The nodes that the round has asked. Those that have not answered are also in `failed`. */
+  /**
+   * The nodes that the fetch round has asked. Those that have not answered are also in `failed`.
+   */
   readonly asked: ReadonlySet<Pid>
   readonly failed: ReadonlySet<Pid>
   /** Returns the stamp from which a publisher's entries may still be on their way, or Infinity. */
   liveFrom?(origin: Origin): number
 }
 
-/** Returns whether a round has found a publisher silent, or replaced by another process. */
-export function isOutOfReach({ asked, clocks }: Round, { pid, incarnation }: Origin): boolean {
+/** Returns whether a fetch round has found a publisher silent, or replaced by another process. */
+export function isOutOfReach({ asked, clocks }: FetchRound, { pid, incarnation }: Origin): boolean {
   return asked.has(pid) && !clocks.has(incarnation)
 }
 
@@ -37,10 +39,10 @@ export class Progress {
    */
   fetched = new Map<Incarnation, number>()
   /**
-   * By publisher, its clock in the first round. Older entries precede the feed, so lacking one is
-   * no gap.
+   * By publisher, its clock in the first fetch round. Older entries precede the feed, so lacking
+   * one is no gap.
    */
-  began: Round['clocks'] | undefined
+  began: FetchRound['clocks'] | undefined
   readonly #self: Origin
   /** This node's clock when the feed opened. */
   readonly #ownClock: number
@@ -65,22 +67,22 @@ export class Progress {
   }
 
   /**
-   * Returns the highest stamp that a round may pass, for each publisher that still has entries
-   * under way.
+   * Returns the highest stamp that a fetch round may pass, for each publisher that still has
+   * entries under way.
    */
   limitsOf(
-    round: Round,
+    fetchRound: FetchRound,
     buffered: readonly Entry[],
     prefetched: Iterable<Entry>,
   ): Map<Incarnation, number> {
     const origins = new Map([...this.#keepers].map(([pid, incarnation]) => [incarnation, pid]))
-    for (const { pid, incarnation } of [...round.entries, ...prefetched])
+    for (const { pid, incarnation } of [...fetchRound.entries, ...prefetched])
       origins.set(incarnation, pid)
     origins.delete(this.#self.incarnation)
     const arrived = new Map(buffered.map(({ incarnation, stamp }) => [incarnation, stamp]))
     const limits = new Map<Incarnation, number>()
     for (const [incarnation, pid] of origins) {
-      const from = round.liveFrom?.({ pid, incarnation }) ?? Infinity
+      const from = fetchRound.liveFrom?.({ pid, incarnation }) ?? Infinity
       const reached = Math.max(arrived.get(incarnation) ?? 0, this.fetched.get(incarnation) ?? 0)
       if (from < Infinity) limits.set(incarnation, Math.max(from - 1, reached))
     }
@@ -89,7 +91,7 @@ export class Progress {
 
   /**
    * Counts each publisher's entries as fetched only up to its limit, the last stamp before those
-   * that are under way. So later rounds also leave the rest to come live.
+   * that are under way. So later fetch rounds also leave the rest to come live.
    */
   limitTo(limits: ReadonlyMap<Incarnation, number>): void {
     for (const [incarnation, clock] of this.fetched)
@@ -97,31 +99,31 @@ export class Progress {
   }
 
   /**
-   * Records who has answered in a round, and with which clock.
+   * Records who has answered in a fetch round, and with which clock.
    *
-   * @param buffered the live entries that have waited for the round
+   * @param buffered the live entries that have waited for the fetch round
    */
-  advance(round: Round, buffered: readonly Entry[]): void {
+  advance(fetchRound: FetchRound, buffered: readonly Entry[]): void {
     const { fetched, silent, running } = this
     const isFirst = this.began === undefined
     this.began ??= new Map([
       // For a publisher that has closed without an answer, the feed begins with its first live
       // entry.
       ...buffered.toReversed().map(({ incarnation, stamp }) => [incarnation, stamp] as const),
-      ...round.clocks,
+      ...fetchRound.clocks,
       [this.#self.incarnation, this.#ownClock],
     ])
     for (const known of fetched.keys()) if (!running.has(known)) fetched.delete(known)
-    for (const [incarnation, clock] of round.clocks) fetched.set(incarnation, clock)
+    for (const [incarnation, clock] of fetchRound.clocks) fetched.set(incarnation, clock)
     for (const entry of buffered) {
-      const hasLeft = isFirst && !round.asked.has(entry.pid) && !running.has(entry.incarnation)
-      if (hasLeft || isOutOfReach(round, entry)) fetched.set(entry.incarnation, entry.stamp)
+      const hasLeft = isFirst && !fetchRound.asked.has(entry.pid) && !running.has(entry.incarnation)
+      if (hasLeft || isOutOfReach(fetchRound, entry)) fetched.set(entry.incarnation, entry.stamp)
     }
     for (const pid of silent) {
       const incarnation = this.#keepers.get(pid)
-      if (incarnation === undefined || round.clocks.has(incarnation)) silent.delete(pid)
+      if (incarnation === undefined || fetchRound.clocks.has(incarnation)) silent.delete(pid)
     }
-    for (const pid of round.failed) silent.add(pid)
+    for (const pid of fetchRound.failed) silent.add(pid)
   }
 
   /**

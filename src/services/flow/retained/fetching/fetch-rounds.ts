@@ -1,9 +1,9 @@
 /**
- * Decides when the feeds of one topic fetch, and runs their rounds.
+ * Decides when the feeds of one topic fetch, and runs their fetch rounds (anti-entropy).
  *
  * One lost publisher interrupts all feeds at once, and a node may have thousands. A fetch for each
- * would flood the keepers. So the feeds that want the same nodes share a round, which asks each of
- * those nodes once for all their patterns.
+ * would flood the keepers. So the feeds that want the same nodes share a fetch round, which asks
+ * each of those nodes once for all their patterns.
  */
 import { Subject, Subscription, from, mergeMap, timer } from 'rxjs'
 import { messageOf } from '../../../../common/base/thrown-text.ts'
@@ -11,7 +11,7 @@ import { isClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import type { Feed, FeedHost } from '../feeds/feed.ts'
-import type { RoundState } from '../feeds/fetch-targets.ts'
+import type { FetchRoundState } from '../feeds/fetch-targets.ts'
 import type { Entry, Origin } from '../history/entry.ts'
 import { History } from '../history/history.ts'
 import type { Losses } from '../history/losses.ts'
@@ -21,15 +21,15 @@ import { fetchOneCopy, outcomeOf } from './one-copy.ts'
 import type { Rechecks } from './rechecks.ts'
 
 /**
- * The most rounds that run at a time. It bounds their memory, since each may hold `retainBytes` of
- * answers.
+ * The most fetch rounds that run at a time. It bounds their memory, since each may hold
+ * `retainBytes` of answers.
  */
-const ROUNDS_MAX = 32
+const FETCH_ROUNDS_MAX = 32
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 8_000
 
-/** What rounds need of their topic. */
-export interface RoundsHost extends FeedHost, ExchangeHost {
+/** What fetch rounds need of their topic. */
+export interface FetchRoundsHost extends FeedHost, ExchangeHost {
   readonly losses: Pick<Losses, 'evicted'>
   /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
   feedsCovering(pattern: string): readonly Feed[]
@@ -42,30 +42,33 @@ export interface RoundsHost extends FeedHost, ExchangeHost {
   /** Advances this node's logical clock to a stamp that it has received. */
   witness(stamp: number): void
   /**
-   * Called after a feed's round. @param hasNews whether it has got entries that other nodes may
-   * lack
+   * Called after a feed's fetch round. @param hasNews whether it has got entries that other nodes
+   * may lack
    */
   onFinished(feed: Feed, hasNews: boolean): void
 }
 
-/** A feed, with the state of its rounds. */
+/** A feed, with the state of its fetch rounds. */
 interface Member {
   readonly feed: Feed
   readonly lifetime: Subscription
-  isInRound: boolean
+  isInFetchRound: boolean
   retryMs: number
-  /** By keeper, the head of its answer in the feed's last round, which has the keeper's version. */
+  /**
+   * By keeper, the head of its answer in the feed's last fetch round, which has the keeper's
+   * version.
+   */
   heads: ReadonlyMap<Pid, Fetched>
 }
 
-/** The rounds of one topic. Each feed is in at most one of them at a time. */
-export class Rounds {
+/** The fetch rounds of one topic. Each feed is in at most one of them at a time. */
+export class FetchRounds {
   /**
-   * Emits when a round has ended. It emits once for all its feeds, because each subscriber looks at
-   * all feeds.
+   * Emits when a fetch round has ended. It emits once for all its feeds, because each subscriber
+   * looks at all feeds.
    */
   readonly finished = new Subject<void>()
-  readonly #host: RoundsHost
+  readonly #host: FetchRoundsHost
   readonly #mesh: Mesh
   readonly #members = new Map<Feed, Member>()
   readonly #due = new Set<Member>()
@@ -73,14 +76,14 @@ export class Rounds {
   #isScheduled = false
   #hasWarned = false
 
-  constructor(host: RoundsHost, mesh: Mesh) {
+  constructor(host: FetchRoundsHost, mesh: Mesh) {
     this.#host = host
     this.#mesh = mesh
   }
 
-  /** Lets a feed take part in rounds, until `lifetime` is unsubscribed. */
+  /** Lets a feed take part in fetch rounds, until `lifetime` is unsubscribed. */
   add(feed: Feed, lifetime: Subscription): void {
-    const member = { feed, lifetime, isInRound: false, retryMs: RETRY_MS, heads: new Map() }
+    const member = { feed, lifetime, isInFetchRound: false, retryMs: RETRY_MS, heads: new Map() }
     this.#members.set(feed, member)
     lifetime.add(() => this.#members.delete(feed) && this.#due.delete(member))
     this.schedule(feed)
@@ -88,27 +91,28 @@ export class Rounds {
 
   schedule(feed: Feed): void {
     const member = this.#members.get(feed)
-    if (member === undefined || member.isInRound || !feed.needsRound) return
+    if (member === undefined || member.isInFetchRound || !feed.needsFetchRound) return
     this.#due.add(member)
     this.#wake()
   }
 
   /**
-   * Returns whether a feed's last round has already fetched the version that a keeper announces.
+   * Returns whether a feed's last fetch round has already fetched the version that a keeper
+   * announces.
    */
   hasFetched(feed: Feed, pid: Pid, version: number): boolean {
     const [, incarnation, , , fetched = -1] = this.#members.get(feed)?.heads.get(pid) ?? []
     return incarnation === this.#host.keepers.get(pid) && fetched >= version
   }
 
-  stateOf(feed: Feed): RoundState {
+  stateOf(feed: Feed): FetchRoundState {
     const member = this.#members.get(feed)
-    if (member?.isInRound === true) return 'running'
+    if (member?.isInFetchRound === true) return 'running'
     return member !== undefined && this.#due.has(member) ? 'due' : 'none'
   }
 
   #wake(): void {
-    if (this.#isScheduled || this.#due.size === 0 || this.#running >= ROUNDS_MAX) return
+    if (this.#isScheduled || this.#due.size === 0 || this.#running >= FETCH_ROUNDS_MAX) return
     this.#isScheduled = true
     this.#mesh.environment.microtask(this.#startNext)
   }
@@ -118,8 +122,8 @@ export class Rounds {
     if (!slicer.spend()) return slicer.defer(this.#startNext)
     this.#isScheduled = false
     const due = [...this.#due]
-    // A feed that is loading goes first, because its listeners get nothing until its round has
-    // ended.
+    // A feed that is loading goes first, because its listeners get nothing until its fetch round
+    // has ended.
     const first = due.find(({ feed }) => feed.state === 'loading') ?? due[0]
     if (first === undefined) return
     const pids = pidsToAsk(first)
@@ -135,7 +139,7 @@ export class Rounds {
     this.#running++
     for (const member of members) {
       this.#due.delete(member)
-      member.isInRound = true
+      member.isInFetchRound = true
       member.feed.targets.begin(asked)
     }
     const patterns = this.#widestPatterns(members)
@@ -168,23 +172,23 @@ export class Rounds {
         ? fetchOneCopy(asked, exchange, renew, this.#mesh.environment.scheduler)
         : from(asked).pipe(mergeMap((pid) => outcomeOf(exchange, pid)))
     const heads = new Map<Pid, Fetched>()
-    const round = outcomes.subscribe({
+    const fetchRound = outcomes.subscribe({
       next: (one) =>
         'head' in one ? heads.set(one.pid, one.head) : this.#warnOf(one.pid, one.error),
       complete: () => this.#finish(members, merged(), asked, heads),
     })
-    endWithLast(members, round)
-    round.add(() => {
+    endWithLast(members, fetchRound)
+    fetchRound.add(() => {
       this.#running--
       for (const member of members) {
-        member.isInRound = false
+        member.isInFetchRound = false
         this.schedule(member.feed)
       }
       this.#wake()
     })
   }
 
-  /** Returns the patterns of a round, without those that another of them covers. */
+  /** Returns the patterns of a fetch round, without those that another of them covers. */
   #widestPatterns(members: readonly Member[]): string[] {
     const feeds = new Set(members.map(({ feed }) => feed))
     const isCovered = (feed: Feed): boolean =>
@@ -274,7 +278,7 @@ function pidsToAsk({ feed }: Member): Pid[] {
   return feed.targets.toAsk(feed.state === 'loading')
 }
 
-/** Ends shared work, such as a round, once all of its feeds have ended. */
+/** Ends shared work, such as a fetch round, once all of its feeds have ended. */
 function endWithLast(members: readonly Member[], work: Subscription): void {
   let left = members.length
   const onEnded = (): void => void (--left === 0 && work.unsubscribe())

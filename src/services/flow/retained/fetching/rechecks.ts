@@ -3,7 +3,7 @@
  *
  * Running listeners wait for such an entry, but its publisher may never send it: it may not have
  * known the pattern yet, or may have left. No gap is reported then. So the publisher is asked again
- * what it has queued, and a round passes the entries that will not come.
+ * what it has queued, and a fetch round passes the entries that will not come.
  */
 import { type Subscription, first } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
@@ -22,16 +22,16 @@ export interface RechecksHost extends ExchangeHost, Pick<FeedHost, 'self' | 'kee
 }
 
 /**
- * A keeper is rechecked in a round. A publisher that is no keeper may be closing or cut off, and
- * would hold up the feed's only round. So it is *probed* outside the rounds, and the round that
- * follows asks no other node.
+ * A keeper is rechecked in a fetch round. A publisher that is no keeper may be closing or cut off,
+ * and would hold up the feed's only fetch round. So it is *probed* outside the fetch rounds, and
+ * the fetch round that follows asks no other node.
  */
 export class Rechecks {
   readonly #host: RechecksHost
   readonly #probing = new Set<Pid>()
   /**
-   * For each publisher that was asked outside a round, the stamp from which it may still send. The
-   * map is empty while nothing is prefetched.
+   * For each publisher that was asked outside a fetch round, the stamp from which it may still
+   * send. The map is empty while nothing is prefetched.
    */
   readonly #sendsFrom = new Map<Incarnation, number>()
 
@@ -50,7 +50,10 @@ export class Rechecks {
     return this.#sendsFrom.get(origin.incarnation) ?? 0
   }
 
-  /** Rechecks the publishers of all entries that may be lost. @returns whether any entry is still prefetched */
+  /**
+   * Rechecks the publishers of all entries that may be lost. @returns whether any entry is still
+   * prefetched
+   */
   run(): boolean {
     const { feeds, keepers, self, shared } = this.#host
     for (const feed of feeds) {

@@ -11,9 +11,9 @@ import {
   type FetchRequest,
   differing,
   sumsOf,
-} from '../../../../src/services/flow/retained/rounds/fetch.ts'
+} from '../../../../src/services/flow/retained/fetching/fetch.ts'
 import { Watermarks } from '../../../../src/services/flow/retained/feeds/watermarks.ts'
-import { Rounds } from '../../../../src/services/flow/retained/rounds/rounds.ts'
+import { FetchRounds } from '../../../../src/services/flow/retained/fetching/fetch-rounds.ts'
 import { manualTime, upTo } from '../manual-time.ts'
 import { entry, hostOf, listenerOf, processOf } from './entries.ts'
 
@@ -34,7 +34,7 @@ function setUp(keepers = [2]) {
     name: 'lines',
     keepers: new Map(keepers.map((pid) => [pid, processOf(pid)])),
     clock: 0,
-    schedule: (feed: Feed) => rounds.schedule(feed),
+    schedule: (feed: Feed) => fetchRounds.schedule(feed),
     fetch: (pid: number, request: FetchRequest) => {
       const values = new Subject<Fetched>()
       fetches.push({ pid, request, atMs: time.nowMs, values })
@@ -53,11 +53,11 @@ function setUp(keepers = [2]) {
     codec: { decode: ({ memory }: Bytes) => JSON.parse(Buffer.from(memory).toString()) },
     listen: () => ({ badMessage: (pid: number, text: string) => events.push(`${pid}: ${text}`) }),
   }
-  const rounds: Rounds = new Rounds(host, mesh as unknown as Mesh)
+  const fetchRounds: FetchRounds = new FetchRounds(host, mesh as unknown as Mesh)
   const follow = (pattern = '>') => {
     const [feed, lifetime, listener] = [new Feed(host, pattern, 0), new Subscription(), listenerOf()]
     feed.join(listener, () => true)
-    rounds.add(feed, lifetime)
+    fetchRounds.add(feed, lifetime)
     return { feed, lifetime, listener }
   }
   /** Returns the fetches that have begun since the last call. */
@@ -70,7 +70,7 @@ function setUp(keepers = [2]) {
   return { time, host, events, follow, take, answer }
 }
 
-it('the first round asks all keepers for a count, then one and then the others for entries, and merges their entries with its own in order', () => {
+it('the first fetch round asks all keepers for a count, then one and then the others for entries, and merges their entries with its own in order', () => {
   const { time, host, events, follow, take, answer } = setUp([2, 3])
   const own = entry(5, 2)
   host.history.add(own)
@@ -100,7 +100,7 @@ it('the first round asks all keepers for a count, then one and then the others f
   expect([host.entriesOf()[2]?.bornMs, take(), time.tasks.size]).toEqual([750, [], 0])
 })
 
-it('a later round waits for the running one, asks only who is wanted, and announces news', () => {
+it('a later fetch round waits for the running one, asks only who is wanted, and announces news', () => {
   const { events, follow, take, answer } = setUp([2, 3])
   const { feed, listener } = follow()
   const first = take()
@@ -184,7 +184,7 @@ it.each([
   expect([events, listener.take()]).toEqual([['2: a retained message is malformed'], '(2) ready'])
 })
 
-it('32 rounds run at a time, first ones before others, and none of a feed that has ended', () => {
+it('32 fetch rounds run at a time, first ones before others, and none of a feed that has ended', () => {
   const { time, follow, take, answer } = setUp()
   const old = follow('old')
   answer(take()[0])
@@ -231,7 +231,7 @@ it.each([
   },
 )
 
-it('rounds begin over several turns if they take time', () => {
+it('fetch rounds begin over several turns if they take time', () => {
   const { time, host, follow, take } = setUp([])
   const { fetch } = host
   let begun = 0

@@ -15,7 +15,10 @@ import type { Flow } from '../../flow.ts'
 import { stampIn, topicMatcher, tryFieldsOf } from '../../topics/topic-cell.ts'
 import type { Origin } from '../history/entry.ts'
 
-/** At the publisher: returns the oldest stamp among a topic's messages that have yet to leave for a peer. */
+/**
+ * At the publisher: returns the oldest stamp among a topic's messages that have yet to leave for a
+ * peer.
+ */
 export function queuedSince(flow: Flow, topic: string, to: Association): number | undefined {
   if ((to.features & FEATURE.queued) === 0) return undefined
   const queue = flow.publishers.queueOf(to)
@@ -25,7 +28,9 @@ export function queuedSince(flow: Flow, topic: string, to: Association): number 
   )
 }
 
-/** At the listener: returns the oldest stamp among a topic's messages in one publisher's backlog. */
+/**
+ * At the listener: returns the oldest stamp among a topic's messages in one publisher's backlog.
+ */
 export function waitingSince(flow: Flow, topic: string, pid: Pid): number | undefined {
   // The backlog of a publisher before 0.14.0 is not waited for. That publisher obeys a hold while
   // it closes, so slow listeners would prolong its close.
@@ -39,7 +44,10 @@ export function mayBeSending(flow: Flow, { pid, incarnation }: Origin): boolean 
   return isConnected && !isOlder(flow, pid)
 }
 
-/** Returns whether a peer runs a release before 0.14.0. It is false until the peer has named its features. */
+/**
+ * Returns whether a peer runs a release before 0.14.0. It is false until the peer has named its
+ * features.
+ */
 function isOlder({ mesh }: Flow, pid: Pid): boolean {
   const features = mesh.peers.get(pid)?.association?.features ?? 0
   return features !== 0 && (features & FEATURE.queued) === 0

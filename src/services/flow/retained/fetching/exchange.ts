@@ -23,8 +23,8 @@ import { type Entry, entryOf } from '../history/entry.ts'
 import { type Fetched, type FetchRequest, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 
 /**
- * How long a fetch waits for a node that sends nothing. The round then goes on, and asks that node
- * again later.
+ * How long a fetch waits for a node that sends nothing. The fetch round then goes on, and asks that
+ * node again later.
  */
 const SILENCE_MS = GRACE_MS
 /** The bytes that a request needs besides its patterns: the topic's name, and 64 checksums. */

@@ -35,8 +35,9 @@ export interface KeepersChange {
 }
 
 /**
- * A peer is *present* while it has an entry in the presence `KEEPERS`, and *empty* once it has closed or
- * has answered that it has nothing. Any other peer is *unknown*: a silent keeper has no entry either.
+ * A peer is *present* while it has an entry in the presence `KEEPERS`, and *empty* once it has
+ * closed or has answered that it has nothing. Any other peer is *unknown*: a silent keeper has no
+ * entry either.
  */
 export class Keepers {
   readonly present = new Map<Pid, Incarnation>()
@@ -51,7 +52,10 @@ export class Keepers {
   readonly #lifetime: Subscription
   readonly #name: string
   readonly #empty = new Set<Pid>()
-  /** The keepers that have vanished without closing, each with the time until which it is expected back. */
+  /**
+   * The keepers that have vanished without closing, each with the time until which it is expected
+   * back.
+   */
   readonly #lost = new Map<Pid, number>()
   readonly #probing = new Set<Pid>()
   readonly #surveyors = new Set<() => void>()
@@ -102,7 +106,10 @@ export class Keepers {
     return [...this.#shared.node.peers.value.keys()].filter((pid) => this.#isUnknown(pid))
   }
 
-  /** Whether the first state of the presence has arrived, so that `present` has the reachable keepers. */
+  /**
+   * Whether the first state of the presence has arrived, so that `present` has the reachable
+   * keepers.
+   */
   get isListed(): boolean {
     return this.#isListed
   }
@@ -196,7 +203,10 @@ export class Keepers {
     })
   }
 
-  /** Asks an unknown peer whether it has any entry. If it has, it will turn up in the presence by itself. */
+  /**
+   * Asks an unknown peer whether it has any entry. If it has, it will turn up in the presence by
+   * itself.
+   */
   probe(pid: Pid): void {
     const [{ node, flow }, lifetime] = [this.#shared, this.#lifetime]
     const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))
