@@ -1,4 +1,6 @@
-/** Finds the subjects that match a pattern. Unlike a trie, it is as quick for `*.x` as for `x.*`. */
+/**
+ * Finds the subjects that match a pattern. Unlike a trie, it is as quick for `*.x` as for `x.*`.
+ */
 import { covers } from '../../topics/subjects.ts'
 
 /**
@@ -14,7 +16,7 @@ interface Group {
   readonly byToken: readonly Map<string, Subjects>[]
 }
 
-/** An inverted index. A search tests only the subjects that have the pattern's rarest token. */
+/** An inverted index. A lookup tests only the subjects that have the pattern's rarest token. */
 export class SubjectIndex {
   readonly #groups = new Map<number, Group>()
 
