@@ -145,7 +145,7 @@ describe.each(['all to all', 'on a bus', 'on a bus with a roster'])('%s', (kind)
     ),
   )
 
-  it('a close causes a repair if its node had news to announce', () =>
+  it('a close causes a repair if its node had new entries to announce', () =>
     run(({ world, flow, start, fetchRequestsAfter }) => {
       start()
       world.as(1, (node) => {

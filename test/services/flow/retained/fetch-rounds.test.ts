@@ -41,7 +41,7 @@ function setUp(keepers = [2]) {
       return values
     },
     witness: (stamp: number) => void (host.clock = stamp),
-    onFinished: (_: Feed, hasNews: boolean) => void (hasNews && events.push('caught up')),
+    onFinished: (_: Feed, mustAnnounce: boolean) => void (mustAnnounce && events.push('caught up')),
     feedsCovering: () => [],
     losses: { evicted: () => {} },
   }
@@ -100,7 +100,7 @@ it('the first fetch round asks all keepers for a count, then one and then the ot
   expect([host.entriesOf()[2]?.bornMs, take(), time.tasks.size]).toEqual([750, [], 0])
 })
 
-it('a later fetch round waits for the running one, asks only who is wanted, and announces news', () => {
+it('a later fetch round waits for the running one, asks only who is wanted, and announces new entries', () => {
   const { events, follow, take, answer } = setUp([2, 3])
   const { feed, listener } = follow()
   const first = take()

@@ -247,7 +247,7 @@ export class Feed {
     progress.limitTo(limits)
     const due = fetched.filter((entry) => !isPrefetched(entry))
     const hasPassed = this.#passInOrder(fetchRound, new Backfill(due, live), buffered, isFirst)
-    const hasNews = this.#keepPrefetched(fetched.filter(isPrefetched), informed) || hasPassed
+    const hasNewEntries = this.#keepPrefetched(fetched.filter(isPrefetched), informed) || hasPassed
     const isUnderWay = (entry: Entry): boolean => isPrefetched(entry) || progress.comesLive(entry)
     for (const pid of this.#prefetched.lostPublishers(fetchRound.entries, isUnderWay))
       this.listeners.report({ pid, reason: 'lost' })
@@ -255,7 +255,7 @@ export class Feed {
     // What a first fetch round brings needs no announcement, because others can fetch it from the
     // same keepers, unless one of those has left.
     const hasLostSource = [...fetchRound.asked].some((pid) => !this.#host.keepers.has(pid))
-    if (hasNews && (!isFirst || hasLostSource)) return true
+    if (hasNewEntries && (!isFirst || hasLostSource)) return true
     return bufferedEntries.some((entry) => this.#isOrphan(fetchRound, entry))
   }
 
@@ -328,15 +328,15 @@ export class Feed {
    */
   #keepPrefetched(entries: readonly Entry[], informed: ReadonlySet<Incarnation>): boolean {
     const { history } = this.#host
-    let hasNews = false
+    let hasNewEntries = false
     for (const entry of entries) {
       if (entry.stamp <= this.#watermarks.of(entry)) continue
       const last = history.last(entry.subject)
       if (!this.#isOutdated(entry)) history.add(entry)
-      hasNews ||= history.last(entry.subject) !== last
+      hasNewEntries ||= history.last(entry.subject) !== last
       this.#prefetched.add(entry, informed.has(entry.incarnation))
     }
-    return hasNews
+    return hasNewEntries
   }
 
   /**
@@ -372,9 +372,9 @@ export class Feed {
     buffered: Buffered[],
     isFirst: boolean,
   ): boolean {
-    let hasNews = false
+    let hasNewEntries = false
     const pass = (entries: Iterable<Entry>, isReplayed: boolean): void => {
-      for (const entry of entries) if (this.#pass(entry, isReplayed)) hasNews = true
+      for (const entry of entries) if (this.#pass(entry, isReplayed)) hasNewEntries = true
     }
     pass(backfill.earlier, true)
     for (const step of buffered) {
@@ -390,7 +390,7 @@ export class Feed {
       }
     }
     pass(backfill.remaining(), !isFirst)
-    return hasNews
+    return hasNewEntries
   }
 
   /** Returns whether other nodes cannot fetch an entry from its publisher. */

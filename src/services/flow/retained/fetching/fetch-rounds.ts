@@ -42,10 +42,12 @@ export interface FetchRoundsHost extends FeedHost, ExchangeHost {
   /** Advances this node's logical clock to a stamp that it has received. */
   witness(stamp: number): void
   /**
-   * Called after a feed's fetch round. @param hasNews whether it has got entries that other nodes
+   * Called after a feed's fetch round.
+   *
+   * @param mustAnnounce whether it has got entries that other nodes
    * may lack
    */
-  onFinished(feed: Feed, hasNews: boolean): void
+  onFinished(feed: Feed, mustAnnounce: boolean): void
 }
 
 /** A feed, with the state of its fetch rounds. */
