@@ -18,8 +18,9 @@ import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
  *     publishOne(node, Devices, id, device)
  *     const isShared = await whenShared(node, Devices, id)
  *
- * It serves reading one's own write at another node, and does not make the write durable: a node that
- * is cut off from all others also gets true. It covers maps, and not the backlog of a listener.
+ * It serves reading one's own write at another node, and does not make the write durable: a node
+ * that is cut off from all others also gets true. It covers maps, and not the backlog of a
+ * listener.
  *
  * It emits false at the timeout, or if the node closes. It emits false at once if that write was
  * refused, or if the node retains no write of its own for the subject.
@@ -45,7 +46,7 @@ export function whenShared(
   const timeout = delayOf(options.timeoutMs ?? WAIT_TIMEOUT_MS, flow.mesh.environment.scheduler)
   const outcome = flow.whileOpen<boolean>((subscriber) =>
     retainedTopicOf(call, node, flow, definition)
-      .sharing.wait(subject, timeout)
+      .writeConfirmations.wait(subject, timeout)
       .subscribe(subscriber),
   )
   return awaitable(call, outcome.pipe(take(1), defaultIfEmpty(false), inSubscriberContext))

@@ -29,7 +29,8 @@ const PAUSE_MS_PER_WAITER = 0.1
 const POLL_MS = 10
 
 /** What `whenShared` needs of its topic. */
-export interface SharingHost extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'lifetime'> {
+export interface WriteConfirmationsHost
+  extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'lifetime'> {
   readonly self: Origin
   pin(end: () => void): () => void
   /**
@@ -51,15 +52,15 @@ interface Waiter extends Stamped {
 }
 
 /** The calls of `whenShared` that wait on one topic. */
-export class Sharing {
-  readonly #host: SharingHost
+export class WriteConfirmations {
+  readonly #host: WriteConfirmationsHost
   readonly #keepers: Keepers
   readonly #waiters = new Set<Waiter>()
   /** The followers that are being asked, or are in the pause before the next request to them. */
   readonly #busy = new Set<Pid>()
   #isCheckDue = false
 
-  constructor(host: SharingHost, keepers: Keepers) {
+  constructor(host: WriteConfirmationsHost, keepers: Keepers) {
     this.#host = host
     this.#keepers = keepers
   }
