@@ -32,7 +32,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Association } from '../association/association.ts'
 import type { FlowPeer } from '../association/flow-peer.ts'
 import type { LostProcess } from '../association/lost-processes.ts'
-import type { Shared } from '../retained/shared.ts'
+import type { RetainedContext } from '../retained/retained-context.ts'
 import { SubjectTrie, includesPattern } from '../topics/subjects.ts'
 import { CATCH_UP_MS, HIDE_MS, LOSS_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '../tuning.ts'
 import { serveEarly } from './early-calls.ts'
@@ -43,7 +43,7 @@ import type { Topic } from './wake-up.ts'
  * them.
  */
 export class PeerRejoin {
-  readonly #shared: Shared
+  readonly #context: RetainedContext
   readonly #topics: ReadonlyMap<string, Topic>
   /** Emits when a condition of `#when` may have come true. */
   readonly #changes = new Subject<void>()
@@ -59,9 +59,9 @@ export class PeerRejoin {
   /** By association, the lost process that has returned with it. That lists its former offers. */
   readonly #returns = new WeakMap<Association, LostProcess>()
 
-  constructor(shared: Shared, topics: ReadonlyMap<string, Topic>) {
-    const { directory, providers, mesh } = shared.flow
-    this.#shared = shared
+  constructor(context: RetainedContext, topics: ReadonlyMap<string, Topic>) {
+    const { directory, providers, mesh } = context.flow
+    this.#context = context
     this.#topics = topics
     // Calls pause briefly during a fetch, because callers on this node's side still see its offers.
     // Only one pause runs at a time, so that pauses do not add up.
@@ -69,21 +69,21 @@ export class PeerRejoin {
       takeUntil(this.#when(() => this.#fetching.size === 0)),
       takeUntil(mesh.clock.after(PAUSE_MS)),
     )
-    shared.lifetime.add(this.#fetchesBegun.pipe(exhaustMap(() => pause)).subscribe())
-    shared.lifetime.add(directory.answers.subscribe(this.#changes))
+    context.lifetime.add(this.#fetchesBegun.pipe(exhaustMap(() => pause)).subscribe())
+    context.lifetime.add(directory.answers.subscribe(this.#changes))
   }
 
   lost(association: Association): void {
-    const { mesh, directory } = this.#shared.flow
+    const { mesh, directory } = this.#context.flow
     const offers =
       this.#unfetched.get(association)?.offers ??
       directory.recordsOf(association, 'offer').map(({ name }) => name)
     mesh.lostProcesses.noteOffers(association, offers)
-    if (this.#changes.observed) this.#shared.later(() => this.#changes.next())
+    if (this.#changes.observed) this.#context.later(() => this.#changes.next())
   }
 
   opened(association: Association): void {
-    const { mesh, directory, providers } = this.#shared.flow
+    const { mesh, directory, providers } = this.#context.flow
     const lostProcess = mesh.lostProcesses.of(association)
     if (lostProcess === undefined || this.#topics.size === 0) return
     // A member on a bus that was never given up needs no rejoin, because its keys have not moved.
@@ -102,7 +102,7 @@ export class PeerRejoin {
         this.#endFetch(association)
       }),
     )
-    this.#shared.lifetime.add(steps.subscribe())
+    this.#context.lifetime.add(steps.subscribe())
   }
 
   /**
@@ -112,7 +112,7 @@ export class PeerRejoin {
    * peer may fall silent again.
    */
   changed(pid: Pid): void {
-    const { mesh, providers } = this.#shared.flow
+    const { mesh, providers } = this.#context.flow
     const { association, state, wasSilent } = mesh.peers.get(pid) ?? {}
     if (association === undefined || this.#topics.size === 0) return
     if (association.isReturning) return this.#changes.next()
@@ -134,11 +134,11 @@ export class PeerRejoin {
       ),
       finalize(() => providers.gate.welcome(association)),
     )
-    this.#shared.lifetime.add(steps.subscribe())
+    this.#context.lifetime.add(steps.subscribe())
   }
 
   #catchUp(association: Association, { wasAlone }: LostProcess): Observable<unknown> {
-    const { mesh, directory, offlineQueues } = this.#shared.flow
+    const { mesh, directory, offlineQueues } = this.#context.flow
     const { reachablePeers: named = [], wasFrozen = false } = association.greeting ?? {}
     // This node waits only for the nodes that the peer says it reaches. Waiting for a dead one
     // would prolong the time in which a key has two owners.
@@ -150,7 +150,7 @@ export class PeerRejoin {
     mesh.lostProcesses.noteCatchUp(this.#unfetched.values())
     // A node that had lost every peer catches up as after a stall. For a member on a bus, the
     // roster starts that instead.
-    if (wasAlone && mesh.busRoster === undefined) this.#shared.wakeUp.beginAlone()
+    if (wasAlone && mesh.busRoster === undefined) this.#context.wakeUp.beginAlone()
     // A peer that is no keeper has no values, so this node fetches from the keepers which that peer
     // reaches. They may have restarted, and then have no rejoin of their own.
     const behindGateway = defer(() => [...this.#topics.values()]).pipe(
@@ -201,7 +201,7 @@ export class PeerRejoin {
     const fetch = defer(() => [...this.#topics.values()]).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => pid === association.pid)),
     )
-    return serveEarly(this.#shared.flow, association, rivalled, fetch, hasWriter)
+    return serveEarly(this.#context.flow, association, rivalled, fetch, hasWriter)
   }
 
   /**
@@ -209,7 +209,7 @@ export class PeerRejoin {
    * lately.
    */
   #hasWriter(pids: readonly Pid[]): boolean {
-    const { lostProcesses, slicer } = this.#shared.flow.mesh
+    const { lostProcesses, slicer } = this.#context.flow.mesh
     if (lostProcesses.writes > 0) return true
     const sinceMs = slicer.nowMs - LOSS_MS
     return [...this.#topics.values()].some((topic) =>
@@ -219,14 +219,14 @@ export class PeerRejoin {
 
   /** Returns those of `pids` that were lost, and from which this node has not fetched since. */
   #stragglersAmong(pids: readonly Pid[]): readonly Pid[] {
-    const { lostProcesses } = this.#shared.flow.mesh
+    const { lostProcesses } = this.#context.flow.mesh
     const unfetched = new Set([...this.#unfetched.keys()].map(({ pid }) => pid))
     return pids.filter((pid) => lostProcesses.all.has(pid) || unfetched.has(pid))
   }
 
   /** Returns the services that a node offers, or had offered when it was lost. */
   #offersOf(pid: Pid): readonly string[] {
-    const { mesh, directory } = this.#shared.flow
+    const { mesh, directory } = this.#context.flow
     const association = mesh.peers.get(pid)?.association
     const lostProcess =
       mesh.lostProcesses.all.get(pid) ?? (association && this.#returns.get(association))
@@ -236,7 +236,7 @@ export class PeerRejoin {
 
   /** Returns whether a peer keeps every subject that this node follows. */
   #followsAll(association: Association): boolean {
-    const listeners = this.#shared.flow.directory.recordsOf(association, 'listener')
+    const listeners = this.#context.flow.directory.recordsOf(association, 'listener')
     return [...this.#topics].every(([topic, { keepers, patterns }]) => {
       if (!keepers.has(association.pid)) return false
       const theirs = new SubjectTrie<string>()
@@ -252,7 +252,7 @@ export class PeerRejoin {
    * it may be frozen.
    */
   #confirmedBy(isAsked: (pid: Pid) => boolean): Observable<unknown> {
-    const { mesh, directory } = this.#shared.flow
+    const { mesh, directory } = this.#context.flow
     const byAll = directory.confirmed()
     const { version } = directory
     const isAwaited = ({ pid, isReachable, association }: FlowPeer): boolean =>
@@ -268,7 +268,7 @@ export class PeerRejoin {
    * absent.
    */
   #whenBack(reachablePeers: readonly Pid[]): Observable<unknown> {
-    const { pid: own, lostProcesses, clock, environment } = this.#shared.flow.mesh
+    const { pid: own, lostProcesses, clock, environment } = this.#context.flow.mesh
     const absent = (): Pid[] => reachablePeers.filter((pid) => lostProcesses.all.has(pid))
     const warn = (): void =>
       environment.warn?.(
@@ -287,7 +287,7 @@ export class PeerRejoin {
   }
 
   #fetch(association: Association): Observable<never> {
-    const { isOnDemand } = this.#shared.flow.mesh
+    const { isOnDemand } = this.#context.flow.mesh
     this.#fetching.add(association)
     this.#fetchesBegun.next()
     // On a bus, all keepers are asked, because one without an association has no rejoin of its
@@ -299,8 +299,8 @@ export class PeerRejoin {
   }
 
   #welcome(association: Association): void {
-    this.#shared.flow.providers.gate.welcome(association)
-    this.#shared.flow.offlineQueues?.replays.admit(association)
+    this.#context.flow.providers.gate.welcome(association)
+    this.#context.flow.offlineQueues?.replays.admit(association)
   }
 
   #endFetch(association: Association): void {
@@ -313,7 +313,7 @@ export class PeerRejoin {
    * lacks. After `HIDE_MS`, the result emits, which ends the rejoin.
    */
   #limits(association: Association): Observable<unknown> {
-    const { mesh, directory } = this.#shared.flow
+    const { mesh, directory } = this.#context.flow
     const offerUniqueServices = (): void => {
       const rivalled = new Set([...this.#unfetched.values()].flatMap(({ offers = [] }) => offers))
       directory.showOffers(association, rivalled)

@@ -31,13 +31,13 @@ import {
   sumsIn,
 } from './fetching/fetch.ts'
 import { queuedSince } from './fetching/under-way.ts'
-import type { Shared } from './shared.ts'
+import type { RetainedContext } from './retained-context.ts'
 
 const RETAIN_BYTES = 32 * 2 ** 20
 const RETAIN_MS = 24 * 3_600_000
 const ALL = new WeakMap<Flow, RetainedTopics>()
 
-class RetainedTopics implements Shared, Emitter, Feature {
+class RetainedTopics implements RetainedContext, Emitter, Feature {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
   readonly backlog: Backlog

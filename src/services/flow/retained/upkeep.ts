@@ -10,7 +10,7 @@ import type { Losses } from './history/losses.ts'
 import { Exchange, type ExchangeHost } from './fetching/exchange.ts'
 import type { Keepers } from './fetching/keepers.ts'
 import type { Rechecks } from './fetching/rechecks.ts'
-import type { Shared } from './shared.ts'
+import type { RetainedContext } from './retained-context.ts'
 
 const SWEEP_MS = 10_000
 /**
@@ -36,7 +36,7 @@ const RECHECK_MS = 1_000
 
 /** What the upkeep needs of its topic. */
 export interface UpkeepHost extends ExchangeHost {
-  readonly shared: Shared
+  readonly context: RetainedContext
   /** The topic's subscription. Unsubscribing it releases the topic. */
   readonly lifetime: Subscription
   /** The number of listeners, maps and subscriptions of `publish` that use the topic. */
@@ -64,9 +64,9 @@ class Chore {
     if (atMs >= this.#atMs) return
     this.#atMs = atMs
     this.#timer.unsubscribe()
-    const { shared, lifetime } = this.#host
-    const delayMs = Math.max(1, Math.ceil(atMs - shared.flow.mesh.slicer.nowMs))
-    this.#timer = shared.after(lifetime, delayMs, () => {
+    const { context, lifetime } = this.#host
+    const delayMs = Math.max(1, Math.ceil(atMs - context.flow.mesh.slicer.nowMs))
+    this.#timer = context.after(lifetime, delayMs, () => {
       this.#atMs = Infinity
       this.#work()
     })
@@ -132,7 +132,7 @@ export class Upkeep {
   }
 
   get #nowMs(): number {
-    return this.#host.shared.flow.mesh.slicer.nowMs
+    return this.#host.context.flow.mesh.slicer.nowMs
   }
 
   #expire(): void {
@@ -171,7 +171,7 @@ export class Upkeep {
    */
   #confirmTombstones(): void {
     const host = this.#host
-    const { history, shared } = host
+    const { history, context } = host
     const end = (hasProgressed: boolean): void => {
       this.#confirmFromMs = hasProgressed ? 0 : this.#nowMs + CONFIRM_MS
       this.afterWrite()
@@ -181,7 +181,7 @@ export class Upkeep {
     if (tombstones.size === 0) return end(true)
     const { areAllPresent } = this.#keepers
     let hasFailed = false
-    const exchange = new Exchange(host, shared.flow.mesh, [...tombstones.keys()], (entry) => {
+    const exchange = new Exchange(host, context.flow.mesh, [...tombstones.keys()], (entry) => {
       const tombstone = tombstones.get(entry.subject)
       if (tombstone && compareEntries(entry, tombstone) < 0) tombstones.delete(entry.subject)
     })

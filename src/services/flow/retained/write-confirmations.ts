@@ -30,7 +30,7 @@ const POLL_MS = 10
 
 /** What `whenShared` needs of its topic. */
 export interface WriteConfirmationsHost
-  extends ExchangeHost, Pick<UpkeepHost, 'shared' | 'lifetime'> {
+  extends ExchangeHost, Pick<UpkeepHost, 'context' | 'lifetime'> {
   readonly self: Origin
   pin(end: () => void): () => void
   /**
@@ -89,9 +89,9 @@ export class WriteConfirmations {
   #checkSoon(delayMs = 0): void {
     if (this.#isCheckDue || this.#waiters.size === 0) return
     this.#isCheckDue = true
-    const { shared, lifetime } = this.#host
-    if (delayMs === 0) shared.later(() => this.#check())
-    else shared.after(lifetime, delayMs, () => this.#check())
+    const { context, lifetime } = this.#host
+    if (delayMs === 0) context.later(() => this.#check())
+    else context.after(lifetime, delayMs, () => this.#check())
   }
 
   #check(): void {
@@ -116,7 +116,7 @@ export class WriteConfirmations {
    * patterns.
    */
   #knowsFollowers(): boolean {
-    const { mesh, directory, publishers } = this.#host.shared.flow
+    const { mesh, directory, publishers } = this.#host.context.flow
     if (!this.#keepers.isListed || publishers.rendezvous.isFinding(this.#host.name)) return false
     return [...mesh.peers.values()].every(
       ({ isAway, association }) => isAway || (association && directory.isCurrent(association)),
@@ -128,7 +128,7 @@ export class WriteConfirmations {
    * `RESET_MS`.
    */
   #lacking({ subject, confirmed }: Waiter): Association[] {
-    const { mesh, publishers } = this.#host.shared.flow
+    const { mesh, publishers } = this.#host.context.flow
     const awayMs = (pid: Pid): number =>
       mesh.environment.monotonicMs() - (mesh.peers.get(pid)?.awaySinceMs ?? -Infinity)
     // A listener that defines the topic without `retain` is no keeper, and has no history to ask.
@@ -162,13 +162,13 @@ export class WriteConfirmations {
       }
       pauseMs += Math.floor(lacking * PAUSE_MS_PER_WAITER)
       if (lacking === 0) this.#busy.delete(pid)
-      else host.shared.after(host.lifetime, pauseMs, () => this.#resume(pid))
+      else host.context.after(host.lifetime, pauseMs, () => this.#resume(pid))
       this.#checkSoon()
     }
     // The request has no checksums, or an empty answer could mean either the same entries or none.
     const side = { name: host.name, entriesOf: () => [], fetch: host.fetch.bind(host) }
     const subjects = [...new Set(waiters.map(({ subject }) => subject))]
-    const answer = new Exchange(side, host.shared.flow.mesh, subjects, onEntry).ask(pid)
+    const answer = new Exchange(side, host.context.flow.mesh, subjects, onEntry).ask(pid)
     this.#busy.add(pid)
     // The fetch runs to its end even if all waiters leave, because its entries are kept. After an
     // error, the follower is asked again.

@@ -522,7 +522,7 @@ it.each([
     await firstValueFrom(script.ready())
     // Values that are closer together count as concurrent.
     await sleep(1_000)
-    retainedTopicOf('test', script, flowOf('test', script), Topic).shared.wallMs = () =>
+    retainedTopicOf('test', script, flowOf('test', script), Topic).context.wallMs = () =>
       Date.now() - 60_000
     if (waits)
       await firstValueFrom(rx.retainedMap(script, Topic).pipe(filter(({ complete }) => complete)))

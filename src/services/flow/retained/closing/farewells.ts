@@ -25,7 +25,7 @@ const FAREWELL_MS = 1_000
  * sent them.
  */
 type Farewell = { readonly version: number; readonly served: ReadonlySet<Pid> }
-type Host = Pick<UpkeepHost, 'shared' | 'lifetime'> & {
+type Host = Pick<UpkeepHost, 'context' | 'lifetime'> & {
   readonly feeds: readonly Feed[]
   refreshAll(): void
 }
@@ -65,16 +65,16 @@ export class Farewells {
   }
 
   left(leave: Leave): void {
-    const { shared, lifetime, feeds } = this.#host
+    const { context, lifetime, feeds } = this.#host
     const { pid, incarnation, isWithdrawn } = leave
     const current = new Set(feeds.filter((feed) => feed.hasAllOf(pid)))
     for (const feed of feeds) feed.targets.repairsOnLeave.delete(pid)
     const isBehind = (feed: Feed): boolean => !current.has(feed) || !feed.hasAllOf(pid)
-    const wait = shared.after(lifetime, FAREWELL_MS, noop)
+    const wait = context.after(lifetime, FAREWELL_MS, noop)
     this.#awaited.set(incarnation, { pid, wait })
     this.covered.add(incarnation)
     wait.add(() => lifetime.closed || this.#decide(leave, isBehind))
-    const mayCome = isWithdrawn && shared.handover.partnerOf(leave) !== undefined
+    const mayCome = isWithdrawn && context.handover.partnerOf(leave) !== undefined
     if (mayCome && !this.#said.has(incarnation)) this.#repair(isBehind)
     else wait.unsubscribe()
   }
@@ -91,7 +91,7 @@ export class Farewells {
   #decide({ incarnation, version }: Leave, isBehind: (feed: Feed) => boolean): void {
     const said = this.#said.get(incarnation)
     for (const all of [this.#said, this.#awaited, this.covered]) all.delete(incarnation)
-    const pids = [this.#host.shared.flow.mesh.pid, ...this.#keepers.present.keys()]
+    const pids = [this.#host.context.flow.mesh.pid, ...this.#keepers.present.keys()]
     const isComplete = said?.version === version && pids.every((pid) => said.served.has(pid))
     if (!isComplete) this.#keepers.announce()
     this.#repair((feed) => !isComplete || isBehind(feed))
@@ -102,7 +102,7 @@ export class Farewells {
    * got an entry through another feed.
    */
   #repair(isDue: (feed: Feed) => boolean): void {
-    const pids = [this.#host.shared.flow.mesh.pid, ...this.#keepers.present.keys()]
+    const pids = [this.#host.context.flow.mesh.pid, ...this.#keepers.present.keys()]
     for (const feed of this.#host.feeds.filter(isDue))
       for (const pid of pids) feed.targets.want(pid)
     this.#host.refreshAll()

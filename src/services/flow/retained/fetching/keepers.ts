@@ -14,7 +14,7 @@ import { track } from '../../track.ts'
 import { type PresenceUpdate, presence } from '../../presence.ts'
 import { LOST_PROCESS_MS } from '../../tuning.ts'
 import type { Origin } from '../history/entry.ts'
-import type { Shared } from '../shared.ts'
+import type { RetainedContext } from '../retained-context.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
 
 /** The delay of an announcement, so that one announcement covers all changes within this time. */
@@ -48,7 +48,7 @@ export class Keepers {
    * may still run.
    */
   lostSinceMs = Infinity
-  readonly #shared: Shared
+  readonly #context: RetainedContext
   readonly #lifetime: Subscription
   readonly #name: string
   readonly #empty = new Set<Pid>()
@@ -68,13 +68,13 @@ export class Keepers {
 
   /** Lists this node as a keeper. @throws ClusterError `OVERLOADED` if it has too many records */
   constructor(
-    shared: Shared,
+    context: RetainedContext,
     lifetime: Subscription,
     name: string,
     onChange: (change: KeepersChange) => void,
   ) {
-    const { node, flow } = shared
-    this.#shared = shared
+    const { node, flow } = context
+    this.#context = context
     this.#lifetime = lifetime
     this.#name = name
     const failures: unknown[] = []
@@ -96,14 +96,14 @@ export class Keepers {
       this.listed.complete()
       this.#survey()
     })
-    const peers = merge(node.peers, shared.unreached).subscribe(() =>
-      shared.later(() => this.#survey()),
+    const peers = merge(node.peers, context.unreached).subscribe(() =>
+      context.later(() => this.#survey()),
     )
     for (const subscription of [closings, updates, peers]) lifetime.add(subscription)
   }
 
   get unknown(): Pid[] {
-    return [...this.#shared.node.peers.value.keys()].filter((pid) => this.#isUnknown(pid))
+    return [...this.#context.node.peers.value.keys()].filter((pid) => this.#isUnknown(pid))
   }
 
   /**
@@ -117,7 +117,7 @@ export class Keepers {
   /** Whether `present` has all keepers, so none was lost recently. */
   get areAllPresent(): boolean {
     for (const [pid, untilMs] of this.#lost)
-      if (untilMs <= this.#shared.flow.mesh.slicer.nowMs) this.#lost.delete(pid)
+      if (untilMs <= this.#context.flow.mesh.slicer.nowMs) this.#lost.delete(pid)
     return this.#isListed && this.#lost.size === 0
   }
 
@@ -128,14 +128,14 @@ export class Keepers {
    * @returns a function that stops this
    */
   survey(onChanged: () => void): () => void {
-    if (this.#surveyors.add(onChanged).size === 1) this.#shared.later(() => this.#survey())
+    if (this.#surveyors.add(onChanged).size === 1) this.#context.later(() => this.#survey())
     return () => void this.#surveyors.delete(onChanged)
   }
 
   /** Tells the other keepers soon that this node may have entries which they lack. */
   announce(): void {
     if (this.#version === this.#announced.value)
-      this.#shared.after(this.#lifetime, ANNOUNCE_MS, () =>
+      this.#context.after(this.#lifetime, ANNOUNCE_MS, () =>
         this.#announced.next(this.revealVersion()),
       )
     if (this.#isRevealed) this.#version++
@@ -152,7 +152,7 @@ export class Keepers {
   }
 
   #apply(update: PresenceUpdate<number>): KeepersChange {
-    const { mesh } = this.#shared.flow
+    const { mesh } = this.#context.flow
     const change: KeepersChange = { joined: [], announced: [], left: [] }
     for (const entry of update.type === 'state' ? update.entries : update.changes) {
       const { pid, incarnation, value } = entry
@@ -180,12 +180,12 @@ export class Keepers {
 
   #isUnknown(pid: Pid): boolean {
     if (this.present.has(pid) || this.#empty.has(pid)) return false
-    const peer = this.#shared.node.peers.value.get(pid)
+    const peer = this.#context.node.peers.value.get(pid)
     return peer !== undefined && peer.occasional !== true
   }
 
   #survey(): void {
-    const { node, flow } = this.#shared
+    const { node, flow } = this.#context
     if (this.#lifetime.closed || !this.#isListed) return
     for (const pid of this.#empty)
       if (!node.peers.value.has(pid) && !this.present.has(pid)) this.#empty.delete(pid)
@@ -197,7 +197,7 @@ export class Keepers {
     for (const onChanged of this.#surveyors) onChanged()
     if (this.#isSurveyDue || this.unknown.length === 0) return
     this.#isSurveyDue = true
-    this.#shared.after(this.#lifetime, SURVEY_MS, () => {
+    this.#context.after(this.#lifetime, SURVEY_MS, () => {
       this.#isSurveyDue = false
       this.#survey()
     })
@@ -208,7 +208,7 @@ export class Keepers {
    * itself.
    */
   probe(pid: Pid): void {
-    const [{ node, flow }, lifetime] = [this.#shared, this.#lifetime]
+    const [{ node, flow }, lifetime] = [this.#context, this.#lifetime]
     const isWanted = this.#isListed && (this.#surveyors.size > 0 || this.#lost.has(pid))
     if (!isWanted || lifetime.closed || !this.#isUnknown(pid) || this.#probing.has(pid)) return
     const end = (isEmpty: boolean): void => {

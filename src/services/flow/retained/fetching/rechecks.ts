@@ -10,13 +10,13 @@ import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Feed, FeedHost } from '../feeds/feed.ts'
 import type { Entry, Origin } from '../history/entry.ts'
-import type { Shared } from '../shared.ts'
+import type { RetainedContext } from '../retained-context.ts'
 import type { ExchangeHost } from './exchange.ts'
 import { mayBeSending } from './under-way.ts'
 
 /** What the rechecks need of their topic. */
 export interface RechecksHost extends ExchangeHost, Pick<FeedHost, 'self' | 'keepers'> {
-  readonly shared: Shared
+  readonly context: RetainedContext
   readonly lifetime: Subscription
   readonly feeds: readonly Feed[]
 }
@@ -44,9 +44,9 @@ export class Rechecks {
    * send, as one does at its start and while it closes. Returns undefined for any other.
    */
   hiddenSince(origin: Origin): number | undefined {
-    const { keepers, shared } = this.#host
+    const { keepers, context } = this.#host
     const isKeeper = keepers.get(origin.pid) === origin.incarnation
-    if (isKeeper || !mayBeSending(shared.flow, origin)) return undefined
+    if (isKeeper || !mayBeSending(context.flow, origin)) return undefined
     return this.#sendsFrom.get(origin.incarnation) ?? 0
   }
 
@@ -55,10 +55,10 @@ export class Rechecks {
    * prefetched
    */
   run(): boolean {
-    const { feeds, keepers, self, shared } = this.#host
+    const { feeds, keepers, self, context } = this.#host
     for (const feed of feeds) {
       for (const entry of feed.possiblyLostEntries()) {
-        if (!mayBeSending(shared.flow, entry)) feed.targets.recheck(self.pid)
+        if (!mayBeSending(context.flow, entry)) feed.targets.recheck(self.pid)
         else if (keepers.has(entry.pid)) feed.targets.recheck(entry.pid)
         else this.#probe(entry)
       }

@@ -6,7 +6,7 @@ import { systemEnvironment } from '../../../../common/runtime/system.ts'
 import type { TopicDefinition } from '../../definitions.ts'
 import { LATE_MS } from '../../tuning.ts'
 import type { Keepers } from '../fetching/keepers.ts'
-import type { Shared } from '../shared.ts'
+import type { RetainedContext } from '../retained-context.ts'
 import type { Entry } from './entry.ts'
 import type { Cause, History, Retention } from './history.ts'
 
@@ -23,7 +23,7 @@ const SIMULATED = new WeakMap<TopicDefinition, Set<string>>()
 
 /** Counts the size and the evictions of one topic, and gives each kind of warning once. */
 export class Losses {
-  readonly #shared: Shared
+  readonly #context: RetainedContext
   readonly #definition: TopicDefinition
   readonly #retention: Retention
   readonly #tallies: Tallies | undefined
@@ -34,15 +34,15 @@ export class Losses {
   readonly #warned: Set<string>
   readonly #isSimulated: boolean
 
-  constructor(shared: Shared, definition: TopicDefinition, retention: Retention) {
-    this.#shared = shared
+  constructor(context: RetainedContext, definition: TopicDefinition, retention: Retention) {
+    this.#context = context
     this.#definition = definition
     this.#retention = retention
-    const tallies = (this.#tallies = servicesOf(shared.node)?.tallies)
+    const tallies = (this.#tallies = servicesOf(context.node)?.tallies)
     tallies?.of('evicted', definition.name)
     this.#bytes = tallies?.of('retained-bytes', definition.name) ?? new Tally()
     this.#subjects = tallies?.of('retained-subjects', definition.name) ?? new Tally()
-    const isSimulated = !shared.flow.mesh.environment.warn || simulation.folders !== undefined
+    const isSimulated = !context.flow.mesh.environment.warn || simulation.folders !== undefined
     this.#isSimulated = isSimulated
     this.#warned = (isSimulated && SIMULATED.get(definition)) || new Set()
     if (isSimulated) SIMULATED.set(definition, this.#warned)
@@ -73,7 +73,7 @@ export class Losses {
     }
     // If an older entry of another node replaces this node's own, the clocks differ. The age of a
     // remote entry is never overestimated, so it really is older.
-    const isOwn = former.incarnation === this.#shared.flow.mesh.incarnation
+    const isOwn = former.incarnation === this.#context.flow.mesh.incarnation
     if (isOwn && last !== undefined && last.bornMs < former.bornMs - CONCURRENT_MS)
       this.#warnOfClock(former, last)
   }
@@ -84,7 +84,7 @@ export class Losses {
    */
   arrived(entry: Entry, last: Entry | undefined): void {
     if (last === undefined || entry.stamp === 0 || entry.stamp >= last.stamp) return
-    const isLate = entry.stamp / 1_000 < this.#shared.wallMs() - LATE_MS
+    const isLate = entry.stamp / 1_000 < this.#context.wallMs() - LATE_MS
     if (isLate && entry.pid !== last.pid) this.#warnOfClock(entry, last)
   }
 
@@ -93,7 +93,7 @@ export class Losses {
    * missing, and no reachable one follows their subjects.
    */
   closing(history: History, { present, lostSinceMs }: Keepers): void {
-    const { mesh, publishers } = this.#shared.flow
+    const { mesh, publishers } = this.#context.flow
     const { name } = this.#definition
     const reachable = [...present.keys()].filter((pid) => mesh.peers.get(pid)?.state !== 'away')
     if (lostSinceMs === Infinity && reachable.length === present.size) return
@@ -114,7 +114,7 @@ export class Losses {
     if (this.#retention.count > 1 || this.#isSimulated) return
     // A value that has waited while either node was frozen or cut off is late, and no sign of a
     // wrong clock.
-    const { clock, peers } = this.#shared.flow.mesh
+    const { clock, peers } = this.#context.flow.mesh
     if (clock.explainsLoss || peers.get(ignored.pid)?.wasSilent === true) return
     this.#warn(
       'clock',
@@ -131,7 +131,7 @@ export class Losses {
   #warn(kind: string, text: string): void {
     if (this.#warned.has(kind)) return
     this.#warned.add(kind)
-    const { pid, environment } = this.#shared.flow.mesh
+    const { pid, environment } = this.#context.flow.mesh
     const output = this.#isSimulated ? systemEnvironment : environment
     output.warn?.(`topic "${this.#definition.name}" on node ${pid} ${text}`)
   }

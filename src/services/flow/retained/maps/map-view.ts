@@ -12,7 +12,7 @@ import type { RetainedChange, RetainedUpdate } from './map-update.ts'
 
 interface Reader {
   readonly subscriber: Subscriber<RetainedUpdate>
-  readonly context: Context
+  readonly asyncContext: Context
   /**
    * By subject, the change for the next update, and whether the subscriber has been told of the
    * subject before.
@@ -69,11 +69,16 @@ export class MapView implements Watcher {
   }
 
   get unreached(): readonly string[] {
-    return this.#topic.shared.unreached.value
+    return this.#topic.context.unreached.value
   }
 
   add(subscriber: Subscriber<RetainedUpdate>): void {
-    const reader = { subscriber, context: currentContext(), pending: new Map(), told: undefined }
+    const reader = {
+      subscriber,
+      asyncContext: currentContext(),
+      pending: new Map(),
+      told: undefined,
+    }
     this.#readers.add(reader)
     this.#queue([reader])
     subscriber.add(() => {
@@ -115,27 +120,27 @@ export class MapView implements Watcher {
   #changeOf(subject: string, last: Entry | undefined, cause: Cause): RetainedChange {
     if (last === undefined || last.isTombstone)
       return { type: 'remove', subject, reason: cause === 'added' ? 'cleared' : cause }
-    const { shared } = this.#topic
-    const msg = valueIn(fieldsOf(shared.flow.mesh.codec, last.cell))
+    const { context } = this.#topic
+    const msg = valueIn(fieldsOf(context.flow.mesh.codec, last.cell))
     const decoded = this.#decode(msg)
     if ('value' in decoded) return { type: 'set', subject, value: decoded.value }
     const { pid, incarnation } = last
-    const envelope = { pid, incarnation, msgId: shared.flow.listeners.countHeard(), subject, msg }
+    const envelope = { pid, incarnation, msgId: context.flow.listeners.countHeard(), subject, msg }
     const error = (thrown: unknown): void =>
       [...this.#readers].forEach(({ subscriber }) => subscriber.error(thrown))
-    shared.later(
+    context.later(
       () => this.isOpen && emitOrFail({ error }, this.#onRejected, { envelope, ...decoded }),
     )
     return { type: 'remove', subject, reason: 'rejected' }
   }
 
   #queue(readers: readonly Reader[]): void {
-    const { shared } = this.#topic
-    shared.later(() => shared.soon(readers, (reader) => this.#update(reader)))
+    const { context } = this.#topic
+    context.later(() => context.soon(readers, (reader) => this.#update(reader)))
   }
 
   #update(reader: Reader): void {
-    const { subscriber, context, pending, told } = reader
+    const { subscriber, asyncContext, pending, told } = reader
     if (subscriber.closed) return
     this.#idle.add(reader)
     const waitingFor = this.#topic.waitingFor(this.#pattern)
@@ -150,6 +155,6 @@ export class MapView implements Watcher {
     reader.told = unknown
     const complete = waitingFor.length === 0
     const update = { values, changes, rejected, complete, waitingFor, unreached }
-    context.runInAsyncScope(() => subscriber.next(update))
+    asyncContext.runInAsyncScope(() => subscriber.next(update))
   }
 }
