@@ -51,7 +51,7 @@ export interface FetchRoundsHost extends FeedHost, ExchangeHost {
 }
 
 /** A feed, with the state of its fetch rounds. */
-interface Member {
+interface Participant {
   readonly feed: Feed
   readonly lifetime: Subscription
   isInFetchRound: boolean
@@ -72,8 +72,8 @@ export class FetchRounds {
   readonly finished = new Subject<void>()
   readonly #host: FetchRoundsHost
   readonly #mesh: Mesh
-  readonly #members = new Map<Feed, Member>()
-  readonly #due = new Set<Member>()
+  readonly #participants = new Map<Feed, Participant>()
+  readonly #due = new Set<Participant>()
   #running = 0
   #isScheduled = false
   #hasWarned = false
@@ -85,16 +85,22 @@ export class FetchRounds {
 
   /** Lets a feed take part in fetch rounds, until `lifetime` is unsubscribed. */
   add(feed: Feed, lifetime: Subscription): void {
-    const member = { feed, lifetime, isInFetchRound: false, retryMs: RETRY_MS, heads: new Map() }
-    this.#members.set(feed, member)
-    lifetime.add(() => this.#members.delete(feed) && this.#due.delete(member))
+    const participant = {
+      feed,
+      lifetime,
+      isInFetchRound: false,
+      retryMs: RETRY_MS,
+      heads: new Map(),
+    }
+    this.#participants.set(feed, participant)
+    lifetime.add(() => this.#participants.delete(feed) && this.#due.delete(participant))
     this.schedule(feed)
   }
 
   schedule(feed: Feed): void {
-    const member = this.#members.get(feed)
-    if (member === undefined || member.isInFetchRound || !feed.needsFetchRound) return
-    this.#due.add(member)
+    const participant = this.#participants.get(feed)
+    if (participant === undefined || participant.isInFetchRound || !feed.needsFetchRound) return
+    this.#due.add(participant)
     this.#wake()
   }
 
@@ -103,14 +109,14 @@ export class FetchRounds {
    * announces.
    */
   hasFetched(feed: Feed, pid: Pid, version: number): boolean {
-    const [, incarnation, , , fetched = -1] = this.#members.get(feed)?.heads.get(pid) ?? []
+    const [, incarnation, , , fetched = -1] = this.#participants.get(feed)?.heads.get(pid) ?? []
     return incarnation === this.#host.keepers.get(pid) && fetched >= version
   }
 
   stateOf(feed: Feed): FetchRoundState {
-    const member = this.#members.get(feed)
-    if (member?.isInFetchRound === true) return 'running'
-    return member !== undefined && this.#due.has(member) ? 'due' : 'none'
+    const participant = this.#participants.get(feed)
+    if (participant?.isInFetchRound === true) return 'running'
+    return participant !== undefined && this.#due.has(participant) ? 'due' : 'none'
   }
 
   #wake(): void {
@@ -130,21 +136,21 @@ export class FetchRounds {
     if (first === undefined) return
     const pids = pidsToAsk(first)
     this.#start(
-      due.filter((member) => `${pidsToAsk(member)}` === `${pids}`),
+      due.filter((participant) => `${pidsToAsk(participant)}` === `${pids}`),
       new Set(pids),
     )
     this.#wake()
   }
 
-  #start(members: readonly Member[], asked: ReadonlySet<Pid>): void {
+  #start(participants: readonly Participant[], asked: ReadonlySet<Pid>): void {
     const host = this.#host
     this.#running++
-    for (const member of members) {
-      this.#due.delete(member)
-      member.isInFetchRound = true
-      member.feed.targets.begin(asked)
+    for (const participant of participants) {
+      this.#due.delete(participant)
+      participant.isInFetchRound = true
+      participant.feed.targets.begin(asked)
     }
-    const patterns = this.#widestPatterns(members)
+    const patterns = this.#widestPatterns(participants)
     const found = new History(host.retention, {
       evicted: (entry, isTooLarge) =>
         host.history.has(entry.subject) || host.losses.evicted(entry, isTooLarge),
@@ -159,7 +165,8 @@ export class FetchRounds {
     const renew = (): Exchange => {
       // The new checksums include the buffered live entries, or the other keepers would send those
       // again.
-      for (const { feed } of members) for (const entry of feed.bufferedEntries) found.add(entry)
+      for (const { feed } of participants)
+        for (const entry of feed.bufferedEntries) found.add(entry)
       const known = merged()
       return exchangeOf({
         name: host.name,
@@ -168,7 +175,8 @@ export class FetchRounds {
       })
     }
     const exchange = exchangeOf(host)
-    const isNew = host.history.size === 0 || members.some(({ feed }) => feed.state === 'loading')
+    const isNew =
+      host.history.size === 0 || participants.some(({ feed }) => feed.state === 'loading')
     const outcomes =
       isNew && asked.size > 1
         ? fetchOneCopy(asked, exchange, renew, this.#mesh.environment.scheduler)
@@ -177,22 +185,22 @@ export class FetchRounds {
     const fetchRound = outcomes.subscribe({
       next: (one) =>
         'head' in one ? heads.set(one.pid, one.head) : this.#warnOf(one.pid, one.error),
-      complete: () => this.#finish(members, merged(), asked, heads),
+      complete: () => this.#finish(participants, merged(), asked, heads),
     })
-    endWithLast(members, fetchRound)
+    endWithLast(participants, fetchRound)
     fetchRound.add(() => {
       this.#running--
-      for (const member of members) {
-        member.isInFetchRound = false
-        this.schedule(member.feed)
+      for (const participant of participants) {
+        participant.isInFetchRound = false
+        this.schedule(participant.feed)
       }
       this.#wake()
     })
   }
 
   /** Returns the patterns of a fetch round, without those that another of them covers. */
-  #widestPatterns(members: readonly Member[]): string[] {
-    const feeds = new Set(members.map(({ feed }) => feed))
+  #widestPatterns(participants: readonly Participant[]): string[] {
+    const feeds = new Set(participants.map(({ feed }) => feed))
     const isCovered = (feed: Feed): boolean =>
       this.#host.feedsCovering(feed.pattern).some((other) => other !== feed && feeds.has(other))
     return [...feeds].filter((feed) => !isCovered(feed)).map(({ pattern }) => pattern)
@@ -214,10 +222,10 @@ export class FetchRounds {
   }
 
   #finish(
-    members: readonly Member[],
+    participants: readonly Participant[],
     merged: History,
     asked: ReadonlySet<Pid>,
-    heads: Member['heads'],
+    heads: Participant['heads'],
   ): void {
     const { nowMs } = this.#mesh.slicer
     const clocks = new Map(
@@ -235,27 +243,28 @@ export class FetchRounds {
       waiting.set(pid, stamp)
       return Math.min(stamp, queued, hidden ?? Infinity)
     }
-    for (const member of members) {
-      const { feed, lifetime } = member
+    for (const participant of participants) {
+      const { feed, lifetime } = participant
       if (lifetime.closed) continue
       const entries = merged.of(feed.pattern, nowMs)
-      member.heads = heads
-      if (failed.size === 0) member.retryMs = RETRY_MS
+      participant.heads = heads
+      if (failed.size === 0) participant.retryMs = RETRY_MS
       this.#host.witness(entries.at(-1)?.stamp ?? 0)
       this.#host.onFinished(feed, feed.finish({ entries, clocks, asked, failed, liveFrom }))
     }
     this.finished.next()
-    if (failed.size > 0) this.#retryLater(members, failed)
+    if (failed.size > 0) this.#retryLater(participants, failed)
   }
 
-  #retryLater(members: readonly Member[], failed: ReadonlySet<Pid>): void {
-    const delayMs = members.reduce((least, { retryMs }) => Math.min(least, retryMs), Infinity)
-    for (const member of members) member.retryMs = Math.min(2 * delayMs, RETRY_MS_MAX)
+  #retryLater(participants: readonly Participant[], failed: ReadonlySet<Pid>): void {
+    const delayMs = participants.reduce((least, { retryMs }) => Math.min(least, retryMs), Infinity)
+    for (const participant of participants)
+      participant.retryMs = Math.min(2 * delayMs, RETRY_MS_MAX)
     const retry = (): void => {
       for (const pid of failed)
-        if (this.#host.keepers.has(pid)) for (const { feed } of members) feed.targets.want(pid)
+        if (this.#host.keepers.has(pid)) for (const { feed } of participants) feed.targets.want(pid)
     }
-    endWithLast(members, timer(delayMs, this.#mesh.environment.scheduler).subscribe(retry))
+    endWithLast(participants, timer(delayMs, this.#mesh.environment.scheduler).subscribe(retry))
   }
 
   /**
@@ -276,14 +285,14 @@ export class FetchRounds {
   }
 }
 
-function pidsToAsk({ feed }: Member): Pid[] {
+function pidsToAsk({ feed }: Participant): Pid[] {
   return feed.targets.toAsk(feed.state === 'loading')
 }
 
 /** Ends shared work, such as a fetch round, once all of its feeds have ended. */
-function endWithLast(members: readonly Member[], work: Subscription): void {
-  let left = members.length
+function endWithLast(participants: readonly Participant[], work: Subscription): void {
+  let left = participants.length
   const onEnded = (): void => void (--left === 0 && work.unsubscribe())
-  for (const { lifetime } of members) lifetime.add(onEnded)
-  work.add(() => members.forEach(({ lifetime }) => lifetime.remove(onEnded)))
+  for (const { lifetime } of participants) lifetime.add(onEnded)
+  work.add(() => participants.forEach(({ lifetime }) => lifetime.remove(onEnded)))
 }
