@@ -17,8 +17,8 @@
  * `WakeUp`. It waits only if it has already joined nodes that this one has lost.
  *
  * A peer that follows all subjects of this node has the writes of its side. Once it has answered,
- * only the services that have a rival on that side wait for the other nodes, unless one of those or
- * this node writes: see `serveEarly`.
+ * only the services that are also offered on that side wait for the other nodes, unless one of
+ * those or this node writes: see `serveEarly`.
  *
  * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and
  * on a slow link they would time out although the interim owner could answer them. And the first
@@ -195,13 +195,13 @@ export class PeerRejoin {
     const stragglers = this.#stragglersAmong(reachablePeers)
     const hasWriter = (): boolean => this.#hasWriter(stragglers)
     if (stragglers.length === 0 || !this.#followsAll(association) || hasWriter()) return EMPTY
-    const rivalled = new Set(
+    const contested = new Set(
       [association.pid, ...reachablePeers].flatMap((pid) => this.#offersOf(pid)),
     )
     const fetch = defer(() => [...this.#topics.values()]).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => pid === association.pid)),
     )
-    return serveEarly(this.#context.flow, association, rivalled, fetch, hasWriter)
+    return serveEarly(this.#context.flow, association, contested, fetch, hasWriter)
   }
 
   /**
@@ -315,8 +315,8 @@ export class PeerRejoin {
   #limits(association: Association): Observable<unknown> {
     const { mesh, directory } = this.#context.flow
     const offerUniqueServices = (): void => {
-      const rivalled = new Set([...this.#unfetched.values()].flatMap(({ offers = [] }) => offers))
-      directory.showOffers(association, rivalled)
+      const contested = new Set([...this.#unfetched.values()].flatMap(({ offers = [] }) => offers))
+      directory.showOffers(association, contested)
       this.#welcome(association)
     }
     const warn = (): void =>
