@@ -5,7 +5,7 @@
  * publisher, which must still be there. So the node notes a *pending handover* for that peer and
  * subject, until it has answered a fetch that began later. It goes on answering while it closes,
  * and waits for that. This needs nothing new of the peer. A peer that closes withdraws its
- * listeners and its presence, and so no handover to it is pending.
+ * listeners and its presence, so no handover to it is pending.
  */
 import { Subscription, filter, first, interval, race, take, timer } from 'rxjs'
 import type { Pid } from '../../../../common/model/pid.ts'

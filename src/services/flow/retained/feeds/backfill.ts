@@ -1,5 +1,5 @@
 /**
- * Places the entries that a fetch round has fetched around the live entries that were buffered
+ * Places the entries that a fetch round has brought around the live entries that were buffered
  * meanwhile.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
