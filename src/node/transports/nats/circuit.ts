@@ -1,4 +1,6 @@
-/** One end of a virtual connection: a byte stream in numbered pieces, under the receiver's credit. */
+/**
+ * One end of a virtual connection: a byte stream in numbered pieces, under the receiver's credit.
+ */
 import { escapeLines } from '../../../common/base/escape-text.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
@@ -83,12 +85,12 @@ export class Circuit {
   }
 
   dial(peer: Addressee, listener: string): void {
-    this.#aim(peer, listener)
+    this.#setTarget(peer, listener)
     this.#publish(encodePacket(PACKET.open))
   }
 
   accept(peer: Pid, address: string): void {
-    this.#aim(peer, address)
+    this.#setTarget(peer, address)
     this.#phase = 'open'
     this.#publish(encodePacket(PACKET.opened))
   }
@@ -105,7 +107,7 @@ export class Circuit {
     }
     this.#stall?.cancel()
     this.#stall = undefined
-    this.#aim(peer, address)
+    this.#setTarget(peer, address)
     this.#phase = 'open'
     this.#handler.opened?.()
   }
@@ -166,7 +168,7 @@ export class Circuit {
     circuit.#write()
   }
 
-  #aim(peer: Addressee, rest: string): void {
+  #setTarget(peer: Addressee, rest: string): void {
     const { cluster, pid } = this.#host.self
     this.peer = peer
     this.target = subjectOf(cluster, pid, peer, rest)

@@ -171,12 +171,12 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Asks the peer for a receipt once the messages up to a position have left. A question sent at
+   * Asks the peer for a receipt once the messages up to a position have left. A request sent at
    * once would pass them.
    */
   askBehind(wish: Wish): void {
     this.receipts.want(wish)
-    if (this.#takeQuestion()) this.#association.send([MESSAGE.receipt])
+    if (this.#takeReceiptRequest()) this.#association.send([MESSAGE.receipt])
   }
 
   /** Notes that messages of a topic were dropped, so that the peer will be told. */
@@ -379,7 +379,7 @@ export class TopicQueue implements OrderedWriter {
     return this.#queue.bytes - (this.position - position)
   }
 
-  #takeQuestion(): boolean {
+  #takeReceiptRequest(): boolean {
     return this.receipts.take(this.position - this.#queue.bytes, this.sent.count)
   }
 
@@ -387,7 +387,7 @@ export class TopicQueue implements OrderedWriter {
     while (this.#bytesUpTo(position) > 0) {
       this.#writeCells(packet, Math.min(position, this.receipts.next))
       const isNeeded = this.#association.canResume && this.#needsReceipt()
-      if (this.#takeQuestion() || isNeeded) packet.message([MESSAGE.receipt])
+      if (this.#takeReceiptRequest() || isNeeded) packet.message([MESSAGE.receipt])
       if (packet.isFull) return
     }
   }
