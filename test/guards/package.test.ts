@@ -82,6 +82,11 @@ describe('the tarball', () => {
     )
   })
 
+  it('holds no declaration of Flow, which would bring in those of all its parts', () => {
+    expect(packed).toContain('dist/services/flow/publish.d.ts')
+    expect(packed).not.toContain('dist/services/flow/flow.d.ts')
+  })
+
   it('has every file that its documents link to', () => {
     // A document may link to a folder.
     const folders = packed.flatMap((path) =>

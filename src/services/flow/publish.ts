@@ -29,10 +29,10 @@ const SUBJECTS = anyOf(A_SUBJECT, A_FUNCTION)
  *     orders.pipe(publish(node, Orders, (order) => `eu.${order.state}`)).subscribe()
  *
  * Delivery is at most once and in the publisher's order. A slow listener never slows a publisher: a
- * message that does not fit in the listener's queue, or cannot be encoded, becomes a dead letter. The
- * first value of a topic that cannot be sent also causes a warning. A node that has just started
- * reaches only the peers that it is already connected to; see `node.ready()`. To wait for the
- * listeners, use `whenPublished`.
+ * message that does not fit in the listener's queue, or cannot be encoded, becomes a dead letter.
+ * The first value of a topic that cannot be sent also causes a warning. A node that has just
+ * started reaches only the peers that it is already connected to; see `node.ready()`. To wait for
+ * the listeners, use `whenPublished`.
  *
  * Values are not checked against the schema here: each listener rejects those that do not match.
  * Nothing is sent until the result is subscribed to; `publishOne` sends one message at once.
@@ -73,7 +73,8 @@ export function publish<Value extends AnySchema, T extends InputOf<Value> = Inpu
  *
  *     publishOne(node, Orders, 'eu.paid', { id: 7 })
  *
- * @throws ClusterError `INVALID_ARGUMENT` for an invalid subject, and `CLOSED` if the node has closed
+ * @throws ClusterError `INVALID_ARGUMENT` for an invalid subject, and `CLOSED` if the node has
+ * closed
  */
 export function publishOne<Value extends AnySchema>(
   node: Mailbox<unknown, never>,
@@ -117,7 +118,12 @@ function publisherOf<T>(
   }
 }
 
-/** Checks the arguments of a single write. @throws ClusterError `CLOSED` if the node has closed */
+/**
+ * Checks the arguments of a single write.
+ *
+ * @throws ClusterError `CLOSED` if the node has closed
+ * @internal
+ */
 export function openFlowOf(
   call: string,
   node: object,
