@@ -70,10 +70,8 @@ async function writeProject(cwd) {
   for (const [, path, code] of guide.matchAll(/^```\w+\n\/\/ (\S+)\n([^]*?)^```/gm)) {
     writeFileSync(join(cwd, path), code)
   }
-  // That test imports from `src`, which this project lacks.
-  const filter = (/** @type {string} */ path) => !path.endsWith('late-requests.test.ts')
   for (const [from, to] of Object.entries(COPIES)) {
-    cpSync(new URL(from, import.meta.url), join(cwd, to), { recursive: true, filter })
+    cpSync(new URL(from, import.meta.url), join(cwd, to), { recursive: true })
   }
   // The package does not export the function that ends the wait for unused calls.
   const refusing = readFileSync(new URL('../../test/refuse-warnings.ts', import.meta.url), 'utf8')

@@ -1,6 +1,6 @@
 /** How the client recognises the retry of a request that was too late. */
 import { expect, it } from 'vitest'
-import { LateRequests } from '../../src/nestjs/client/late-requests.ts'
+import { LateRequests } from '../../../src/nestjs/client/late-requests.ts'
 
 function after(texts: string[]) {
   const requests = new LateRequests()

@@ -1,9 +1,9 @@
 /** What a node tells a peer that it had lost. */
 import { expect, it } from 'vitest'
-import type { Environment } from '../../../src/common/ports/environment.ts'
-import { LostProcesses } from '../../../src/services/flow/association/lost-processes.ts'
-import type { Association, Loss } from '../../../src/services/flow/association/association.ts'
-import { StallClock } from '../../../src/services/flow/association/stall-clock.ts'
+import type { Environment } from '../../../../src/common/ports/environment.ts'
+import { LostProcesses } from '../../../../src/services/flow/association/lost-processes.ts'
+import type { Association, Loss } from '../../../../src/services/flow/association/association.ts'
+import { StallClock } from '../../../../src/services/flow/association/stall-clock.ts'
 
 it.each([
   [0, true],
