@@ -64,7 +64,7 @@ export function whenTracked(
   const outcome = flow.whileOpen<boolean>((subscriber) => {
     const refs = new Set(ownRefs())
     if (refs.size === 0) return subscriber.next(false)
-    // A bus does not tell who follows. Its entries and the question share a connection, and so an
+    // A bus does not tell who follows. Its entries and the request share a connection, and so an
     // order.
     if (mesh.isOnDemand) for (const pid of mesh.connect().pids()) mesh.reach(pid)
     const hasLasted = (): boolean => ownRefs().some((ref) => refs.has(ref))

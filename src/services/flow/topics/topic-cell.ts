@@ -10,8 +10,8 @@
  *     tombstone         ['',    subject, undefined, undefined, stamp, previous, topic]
  *
  * `stamp` is the publisher's HLC timestamp, and `previous` is the stamp of its last entry of that
- * subject. A tombstone begins with an empty name, so a node that retains nothing ignores it. Any
- * seventh field makes a tombstone, so a retained message cannot gain one.
+ * subject. A tombstone begins with an empty name, so a node that retains nothing ignores it. A
+ * defined seventh field makes a tombstone, so a retained message cannot gain one.
  *
  * The readers take the decoded array and allocate nothing. A peer may send anything, so a caller
  * must validate what they return as `unknown`.

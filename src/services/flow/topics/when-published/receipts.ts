@@ -2,7 +2,10 @@
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { PACKET_BYTES } from '../../association/packet.ts'
 
-/** A call's request to ask for a receipt behind a position. The calls of one task have the same `turn`. */
+/**
+ * A call's request to ask for a receipt behind a position. The calls of one task have the same
+ * `turn`.
+ */
 export interface Wish {
   readonly topic: string
   readonly position: number
@@ -16,23 +19,28 @@ export interface Wish {
 export class Receipts {
   /** The peer's listeners have got the messages up to this position. */
   confirmed = 0
-  /** The positions behind which a receipt is to be asked for, ascending. Their messages have yet to leave. */
+  /**
+   * The positions behind which a receipt is to be asked for, ascending. Their messages have yet to
+   * leave.
+   */
   readonly #wanted = new RingQueue<{ readonly first: Wish; position: number }>()
   readonly #asked = new RingQueue<{ readonly position: number; readonly count: number }>()
   /**
-   * The highest position for which a receipt was asked or is wanted. Lower ones need no question of
+   * The highest position for which a receipt was asked or is wanted. Lower ones need no request of
    * their own.
    */
   #covered = 0
 
-  /** The position behind which the next question for a receipt belongs; Infinity if none is wanted. */
+  /**
+   * The position behind which the next request for a receipt belongs; Infinity if none is wanted.
+   */
   get next(): number {
     return this.#wanted.at(0)?.position ?? Infinity
   }
 
   /**
-   * Plans a question for a receipt. The calls of one turn share one, unless that would put the
-   * first call's question behind another topic's burst.
+   * Plans a request for a receipt. The calls of one turn share one, unless that would put the
+   * first call's request behind another topic's burst.
    */
   want(wish: Wish): void {
     const { topic, position, turn } = wish
@@ -64,7 +72,7 @@ export class Receipts {
   }
 
   /**
-   * Forgets all questions when the association is lost, because a replay may give their counts to
+   * Forgets all requests when the association is lost, because a replay may give their counts to
    * other cells.
    */
   clear(): void {
