@@ -211,5 +211,5 @@ it('accepts any Nest, NATS client or Socket.IO, since npm refuses a conflict eve
 
 it('test/nestjs imports the package by its name, because check:package runs it on each major of Nest', () => {
   const importing = filesIn('test/nestjs').filter((path) => /from '\.\.\/(?!\.\.\/harness\/|(refuse-)?warnings)/.test(read(path)))
-  expect(importing).toEqual(['test/nestjs-parts/client/late-requests.test.ts'])
+  expect(importing).toEqual([])
 })
