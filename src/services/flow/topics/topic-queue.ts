@@ -27,7 +27,7 @@ import {
   topicIn,
   valueIn,
 } from './topic-cell.ts'
-import { Receipts, type Wish } from './when-published/receipts.ts'
+import { Receipts, type ReceiptRequest } from './when-published/receipts.ts'
 
 /** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
 const TOPIC_BYTES_MAX = 8 * 2 ** 20
@@ -174,8 +174,8 @@ export class TopicQueue implements OrderedWriter {
    * Asks the peer for a receipt once the messages up to a position have left. A request sent at
    * once would pass them.
    */
-  askBehind(wish: Wish): void {
-    this.receipts.want(wish)
+  askBehind(request: ReceiptRequest): void {
+    this.receipts.want(request)
     if (this.#takeReceiptRequest()) this.#association.send([MESSAGE.receipt])
   }
 

@@ -3,10 +3,9 @@ import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { PACKET_BYTES } from '../../association/packet.ts'
 
 /**
- * A call's request to ask for a receipt behind a position. The calls of one task have the same
- * `turn`.
+ * A call's request for a receipt behind a position. The calls of one task have the same `turn`.
  */
-export interface Wish {
+export interface ReceiptRequest {
   readonly topic: string
   readonly position: number
   readonly turn: number
@@ -23,7 +22,7 @@ export class Receipts {
    * The positions behind which a receipt is to be asked for, ascending. Their messages have yet to
    * leave.
    */
-  readonly #wanted = new RingQueue<{ readonly first: Wish; position: number }>()
+  readonly #wanted = new RingQueue<{ readonly first: ReceiptRequest; position: number }>()
   readonly #asked = new RingQueue<{ readonly position: number; readonly count: number }>()
   /**
    * The highest position for which a receipt was asked or is wanted. Lower ones need no request of
@@ -42,8 +41,8 @@ export class Receipts {
    * Plans a request for a receipt. The calls of one turn share one, unless that would put the
    * first call's request behind another topic's burst.
    */
-  want(wish: Wish): void {
-    const { topic, position, turn } = wish
+  want(request: ReceiptRequest): void {
+    const { topic, position, turn } = request
     if (position <= this.#covered) return
     this.#covered = position
     const last = this.#wanted.at(this.#wanted.length - 1)
@@ -51,7 +50,7 @@ export class Receipts {
       last?.first.turn === turn &&
       (last.first.topic === topic || position - last.first.position <= PACKET_BYTES)
     if (isShared) last.position = position
-    else this.#wanted.push({ first: wish, position })
+    else this.#wanted.push({ first: request, position })
   }
 
   /**
