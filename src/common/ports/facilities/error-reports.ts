@@ -7,7 +7,7 @@ import type { Environment } from '../environment.ts'
 /** Keys may be made from data. One that has been forgotten may cause its warning again. */
 const KEYS_MAX = 1_024
 
-/** The keys of `warnOnceInProcess`, by the function that prints. A search has none. */
+/** The keys of `warnOnceInProcess`, by the function that prints. A run of `explore` has none. */
 const sharedKeys = new WeakMap<object, Map<string, true>>()
 
 /** The reports of one node. */

@@ -185,7 +185,10 @@ export class Publishers implements Feature, TopicSender {
     for (const one of listeners) this.#count({ ...one, owner }, -1)
   }
 
-  /** Tells all queues that the node is closing, so that their last messages may ignore a hold. */
+  /**
+   * Tells all queues that the node is closing, so that their last messages may leave although a
+   * listener has sent `hold`.
+   */
   sendRest(): void {
     this.#isClosing = true
     for (const to of this.receivers) this.queueOf(to)?.sendRest()

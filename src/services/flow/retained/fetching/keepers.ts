@@ -204,8 +204,8 @@ export class Keepers {
   }
 
   /**
-   * Asks an unknown peer whether it has any entry. If it has, it will turn up in the presence by
-   * itself.
+   * Asks an unknown peer whether it has any entry. A peer that has one also tracks itself in the
+   * keepers' presence, so only an empty answer needs handling here.
    */
   probe(pid: Pid): void {
     const [{ node, flow }, lifetime] = [this.#context, this.#lifetime]

@@ -32,8 +32,8 @@ export function queuedSince(flow: Flow, topic: string, to: Association): number 
  * At the listener: returns the oldest stamp among a topic's messages in one publisher's backlog.
  */
 export function waitingSince(flow: Flow, topic: string, pid: Pid): number | undefined {
-  // The backlog of a publisher before 0.14.0 is not waited for. That publisher obeys a hold while
-  // it closes, so slow listeners would prolong its close.
+  // The backlog of a publisher before 0.14.0 is not waited for. That publisher obeys a `hold`
+  // message while it closes, so slow listeners would prolong its close.
   return isOlder(flow, pid) ? undefined : firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
 }
 

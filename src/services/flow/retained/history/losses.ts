@@ -16,7 +16,7 @@ import type { Cause, History, Retention } from './history.ts'
  */
 const CONCURRENT_MS = 100
 /**
- * The kinds of warnings given in simulations, by topic. All nodes share them, because a search
+ * The kinds of warnings given in simulations, by topic. All nodes share them, because `explore`
  * starts thousands.
  */
 const SIMULATED = new WeakMap<TopicDefinition, Set<string>>()
