@@ -1,6 +1,6 @@
 /**
- * Recognises the built-in types of any realm. Under Jest, the library runs in a context of
- * `node:vm`, where an error, a date or a promise of Node.js fails `instanceof`.
+ * Type checks for built-in types that also work across realms. Under Jest, the library runs in a
+ * `node:vm` context, where an error, date or promise created by Node.js fails `instanceof`.
  */
 
 function tagOf(value: unknown): string {

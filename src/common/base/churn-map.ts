@@ -1,15 +1,16 @@
 /**
- * A map for entries that come and go all the time, such as running calls.
+ * A map for entries that are added and deleted at a high rate, such as running calls.
  *
  * When V8 rehashes a `Map`, the outdated table keeps its entries and points to the next table. Once
- * one table is in the old generation, that chain keeps every later entry alive until a full
- * collection, and scavenges take ten times as long. A copy now and then breaks the chain.
+ * one table is in the old generation, that chain keeps every later entry alive until a full garbage
+ * collection, and minor collections take ten times as long. Copying the map now and then breaks the
+ * chain.
  */
 
-/** The map is copied after this many more deletions than it has entries. */
+/** The map is copied once the number of deletions exceeds its size by this amount. */
 const DELETIONS_MIN = 512
 
-/** It iterates in insertion order, and may be changed meanwhile, like a `Map`. */
+/** Like a `Map`, this iterates in insertion order, and may be modified during an iteration. */
 export class ChurnMap<K, V> {
   #map = new Map<K, V>()
   #deletions = 0
@@ -48,7 +49,7 @@ export class ChurnMap<K, V> {
   }
 }
 
-/** The same for a set. */
+/** A set for items that are added and deleted at a high rate, built on `ChurnMap`. */
 export class ChurnSet<T> extends ChurnMap<T, T> {
   add(value: T): this {
     return this.set(value, value)

@@ -5,7 +5,10 @@ import { isObject } from './fields.ts'
 import { describeValue, formatPath, truncate } from './describe-value.ts'
 import { decoderIssuesOf, innerCodec, unknownTagOf } from './io-ts-errors.ts'
 
-/** Codecs whose members have an index in the context that is not in the value. */
+/**
+ * The io-ts codecs whose member index appears in an error's context, but is not part of the value's
+ * path.
+ */
 const CHOICE_TAGS = new Set(['IntersectionType', 'UnionType'])
 
 interface ContextEntry {
@@ -14,21 +17,21 @@ interface ContextEntry {
   readonly actual?: unknown
 }
 
-/** How issues are written. */
+/** Options for `formatIssues`. */
 export interface IssueFormat {
-  /** Every path begins with it; by default a path begins with its first key. */
+  /** A prefix for every path. By default, a path begins with its first key. */
   readonly root?: string
-  /** Names the whole input where the path would be empty. */
+  /** The label that replaces an empty path, when an issue concerns the whole input. */
   readonly whole?: string
-  /** Up to this many issues are listed, the others are counted. */
+  /** The most issues to list. The rest are summarized as "and N more". */
   readonly max?: number
 }
 
 /**
  * Formats each error as a line: `msg.term: expected number, got "a"`.
  *
- * Reads the errors of io-ts by their context, and other errors by their `path` and `message`, as
- * zod has them. Anything else becomes one readable line. Never throws.
+ * An io-ts error is read from its `context`, and other errors from their `path` and `message`, as
+ * in zod. Anything else becomes one readable line. Never throws.
  *
  * @param error the `Left` of a decoder, or what the decoder threw
  */
@@ -59,7 +62,8 @@ function formatIssue(error: unknown, root: string, whole: string): string {
     return `${formatPath(root, keysOf(context)) || whole}: ${text ?? expected}`
   }
   const path: unknown = error['path']
-  // Not `path.map`: it would construct the path class of arktype with a length.
+  // Copy the path before `map`, which would call the constructor of arktype's path class with a
+  // length.
   const keys = Array.isArray(path) ? [...path].map((key) => toKey(String(segmentKey(key)))) : []
   return `${formatPath(root, keys) || whole}: ${text ?? 'not accepted'}`
 }
@@ -71,12 +75,14 @@ function keysOf(context: readonly ContextEntry[]): readonly (string | number)[] 
   })
 }
 
-/** A segment of a Standard Schema path is a key, or an object with it. */
+/**
+ * Returns the key of a Standard Schema path segment, which is either a key or a `{ key }` object.
+ */
 function segmentKey(segment: unknown): unknown {
   return isObject(segment) && 'key' in segment ? segment['key'] : segment
 }
 
-/** A context has indexes as strings. */
+/** Converts a numeric key to a number, because io-ts stores array indexes as strings. */
 function toKey(key: string): string | number {
   return /^\d{1,15}$/.test(key) ? Number(key) : key
 }

@@ -1,8 +1,8 @@
-/** Sets properties whose names come from others. */
+/** Safely sets properties whose names come from outside the library. */
 
 /**
- * Sets a property of the object itself. An assignment fails if the object inherits the name from a
- * frozen prototype, and calls a setter that it inherits.
+ * Defines an own property. A plain assignment would fail if a frozen prototype has a property of
+ * that name, and would call an inherited setter.
  */
 export function defineOwn<T>(object: Record<string, T>, key: string, value: T): void {
   Object.defineProperty(object, key, {

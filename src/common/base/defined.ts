@@ -3,7 +3,7 @@
 /** Makes every field optional, and allows it to be `undefined`. */
 export type OptionalFields<T> = { readonly [K in keyof T]?: T[K] | undefined }
 
-/** What is left of a type where undefined counts as left out. */
+/** The type `T` with every field optional, and `undefined` removed from the field types. */
 export type Defined<T> = { [K in keyof T]?: Exclude<T[K], undefined> }
 
 /** Returns a copy without the keys whose value is undefined, so that a spread keeps defaults. */

@@ -6,13 +6,13 @@ import { jsonLine } from './escape-text.ts'
 const TEXT_LENGTH_MAX = 60
 const NAME = /^[\p{L}_$][\p{L}\p{N}_$]{0,59}$/u
 
-/** Cuts a text to at most `lengthMax` UTF-16 units; a cut one ends with `…`. */
+/** Truncates a text to at most `lengthMax` UTF-16 code units. A truncated text ends with `…`. */
 export function truncate(text: string, lengthMax = TEXT_LENGTH_MAX): string {
   return text.length <= lengthMax ? text : `${text.slice(0, lengthMax - 1)}…`
 }
 
 /**
- * Describes a value in a few words, without a text that may be a secret. The cost does not depend
+ * Describes a value in a few words, and hides strings that may be secrets. The cost does not depend
  * on the size of the value.
  */
 export function describeValue(value: unknown): string {
@@ -26,7 +26,7 @@ export function describeValue(value: unknown): string {
   return typeof value === 'object' && value !== null ? 'an object' : String(value)
 }
 
-/** Describes a text by its first characters, unless they may contain a part of a secret. */
+/** Quotes the start of a text, or hides the text if its start may contain part of a secret. */
 export function describeText(text: string, lengthMax = TEXT_LENGTH_MAX): string {
   return startLooksSecret(text, lengthMax)
     ? describeHidden(text)
@@ -36,8 +36,8 @@ export function describeText(text: string, lengthMax = TEXT_LENGTH_MAX): string 
 /**
  * Formats a path as `root.votes[2]["a b"]`.
  *
- * @param root stands in front; without it the path begins with its first key
- * @param keys from the outside in: a number is an index
+ * @param root the prefix of the path. If it is empty, the path begins with its first key
+ * @param keys the keys from outermost to innermost. A number is an array index
  */
 export function formatPath(root: string, keys: readonly unknown[]): string {
   const path = keys.map(formatKey).join('')

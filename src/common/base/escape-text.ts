@@ -1,13 +1,13 @@
 /** Makes users' text safe to show in a terminal or an SVG picture. */
 
 /**
- * Controls, line separators, invisible formatting, and what XML forbids. Joiners and tags are
- * exempt, because emoji and several scripts are spelled with them.
+ * Matches control characters, line separators, invisible formatting characters, and characters that
+ * XML forbids. Joiners and tag characters are exempt, because emoji and several scripts need them.
  */
 const UNPRINTABLE =
   /(?!\p{Join_Control}|\p{Emoji_Component})[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}\uFFFE\uFFFF]/gu
 
-/** A terminal's sequence for a colour, with which assertion libraries mark their diffs. */
+/** Matches an ANSI colour sequence, as assertion libraries use in their diffs. */
 // oxlint-disable-next-line no-control-regex
 const COLOUR = /\u001b\[[\d;]*m/g
 
@@ -25,24 +25,27 @@ export function escapeLines(text: string): string {
 }
 
 /**
- * Escapes the message of a user's error or check, and removes its colours. It keeps its lines and
- * tabs, so that a test can still find it.
+ * Escapes the message of a user's error or assertion, and removes its ANSI colours. Line breaks and
+ * tabs are kept, so that a test can still match the message.
  */
 export function escapeMessage(text: string): string {
   return text.replace(COLOUR, '').replace(/[^\t\r\n]+|\r(?!\n)/g, escapeText)
 }
 
 /**
- * Escapes a warning, which may rightly have several lines, such as a stack. Its later lines are
- * indented, so that none can pass for the start of another message. Colours are removed.
+ * Escapes a multi-line warning, such as a stack trace, and removes its ANSI colours. Lines after
+ * the first are indented, so that they cannot be mistaken for the start of another message.
  */
 export function escapeIndented(text: string): string {
   const escaped = escapeLines(text.replace(COLOUR, ''))
-  // All lines move alike, so that a diff keeps its columns.
+  // Indent either all continuation lines or none, so that a diff stays aligned.
   return /\n[^ \n]/.test(escaped) ? escaped.replace(/\n(?=.)/g, '\n  ') : escaped
 }
 
-/** Formats JSON that is one line for every reader: some also split at U+0085 and U+2028. */
+/**
+ * Formats a value as one line of JSON. It also escapes U+0085 and U+2028, which some tools treat as
+ * line breaks.
+ */
 export function jsonLine(value: unknown): string {
   return escapeText(JSON.stringify(value))
 }
@@ -51,7 +54,7 @@ function escapeUnit(unit: string): string {
   return unit < ' ' ? JSON.stringify(unit).slice(1, -1) : unicodeEscape(unit)
 }
 
-/** Writes a UTF-16 unit by its number: `\u0020`. */
+/** Writes a UTF-16 code unit as an escape sequence, such as `\u0020`. */
 export function unicodeEscape(unit: string): string {
   return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
 }

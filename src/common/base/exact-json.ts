@@ -2,12 +2,16 @@
 import { truncate } from './describe-value.ts'
 
 const MAY_BE_INEXACT = /\d{16}|\d[eE]\+?\d{3}/
-/** Strings are tracked by their quotes: a pattern for a whole one overflows the stack. */
+/**
+ * Matches an escape, a quote or a number. The caller tracks strings by their quotes, because a
+ * regular expression for a whole string can overflow the stack.
+ */
 const TOKEN = /\\.|"|-?\d[\d.eE+-]*/g
 
 /**
- * Describes the first integer that would be rounded, or number that would overflow. A long integer
- * passes if it prints with the same digits again, as all output of `JSON.stringify` does.
+ * Describes the first number that `JSON.parse` would change: an integer that is rounded, or a
+ * number that overflows. A long integer is accepted if it prints back with the same digits, which
+ * is true of everything that `JSON.stringify` writes.
  *
  * @param json valid JSON
  */

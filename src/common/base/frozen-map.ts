@@ -1,10 +1,10 @@
-/** Immutable maps: all subscribers of a stream share the map that it emits. */
+/** Immutable maps. A stream emits the same map to all its subscribers, so none may modify it. */
 
 const MESSAGE = 'this map is frozen: copy it with new Map(map)'
 
 class FrozenMap<K, V> extends Map<K, V> {
   override set(key: K, value: V): this {
-    // The constructor of Map calls `set` before the map is frozen.
+    // Allow `set` until the map is frozen, because the `Map` constructor calls it.
     if (Object.isFrozen(this)) throw new TypeError(MESSAGE)
     return super.set(key, value)
   }

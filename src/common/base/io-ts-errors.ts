@@ -1,24 +1,27 @@
-/** Reads the codecs of io-ts, and the errors of its module `Decoder`, by their shapes. */
+/** Inspects io-ts codecs, and the errors of `io-ts/Decoder`, by duck typing. */
 import { describeValue } from './describe-value.ts'
 import { isObject } from './fields.ts'
 
-/** Codecs around another codec that add no key to the path. */
+/** The tags of codecs that wrap another codec without adding a key to the path. */
 const WRAPPER_TAGS = new Set(['ExactType', 'ReadonlyType', 'RefinementType', 'RecursiveType'])
 
-/** What is wrong at one place of a value. */
+/** A validation error, with the path of the invalid value. */
 export interface PathIssue {
   readonly path: readonly unknown[]
   readonly message: string
 }
 
-/** Returns the codec within any wrappers. */
+/** Unwraps a codec from wrappers such as `exact` and `readonly`. */
 export function innerCodec(codec: unknown): Readonly<Record<string, unknown>> {
   let inner = codec
   while (isObject(inner) && WRAPPER_TAGS.has(String(inner['_tag']))) inner = inner['type']
   return isObject(inner) ? inner : {}
 }
 
-/** Names the tag of a value that fits no member of a tagged union, for which io-ts blames the whole. */
+/**
+ * Reports the discriminant field of a value that matches no member of a tagged union. By itself,
+ * io-ts would only report the whole value as invalid.
+ */
 export function unknownTagOf(codec: unknown, actual: unknown): PathIssue | undefined {
   if (innerCodec(codec)['_tag'] !== 'UnionType' || !isObject(actual)) return undefined
   for (const [key, values] of literalsOf(codec)) {
@@ -29,7 +32,7 @@ export function unknownTagOf(codec: unknown, actual: unknown): PathIssue | undef
   return undefined
 }
 
-/** Returns the values that a codec allows for each field that it limits to literals. */
+/** Returns the literal fields of a codec, each with the values that it allows. */
 function literalsOf(codec: unknown): ReadonlyMap<string, readonly unknown[]> {
   const { _tag: tag, props, types } = innerCodec(codec)
   if (tag === 'InterfaceType' && isObject(props)) {
@@ -44,11 +47,14 @@ function literalsOf(codec: unknown): ReadonlyMap<string, readonly unknown[]> {
   return new Map(shared.map((key) => [key, members.flatMap((member) => member.get(key) ?? [])]))
 }
 
-/** Returns the leaves of an error of `io-ts/Decoder`; undefined for any other error. */
+/**
+ * Flattens the error tree of `io-ts/Decoder` into a list of issues. Returns undefined for any other
+ * error.
+ */
 export function decoderIssuesOf(error: unknown): PathIssue[] | undefined {
   if (!isObject(error) || (error['_tag'] !== 'Of' && error['_tag'] !== 'Concat')) return undefined
   const issues: PathIssue[] = []
-  // No recursion: the tree is as deep as an array has wrong items.
+  // Use an explicit stack, because the tree gets one level deeper for each invalid array item.
   const open: (readonly [unknown, readonly unknown[]])[] = [[error, []]]
   for (let next = open.pop(); next !== undefined; next = open.pop()) {
     const [node, path] = next

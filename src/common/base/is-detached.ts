@@ -1,4 +1,6 @@
-/** Returns whether the memory of a buffer was handed over; Node 20 has no property for it. */
+/**
+ * Returns whether a buffer has been detached by a transfer. Node.js 20 has no `detached` property.
+ */
 export function isDetached(buffer: ArrayBufferLike): boolean {
   if (buffer.byteLength > 0) return false
   try {

@@ -6,9 +6,10 @@
  */
 export const EMPTY_LIST: never[] = []
 
-/** Appends `item` and returns the list to use from now on. */
+/** Appends `item`, and returns the list, which may be a new array. */
 export function append<T>(list: T[], item: T): T[] {
-  // Pushing to an empty array reserves seventeen slots; most lists hold one item.
+  // Create an array of one item, as most lists need. Pushing to an empty array would reserve 17
+  // slots.
   if (list.length === 0) return [item]
   list.push(item)
   return list

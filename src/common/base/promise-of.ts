@@ -1,18 +1,22 @@
-/** The promise that a `close()` returns. */
+/** Creates the promises that the `close()` methods return. */
 
-/** An Observable, as far as its end is concerned. */
+/** The part of an Observable that reports completion or an error. */
 interface Work {
   subscribe(observer: { complete(): void; error(error: unknown): void }): unknown
 }
 
 type Executor = (resolve: () => void, reject: (error: unknown) => void) => void
 
-/** The name of `closePromise` in a stack. It is a string, so that a minifier keeps it. */
+/**
+ * The name of `closePromise` in stack traces. It is set from a string, so that it survives
+ * minification.
+ */
 export const CLOSE_PROMISE = 'rxClusterClosePromise'
 
 /**
- * Creates a promise that a simulation allows, because the library never waits for it. In a bundle,
- * the simulation can only recognise it by this function's name.
+ * Creates a promise that is exempt from the simulator's ban on promises, because the library never
+ * awaits it. In bundled code, the simulator can recognise the exemption only by this function's
+ * name.
  */
 export const closePromise: (start: Executor) => Promise<void> = Object.defineProperty(
   (start: Executor) => new Promise<void>(start),
@@ -20,7 +24,10 @@ export const closePromise: (start: Executor) => Promise<void> = Object.definePro
   { value: CLOSE_PROMISE },
 )
 
-/** Subscribes now, and resolves when the work completes. A simulation refuses `lastValueFrom`. */
+/**
+ * Subscribes to `work`, and resolves when it completes. It replaces `lastValueFrom`, which the
+ * simulator forbids.
+ */
 export function promiseOf(work: Work): Promise<void> {
   return closePromise((complete, error) => work.subscribe({ complete, error }))
 }

@@ -1,6 +1,9 @@
-/** Maps that forget their oldest entries. */
+/** A helper for bounded maps that evict their oldest entry. */
 
-/** Makes an entry the latest of a map, and removes the oldest one if there are more than `max`. */
+/**
+ * Sets an entry as the newest of a map, and evicts the oldest entry if the map then has more than
+ * `max`.
+ */
 export function remember<K, V>(map: Map<K, V>, key: K, value: V, max: number): void {
   map.delete(key)
   map.set(key, value)

@@ -1,8 +1,8 @@
 /** A first-in-first-out queue whose `shift` takes constant time, unlike the `shift` of an array. */
 
-/** Shared by all empty queues: a large process has 100,000 of them. */
+/** The empty array that all empty queues share, because a large process has 100,000 queues. */
 const NO_SLOTS: never[] = []
-/** A power of two, as every later size: slots are chosen with a bit mask. */
+/** The initial capacity. Every capacity is a power of two, because indexes wrap with a bit mask. */
 const SLOTS_MIN = 4
 /** A queue that has more slots than this releases them when it becomes empty. */
 const SLOTS_KEPT_MAX = 16_384

@@ -3,20 +3,32 @@
 const CLUSTER_SECRET = 'rxcs1_'
 /** The length of a key in Z85. The secret of a cluster is longer. */
 const KEY_CHARACTERS = 40
-/** What is at least as long as any secret. */
+/** An upper bound on the length of any secret. */
 const SECRET_CHARACTERS_MAX = 50
-/** The characters of Z85 and of base64url. Quotes, white space and others end a secret. */
+/**
+ * Matches 40 or more consecutive Z85 or base64url characters. Any other character, such as a quote
+ * or a space, cannot be part of a secret.
+ */
 const RUNS = /[\w.\-:+=^!/*?&<>()[\]{}@%$#]{40,}/g
-/** Capitals and signs: half of a key, and few characters of a path or an address. */
+/**
+ * Matches capital letters and unusual punctuation. They make up half of a random key, but are rare
+ * in paths and addresses.
+ */
 const RARE_IN_PATHS = /[^a-z\d/._:-]/g
-/** One key of a million that contain a slash has no more of them. */
+/**
+ * The most `RARE_IN_PATHS` characters that 40 characters with a slash may have and still count as a
+ * path. Only one in a million such keys has this few.
+ */
 const RARE_IN_PATH_MAX = 7
-/** A directory or a host whose name is as long as a key. */
+/**
+ * The most `RARE_IN_PATHS` characters that 40 characters without a slash may have and still count
+ * as a directory or host name.
+ */
 const RARE_IN_NAME_MAX = 2
 
 /**
- * Returns whether a text may contain the secret of a node or of a cluster, wherever it stands in
- * the text. A public key looks the same. The cost is that of the length of the text.
+ * Returns whether a text may contain a node's secret key or a cluster secret at any position.
+ * Public keys look the same, so they match too. It takes linear time.
  */
 export function looksSecret(text: string): boolean {
   return text.includes(CLUSTER_SECRET) || (text.match(RUNS) ?? []).some(mayContainKey)
@@ -27,12 +39,12 @@ export function startLooksSecret(text: string, length: number): boolean {
   return looksSecret(text.slice(0, length + SECRET_CHARACTERS_MAX))
 }
 
-/** Describes a text that is not shown. */
+/** Returns the placeholder that is shown instead of a possible secret. */
 export function describeHidden(text: string): string {
   return `a string of ${text.length} characters, hidden as a possible secret`
 }
 
-/** Replaces what may be a secret in a text. The name of an option in front of it stays. */
+/** Replaces possible secrets in a text with a placeholder. A leading `--option=` is kept. */
 export function hideSecrets(text: string): string {
   return text.replace(RUNS, (run) => {
     const [option = ''] = /^--[\w-]+=/.exec(run) ?? []
@@ -40,7 +52,7 @@ export function hideSecrets(text: string): string {
   })
 }
 
-/** Returns whether any 40 characters in a row are too irregular for a path. */
+/** Returns whether any 40 consecutive characters look more like a random key than like a path. */
 function mayContainKey(run: string): boolean {
   for (let start = 0; start + KEY_CHARACTERS <= run.length; start++) {
     const part = run.slice(start, start + KEY_CHARACTERS)

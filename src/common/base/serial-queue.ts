@@ -1,10 +1,10 @@
 /** A queue that prevents re-entrant calls. */
 
 /**
- * Works on one item at a time, in the order of their `run`.
+ * Processes one item at a time, in the order in which `run` was called.
  *
- * Where `work` throws, the items behind it still have their turn, and `run` throws the first error
- * after them: a left-over item would otherwise follow one that came later.
+ * If `work` throws, the remaining items are still processed, and `run` then rethrows the first
+ * error. Otherwise an item left in the queue would run after a later one.
  */
 export class SerialQueue<T, Context> {
   readonly #context: Context
@@ -18,7 +18,7 @@ export class SerialQueue<T, Context> {
     this.#context = context
   }
 
-  /** Works on the item now, or after those that came before. */
+  /** Processes the item now. In a re-entrant call, queues it behind the earlier items. */
   run(item: T): void {
     if (this.#running) {
       this.#queue ??= []

@@ -1,5 +1,5 @@
 /**
- * A map that stores a single entry in itself; a process with 700 nodes has half a million such
+ * A map that is optimized for having one entry. A process with 700 nodes has half a million such
  * maps.
  */
 
@@ -9,9 +9,15 @@
  */
 export class SmallMap<K, V> {
   #key: K | undefined = undefined
-  /** Undefined if the map is empty, or if `#map` holds the entries. */
+  /**
+   * The value of the single inline entry. Undefined if the map is empty, or if `#map` holds the
+   * entries.
+   */
   #value: V | undefined = undefined
-  /** Allocated for the second entry, released with the last one. */
+  /**
+   * The backing `Map`. It is allocated when a second entry is added, and released when it becomes
+   * empty.
+   */
   #map: Map<K, V> | undefined = undefined
 
   get size(): number {

@@ -4,7 +4,10 @@ import { isError } from './built-ins.ts'
 /** An error with the code of a system error, such as `EADDRINUSE`. */
 export interface SystemError extends Error {
   readonly code?: string | undefined
-  /** Whether a listener has ended a handshake without a word, where a refusal would have one. */
+  /**
+   * Whether the listener closed the connection during the handshake without giving a reason. A real
+   * refusal would give one.
+   */
   readonly isHangUp?: boolean | undefined
 }
 
@@ -16,7 +19,7 @@ export function systemError<Code extends string>(
   return Object.assign(new Error(message), { code })
 }
 
-/** Returns what was thrown as an error. */
+/** Converts any thrown value to an `Error`. */
 export function toSystemError(thrown: unknown): SystemError {
   return isError(thrown) ? thrown : new Error(String(thrown))
 }

@@ -1,6 +1,7 @@
 /**
- * Texts of what was thrown, which may be any value: an object without a prototype, or one that a
- * peer has sent and a handler throws again. Its getters and its `toString` may throw.
+ * Safely converts thrown values to text. A thrown value can be anything, such as an object without
+ * a prototype, or a peer's message that a handler rethrows. Even its getters and `toString` may
+ * throw.
  */
 
 /** Returns the message of an error, and any other value as a text. Never throws. */
@@ -18,10 +19,11 @@ export function toText(value: unknown): string {
   }
 }
 
-/** Returns a property that is a text; undefined where there is none. Never throws. */
+/** Returns a property if it is a string, and undefined otherwise. Never throws. */
 export function textProperty(value: unknown, name: string): string | undefined {
   try {
-    // Most callers have no value, and a caught TypeError costs more than a whole request.
+    // Use `?.` although there is a `catch`: most callers pass undefined, and catching a `TypeError`
+    // costs more than a whole request.
     const property = (value as Readonly<Record<string, unknown>> | undefined)?.[name]
     return typeof property === 'string' ? property : undefined
   } catch {

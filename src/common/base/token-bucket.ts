@@ -1,19 +1,22 @@
-/** A token bucket in one number: the generic cell rate algorithm (ITU-T I.371, annex A). */
+/**
+ * A token bucket whose state is one timestamp: the generic cell rate algorithm (ITU-T I.371, annex
+ * A).
+ */
 
-/** Measures whether something stays within a rate; time is an argument. */
+/** A rate limiter. It reads no clock: the caller passes the time. */
 export class TokenBucket {
   readonly #perSecond: number
   readonly #burstMs: number
-  /** Until when the rate is used up by what was spent. */
+  /** The time at which the bucket will be full again, if nothing more is spent. */
   #usedUntilMs = -Infinity
 
-  /** @param burstMs what the rate gives in this time may be spent at once */
+  /** @param burstMs the capacity of the bucket, as the time that it takes to refill */
   constructor(perSecond: number, burstMs: number) {
     this.#perSecond = perSecond
     this.#burstMs = burstMs
   }
 
-  /** From when on more may be spent. The last amount may exceed what is left. */
+  /** The earliest time at which more may be spent. A single `spend` may overdraw the bucket. */
   get readyMs(): number {
     return this.#usedUntilMs - this.#burstMs
   }

@@ -1,26 +1,25 @@
-/** Describes the keys of an object that have no meaning, for messages. */
+/** Describes the unknown keys of an object, for error messages. */
 import { closestName } from './closest-name.ts'
 import { describeValue } from './describe-value.ts'
 
-/** An input with more unknown keys than this does not contain a misspelt one. */
+/** The most unknown keys that get a "did you mean" hint. With more, the cause is not a typo. */
 const SUGGESTIONS_MAX = 20
 
-/** The value of a key with such a name is not shown. */
+/** Matches the keys whose values must not appear in messages. */
 const SECRET_NAME = /secret/i
 
-/** A key that is not known. */
 export interface UnknownKey {
   readonly key: string
-  /** `unknown key, got 5 (did you mean bufSize?)`. */
+  /** The text for the error message, such as `unknown key, got 5 (did you mean bufSize?)`. */
   readonly problem: string
 }
 
 /**
- * Returns the own keys of an object that are not known; those with the value `undefined` count as
- * left out.
+ * Returns the own keys of an object that are not in `known`. Keys whose value is `undefined` are
+ * ignored.
  *
  * @param noun what a key is called in the messages
- * @param adviceFor returns what to do about a key whose purpose is known. It replaces "did you mean"
+ * @param adviceFor returns specific advice for an unknown key, which replaces "did you mean"
  */
 export function unknownKeys(
   object: object,

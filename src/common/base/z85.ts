@@ -1,4 +1,4 @@
-/** Z85: bytes as printable text, as ZeroMQ writes its keys (RFC 32 of ZeroMQ). */
+/** Z85, the text encoding that ZeroMQ uses for keys (ZeroMQ RFC 32). */
 
 const ALPHABET =
   '0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#'
@@ -10,7 +10,7 @@ const GROUP_CHARACTERS = 5
 /**
  * Encodes bytes: 32 bytes become 40 characters.
  *
- * @param bytes a multiple of 4
+ * @param bytes the data, whose length must be a multiple of 4
  */
 export function encodeZ85(bytes: Uint8Array): string {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -28,8 +28,8 @@ export function encodeZ85(bytes: Uint8Array): string {
 }
 
 /**
- * Decodes a text; undefined where it is no Z85. Every text that is accepted is what `encodeZ85`
- * returns for its bytes: equal bytes have equal texts.
+ * Decodes Z85, or returns undefined if the text is invalid. Only the canonical encoding is
+ * accepted, so equal bytes always have equal texts.
  */
 export function decodeZ85(text: string): Uint8Array | undefined {
   if (text.length % GROUP_CHARACTERS !== 0) return undefined
@@ -42,7 +42,7 @@ export function decodeZ85(text: string): Uint8Array | undefined {
       if (digitValue === undefined) return undefined
       value = value * BASE + digitValue
     }
-    // Five characters can hold more than four bytes.
+    // Reject a group that overflows: five characters can encode more than 32 bits.
     if (value >= 2 ** 32) return undefined
     view.setUint32(group * GROUP_BYTES, value)
   }
