@@ -1,4 +1,7 @@
-/** What a node does with processes that ask for its members and are no peers. */
+/**
+ * Types for the `admit` option, which decides how a node answers non-peers that ask for its member
+ * list.
+ */
 import type { Peer } from './peer.ts'
 
 /**
@@ -17,5 +20,5 @@ export type Admission = 'refuse' | 'list' | 'add'
  */
 export type Admit = (peer: Peer) => Admission
 
-/** Every answer, for checks. */
+/** All values of `Admission`, for validation. */
 export const ADMISSIONS: readonly Admission[] = ['refuse', 'list', 'add']

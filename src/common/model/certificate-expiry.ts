@@ -1,29 +1,40 @@
-/** The rule by which `check`, a running node and `health` warn that a certificate ends. */
+/**
+ * Decides when to warn that a certificate will expire. The `check` command, a running node and
+ * `health` all use this rule.
+ */
 import type { CertificateStats } from './stats.ts'
 
-/** Leaves time for a renewal by hand, also across a holiday. */
+/**
+ * The longest warning period: 14 days, which leaves time for a manual renewal even over a holiday.
+ */
 const NOTICE_MAX_MS = 14 * 86_400_000
-/** Tools such as cert-manager renew when a third is left, so a fifth means that they have failed. */
+/**
+ * Warn when this fraction of the certificate's lifetime is left. Tools such as cert-manager renew
+ * at a third, so reaching a fifth means that renewal has failed.
+ */
 const NOTICE_SHARE = 1 / 5
 
-/** Returns when the warnings about a certificate begin. */
+/** Returns the time from which to warn that a certificate will expire. */
 export function warningTimeOf(validFromMs: number, validToMs: number): number {
   return validToMs - Math.min(NOTICE_MAX_MS, Math.round((validToMs - validFromMs) * NOTICE_SHARE))
 }
 
-/** Returns the earlier end among a certificate and its CA, of those whose end is near. */
+/**
+ * Returns the expiry to warn about now: the certificate's or its CA's, and the earlier one if both
+ * are near. Returns undefined if neither is near.
+ */
 export function nearExpiry(
   { expiresAtMs, caExpiresAtMs, warnsAtMs, caWarnsAtMs }: CertificateStats,
   nowMs: number,
 ): { readonly isOfCa: boolean; readonly atMs: number } | undefined {
-  // A node of an earlier release reports only the ends.
+  // Fall back to the longest warning period, because older releases report only the expiry times.
   const isNear = nowMs >= (warnsAtMs ?? expiresAtMs - NOTICE_MAX_MS)
   const isCaNear = nowMs >= (caWarnsAtMs ?? caExpiresAtMs - NOTICE_MAX_MS)
   const isOfCa = isCaNear && (!isNear || caExpiresAtMs < expiresAtMs)
   return isNear || isOfCa ? { isOfCa, atMs: isOfCa ? caExpiresAtMs : expiresAtMs } : undefined
 }
 
-/** Returns the warning about a near end, if there is one. */
+/** Returns a warning if the certificate or its CA expires soon. */
 export function expiryWarning(times: CertificateStats, nowMs: number): string | undefined {
   const near = nearExpiry(times, nowMs)
   if (near === undefined) return undefined

@@ -1,7 +1,7 @@
 /** The names and limits of channels. */
 import type { LimitOptions } from './limits.ts'
 
-/** The channels that an application may open on one node. */
+/** The most channels that an application may open on one node. */
 export const CHANNELS_MAX = 16
 
 /** The channels of Raft and the store. Every node accepts them, whether or not it uses them. */

@@ -4,23 +4,23 @@ import { unknownKeys } from '../base/unknown-keys.ts'
 import { ClusterError } from './cluster-error.ts'
 import { BROADCAST, PID_MAX, isPid, textPidAdvice } from './pid.ts'
 
-/** What an argument must be. */
+/** A validation rule for an argument. */
 export interface Rule {
-  /** Stands in messages after "expected". */
+  /** Describes the valid values. It follows the word "expected" in error messages. */
   readonly expected: string
   readonly accepts: (value: unknown) => boolean
-  /** Returns the end of the message about a value that is not accepted: what to do. */
+  /** Returns advice for a rejected value, which is appended to the error message. */
   readonly advice?: (value: unknown) => string
 }
 
 /** The range of a number. */
 export interface NumberRange {
   readonly min: number
-  /** Default: Infinity, which is in the range. */
+  /** The inclusive upper bound. Default: Infinity. */
   readonly max?: number
 }
 
-/** Accepts the numbers of a range, with fractions; not NaN. */
+/** Accepts the numbers in a range, including fractions, and rejects NaN. */
 export function numberFrom(range: NumberRange): Rule {
   return { expected: `a number ${describeRange(range)}`, accepts: (value) => isIn(value, range) }
 }
@@ -42,7 +42,7 @@ export function countFrom(range: { readonly min: number }): Rule {
   }
 }
 
-/** Accepts these values. */
+/** Accepts exactly the given values. */
 export function oneOf(...values: readonly unknown[]): Rule {
   return {
     expected: values.map(describeValue).join(' or '),
@@ -55,7 +55,7 @@ export function withMethods(expected: string, ...names: readonly string[]): Rule
   return { expected, accepts: (value) => names.every((name) => isFunction(property(value, name))) }
 }
 
-/** Accepts what one of the rules accepts. */
+/** Accepts a value that at least one of the rules accepts. */
 export function anyOf(...rules: readonly Rule[]): Rule {
   return {
     expected: rules.map(({ expected }) => expected).join(', or '),
@@ -86,25 +86,25 @@ export const A_RECEIVER: Rule = anyOf(A_PID, {
   expected: 'BROADCAST',
   accepts: (value) => value === BROADCAST,
 })
-/** Accepts what can be subscribed to. */
+/** Accepts any object with a `subscribe` method. */
 export const AN_OBSERVABLE: Rule = withMethods('an Observable', 'subscribe')
 /** Accepts schedulers of RxJS. */
 export const A_SCHEDULER: Rule = withMethods('an RxJS scheduler', 'schedule', 'now')
-/** Accepts sinks of operators. */
+/** Accepts a callback or an observer, as operators take for options such as `rejected`. */
 export const A_SINK: Rule = anyOf(A_FUNCTION, withMethods('an observer with a next method', 'next'))
 
-/** The rules of the options of a function. */
+/** The validation rules for a function's options object. */
 export interface OptionRules {
   readonly required?: Readonly<Record<string, Rule>>
   readonly optional?: Readonly<Record<string, Rule>>
-  /** Returns the end of the message about an unknown option: what to do. */
+  /** Returns advice for an unknown option, which is appended to the error message. */
   readonly advice?: (key: string) => string
 }
 
 /**
  * Checks one argument.
  *
- * @param call the name of the function, which stands in the message
+ * @param call the name of the function, for the error message
  * @param name the name of the argument
  * @throws ClusterError `INVALID_ARGUMENT`
  */
@@ -114,10 +114,10 @@ export function checkArgument(call: string, name: string, value: unknown, rule: 
 }
 
 /**
- * Checks an options object: every option that must be there, the values of all, and that there are
- * no others. An option that is undefined counts as left out.
+ * Checks that an options object has all required options, only valid values, and no unknown
+ * options. An option that is `undefined` counts as omitted.
  *
- * @param call the name of the function, which stands in the message
+ * @param call the name of the function, for the error message
  * @throws ClusterError `INVALID_ARGUMENT`, whose `issues` list every problem
  */
 export function checkOptions(call: string, options: unknown, rules: OptionRules): void {
@@ -128,7 +128,7 @@ export function checkOptions(call: string, options: unknown, rules: OptionRules)
     const found = describeArgument(options)
     throw invalidArgument(call, [`options: expected an object${contents}, got ${found}`])
   }
-  // A request must not pay for the lists below.
+  // Fast path: this runs for every request, so avoid allocating the lists below.
   if (rules.required === undefined && areValid(options, optional)) return
   const issues: string[] = []
   const addIssue = (issue: string | undefined): void => {
@@ -185,7 +185,10 @@ function property(value: unknown, name: string): unknown {
     : (value as Readonly<Record<string, unknown>>)[name]
 }
 
-/** Returns whether an object is empty, or a plain one with valid options only. */
+/**
+ * The fast check of `checkOptions`. Returns whether `options` is empty, or is a plain object with
+ * only known and valid options.
+ */
 function areValid(options: object, rules: Readonly<Record<string, Rule>>): boolean {
   for (const name in options) {
     if (options.constructor !== Object || !Object.hasOwn(rules, name)) return false

@@ -1,18 +1,24 @@
-/** The errors of something that has closed for good, so that no retry can succeed. */
+/**
+ * Creates and recognizes errors which mean that the node has closed for good, so retrying is
+ * pointless.
+ */
 import { ClusterError, isClusterError } from './cluster-error.ts'
 import type { DeadLetter } from './dead-letter.ts'
 
-/** Not the code alone: a NestJS client reconnects after `CLOSED`, and an application may throw it. */
+/**
+ * The errors created by `closedForGood`. The code `CLOSED` alone does not prove that an error is
+ * final: a NestJS client reconnects after it, and an application may throw it too.
+ */
 const FINAL = new WeakSet<object>()
 
-/** Returns the error `CLOSED` of a node. */
+/** Creates the `CLOSED` error of a closed node, and marks it as final. */
 export function closedForGood(message: string): ClusterError {
   const error = new ClusterError('CLOSED', message)
   FINAL.add(error)
   return error
 }
 
-/** Returns whether an error says that its own node has closed. */
+/** Returns whether an error was caused by the local node having closed. */
 export function isClosedForGood(error: unknown): boolean {
   if (!isClusterError(error, 'NOT_DELIVERED', 'DELIVERY_UNKNOWN')) return FINAL.has(error as object)
   return (error.cause as Partial<DeadLetter> | undefined)?.reason === 'closed'

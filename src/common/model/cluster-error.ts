@@ -75,7 +75,10 @@ export const ERROR_CODES = [
 /** The stable code of an error. */
 export type ErrorCode = (typeof ERROR_CODES)[number]
 
-/** Marks the errors of every copy of this package in a process, whose classes differ. */
+/**
+ * A global symbol that marks a `ClusterError`, so that it is recognized across several copies of
+ * this package, where `instanceof` fails.
+ */
 const IS_CLUSTER_ERROR = Symbol.for('rx-cluster.ClusterError')
 
 /** Optional details for a `ClusterError`. */
@@ -102,19 +105,23 @@ export class ClusterError extends Error {
    * error has no such list.
    */
   readonly issues: readonly string[]
-  /** The name of the request or stream that has failed. `CLOSED`, and other errors, have none. */
+  /**
+   * The name of the request or stream that failed. It is absent on `CLOSED`, and on errors that do
+   * not come from a call.
+   */
   declare readonly service?: string | undefined
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })
     this.code = code
     this.issues = details.issues ?? []
-    // V8 takes the first line of the stack from the name. Other engines have no such function.
+    // Put the code into the stack trace's first line, which V8 builds from `name`. Other engines
+    // lack `captureStackTrace`.
     if (typeof Error.captureStackTrace !== 'function') return
     const name = `${this.name} [${code}]`
     Object.defineProperty(this, 'name', { value: name, configurable: true })
     Error.captureStackTrace(this, new.target)
-    // The stack is text from the first read on.
+    // Read `stack` now, so that V8 formats it while the temporary name is set.
     void this.stack
     Reflect.deleteProperty(this, 'name')
   }
@@ -124,13 +131,15 @@ export class ClusterError extends Error {
   }
 }
 
-// Of the prototype, so that an error has no property `name` of its own, as errors of the language.
+// Set `name` on the prototype, so that it is not an own property, as with built-in errors.
 nameErrors(ClusterError, 'ClusterError')
 
-// Of the prototype, so that no inspection of an error shows it.
+// Put the marker on the prototype, so that it does not show when an error is logged.
 Object.defineProperty(ClusterError.prototype, IS_CLUSTER_ERROR, { value: true })
 
-/** Names the request or stream in the error of a call. Many calls may share one `CLOSED`. */
+/**
+ * Sets `service` on a call's error. `CLOSED` errors are skipped, because many calls may share one.
+ */
 export function withService<E>(error: E, service: string): E {
   const isOwn = isClusterError(error) && error.code !== 'CLOSED'
   return isOwn ? Object.assign(error, { service }) : error

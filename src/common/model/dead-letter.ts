@@ -37,7 +37,9 @@ export type DeadReason =
   /** This node was closed. */
   | 'closed'
 
-/** @internal The reasons that lie in the envelope itself, so that sending it again cannot help. */
+/**
+ * @internal The reasons that are caused by the envelope itself, so that resending it cannot help.
+ */
 export const MISTAKEN_REASONS: ReadonlySet<DeadReason> = new Set([
   'invalid',
   'not-encodable',

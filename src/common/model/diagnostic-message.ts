@@ -1,4 +1,6 @@
-/** What nodes and operators publish on the channels of `node:diagnostics_channel`. */
+/**
+ * The types of the messages that nodes and operators publish through `node:diagnostics_channel`.
+ */
 import type { DeadLetter } from './dead-letter.ts'
 import type { Envelope, EnvelopeHeaders, MsgId, OutgoingEnvelope } from './envelope.ts'
 import type { NodeEvent } from './node-event.ts'
@@ -9,7 +11,7 @@ export interface SendMessage {
   readonly mailbox: object
   /** The envelope exactly as the application passed it. It may be invalid. */
   readonly envelope: OutgoingEnvelope
-  /** @internal The topic, if the envelope is a publication. */
+  /** @internal The topic's name, if the envelope is a published topic message. */
   readonly topic?: string | undefined
   /** A subscriber can set this field to replace the envelope's headers. */
   headers?: EnvelopeHeaders | undefined
@@ -32,7 +34,7 @@ export interface OperationMessage<E = OutgoingEnvelope> {
    * operations.
    */
   readonly name?: string | undefined
-  /** @internal The topic, if the operation is that of a listener. */
+  /** @internal The topic's name, if the operation is a listener handling a topic message. */
   readonly topic?: string | undefined
   /** @internal The last provider that a call to `oneOf` was sent to. */
   provider?: number | undefined

@@ -1,7 +1,7 @@
 /** Endpoints: the addresses that nodes bind and connect to. */
 import { describeText } from '../base/describe-value.ts'
 
-/** A node binds one endpoint, its peers connect to one. */
+/** Whether an endpoint is used to listen on (`bind`) or to dial (`connect`). */
 export type EndpointUse = 'bind' | 'connect'
 
 /** An endpoint with a host. Port 0 lets the system choose. */
@@ -18,7 +18,7 @@ export type Endpoint =
 /** The built-in transports. All endpoints of a cluster belong to one. */
 export type TransportKind = 'zmq' | 'tls' | 'nats'
 
-/** Returns the transport that the scheme of an endpoint selects. */
+/** Returns the transport that handles an endpoint, based on its scheme. */
 export function transportOf(endpoint: string): TransportKind {
   if (endpoint.startsWith('nats://')) return 'nats'
   return endpoint.startsWith('tls://') ? 'tls' : 'zmq'
@@ -29,7 +29,7 @@ export function provesPids(endpoint: string): boolean {
   return transportOf(endpoint) !== 'zmq'
 }
 
-/** Why a text is not a usable endpoint. */
+/** Explains why a string is not a usable endpoint. */
 export interface EndpointError {
   readonly expected: string
   readonly got: string
@@ -37,17 +37,20 @@ export interface EndpointError {
 
 /** The largest TCP port. */
 export const PORT_MAX = 65_535
-/** What messages say where they expect an endpoint. */
+/** The description of a valid endpoint that follows "expected" in error messages. */
 export const EXPECTED_ENDPOINT =
   'an endpoint such as "tcp://10.0.0.1:5000", "ipc:///tmp/node-1" or "inproc://node-1"'
 
-/** The address of a Unix socket holds no longer path. */
+/** The longest path that fits in a Unix socket address. */
 const IPC_PATH_BYTES_MAX = 107
 const INPROC_NAME_BYTES_MAX = 255
 const SHOWN_LENGTH_MAX = 80
 const ANY_HOSTS = new Set(['*', '0.0.0.0', '[::]'])
 
-/** Parses an endpoint; undefined where the text is none. A port may exceed `PORT_MAX`. */
+/**
+ * Parses an endpoint, or returns undefined if the syntax is invalid. The port is not checked
+ * against `PORT_MAX`.
+ */
 export function parseEndpoint(text: string): Endpoint | undefined {
   const [, scheme, name = ''] = /^(tcp|tls|ipc|inproc|nats):\/\/([^\p{Cc}]+)$/u.exec(text) ?? []
   if (scheme === 'tcp' || scheme === 'tls') return parseHost(scheme, name)
@@ -57,7 +60,7 @@ export function parseEndpoint(text: string): Endpoint | undefined {
   return undefined
 }
 
-/** Parses an endpoint with a host; undefined for any other text. */
+/** Parses a `tcp://` or `tls://` endpoint. Returns undefined for anything else. */
 export function parseHostEndpoint(text: string): HostEndpoint | undefined {
   const parsed = parseEndpoint(text)
   return parsed !== undefined && 'host' in parsed ? parsed : undefined
@@ -69,7 +72,10 @@ export function formatEndpoint(endpoint: Endpoint): string {
   return `${endpoint.scheme}://${endpoint.host}:${endpoint.port}`
 }
 
-/** Returns why a text is no endpoint for this use; undefined where it is one. */
+/**
+ * Validates an endpoint for binding or connecting. Returns the problem, or undefined if it is
+ * valid.
+ */
 export function endpointError(text: string, use: EndpointUse): EndpointError | undefined {
   const got = describeText(text, SHOWN_LENGTH_MAX)
   const endpoint = parseEndpoint(text)
@@ -87,7 +93,9 @@ export function endpointError(text: string, use: EndpointUse): EndpointError | u
   return { expected: 'a host that others can connect to', got: `${host} in ${got}` }
 }
 
-/** Returns whether a host means every address of a machine: only a bind may name it. */
+/**
+ * Returns whether a host is a wildcard address such as `0.0.0.0`, which is only valid for binding.
+ */
 export function isAnyHost(host: string): boolean {
   return ANY_HOSTS.has(host)
 }
@@ -104,14 +112,14 @@ export function isLoopback(endpoint: string): boolean {
   return host === 'localhost' || host === '[::1]' || /^127\.\d+\.\d+\.\d+$/.test(host)
 }
 
-/** Formats an endpoint so that equal ones have equal texts. */
+/** Lowercases the host of an endpoint, so that equal endpoints compare equal as strings. */
 export function normalizeEndpoint(endpoint: string): string {
   const parsed = parseEndpoint(endpoint)
   if (parsed === undefined || 'name' in parsed) return endpoint
   return formatEndpoint({ ...parsed, host: parsed.host.toLowerCase() })
 }
 
-/** Names what makes a text no endpoint, where one cause can be found. */
+/** Explains why an endpoint cannot be parsed, with the specific cause if one can be found. */
 function syntaxError(text: string, got: string): EndpointError {
   if (text !== text.trim() && parseEndpoint(text.trim()) !== undefined) {
     return { expected: 'an endpoint without leading or trailing whitespace', got }

@@ -3,7 +3,10 @@ import type { Envelope, OutgoingEnvelope } from './envelope.ts'
 import { formatPath } from '../base/describe-value.ts'
 import { unknownKeys } from '../base/unknown-keys.ts'
 
-/** All keys: a received envelope that is forwarded also has those of `Envelope`. */
+/**
+ * The keys that an outgoing envelope may have. The keys of a received `Envelope` are included,
+ * because it may be forwarded as it is.
+ */
 const KEYS: Readonly<Record<keyof OutgoingEnvelope | keyof Envelope, true>> = {
   pid: true,
   msg: true,
@@ -19,16 +22,20 @@ const KEYS: Readonly<Record<keyof OutgoingEnvelope | keyof Envelope, true>> = {
 const KNOWN = Object.keys(KEYS)
 
 /**
- * Returns what is wrong with the keys of an envelope: `mgs: unknown key, got "hi" (did you
- * mean msg?)`; undefined if all are known.
+ * Describes the unknown keys of an envelope, as in `mgs: unknown key, got "hi" (did you mean
+ * msg?)`. Returns undefined if there are none.
  */
 export function envelopeKeyProblem(envelope: object): string | undefined {
-  // Every envelope passes here. This loop takes some nanoseconds; a lookup or a list takes ten.
+  // This runs for every envelope. The loop takes a few nanoseconds, whereas a table lookup or a
+  // list of keys would take about ten.
   for (const key in envelope) if (!isKnown(key)) return describeUnknown(envelope)
   return undefined
 }
 
-/** A key that is missing here costs time and changes nothing: `KEYS` decides. */
+/**
+ * A fast check for the known keys. A key that is missing from this switch only takes the slow path,
+ * where `KEYS` decides.
+ */
 function isKnown(key: string): boolean {
   switch (key) {
     case 'pid':
@@ -47,7 +54,7 @@ function isKnown(key: string): boolean {
   }
 }
 
-/** Inherited keys and those with the value `undefined` count as left out. */
+/** Describes the keys that are not in `KEYS`, ignoring inherited keys and `undefined` values. */
 function describeUnknown(envelope: object): string | undefined {
   try {
     const problems = unknownKeys(envelope, KNOWN).map(
@@ -56,7 +63,8 @@ function describeUnknown(envelope: object): string | undefined {
     if (problems.length > 0 && !('msg' in envelope)) problems.push('msg: missing')
     return problems.length === 0 ? undefined : problems.join('; ')
   } catch {
-    // A getter threw. Nothing else reads an unknown key, and the outbox must not throw.
+    // Ignore a getter that throws: nothing else reads an unknown key, and the outbox must not
+    // throw.
     return undefined
   }
 }

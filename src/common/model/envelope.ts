@@ -12,7 +12,10 @@ export type MsgId = number
  */
 export type Incarnation = string & { readonly brand: 'Incarnation' }
 
-/** The `toIncarnation` of a reply that has left by another way, and that the outbox must ignore. */
+/**
+ * A sentinel for `toIncarnation`. It marks a reply that was already sent by another route, so the
+ * outbox must ignore it.
+ */
 export const ALREADY_SENT = '0000000000000000' as Incarnation
 
 /**
@@ -88,10 +91,10 @@ export interface OutgoingEnvelope<T = unknown> {
   readonly ttlMs?: number | undefined
 }
 
-/** What an envelope may carry beside its ids and its message. */
+/** The optional fields of an envelope. */
 type OptionalFields = Pick<Envelope, 're' | 'headers' | 'error'>
 
-/** Returns those of the optional fields that are set, for a copy of an envelope. */
+/** Returns only the optional fields that are set, to spread into a copy of an envelope. */
 export function optionalFields({ re, headers, error }: OptionalFields): OptionalFields {
   return {
     ...(re === undefined ? {} : { re }),
@@ -106,14 +109,14 @@ export interface Receipt {
   readonly msgId: MsgId
 }
 
-/** Returns whether a value is the error of a handler. */
+/** Returns whether a value has the shape of a `ReplyError`. */
 export function isReplyError(value: unknown): value is ReplyError {
   if (typeof value !== 'object' || value === null) return false
   const { code, message } = value as Partial<Record<keyof ReplyError, unknown>>
   return typeof code === 'string' && typeof message === 'string'
 }
 
-/** Returns the fields of an error that travel, without any others that it may have. */
+/** Copies only the fields of an error that are sent in an error reply. */
 export function toReplyError({ code, message, data, cause, refused }: ReplyError): ReplyError {
   const hasCause =
     (typeof cause?.code === 'string' || Number.isFinite(cause?.code)) &&

@@ -1,4 +1,7 @@
-/** The setting `hardened`: a node checks connections before libzmq reads them. */
+/**
+ * The `hardened` setting, with which a node screens incoming connections before libzmq reads from
+ * them.
+ */
 import { isLoopback, provesPids, transportOf } from './endpoint.ts'
 
 /** The limits of a hardened node. */
@@ -13,7 +16,7 @@ export interface Hardening {
 
 const DEFAULT_CONNECTIONS_MIN = 64
 
-/** What decides whether a node is hardened. */
+/** The settings that decide whether a node is hardened. */
 export interface HardeningSettings {
   readonly hardened?: boolean | Hardening | undefined
   readonly bind: string
@@ -33,11 +36,11 @@ export function hardeningOf({
   members,
   keys,
 }: HardeningSettings): Hardening | undefined {
-  // Such a node has no socket that listens.
+  // A node on NATS has no listening socket to protect.
   if (transportOf(bind) === 'nats') return undefined
   const setting = hardened ?? ((keys !== undefined || provesPids(bind)) && !isLoopback(bind))
   if (setting === false) return undefined
   if (setting !== true) return setting
-  // All members may be behind one proxy.
+  // Allow two connections per member from one address, because all members may be behind one proxy.
   return { maxConnectionsPerAddress: Math.max(DEFAULT_CONNECTIONS_MIN, 2 * (members?.size ?? 0)) }
 }

@@ -112,7 +112,7 @@ export type LimitOptions = { readonly [K in keyof Limits]?: Limits[K] | undefine
 /** The default of `idleMs`. */
 export const IDLE_MS = 60_000
 
-/** The rate that is no limit. */
+/** The value of a rate limit that means "unlimited". */
 export const UNLIMITED_PER_SECOND = Number.MAX_SAFE_INTEGER
 
 /** The limits that apply if the config does not set them. */
@@ -134,10 +134,13 @@ export const DEFAULT_LIMITS: Limits = {
   recordBytes: 16 * 2 ** 20,
 }
 
-/** A recording has only these, because earlier releases refuse one with a key that they do not know. */
+/**
+ * The limits that are stored in a recording. Newer limits are left out, because older releases
+ * reject a recording with unknown keys.
+ */
 const RECORDED_KEYS = Object.keys(DEFAULT_LIMITS) as readonly (keyof Limits)[]
 
-/** Returns the limits of a config that a recording has. */
+/** Picks the limits that are stored in a recording. */
 export function recordedLimitsOf(source: Limits): Limits {
   return Object.fromEntries(RECORDED_KEYS.map((key) => [key, source[key]])) as unknown as Limits
 }

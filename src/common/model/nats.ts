@@ -34,16 +34,19 @@ export interface NatsConfig {
   readonly keyFile?: string | undefined
 }
 
-/** The setting of one node, with the environment applied. */
+/** The NATS settings of one node, after environment variables have been applied. */
 export interface NatsAccess extends NatsConfig {
   readonly servers: readonly string[]
   readonly password?: string | undefined
   readonly token?: string | undefined
-  /** The `{pid}` or `{ordinal}` in `RX_CLUSTER_NATS_USER`, for the error of a refused login. */
+  /**
+   * The placeholder (`{pid}` or `{ordinal}`) in `RX_CLUSTER_NATS_USER`, if any. It is mentioned in
+   * the error when a login is refused.
+   */
   readonly userPlaceholder?: string | undefined
 }
 
-/** The fields that name files. */
+/** The fields of `NatsConfig` that are file paths. */
 export const NATS_FILES = [
   'passwordFile',
   'credsFile',
@@ -53,14 +56,17 @@ export const NATS_FILES = [
   'keyFile',
 ] as const
 
-/** Returns undefined for text that is no server's address, such as a URL with a password. */
+/**
+ * Returns the host of a NATS server address, or undefined if the address is invalid, such as a URL
+ * with a password.
+ */
 export function hostOfServer(server: string): string | undefined {
   const [, host, port = 1] =
     /^(?:(?:nats|tls):\/\/)?(\[[\da-fA-F:.]+\]|[\w.-]+)(?::(\d+))?$/.exec(server) ?? []
   return Number(port) >= 1 && Number(port) <= PORT_MAX ? host : undefined
 }
 
-/** Returns what to do about the address of a WebSocket, and undefined for any other value. */
+/** Returns advice for the user if `server` is a WebSocket URL, and undefined otherwise. */
 export function webSocketAdvice(server: unknown): string | undefined {
   if (typeof server !== 'string' || !/^wss?:\/\//i.test(server)) return undefined
   return 'for ws:// or wss://, pass the option transport: natsTransport(await wsconnect(…))'
@@ -71,7 +77,7 @@ export function isLocalServer(server: string): boolean {
   return isLoopback(`tcp://${hostOfServer(server) ?? ''}:1`)
 }
 
-/** Returns whether the setting requires TLS, which it then does of every server. */
+/** Returns whether any setting requires TLS. If so, TLS is required for all servers. */
 export function usesTls({ servers = [], caFile, certFile }: NatsConfig): boolean {
   return (caFile ?? certFile) !== undefined || servers.some((one) => one.startsWith('tls://'))
 }

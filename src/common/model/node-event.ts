@@ -21,7 +21,7 @@ export type RefusalReason =
   /** The receiver has not opened this channel. The sender connects as soon as it does. */
   | 'no-channel'
 
-/** Describes an event `pid-taken`. */
+/** Returns the `detail` text of a `pid-taken` event. */
 export function describePidTaken(pid: Pid, endpoints: readonly string[]): string {
   return `several members claim pid ${pid}: at ${endpoints.join(' and at ')}`
 }

@@ -9,7 +9,7 @@ export type Pid = number
  */
 export const BROADCAST = -1
 
-/** The largest pid. The wire has 32 bits for it; the protocol reserves the values above. */
+/** The largest pid. The wire format has 32 bits for a pid, and reserves the higher values. */
 export const PID_MAX = 2 ** 31 - 1
 
 /** Returns whether a value is a valid pid; `BROADCAST` is not. */
@@ -17,7 +17,10 @@ export function isPid(value: unknown): value is Pid {
   return typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= PID_MAX
 }
 
-/** Returns the end of a message about a pid that is text, as that of a command line; or nothing. */
+/**
+ * Returns advice to append to an error message if a pid was passed as a string, such as a
+ * command-line argument. Returns '' otherwise.
+ */
 export function textPidAdvice(value: unknown): string {
   const isText = typeof value === 'string' && value.trim() !== '' && isPid(Number(value))
   return isText ? ': pass Number(pid)' : ''

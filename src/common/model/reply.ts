@@ -15,7 +15,7 @@ export function reply<T extends { readonly type: K }, K extends string>(
   envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
   msg: T,
 ): OutgoingEnvelope<T>
-/** Creates a reply whose message has no `type` to keep as a literal. */
+/** Creates a reply, for a message without a `type` field whose literal type must be preserved. */
 export function reply<T>(
   envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
   msg: T,

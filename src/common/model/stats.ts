@@ -119,9 +119,12 @@ export interface CertificateStats {
   readonly expiresAtMs: number
   /** The earliest expiry time of the CAs in the certificate's chain. */
   readonly caExpiresAtMs: number
-  /** When warnings begin: 14 days or a fifth of its life before the expiry, whichever is shorter. */
+  /**
+   * When expiry warnings begin: 14 days before the expiry, or when a fifth of the certificate's
+   * lifetime is left, whichever is later.
+   */
   readonly warnsAtMs?: number | undefined
-  /** The earliest such time of the CAs. */
+  /** When expiry warnings begin for the CAs: the earliest time of any CA in the chain. */
   readonly caWarnsAtMs?: number | undefined
   /**
    * The reason why the current TLS files cannot be used. The node keeps using the files it loaded

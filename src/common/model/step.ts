@@ -1,25 +1,29 @@
-/** The shape of a protocol step: a function without I/O whose effects are data. */
+/**
+ * The type of a protocol step: a state-machine function that does no I/O, and returns its effects
+ * as data.
+ */
 
 /**
  * Applies an event to a state. Returns the next state and the effects, in the order in which the
  * caller must perform them.
  *
- * A step reads no clock and no random source but `context`, so that the same events always give the
- * same effects. It may change the given state and its arrays and return the same object; a caller
- * must not use the former state again.
+ * A step gets time and randomness only from `context`, so the same events always give the same
+ * effects. It may mutate the given state and its arrays, and return the same object, so a caller
+ * must not reuse the old state.
  *
- * `stepLink` has this type. `stepReceiver` needs no context: neither time nor randomness.
+ * `stepLink` has this type. `stepReceiver` needs neither time nor randomness, and has no context.
  *
- * A step never runs inside the effects of another one. Only an outbound session is also changed
- * outside a step, because it has two ends:
+ * A step never runs while the effects of another step are being performed. The only state that is
+ * also changed outside a step is an outbound session, which has two owners:
  *
- * - The queue end belongs to the node: `enqueue`, `cancel` and, once the session has left its link,
+ * - The node owns its queue: `enqueue`, `cancel` and, once the session has left its link,
  *   `failAll`.
- * - The wire end belongs to the link that carries the session: everything else. After the node has
- *   added entries, the link learns of them by a `flush` event.
+ * - The link that carries the session owns everything else. After the node has added entries, it
+ *   notifies the link with a `flush` event.
  *
- * An inbound session is changed only by the receiver's step, but for one field: the link to its
- * sender reads it for the acknowledgement in DATA, and writes `carried`.
+ * An inbound session is changed only by the receiver's step, with one exception: the link back to
+ * the sender reads the session to piggyback an acknowledgement on DATA, and writes its field
+ * `carried`.
  */
 export type Step<State, Event, Effect> = (
   state: State,

@@ -1,14 +1,19 @@
-/** Recognizes a process whose pid a newer process has taken. */
+/**
+ * Writes and recognizes the `superseded` refusal, which means that a newer process has taken a pid.
+ */
 
-/** Nodes of every release recognize the refusal by these words, so they are part of the wire. */
+/**
+ * The start of the refusal's text. Do not change it: nodes of every release match these words, so
+ * they are part of the wire protocol.
+ */
 const NEWER = 'a newer process'
 
-/** Returns the detail of the refusal `superseded`. */
+/** Returns the `detail` text of a `superseded` refusal. */
 export function describeSuperseded(pid: number): string {
   return `${NEWER} is running as node ${pid}`
 }
 
-/** Returns whether the reason of a link is a peer's refusal `superseded`. */
+/** Returns whether a link's `reason` shows that the peer refused this node as `superseded`. */
 export function isSuperseded(reason: string | null | undefined): boolean {
   return reason?.startsWith(`superseded: ${NEWER}`) === true
 }

@@ -31,5 +31,5 @@ export interface TlsOptions extends Omit<TlsConfig, 'identity'> {
   readonly identity?: TlsConfig['identity'] | ((name: string) => Pid | undefined)
 }
 
-/** The fields that name files. */
+/** The fields of `TlsConfig` that are file paths. */
 export const TLS_FILES = ['caFile', 'certFile', 'keyFile'] as const
