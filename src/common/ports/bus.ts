@@ -1,4 +1,7 @@
-/** The optional port of a transport whose server can pass one message to many nodes. */
+/**
+ * The publish/subscribe interface of a transport whose server can fan one message out to many
+ * nodes. It is optional for a transport.
+ */
 import type { Pid } from '../model/pid.ts'
 
 /** The callbacks of a bus subscription. Each one is called in a separate task. */
@@ -22,7 +25,7 @@ export interface BusHandler {
 export interface Bus {
   /** The maximum message size in bytes, which is at least 16 KiB. */
   readonly maxBytes: number
-  /** @internal Why there is no connection to a server, if so. */
+  /** @internal Why the bus is disconnected from its server, or undefined while it is connected. */
   readonly outage?: string | undefined
   /**
    * Publishes a copy of the bytes.
@@ -39,7 +42,7 @@ export interface Bus {
   subscribe(pattern: string, handler: BusHandler): () => void
 }
 
-/** Returns any text as one token of a subject. */
+/** Percent-encodes a text, so that it can be used as one token of a subject. */
 export function tokenOf(text: string): string {
   return text.replace(/[^\w-]+/g, (run) => Buffer.from(run).toString('hex').replace(/../g, '%$&'))
 }

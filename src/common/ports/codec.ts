@@ -1,4 +1,4 @@
-/** The codec port: messages to bytes and back. */
+/** The interface for encoding messages to bytes, and decoding them. */
 
 /** Encodes and decodes messages. */
 export interface Codec {
@@ -38,39 +38,50 @@ export interface Codec {
   recycle(memory: Uint8Array): void
 }
 
-/** Decides which contents of `Uint8Array`s an encoded message lacks. */
+/**
+ * Collects the `Uint8Array`s that are sent separately, instead of being copied into the encoded
+ * message.
+ */
 export interface BinaryTaker {
   /**
-   * Takes the content of a `Uint8Array`, or returns false to have it encoded.
+   * Takes a `Uint8Array` to send separately. Returns false if the codec must encode it inline.
    *
-   * @param length its true length, whatever its property says
-   * @param offset where it belongs in the encoded message
+   * @param length the array's real length, even if its `length` property was overridden
+   * @param offset the position in the encoded message where its bytes belong
    */
   take(bytes: Uint8Array, length: number, offset: number): boolean
 }
 
-/** Contents of large `Uint8Array`s that the encoded message lacks: they travel beside it. */
+/** The large `Uint8Array`s of a message, which are sent separately from its encoded bytes. */
 export interface SeparateBinaries {
   readonly parts: readonly Uint8Array[]
-  /** For each part, the offset in the encoded message where its bytes belong; ascending. */
+  /**
+   * For each part, the offset in the encoded message where its bytes belong, in ascending order.
+   */
   readonly offsets: readonly number[]
-  /** Σ length of the parts */
+  /** The total length of the parts. */
   readonly bytes: number
 }
 
-/** An encoded message in its memory: the headroom from `start`, then the message up to `end`. */
+/**
+ * An encoded message, as the range from `start` to `end` of `memory`. The range begins with the
+ * headroom that the caller asked for.
+ */
 export interface EncodedMessage {
   readonly memory: Uint8Array
   readonly start: number
   readonly end: number
-  /** The keys and values of the message, itself included; bytes do not count. */
+  /**
+   * The number of keys and values in the message, including the root value. The bytes of binary
+   * data are not counted.
+   */
   readonly values: number
 }
 
-/** A message cannot be encoded: one of its values, or because it has too many of them. */
+/** Thrown if a message contains an unsupported value, or too many values. */
 export class NotEncodableError extends Error {
   override readonly name = 'NotEncodableError'
-  /** The path of the value: `msg.votes[2]`. */
+  /** The path of the offending value, such as `msg.votes[2]`. */
   readonly path: string
   readonly reason: 'not-encodable' | 'too-complex'
 
@@ -81,7 +92,7 @@ export class NotEncodableError extends Error {
   }
 }
 
-/** Bytes cannot be decoded: they are no message, or one with too many keys and values. */
+/** Thrown if bytes are not a valid message, or the message has too many keys and values. */
 export class NotDecodableError extends Error {
   override readonly name = 'NotDecodableError'
   readonly reason: 'undecodable' | 'too-complex'

@@ -1,8 +1,8 @@
 /**
- * Keys of bindings and connections, and why a connection between two of them is refused.
+ * The keys of bindings and connections, and the errors for a key mismatch between the two.
  *
- * The memory transport and the simulation compare public keys with `keyRefusal`. ZeroMQ proves
- * them, with CURVE, and learns less about the reason.
+ * The memory transport and the simulation just compare public keys, with `keyRefusal`. ZeroMQ
+ * authenticates them with CURVE, which reveals less about why a connection was refused.
  */
 import type { KeyPair } from './keys.ts'
 import { systemError } from '../base/system-error.ts'
@@ -26,31 +26,35 @@ export interface BindingSecurity {
 export interface ConnectionSecurity {
   readonly keys: KeyPair
   readonly serverKey: Uint8Array
-  /** @internal Whether both come from a cluster secret, which messages then name instead. */
+  /**
+   * @internal Whether both keys are derived from a cluster secret. If so, error messages mention
+   *   the secret instead of the keys.
+   */
   readonly isDerived?: boolean | undefined
 }
 
-/** Why a connection was refused; `error.code` as in `ConnectionHandler.closed`. */
+/** The error of a refused connection. `ConnectionHandler.closed` describes the codes. */
 export type KeyRefusal = Error & { readonly code: 'EACCES' | 'EPIPE' | 'EPROTO' }
 
-/** The binding does not admit the key of the connection. */
+/** Returns the error for a connection whose public key the listener does not admit. */
 export function keyNotAdmitted(endpoint: string, isDerived = false): KeyRefusal {
-  // The handshake has come this far, so the secret is right.
+  // With derived keys, the secret must be right if the handshake got this far, so blame the peer
+  // list.
   if (isDerived) return systemError('EACCES', `${endpoint} does not have this node among its peers`)
   return systemError('EACCES', `${endpoint} refused the public key of this node`)
 }
 
-/** The binding has no keys, and the connection has. */
+/** Returns the error for a connection that uses keys, to a listener that does not. */
 export function hasNoKeys(endpoint: string): KeyRefusal {
   return systemError('EPROTO', `${endpoint} does not use keys, but this node does`)
 }
 
-/** The binding has keys, and the connection has none. */
+/** Returns the error for a connection without keys, to a listener that requires them. */
 export function requiresKeys(endpoint: string): KeyRefusal {
   return systemError('EPROTO', `${endpoint} requires keys, but this node has none`)
 }
 
-/** The binding has another key pair than the connection expects. */
+/** Returns the error for a listener whose public key is not the one that the connection expects. */
 export function hasAnotherKey(endpoint: string, isDerived = false): KeyRefusal {
   if (isDerived)
     return systemError('EPIPE', `${endpoint} has a different cluster secret or cluster name`)
@@ -60,7 +64,10 @@ export function hasAnotherKey(endpoint: string, isDerived = false): KeyRefusal {
   )
 }
 
-/** Returns why a binding and a connection refuse each other; undefined where they do not. */
+/**
+ * Returns the error if the keys of a binding and a connection do not match, and undefined if they
+ * do.
+ */
 export function keyRefusal(
   endpoint: string,
   binding: BindingSecurity | undefined,
@@ -73,7 +80,7 @@ export function keyRefusal(
   return isAdmitted(binding, keys.publicKey) ? undefined : keyNotAdmitted(endpoint, isDerived)
 }
 
-/** Returns whether a binding admits a key; false if that could not be found out. */
+/** Returns whether a binding admits a key. If `admits` throws, the key is refused. */
 export function isAdmitted(binding: BindingSecurity, publicKey: Uint8Array): boolean {
   try {
     return binding.admits(publicKey)

@@ -1,49 +1,65 @@
-/** The discovering-node port: what a source of peers learns from the node that subscribes to it. */
+/**
+ * The interface that a discovery source uses to query and notify the node that subscribes to it.
+ */
 import type { Observable } from 'rxjs'
 import type { ClusterError } from '../model/cluster-error.ts'
 import type { Links, Peer, Peers } from '../model/peer.ts'
 import type { NodeEvent } from '../model/node-event.ts'
 import type { Pid } from '../model/pid.ts'
 
-/** An event of a source of peers. */
+/** The node events that a discovery source can report. */
 export type DiscoveryEvent = Extract<NodeEvent, { readonly type: 'discovery-failed' | 'pid-taken' }>
 
-/** The peers that a node can have, and what is wrong with the others. */
+/** The discovered peers that a node can use, and an error that describes the rejected ones. */
 export interface UsablePeers {
   readonly peers: Peers
   readonly error?: ClusterError
-  /** Whether an entry needs other keys or another transport than the node was started with. */
+  /**
+   * Whether a rejected peer needs different keys or a different transport, and so a restart of this
+   * node.
+   */
   readonly needsRestart?: boolean
 }
 
-/** The node whose `peers` follow a source. */
+/** A node whose `peers` are fed by a discovery source. */
 export interface DiscoveringNode {
   readonly cluster: string
-  /** The scheme for peers that are known by host and port. */
+  /** The URL scheme to use for peers that are discovered as a host and a port. */
   readonly scheme?: 'tcp' | 'tls' | undefined
-  /** A peer whose link is up has not left. */
+  /** The node's links. A source uses them to keep an unlisted peer whose link is still up. */
   readonly links: { readonly value: Links }
-  /** Emits when the node begins to close: then no source is needed any more. */
+  /** Emits when the node begins to close, so that the source can stop. */
   readonly closing: Observable<unknown>
-  /** Emits an event of the node, and warns of it unless the node has a log. */
+  /** Emits the event on the node, and also prints a warning unless the node has a logger. */
   report(event: DiscoveryEvent): void
-  /** Notes that a source is about to emit these peers. */
+  /** Marks these pids as discovered. A source calls it just before it emits them. */
   found(pids: Iterable<Pid>): void
   /** Returns the node's present peers. */
   current(): Peers
-  /** Returns whether a log must not supply this member, because `removePeer` or a source has removed it. */
+  /**
+   * Returns whether `removePeer` or a source has removed this member, so that a Raft log's member
+   * list must not add it again.
+   */
   isDropped(member: Peer): boolean
-  /** Notes that a pid has entered the members of a log, which outranks an earlier removal. */
+  /**
+   * Records that a Raft group has added this pid to its members, which takes precedence over an
+   * earlier removal.
+   */
   entered(pid: Pid): void
-  /** Returns those peers that the node can have. */
+  /** Filters out the peers that the node cannot use. */
   usable(peers: Peers): UsablePeers
-  /** Returns the result of `usable` that the peers have come from, if it has an error. */
+  /**
+   * Returns the result of `usable` that produced the current peers, if that result had an error.
+   */
   unusable(): UsablePeers | undefined
-  /** The watched config files that are ignored at present, each by its watcher and with its error. */
+  /**
+   * The errors of the watched config files that are currently invalid and ignored, keyed by
+   * watcher.
+   */
   readonly invalidFiles: Map<object, ClusterError>
 }
 
-/** Describes an event of a source in one sentence. */
+/** Describes a discovery event in one sentence. */
 export function describeDiscovery(event: DiscoveryEvent): string {
   if (event.type === 'discovery-failed') return `discovery: ${event.error.message}`
   return event.detail

@@ -1,4 +1,4 @@
-/** The environment port: time and randomness as arguments. */
+/** The interface through which time and randomness are injected, so that tests can replace them. */
 import type { SchedulerLike } from 'rxjs'
 import type { DeadReason } from '../model/dead-letter.ts'
 
@@ -18,9 +18,12 @@ export interface Environment {
   randomBytes?(count: number): Uint8Array
   /** Returns the milliseconds since an arbitrary origin. The clock never goes backwards. */
   monotonicMs(): number
-  /** @internal Runs `work` once the current task has no microtask left. */
+  /** @internal Runs `work` at the end of the current task, after all its microtasks. */
   atTaskEnd?(work: () => void): void
-  /** @internal How late a distant deadline of a link may be, to share a wake-up. Default: 0. */
+  /**
+   * @internal How much a link's long timer may be delayed, so that several timers fire together.
+   *   Default: 0.
+   */
   readonly timerSlackMs?: number
   /** Runs `work` after the current task, never synchronously. In production this is a microtask. */
   microtask(work: () => void): void
@@ -29,19 +32,28 @@ export interface Environment {
    * `scheduler` is used with no delay.
    */
   task?(work: () => void): void
-  /** @internal Runs `work` later, unless the process ends first. Default: never runs it. */
+  /**
+   * @internal Runs `work` after a delay, on a timer that does not keep the process alive. By
+   *   default, `work` never runs.
+   */
   idleTimer?(work: () => void, delayMs: number): void
   /**
    * Warns about a mistake that can no longer be reported through a stream. Default: does nothing.
    */
   warn?(message: string): void
-  /** @internal A further sentence for the warning about an envelope that a closed node was given. */
+  /** @internal Extra advice to append to the warning about an envelope sent on a closed node. */
   readonly lateSendAdvice?: string | undefined
-  /** @internal Returns whether a test means to cause a dead letter, which then needs no warning. */
+  /**
+   * @internal Returns whether a test expects dead letters with this reason, so that no warning is
+   *   needed.
+   */
   expectsDeadLetter?(reason: DeadReason): boolean
 }
 
-/** After this long in one task, timers and sockets have their turn. */
+/**
+ * How long one task may work before it yields to the event loop, so that timers and sockets can
+ * run.
+ */
 export const TASK_MS_MAX = 5
 
 /** Runs `work` in a later task of an environment. */

@@ -1,4 +1,4 @@
-/** The files port: the files of one folder, which survive the process. */
+/** The interface to the files in one folder of persistent storage. */
 
 /**
  * A folder on a disk. It is backed by the file system in production, and by a simulated disk in a
@@ -28,8 +28,8 @@ export interface Files {
   /** Renames a file, replacing any existing file with the new name. */
   rename(from: string, to: string, done: FilesCallback): void
   /**
-   * @internal Exists where an open file cannot be replaced. Opens a copy of a file for reading,
-   * which has no name and lasts as long as it is open.
+   * @internal Opens an anonymous copy of a file for reading, which is deleted when it is closed.
+   *   Only defined on platforms that cannot replace an open file.
    */
   readonly openCopy?: ((name: string, done: FilesCallback<OpenFile>) => void) | undefined
   remove(name: string, done: FilesCallback): void
@@ -43,11 +43,14 @@ export interface Files {
   /** @internal Reports the free and total bytes of the disk, or `Infinity` if they are unknown. */
   space?(done: (freeBytes: number, totalBytes: number) => void): void
   /**
-   * @internal Returns an error while the locked folder, or a file that is being written in it, is
-   * no longer at its path. Syncs and calls that use the path then fail with it.
+   * @internal Returns an error if the locked folder, or a file that is being written in it, has
+   *   been moved or deleted. Syncs and calls that use the path fail with the same error.
    */
   findMissing?(): FilesError | undefined
-  /** @internal If this is set, it gets such a call instead, and returns whether it will repeat it. */
+  /**
+   * @internal Called instead of failing a call because of `findMissing`. It returns true if it will
+   *   retry the call later with `repeat`, and false to let the call fail.
+   */
   onMissing?: ((repeat: () => void) => boolean) | undefined
   /** Releases the lock. All files must be closed first. */
   close(done: FilesCallback): void

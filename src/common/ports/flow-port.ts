@@ -1,4 +1,7 @@
-/** What `services/flow/` needs of a node, and the types that it shares with operators. */
+/**
+ * The interface that `services/flow/` (streams, topics and presence) needs from a node, and the
+ * types that it shares with operators.
+ */
 import type { Observable } from 'rxjs'
 import type { DeadLetter } from '../model/dead-letter.ts'
 import type { Envelope, EnvelopeHeaders, Incarnation, OutgoingEnvelope } from '../model/envelope.ts'
@@ -8,27 +11,45 @@ import type { Pid } from '../model/pid.ts'
 /** The largest message that a node accepts. */
 export type MessageLimits = Pick<Limits, 'maxMessageBytes' | 'maxMessageValues'>
 
-/** The delay of an acknowledgement that waits for a ride on an answer, or on a topic's next message. */
+/**
+ * How long an acknowledgement may be delayed, in the hope of piggybacking it on a reply or on a
+ * topic's next message.
+ */
 export const LATE_ACK_DELAY_MS = 25
 
 /** The link to a peer on the channel `rx/flow`. */
 export interface FlowLink {
   /**
-   * `away`: down or unresponsive. `closed`: the peer has said BYE. `unopened`: it uses nothing of
-   * `services/flow/`. `unsupported`: it has no channels. `idle`: a lazy node has no session with it.
+   * The state of the link. The less obvious values are:
+   *
+   * - `away`: down or unresponsive
+   * - `closed`: the peer has sent BYE
+   * - `unopened`: the peer has not opened this channel, because it uses no streams, topics or
+   *   presence
+   * - `unsupported`: the peer does not support channels
+   * - `idle`: this node is lazy, and has no session with the peer
    */
   readonly state: 'connecting' | 'up' | 'away' | 'closed' | 'unopened' | 'unsupported' | 'idle'
   readonly reason: string | undefined
-  /** Whether the peer is silent although its connection stands. */
+  /** Whether the peer has stopped responding although its connection is still open. */
   readonly isUnresponsive: boolean
   readonly isMainUp: boolean
-  /** Whether a member that this node has met is out of reach, and has not said goodbye. */
+  /**
+   * Whether the main link to a regular peer was connected before, and is no longer up although the
+   * peer sent no BYE.
+   */
   readonly isMainLost: boolean
-  /** Whether the peer is absent, or refuses this node. A silent one may be running. */
+  /**
+   * Whether the main link was refused, because nothing listens or the peer rejects this node. A
+   * timeout does not count, since the peer may still be running.
+   */
   readonly isMainRefused: boolean
-  /** Whether this channel's last dial has found nobody. On NATS, an idle main link notices a crash later. */
+  /**
+   * Whether this channel's last connection attempt was refused. On NATS, this reveals a crash
+   * sooner than an idle main link does.
+   */
   readonly isRefused: boolean
-  /** The process that the main link is connected to. */
+  /** The incarnation of the peer that the main link is connected to. */
   readonly incarnation: Incarnation | undefined
   readonly accepts: MessageLimits
 }
@@ -36,9 +57,11 @@ export interface FlowLink {
 /** The callbacks of the channel `rx/flow`. */
 export interface FlowHandler {
   received(envelope: Envelope): void
-  /** The link of a peer has changed, or the peer was added or removed. */
+  /** Called when a peer's link changes, or the peer is added or removed. */
   changed(pid: Pid): void
-  /** Envelopes to a peer were delivered, or else some were lost. */
+  /**
+   * Called when envelopes to a peer are no longer in flight. `isLost` is true if some were lost.
+   */
   settled(pid: Pid, isLost: boolean): void
   /** Returns whether a lazy node must stay connected to a peer. */
   needs(pid: Pid): boolean
@@ -49,22 +72,28 @@ export interface FlowChannel {
   /** Emits each new peer, even one that stays idle. */
   readonly added: Observable<Pid>
   pids(): Iterable<Pid>
-  /** Undefined for a pid that is not a peer. */
+  /** Returns the link to a peer, or undefined if the pid is not a peer. */
   link(pid: Pid): FlowLink | undefined
   isPeer(pid: Pid): boolean
   /** Opens the main link to a peer that is idle. */
   wake(pid: Pid): void
-  /** Dials a peer again at once if it was absent, so that its refusals are up to date. */
+  /**
+   * Reconnects at once to a peer that was absent, so that `isRefused` and `isMainRefused` are up to
+   * date.
+   */
   redial(pid: Pid): void
   connect(pid: Pid): void
-  /** Closes the connection to a peer. What is in flight is lost. */
+  /** Closes the connection to a peer. Envelopes in flight are lost. */
   hangUp(pid: Pid): void
   send(envelope: OutgoingEnvelope): void
-  /** Writes what was sent to a peer now, instead of at the end of the task. */
+  /** Writes the queued envelopes for a peer now, instead of at the end of the task. */
   flush(pid: Pid): void
-  /** Acknowledges what has arrived at the end of this task, instead of after a timer. */
+  /** Acknowledges the received envelopes at the end of this task, instead of after a timer. */
   acknowledge(): void
-  /** Lets the acknowledgement of the envelope that has just arrived wait for a ride. */
+  /**
+   * Allows a delayed acknowledgement for the envelope that has just arrived, so that it can be
+   * piggybacked on outgoing data.
+   */
   noteUnhurried(bytes: number): void
   inFlight(pid: Pid): number
   /**
@@ -75,8 +104,10 @@ export interface FlowChannel {
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>
   /**
-   * @param envelope called only if something receives dead letters; undefined only counts
-   * @param isKept whether the message may still be delivered, and so causes no warning
+   * Counts and reports a dead letter.
+   * @param envelope builds the envelope, and is called only if dead letters have a subscriber. If
+   *   undefined, the dead letter is only counted
+   * @param isKept whether the message may still be delivered, in which case there is no warning
    */
   deadLetter(
     fate: Omit<DeadLetter, 'envelope'>,
@@ -103,13 +134,16 @@ export interface HandlerContext {
    */
   readonly signal: AbortSignal
   /**
-   * The milliseconds that are left now until the caller's timeout, or 0. Only a request to `oneOf`
-   * with a finite timeout, from a node of 0.5.0 or later, has such a deadline.
+   * The milliseconds left until the caller's timeout, or 0 once it has passed. It is only set for a
+   * request to `oneOf` with a finite timeout, from a node of 0.5.0 or later.
    */
   readonly remainingMs?: number | undefined
 }
 
-/** A stream, or a request that travels as a stream of one value. */
+/**
+ * The arguments of a call that opens a stream. A request is sent this way too, as a stream with one
+ * value.
+ */
 export interface FlowRequest {
   readonly target: Pid | OneOf
   readonly name: string

@@ -1,13 +1,25 @@
-/** Lets a test see the handlers of an application, whose errors otherwise only become replies. */
+/**
+ * A hook that lets tests observe an application's handlers, whose errors would otherwise only be
+ * visible as error replies.
+ */
 
-/** Called by all nodes of the process. A handler of `replyWith` has no name. */
+/**
+ * Callbacks about the handlers of all nodes in the process. `name` is undefined for a `replyWith`
+ * handler.
+ */
 export interface HandlerObserver {
-  /** A node has created its `Flow`, whose type lies in a higher layer. */
+  /**
+   * Called when a node has created its `Flow`. The type is `unknown` because `Flow` is in a higher
+   * layer.
+   */
   flowOpened?(flow: unknown): void
   returned(name: string | undefined, result: unknown): void
   replied?(name: string | undefined): void
   failed?(name: string | undefined, error: unknown): void
 }
 
-/** Without an observer, a call pays for two comparisons. */
+/**
+ * The current observer, if a test has set one. Without an observer, the hook costs two comparisons
+ * per call.
+ */
 export const handlers: { observer: HandlerObserver | undefined } = { observer: undefined }

@@ -1,9 +1,14 @@
-/** What an instance of `joinCluster` knows of the members beyond its links. */
+/**
+ * Discovery state that a `joinCluster` instance exposes for monitoring, such as the addresses that
+ * it cannot reach.
+ */
 import type { BehaviorSubject } from 'rxjs'
 import type { Pid } from '../model/pid.ts'
 import type { Hosts } from './facilities/hosts.ts'
 
-/** An address that DNS, the seeds or a member lists, and that has no peer. */
+/**
+ * An address that is listed by DNS, the seeds or another member, but where no peer has been found.
+ */
 export interface MissingMember {
   readonly endpoint: string
   readonly pid: Pid | undefined
@@ -13,12 +18,14 @@ export interface MissingMember {
   readonly ageMs: number
 }
 
-/** The look-ups of the option `dns`, while they keep failing. */
+/** Describes an ongoing failure to resolve the name in the `dns` option. */
 export interface LookUpFailure {
   readonly name: string
   readonly reason: string
   readonly advice: string
-  /** Whether no name server has answered. Otherwise the name has no records. */
+  /**
+   * True if no name server answered, and false if a server answered that the name has no records.
+   */
   readonly isUnanswered: boolean
   readonly ageMs: number
 }
@@ -27,6 +34,9 @@ export interface InstanceView {
   readonly hosts: Hosts
   missing(): readonly MissingMember[]
   lookUp(): LookUpFailure | undefined
-  /** The addresses of `missing`, and those that have been silent since the start, in order. */
+  /**
+   * The sorted addresses that cannot be reached: those from `missing`, and those that have never
+   * answered.
+   */
   readonly unreached: BehaviorSubject<readonly string[]>
 }

@@ -1,4 +1,4 @@
-/** The keys port: the key pair of a node, and the keys by which it knows its peers. */
+/** The interface to a node's key pair and its peers' public keys. */
 import type { Pid } from '../model/pid.ts'
 
 /** An X25519 key pair, which is also a ZeroMQ CURVE key pair. Each key is 32 bytes long. */
@@ -7,25 +7,36 @@ export interface KeyPair {
   readonly secretKey: Uint8Array
 }
 
-/** What a node with keys knows and can compute. Pure: the same arguments give the same bytes. */
+/**
+ * The keys of a node, and the cryptographic functions that use them. The functions are
+ * deterministic.
+ */
 export interface NodeKeys {
-  /** The pair of the node. */
+  /** The node's own key pair. */
   readonly pair: KeyPair
   /** Whether the keys of every pid are derived from one secret, which all nodes have. */
   readonly isDerived: boolean
   /**
-   * The pair of the socket that the node binds: its own, or that of all nodes where keys are
-   * derived. Then a caller need not know which pid listens at an address.
+   * The key pair of the node's listening socket. Normally it is the node's own pair. With derived
+   * keys, all nodes share one listener pair, so a caller need not know which pid listens at an
+   * address.
    */
   readonly listenerPair: KeyPair
   /**
-   * The keys from another secret, while the secret is rotated. A socket has one key, so a node
-   * listens with its first secret only, and calls each peer with the secret that the peer uses.
+   * The keys derived from the other accepted secret, during a secret rotation. A socket has only
+   * one key, so a node listens with its first secret, and dials each peer with the secret which
+   * that peer uses.
    */
   readonly accepted?: readonly NodeKeys[] | undefined
-  /** Returns the public keys of a pid, several while a key is rotated; none if it has no key. */
+  /**
+   * Returns the public keys of a pid: usually one, several during a key rotation, and none if it
+   * has no key.
+   */
   publicKeysOf(pid: Pid): readonly Uint8Array[]
-  /** Returns the 32 bytes that the holders of both pairs share: X25519 (RFC 7748, section 5). */
+  /**
+   * Returns the 32-byte X25519 shared secret of this node's key and `publicKey` (RFC 7748, section
+   * 5).
+   */
   sharedSecret(publicKey: Uint8Array): Uint8Array
   /** Returns the 32 bytes of HMAC-SHA256 (RFC 2104). */
   mac(key: Uint8Array, message: Uint8Array): Uint8Array

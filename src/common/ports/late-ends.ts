@@ -1,14 +1,26 @@
-/** How a closed node ends the subscriptions that come too late, so that `repeat` cannot spin. */
+/**
+ * The interface for ending subscriptions that are made after a node has closed, in a way that keeps
+ * `repeat` from spinning.
+ */
 import type { Observable, Subscriber } from 'rxjs'
 
-/** Implemented by `LateSubscriptions`, of which a node has one. */
+/** Ends subscriptions to a closed node. Each node has one, implemented by `LateSubscriptions`. */
 export interface LateEnds {
   /** Whether the streams of the node have ended. */
   isClosed: boolean
-  /** Ends a subscription that has come too late: at once, unless it is part of a loop. */
+  /**
+   * Runs `work`, which ends a late subscription. It runs at once, or is deferred if a
+   * resubscription loop is detected.
+   */
   end(work: () => void): void
-  /** Subscribes to a source that will end at once. */
+  /**
+   * Subscribes to a source that will end immediately, with the same protection against loops as
+   * `end`.
+   */
   subscribe<T>(source: Pick<Observable<T>, 'subscribe'>, subscriber: Subscriber<T>): void
-  /** Guards streams that are about to end for good, in place: they cost nothing until then. */
+  /**
+   * Patches `subscribe` on streams that are about to end for good, to protect them against
+   * resubscription loops. Patching only at that point keeps an open node free of the overhead.
+   */
   adopt(...sources: readonly Observable<unknown>[]): void
 }

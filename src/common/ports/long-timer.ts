@@ -1,13 +1,13 @@
 /** Schedules work after a delay of any length; a timer of Node.js waits at most 24.8 days. */
 import { Observable, type SchedulerAction, type SchedulerLike, Subscription, timer } from 'rxjs'
 
-/** The longest delay of a timer of Node.js, in milliseconds: a longer one fires at once. */
+/** The longest delay that a Node.js timer supports. A timer with a longer delay fires at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
  * Runs `work` once, after a delay of any length. `Infinity` means never, and sets no timer.
  *
- * @returns unsubscribing cancels it
+ * @returns a subscription that cancels the timer when it is unsubscribed
  */
 export function scheduleAfter(
   scheduler: SchedulerLike,

@@ -1,4 +1,4 @@
-/** The mailbox port: what operators and protocols need of a node. */
+/** The `Mailbox` interface: the part of a node that operators and protocols depend on. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { BehaviorSubject, Observable, Observer, Subject, Subscription } from 'rxjs'
 import type { Envelope, MsgId, OutgoingEnvelope, Receipt } from '../model/envelope.ts'

@@ -1,4 +1,7 @@
-/** What a node offers the library's own protocols, beyond a mailbox. Not part of the API. */
+/**
+ * The internal interface that a node offers to the library's own protocols, in addition to
+ * `Mailbox`.
+ */
 import type { Observable } from 'rxjs'
 import type { Limits } from '../model/limits.ts'
 import type { Pid } from '../model/pid.ts'
@@ -15,13 +18,19 @@ import type { TapPoint } from './tap.ts'
 import type { ThreadShare } from './facilities/thread-share.ts'
 import { isObject } from '../base/fields.ts'
 
-/** Open streams per dashboard. A dashboard gets no broadcasts, and its streams are not recorded. */
+/**
+ * The number of open streams of each connected dashboard, keyed by its pid. A dashboard gets no
+ * broadcasts, and its streams are not recorded.
+ */
 export type Watchers = Map<Pid, number>
 
-/** The traffic of a group: packets between its replicas, or requests of its clients. */
+/**
+ * The two kinds of a Raft group's traffic: packets between its replicas (`raft`), and client
+ * requests (`store`).
+ */
 export type GroupTraffic = 'raft' | 'store'
 
-/** The services of one node. The same object stands for the node and all of its channels. */
+/** The internal services of one node, shared by the node and all its channels. */
 export interface NodeServices {
   readonly cluster: string
   readonly limits: Limits
@@ -31,62 +40,100 @@ export interface NodeServices {
   readonly tallies?: Tallies
   readonly thread?: Pick<ThreadShare, 'limitTurns'>
   readonly errors: ErrorReports
-  /** Present once `joinCluster` has returned the node, until it closes. */
+  /**
+   * The discovery state. It is set from when `joinCluster` returns the node until the node closes.
+   */
   instance?: InstanceView | undefined
-  /** Present for `joinCluster` on a bus. */
+  /** The heartbeat-based member list. It is set only for `joinCluster` on a bus such as NATS. */
   readonly busRoster?: BusMembers | undefined
-  /** Whether `joinCluster` has chosen the pid, which a later process may get too. */
+  /** Whether `joinCluster` chose the pid, in which case a later process may reuse it. */
   readonly hasChosenPid: boolean
-  /** Returns whether DNS, a seed or `admit` has brought a peer, and the config does not list it. */
+  /**
+   * Returns whether a peer was added by DNS, a seed or `admit`, and is not listed in the config.
+   */
   isDiscovered(pid: Pid): boolean
-  /** Times the next batch to each peer. Steady traffic has no PING, and its ACKs are delayed. */
+  /**
+   * Measures the round-trip time with the next batch to each peer. Steady traffic gives no
+   * measurement by itself, because it needs no PINGs and its ACKs are delayed.
+   */
   measureRoundTrips(): void
   /**
-   * With `callsAfterStall: 'wait'`, holds a mailbox's envelopes after a long stall until their peer
-   * has confirmed the connection, or accepted a new one. @returns whether it does
+   * Implements `callsAfterStall: 'wait'`. After a long stall, holds back a mailbox's envelopes to a
+   * peer until that peer has confirmed the connection, or accepted a new one.
+   * @returns whether envelopes are being held back
    */
   confirmLink(links: Mailbox['links'], pid: Pid): boolean
-  /** Returns the tap points of the node and of the channels that are open now. */
+  /** Returns the points at which a probe can be attached, for the node and each open channel. */
   tapPoints(): readonly TapPoint[]
-  /** Warns of a mistake that no stream can report. A hint in a simulation. */
+  /** Warns of a mistake that no stream can report. In a simulation, the warning becomes a hint. */
   warn(message: string): void
-  /** Returns the `Flow`, which is opened at first use. `findFlow` gives it its type. */
+  /**
+   * Returns the node's `Flow` (streams, topics and presence), and opens it on first use. Use
+   * `findFlow` to get a typed result.
+   */
   flow(): unknown
-  /** Returns the loopback of the node's outbox or a channel's; undefined for any other. */
+  /**
+   * Returns the `Loopback` for the outbox of this node or of one of its channels, and undefined for
+   * any other outbox.
+   */
   loopbackOf(outbox: object): Loopback | undefined
   /** Returns a channel of any name, reserved ones included. */
   channel(name: string): Channel
-  /** Returns the mailbox for one kind of a group's traffic. Its inbox has nothing else. */
+  /** Returns a mailbox that carries only one kind of traffic of one Raft group. */
   groupChannel(traffic: GroupTraffic, group: string): Mailbox
-  /** The groups that run on a hand-made mailbox around this node, and so need its main inbox. */
+  /**
+   * The Raft groups that run on a user-made wrapper of this node, and so read their messages from
+   * its main inbox.
+   */
   readonly handMadeGroups: Set<string>
   /** What `close` waits for. All channels stay usable until it has ended. */
   readonly work: RunningWork
-  /** Returns the `order` of the oldest call of a handler that `close` waits for, or Infinity. */
+  /**
+   * Returns the sequence number of the oldest handler call that `close` waits for, or Infinity if
+   * there is none.
+   */
   oldestCallToDrain(): number
-  /** Keeps a lazy node connected to these peers, instead of those of the owner's last call. */
+  /**
+   * Keeps a lazy node connected to these peers. The list replaces the previous one from the same
+   * `owner`.
+   */
   holdLinks(owner: object, pids: readonly Pid[]): void
   /** Keeps the promise of `close` pending until `released` has completed. */
   awaitRelease(released: Observable<unknown>): void
-  /** Runs `work` at once, or after `close` has resolved if it only waits for such releases now. */
+  /**
+   * Runs `work` at once. But if `close` is only waiting for `awaitRelease` by now, `work` runs
+   * after `close` has resolved.
+   */
   afterReleases(work: () => void): void
 }
 
 const SERVICES = new WeakMap<object, NodeServices>()
-/** A hand-made mailbox usually passes on some of these from the node that it wraps. */
+/**
+ * The mailbox properties by which a user-made wrapper is traced to its node, because a wrapper
+ * usually passes some of them through.
+ */
 const PARTS = ['peers', 'closed', 'links', 'outbox', 'inbox'] as const
-/** For each `withSelf` or `typed` of a channel, the same mailbox without its node. */
+/**
+ * Maps a `withSelf` or `typed` wrapper of a channel to the same wrapper without registered node
+ * services.
+ */
 const BARE_VIEWS = new WeakMap<object, object>()
-/** Groups on hand-made mailboxes whose node is unknown, as `pid group`. */
+/**
+ * The Raft groups that run on user-made mailboxes whose node is unknown. Each entry has the form
+ * `<pid> <group>`.
+ */
 const untracedGroups = new Set<string>()
 
-/** Makes `servicesOf(mailbox)` return the services. */
+/** Registers the services of a mailbox, so that `servicesOf` finds them. */
 export function provideServices(mailbox: Mailbox, services: NodeServices): void {
   SERVICES.set(mailbox, services)
   for (const part of PARTS) SERVICES.set(mailbox[part], services)
 }
 
-/** Returns a view of a mailbox that belongs to the same node. A channel's would not by itself. */
+/**
+ * Makes sure that `servicesOf` finds the node of `mailbox` through its wrapper `view`, and returns
+ * the wrapper to use. Only the wrapper of a channel needs this.
+ */
 export function keepNode<M extends object>(view: M, mailbox: object): M {
   const services = servicesOf(mailbox)
   if (services === undefined || servicesOf(view) !== undefined) return view
@@ -97,20 +144,27 @@ export function keepNode<M extends object>(view: M, mailbox: object): M {
 }
 
 /**
- * Returns the mailbox that a group runs on. The view of a channel counts as hand-made, and carries
- * the traffic itself, because members of earlier releases listen there.
+ * Returns the mailbox that a Raft group runs on. A wrapper of a channel is treated as a user-made
+ * mailbox, which carries the group's traffic itself, because members on older releases listen on
+ * that channel.
  */
 export function mailboxOfGroup<M extends object>(mailbox: M): M {
   return (BARE_VIEWS.get(mailbox) as M | undefined) ?? mailbox
 }
 
-/** Returns the services behind a mailbox; undefined for a hand-made one without `channel`. */
+/**
+ * Returns the node services behind a mailbox, or undefined for a user-made mailbox without a
+ * `channel` method.
+ */
 export function servicesOf(mailbox: object): NodeServices | undefined {
   const hasChannels = (mailbox as Partial<Mailbox>).channel !== undefined
   return SERVICES.get(mailbox) ?? (hasChannels ? servicesOfParts(mailbox) : undefined)
 }
 
-/** Returns the end of a message about a value without services, if it is a node all the same. */
+/**
+ * Returns advice to append to an error message if `value` is a node from another copy of this
+ * package, and '' otherwise.
+ */
 export function otherCopyAdvice(value: unknown): string {
   if (!isObject(value) || typeof value['askMembers'] !== 'function') return ''
   return (
@@ -119,15 +173,19 @@ export function otherCopyAdvice(value: unknown): string {
   )
 }
 
-/** Returns the services of the node that any mailbox passes parts of, for reports. */
+/**
+ * Like `servicesOf`, but also finds the node behind a user-made mailbox without `channel`. It is
+ * meant for error reports.
+ */
 export function servicesBehind(mailbox: object): NodeServices | undefined {
   return SERVICES.get(mailbox) ?? servicesOfParts(mailbox)
 }
 
 /**
- * Declares a part that a higher layer keeps for each node, and creates at first use.
+ * Declares per-node state of a higher layer, which is created on first use.
  *
- * @returns finds the part by any mailbox of the node. A hand-made mailbox has one of its own
+ * @returns a function that finds the state, given any mailbox of the node. A user-made mailbox gets
+ *   its own state
  */
 export function nodePart<T, M extends object = object>(
   create: (mailbox: M) => T,
@@ -140,7 +198,10 @@ export function nodePart<T, M extends object = object>(
   }
 }
 
-/** Returns the mailbox that carries a group's traffic. A hand-made mailbox carries it itself. */
+/**
+ * Returns the mailbox that carries a Raft group's traffic: a dedicated channel for a node, or the
+ * mailbox itself if it is user-made.
+ */
 export function groupChannel<M extends object>(
   mailbox: M,
   traffic: GroupTraffic,
@@ -154,7 +215,10 @@ export function groupChannel<M extends object>(
   return mailbox
 }
 
-/** Returns whether a group may be reading its messages from the main inbox of a node. */
+/**
+ * Returns whether a Raft group may be running on a user-made mailbox, and so reading from the
+ * node's main inbox.
+ */
 export function isHandMadeGroup(services: NodeServices, pid: Pid, group: string): boolean {
   return services.handMadeGroups.has(group) || untracedGroups.has(`${pid} ${group}`)
 }

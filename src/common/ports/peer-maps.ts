@@ -1,30 +1,36 @@
 /**
- * The two kinds of maps that reach `node.peers`, and do not say that the peers which they lack are
- * gone. They are known by identity, so they pass through callbacks, `tap` and `merge`.
+ * Marks two kinds of incomplete peer maps, from which `node.peers` must not conclude that a missing
+ * peer is gone. The marks are keyed by object identity, so they survive callbacks, `tap` and
+ * `merge`.
  */
 import { frozenMap } from '../base/frozen-map.ts'
 import type { Peers } from '../model/peer.ts'
 import type { Pid } from '../model/pid.ts'
 
-/** What a `union` knows while one of its sources has never answered. */
+/**
+ * The incomplete result of a `union` of discovery sources, while one source has not emitted yet.
+ */
 export interface PartialAnswer {
-  /** The peers that the other sources list now. */
+  /** The peers that the sources which have emitted currently list. */
   readonly listed: Peers
-  /** The pids that they have ever listed. */
+  /** All pids that those sources have ever listed. */
   readonly named: ReadonlySet<Pid>
 }
 
-/** What a value of `replica.peers` takes from the log. */
+/** The Raft membership behind a map that `replica.peers` has emitted. */
 export interface LoggedMembers {
   readonly group: string
-  /** The members whose addresses the log has. Undefined until the storage is open. */
+  /**
+   * The members whose addresses are stored in the Raft log. Undefined until the storage is open.
+   */
   readonly members: Peers | undefined
   /** Returns whether the replica is running, and `replica.peers` has a subscriber. */
   isFollowed(): boolean
   /**
-   * Tells the replica that the node has removed one of `members`, and keeps it out.
+   * Notifies the replica that the node has removed one of `members` from its peers, and will not
+   * add it again.
    *
-   * @param hasReturned whether the group has added it again, with the key that was removed
+   * @param hasReturned whether the group has since re-added the member with the same public key
    */
   onWithheld(pid: Pid, hasReturned: boolean): void
 }
@@ -32,9 +38,12 @@ export interface LoggedMembers {
 export const partialAnswers = new WeakMap<Peers, PartialAnswer>()
 export const loggedMembers = new WeakMap<Peers, LoggedMembers>()
 
-/** Returns the listed peers, and those of the node that the silent source may still list. */
+/**
+ * Returns the listed peers, plus the node's current peers that the source which has not emitted yet
+ * may still list.
+ */
 export function withUnanswered({ listed, named }: PartialAnswer, current: Peers): Peers {
-  // A peer whose endpoint has passed to another pid is gone, as in `steady`.
+  // Drop a peer whose endpoint is now listed under another pid, as `steady` does.
   const taken = new Set([...listed.values()].map(({ endpoint }) => endpoint))
   const kept = [...current].filter(([pid, peer]) => !named.has(pid) && !taken.has(peer.endpoint))
   return frozenMap([...listed, ...kept])

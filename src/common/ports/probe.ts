@@ -1,4 +1,4 @@
-/** The probe port: observes the envelopes and events of a node. */
+/** The `Probe` interface, for observing the envelopes and events of a node. */
 import type { DeadReason, Outcome } from '../model/dead-letter.ts'
 import type { Envelope, EnvelopeHeaders, MsgId } from '../model/envelope.ts'
 import type { NodeEvent } from '../model/node-event.ts'

@@ -1,4 +1,4 @@
-/** The schema port: what decodes messages. */
+/** The kinds of schemas that can decode and validate messages. */
 
 /**
  * An object or function that implements version 1 of the Standard Schema interface, as zod, valibot

@@ -1,25 +1,36 @@
-/** Lets a simulation stand in for the functions that use the network or the disk. */
+/** Lets a simulation replace the functions that use the network or the disk. */
 import type { Files } from './files.ts'
 
-/** The callers state their signatures, whose types lie in higher layers. */
+/**
+ * Loosely typed functions. Each caller supplies the exact signature, whose types are in higher
+ * layers.
+ */
 type Functions<Name extends string> = Readonly<Record<Name, (...args: never[]) => unknown>>
 
-/** What only an async simulation replaces. */
+/** The functions that only an async simulation replaces. */
 export type StandIns = Functions<'createNode' | 'joinCluster'>
 
-/** What every simulation replaces. `folderFiles` opens the folder of a durable state. */
+/**
+ * The functions that every simulation replaces. `folderFiles` opens the folder of a durable state.
+ */
 export type FolderStandIns = Functions<'fileStorage' | 'folderFiles'>
 
-/** `folders` is set while any simulation runs, and `standIns` while an async one does. */
+/**
+ * The active replacements. `folders` is set while any simulation runs, and `standIns` while an
+ * async simulation runs.
+ */
 export const simulation: {
   standIns: StandIns | undefined
   folders: FolderStandIns | undefined
 } = { standIns: undefined, folders: undefined }
 
-/** The `folderFiles` of each node of `testNodes`, by its services. Real nodes may run beside it. */
+/**
+ * The simulated `folderFiles` of each node from `testNodes`, keyed by the node's services. It is
+ * per node, because real nodes may run in the same process.
+ */
 export const FOLDERS_OF_NODE = new WeakMap<object, (folder: string) => Files>()
 
-/** Returns what replaces a function now, if anything. */
+/** Returns the simulation's replacement for a function, or undefined if there is none. */
 export function standInFor<Replaced>(
   name: keyof (StandIns & FolderStandIns),
 ): Replaced | undefined {

@@ -1,15 +1,24 @@
-/** Taps: probes that come and go while a node runs. Not part of the API. */
+/** Internal support for taps, which are probes that are attached and detached while a node runs. */
 import type { Probe } from './probe.ts'
 
-/** One direction of one channel. Each pipeline keeps its two objects for life. */
+/**
+ * A place to attach a probe: the sending or receiving side of one channel. A channel keeps the same
+ * two `TapPoint` objects for its whole life.
+ */
 export interface TapPoint {
-  /** Undefined for the node's own inbox and outbox. */
+  /** The channel's name, or undefined for the node's own inbox and outbox. */
   readonly channel: string | undefined
-  /** Replaces the tap. A point without a tap adds no cost to an envelope. */
+  /**
+   * Attaches a probe in place of the previous tap, or detaches it. Without a tap, envelopes have no
+   * overhead.
+   */
   set(tap: Probe | undefined): void
 }
 
-/** Returns a tap point that keeps the present probe of a dispatcher or an inbox working. */
+/**
+ * Creates the tap point of a dispatcher or an inbox. Its existing probe keeps working alongside the
+ * tap.
+ */
 export function tapPointOf(
   part: { probe: Probe | undefined },
   channel: string | undefined,

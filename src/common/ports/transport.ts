@@ -1,11 +1,11 @@
 /**
- * The transport port: frames between endpoints.
+ * The interface of a transport, which carries frames between endpoints.
  *
  * A frame is one or more parts that arrive together, in order, or not at all. A connection opens
  * once and closes once; the caller connects again for another one. Frames of one connection arrive
  * in the order in which they were sent. Frames on the wire may be lost silently when it closes.
  *
- * Every callback is called from a task of its own, never from inside a call of this port.
+ * Every callback is called in a separate task, never synchronously from a method of this interface.
  */
 import type { BindingSecurity, ConnectionSecurity } from './connection-security.ts'
 import type { Hardening } from '../model/hardening.ts'
@@ -84,8 +84,8 @@ export interface ConnectionHandler {
    */
   queued?(isQueued: boolean): void
   /**
-   * @internal Called when a listener has accepted the connection, or has read part of a frame, so
-   *   the connection is slow but not lost.
+   * @internal Called when the listener has accepted the connection, or has read part of a frame.
+   *   Such progress shows that the connection is slow, not lost.
    */
   progressed?(): void
   /** Called at most once, when frames can be sent. */
@@ -147,7 +147,10 @@ export interface BindOptions extends TransportOptions {
    * callers may connect.
    */
   readonly admitsPid?: ((pid: Pid) => boolean) | undefined
-  /** @internal The address may have been another cluster's, whose calls are not worth a report. */
+  /**
+   * @internal Whether the address may have belonged to another cluster before, so that connection
+   *   attempts from that cluster need not be reported.
+   */
   readonly expectsStrangers?: boolean | undefined
   /**
    * The connections that are exempt from `hardening.maxConnectionsPerAddress`, namely channel
@@ -175,8 +178,8 @@ export interface ConnectOptions extends TransportOptions {
    */
   readonly to?: Pid | undefined
   /**
-   * @internal An accepted connection from that pid. If two processes answer, the one that owns this
-   *   connection wins.
+   * @internal An incoming connection from the pid `to`. If two processes answer for that pid, the
+   *   one that opened this connection is chosen.
    */
   readonly caller?: ConnectionId | undefined
 }
@@ -205,7 +208,7 @@ export interface TransportTraits {
   readonly proves: 'keys' | 'pids' | 'nothing'
   /** @internal For transports without heartbeats: how long a link tolerates a silent connection. */
   readonly silenceMs?: number | undefined
-  /** @internal The turns of a hardened node's event loop that a round trip takes. Default: 1. */
+  /** @internal How many event-loop turns a round trip takes on a hardened node. Default: 1. */
   readonly hardenedTurns?: number | undefined
   /** @internal A remote server that the transport uses without TLS. */
   readonly plainServer?: string | undefined
@@ -226,7 +229,10 @@ export interface Transport {
    * if no limit is known.
    */
   descriptorBudget?(connections: number, isHardened?: boolean): DescriptorBudget | undefined
-  /** @internal Returns the server's fan-out for one node, which then carries the directory. */
+  /**
+   * @internal Returns the server's publish/subscribe interface for one node. If it exists, the
+   *   service directory is sent over it.
+   */
   bus?(self: NonNullable<TransportOptions['self']>): Bus
   /** Describes the certificate that the transport currently presents, if it has one. */
   certificate?(): CertificateStats

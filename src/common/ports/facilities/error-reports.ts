@@ -4,15 +4,23 @@ import { remember } from '../../base/remember.ts'
 import { messageOf, textProperty } from '../../base/thrown-text.ts'
 import type { Environment } from '../environment.ts'
 
-/** Keys may be made from data. One that has been forgotten may cause its warning again. */
+/**
+ * The most warning keys to remember, since keys may be built from user data. An evicted key may
+ * warn again.
+ */
 const KEYS_MAX = 1_024
 
-/** The keys of `warnOnceInProcess`, by the function that prints. A run of `explore` has none. */
+/**
+ * The keys that `warnOnceInProcess` has already warned about, for each `warn` function. Each run of
+ * `explore` therefore starts with none.
+ */
 const sharedKeys = new WeakMap<object, Map<string, true>>()
 
-/** The reports of one node. */
+/** Reports the errors and warnings of one node. */
 export class ErrorReports {
-  /** The failures of handlers that no meter counts. Only logs subscribe. */
+  /**
+   * Emits the handler failures that are not counted in any call metrics. Only loggers subscribe.
+   */
   readonly unmetered = new Subject<{ readonly name: string; readonly error: unknown }>()
   readonly #environment: Pick<Environment, 'warn'>
   readonly #keys = new Map<string, true>()
@@ -21,7 +29,7 @@ export class ErrorReports {
     this.#environment = environment
   }
 
-  /** Whether `logTo`, or the logger of NestJS, gets the node's records. */
+  /** Whether a logger (`logTo`, or the NestJS logger) is attached to the node. */
   get isLogged(): boolean {
     return this.unmetered.observed
   }
@@ -30,7 +38,10 @@ export class ErrorReports {
     this.#warnIfNew(this.#keys, key, message)
   }
 
-  /** Warns of a mistake in code that all nodes of this process may share. */
+  /**
+   * Warns once per process instead of once per node, for a mistake in code that several nodes may
+   * share.
+   */
   warnOnceInProcess(key: string, message: string): void {
     const { warn } = this.#environment
     if (warn === undefined) return
@@ -46,7 +57,10 @@ export class ErrorReports {
   }
 }
 
-/** Returns the message and the stack of what was thrown, and those of its cause. Never throws. */
+/**
+ * Returns the message and stack trace of a thrown value, followed by those of its `cause`. Never
+ * throws.
+ */
 export function describeThrown(error: unknown): string {
   const own = stackOf(error)
   try {

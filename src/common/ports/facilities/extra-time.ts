@@ -1,40 +1,49 @@
 /**
- * Decides how much time the backlogs of a thread get in one turn of the event loop, beyond their
- * usual slices: about as much as the application's other work has taken.
+ * Decides how much extra time the backlogs (queued work of the library) get in one turn of the
+ * event loop, beyond their usual time slices. The aim is about as much time as the application's
+ * other work has taken.
  *
  * What a subscriber does after a query or a timer looks like other work. Extra time would cause
- * more of it, which would earn more extra time. So the extra cycles at most double from turn to
- * turn, and are halved if the other work has grown with them. After a slow query, that growth shows
- * only many turns later. So the number of calls and replies that a turn starts doubles only once
- * per second, and not at all while a replica, a lease or `maxTurnMs` asks for short turns.
+ * more of that work, which would earn more extra time. To damp this feedback loop, the extra cycles
+ * at most double from turn to turn, and are halved if the other work has grown with them. After a
+ * slow query, that growth shows only many turns later. So the number of calls and replies that a
+ * turn starts doubles only once per second, and not at all while a replica, a lease or `maxTurnMs`
+ * asks for short turns.
  */
 import { TASK_MS_MAX } from '../environment.ts'
 
 /**
- * What a handler does after its first `await` cannot be timed when it starts, so a slice also ends
- * after this many starts.
+ * The most handlers to start in one time slice. A time limit alone is not enough, because a
+ * handler's work after its first `await` cannot be measured when it starts.
  */
 export const STARTS_PER_SLICE = 32
 /**
- * After a longer turn or pause, the budgets start small again. A doubling thus gives turns of at
- * most 2 s, which do not yet make a link unresponsive.
+ * After an event-loop turn or pause longer than this, the extra-time budgets are reset. Doubling a
+ * budget thus gives turns of at most 2 s, too short to make a link unresponsive.
  */
 export const LOOP_TURN_MS_MAX = 1_000
 /** The most extra time in one turn: a tenth of Raft's default election timeout. */
 const EXTRA_MS_MAX = 100
 /**
- * Extra cycles fill a turn up to this length, so that a doubling stays below `LOOP_TURN_MS_MAX`.
+ * Extra cycles may extend an event-loop turn up to this length. Twice this value is still below
+ * `LOOP_TURN_MS_MAX`.
  */
 const LIMIT_MS = 450
-/** Other work that grows by this share is blamed on the extra cycles. The first would add 100%. */
+/**
+ * If the application's other work grows by more than this fraction, the extra cycles are assumed to
+ * be the cause. If they are, the first extra cycle alone adds 100%.
+ */
 const GROWTH_MAX = 0.75
-/** The starts of a turn double after this time, within which most queries return. */
+/**
+ * The interval at which the limit on handler starts per turn may double. Most database queries
+ * return within this time.
+ */
 const QUERY_MS = 1_000
 
 /**
- * Returns the length of the first slice of an inbox, or of handlers, after a wait for the event
- * loop. They get a tenth of the time even without extra cycles, because their senders' timeouts are
- * running.
+ * Returns how long the first time slice of an inbox or of handlers may be, after waiting `waitedMs`
+ * for the event loop. They get a tenth of the wait even without extra cycles, because their
+ * senders' timeouts are running.
  */
 export function sliceMsAfter(waitedMs: number): number {
   return Math.max(TASK_MS_MAX, waitedMs / 10)
@@ -42,16 +51,25 @@ export function sliceMsAfter(waitedMs: number): number {
 
 /** The budget for extra cycles. In one cycle, each waiting backlog gets one slice. */
 export class ExtraTime {
-  /** The extra cycles since the latest grant. */
+  /** The number of extra cycles that have run since the last call of `grant`. */
   cycles = 0
-  /** Each returns the longest turn that its owner, such as a lease, can bear now. */
+  /**
+   * Callbacks that each return the longest event-loop turn that their owner, such as a lease, can
+   * currently tolerate.
+   */
   readonly limits = new Set<() => number>()
   #cyclesMax = 0
-  /** The most starts that a turn may have, and that one has had since that bound was set. */
+  /**
+   * The limit on handler starts per turn (`max`), and the highest number seen in a turn (`most`)
+   * since that limit was set (`sinceMs`).
+   */
   #starts = { max: 0, most: 0, sinceMs: -Infinity }
-  /** When the latest grant runs out. */
+  /** When the extra time from the last call of `grant` runs out. */
   #untilMs = -Infinity
-  /** What other work took in the latest long turn that followed no extra cycle. */
+  /**
+   * The baseline for the application's other work: its duration in the last long turn that was not
+   * preceded by extra cycles.
+   */
   #baseMs = 0
 
   /** Sets the budget after a turn in which other work took `otherMs`, and the backlogs `ownMs`. */
@@ -68,7 +86,9 @@ export class ExtraTime {
     this.#untilMs = nowMs + Math.max(0, this.#extraMs(otherMs, ownMs))
   }
 
-  /** Returns whether another slice may follow in a turn that has had this many starts. */
+  /**
+   * Returns whether another extra slice may run, given the number of handler starts in this turn.
+   */
   allows(starts: number, nowMs: number): boolean {
     this.#starts.most = Math.max(this.#starts.most, starts)
     const startsMax = this.limits.size > 0 ? STARTS_PER_SLICE : this.#starts.max

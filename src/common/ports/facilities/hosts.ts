@@ -4,14 +4,23 @@ import { PORT_MAX, parseHostEndpoint } from '../../model/endpoint.ts'
 import type { Peer } from '../../model/peer.ts'
 import type { Pid } from '../../model/pid.ts'
 
-/** Former members are remembered too, so this is several times the size of a large cluster. */
+/**
+ * The most members to remember. It is several times the size of a large cluster, because former
+ * members are included.
+ */
 export const REMEMBERED_MEMBERS_MAX = 1_024
 
-/** The hosts of instances whose pids are hashes, and so tell an operator nothing. */
+/**
+ * Maps pids to host names, because the pid of an instance is a hash and means nothing to an
+ * operator.
+ */
 export class Hosts {
   readonly #places = new Map<Pid, { readonly host: string; readonly suffix: string }>()
 
-  /** @param name the host name that the process has given, if any */
+  /**
+   * Records the host and port of an instance.
+   * @param name the host name that the process has reported, if any
+   */
   add({ pid, endpoint }: Peer, name: string | undefined): void {
     const place = pid > PORT_MAX ? parseHostEndpoint(endpoint) : undefined
     if (place === undefined) return
@@ -19,13 +28,19 @@ export class Hosts {
     remember(this.#places, pid, { host, suffix: `:${place.port}` }, REMEMBERED_MEMBERS_MAX)
   }
 
-  /** Notes the host of an instance that has no port. The last digits of its pid stand for that. */
+  /**
+   * Records the host of an instance that has no port. The last digits of its pid are shown instead
+   * of a port.
+   */
   name(pid: Pid, host: string): void {
     const suffix = `#${String(pid).slice(-4)}`
     if (pid > PORT_MAX) remember(this.#places, pid, { host, suffix }, REMEMBERED_MEMBERS_MAX)
   }
 
-  /** Returns the host of each pid, with the port if that host has had instances on several. */
+  /**
+   * Returns a display name for each pid: its host, plus its port if that host has had instances on
+   * several ports.
+   */
   names(): Map<Pid, string> {
     const places = [...this.#places.values()]
     const last = new Map(places.map(({ host, suffix }) => [host, suffix]))

@@ -1,17 +1,25 @@
 /** The subscribers of a node's `onOneNode` and `singleton` jobs, for monitoring. */
 
-/** Names may be made from data. Jobs beyond this number are not monitored. */
+/**
+ * The most jobs to monitor. Further jobs are ignored, because job names may be built from user
+ * data.
+ */
 const JOBS_MAX = 256
 const STATES = ['waiting', 'standby', 'running', 'stopping'] as const
 
 /**
+ * The state of one subscriber to a job.
+ *
  * - `waiting`: the subscriber knows of no owner of the job.
- * - `standby`: it is in line behind an owner.
- * - `stopping`: its run was aborted, and keeps the others waiting until it has ended.
+ * - `standby`: another subscriber owns the job, and this one is queued behind it.
+ * - `stopping`: its run was aborted, and blocks the other subscribers until it has ended.
  */
 export type JobState = (typeof STATES)[number]
 
-/** The subscribers of one job that are in one state. `group` is a singleton's store, or ''. */
+/**
+ * The number of a job's subscribers that are in one state. `group` is the store's name for a
+ * `singleton` job, and '' otherwise.
+ */
 export interface JobReport {
   readonly name: string
   readonly group: string
@@ -31,7 +39,10 @@ export class JobSubscribers {
     return () => void job.all.delete(stateOf)
   }
 
-  /** Includes the counts of 0, because OpenTelemetry repeats the last value of an omitted series. */
+  /**
+   * Returns the subscriber count for each job and state. Zero counts are included, because
+   * OpenTelemetry repeats the last value of an omitted series.
+   */
   report(): JobReport[] {
     return [...this.#jobs.values()].flatMap(({ name, group, all }) => {
       const states = [...all].map((stateOf) => stateOf())

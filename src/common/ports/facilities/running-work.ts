@@ -1,11 +1,12 @@
 /**
- * The work that `close` waits for, and the one order in which it ends:
+ * Tracks the work that `close` waits for, and ends it in this order:
  *
  *     stopping ─► handlers ─► jobs ─► late jobs ─► writes ─► releases ─► links
  *
- * A stage begins when all earlier ones are empty, so each piece of work can still use whatever
- * ends after it. Late jobs are those that handlers and jobs have begun during the close. A store
- * or a replica has a list within its node's, so that it can also close by itself.
+ * A stage begins when all earlier stages are empty, so each piece of work can still use whatever
+ * ends after it. Late jobs are jobs that a handler or another job starts during the close. A store
+ * or a replica has its own `RunningWork`, nested in its node's, so that it can also close by
+ * itself.
  */
 import { AsyncSubject, type Observable, type SchedulerLike, Subscription, finalize } from 'rxjs'
 
@@ -14,13 +15,17 @@ const STAGES = ['handlers', 'jobs', 'late-jobs', 'writes', 'releases'] as const
 /** Something that a close waits for. */
 export interface Work {
   readonly stage: (typeof STAGES)[number]
-  /** Returns what is running at present, each as the rest of "close waits for …". */
+  /** Describes what is still running, as phrases that complete the sentence "close waits for …". */
   readonly awaited?: () => readonly string[]
-  /** Returns the order of its oldest running call of the application's code: see `nextCallOrder`. */
+  /**
+   * Returns the sequence number (from `nextCallOrder`) of this work's oldest running call into
+   * application code.
+   */
   readonly oldestCall?: () => number
   /**
-   * Subscribed to when the stage begins, or at the timeout, and the work ends with it. Without it,
-   * the work ends when its entry is unsubscribed.
+   * Finishes the work. It is subscribed to when the stage begins or the close times out, and the
+   * work is done when it ends. If omitted, the work is done when the subscription from `add` is
+   * unsubscribed.
    */
   readonly finish?: Observable<unknown>
   readonly onTimeout?: () => void
@@ -40,9 +45,9 @@ interface Entry {
 
 /** The running work of a node, a store handle or a replica. */
 export class RunningWork {
-  /** Emits when this list or its parent begins to close. Jobs abort then. */
+  /** Emits when this owner or its parent begins to close, which aborts the jobs. */
   readonly stopping = new AsyncSubject<void>()
-  /** Completes after `abandon`, with which a node ends its work before it closes its links. */
+  /** Completes after `abandon`, which a node calls before it closes its links. */
   readonly ended = new AsyncSubject<never>()
   readonly limit: CloseLimit
   readonly parent: RunningWork | undefined
@@ -59,7 +64,7 @@ export class RunningWork {
     this.#link = parent?.stopping.subscribe(this.stopping)
   }
 
-  /** What is running at present. */
+  /** Descriptions of the work that is still running. */
   get awaited(): string[] {
     const all = this.#entries.flatMap((entries) => [...entries])
     return [...new Set(all.flatMap(({ work }) => work.awaited?.() ?? []))]
@@ -74,16 +79,23 @@ export class RunningWork {
     return this.#entries.every(({ size }) => size === 0)
   }
 
-  /** Returns whether the close waits for the application's code in a call of at most this order. */
+  /**
+   * Returns whether the close waits for a call into application code whose sequence number is at
+   * most `order`.
+   */
   waitsForCallUpTo(order: number): boolean {
     for (const entries of this.#entries)
       for (const { work } of entries) if ((work.oldestCall?.() ?? Infinity) <= order) return true
     return false
   }
 
-  /** @returns removes the work */
+  /**
+   * Registers work that the close must wait for.
+   * @returns a subscription that removes the work when it is unsubscribed
+   */
   add(work: Work): Subscription {
-    // A steady writer must not keep the later stages from beginning.
+    // Move a late write to the last stage, or a continuous writer would keep that stage from
+    // beginning.
     const isLateWrite = work.stage === 'writes' && this.#stage >= STAGES.indexOf('writes')
     const stage = STAGES.indexOf(isLateWrite ? 'releases' : work.stage)
     const lists = this.parent === undefined ? [this] : [this, this.parent]
@@ -97,20 +109,23 @@ export class RunningWork {
     return entry.subscription
   }
 
-  /** Tells the jobs to stop. */
+  /** Signals the jobs to stop. */
   stop(): void {
     this.#link?.unsubscribe()
     this.stopping.next()
     this.stopping.complete()
   }
 
-  /** Goes through the stages, and then calls `onIdle` whenever the list has become empty. */
+  /**
+   * Runs the stages in order. Once the last stage has begun, calls `onIdle` each time no work is
+   * left.
+   */
   finish(onIdle: () => void): void {
     this.#onIdle = onIdle
     this.#begin(0)
   }
 
-  /** Gives up on all work: the time is over. */
+  /** Abandons all remaining work, because the close has timed out. */
   abandon(): void {
     this.#onIdle = undefined
     this.#stage = STAGES.length - 1
@@ -119,8 +134,8 @@ export class RunningWork {
   }
 
   /**
-   * Stops and finishes within the limit, apart from releases, which have a limit of their own.
-   * Every call returns the same Observable.
+   * Stops the jobs, and finishes all work within the timeout. The `releases` stage is exempt,
+   * because it has its own timeout. Every call returns the same Observable.
    */
   close(): Observable<never> {
     if (this.#closed !== undefined) return this.#closed
@@ -151,7 +166,7 @@ export class RunningWork {
 
 function giveUp(stages: readonly ReadonlySet<Entry>[]): void {
   const all = stages.flatMap((entries) => [...entries])
-  // First, because the end of one piece of work may end another.
+  // Call all `onTimeout` callbacks first, because ending one piece of work may end another.
   for (const { work } of all) work.onTimeout?.()
   for (const entry of all) {
     begin(entry)

@@ -1,4 +1,7 @@
-/** Counts what happens at a node, by type and name, for its metrics and its list of problems. */
+/**
+ * Named event counters (tallies) of a node, from which its metrics and its list of problems are
+ * built.
+ */
 import { Subject } from 'rxjs'
 import { remember } from '../../base/remember.ts'
 import type { NodeEvent } from '../../model/node-event.ts'
@@ -6,30 +9,42 @@ import type { Pid } from '../../model/pid.ts'
 import { JobSubscribers } from './job-subscribers.ts'
 import { textProperty } from '../../base/thrown-text.ts'
 
-/** The kinds of tallies. Each comment says what the tallies below it are named after. */
+/**
+ * The kinds of counters. A counter is identified by its type and a name, and each comment below
+ * says what the name is.
+ */
 export type TallyType =
-  /** The type of a node's event. */
+  /** Named after the type of a `NodeEvent`. */
   | 'event'
-  /** A pid. */
+  /** Named after the pid of the peer. */
   | 'peer-restarted'
   | 'link-lost'
-  /** A topic. */
+  /** Named after the topic. */
   | 'published'
   | 'heard'
   | 'missed'
   | 'evicted'
-  /** A topic. These two totals are gauges: they also fall. */
+  /** Named after the topic. These two are gauges, so their totals can also decrease. */
   | 'retained-bytes'
   | 'retained-subjects'
-  /** The schema's owner: `topic orders`, `presence users`, `store stock` or `mailbox inbox`. */
+  /**
+   * Named after the owner of the schema: `topic orders`, `presence users`, `store stock` or
+   * `mailbox inbox`.
+   */
   | 'rejected'
-  /** What the stream does: `outbox`, or a call and its name, such as `handle price`. */
+  /**
+   * Named after the stream that failed: `outbox`, or a function and its definition, such as
+   * `handle price`.
+   */
   | 'stream-failed'
-  /** A job of `singleton`, `onOneNode` or `whileLeader`. All jobs of `withLock` share the name `withLock`. */
+  /**
+   * Named after the job of `singleton`, `onOneNode` or `whileLeader`. All jobs of `withLock` share
+   * the name `withLock`.
+   */
   | 'job-started'
   | 'job-ended'
   | 'job-failed'
-  /** A group. */
+  /** Named after the Raft group. */
   | 'leader-changed'
   | 'election'
   | 'message-ignored'
@@ -41,20 +56,27 @@ export type TallyType =
   | 'member-missed'
   | 'group-replaced'
 
-/** Occurrences that are closer together than this belong to one episode. */
+/**
+ * Occurrences less than this far apart are grouped into one episode (a burst of the same event).
+ */
 export const EPISODE_GAP_MS = 120_000
-/** Kubernetes doubles the pause before each restart of a crashed container, up to this. */
+/** The longest delay with which Kubernetes restarts a crashed container (CrashLoopBackOff). */
 const BACK_OFF_MS_MAX = 300_000
-/** Names may be made from data. Beyond these limits they are counted as `_OTHER`. */
+/**
+ * Limits on the number and length of counter names, which may be built from user data. Names beyond
+ * the limits are counted as `_OTHER`.
+ */
 const NAMES_MAX = 256
 const NAME_LENGTH_MAX = 512
 
-/** A tally as plain data. Ages are relative, because the clocks of machines differ. */
+/** A counter as plain data. Times are given as ages, because the clocks of machines differ. */
 export interface TallyReport {
   readonly type: TallyType
   readonly name: string
   readonly total: number
-  /** The episode that has not ended: its occurrences, and the ages of the first and the last. */
+  /**
+   * The current burst of occurrences, if any: their number, and the ages of the first and the last.
+   */
   readonly episode?: readonly [count: number, firstAgeMs: number, lastAgeMs: number] | undefined
 }
 
@@ -64,7 +86,7 @@ export class Tally {
   count = 0
   firstMs = -Infinity
   lastMs = -Infinity
-  /** When the episode ends, unless there is a further occurrence. */
+  /** When the current episode (burst of occurrences) ends, unless another occurrence extends it. */
   endMs = -Infinity
 }
 
@@ -73,10 +95,13 @@ export class Tallies {
   readonly nowMs: () => number
   /** Emits each occurrence that `add` counts. */
   readonly added = new Subject<{ readonly type: TallyType; readonly name: string }>()
-  /** The error codes that are no failure of a job: see `expectErrors`. */
+  /** The error codes that `expectErrors` has declared, which are not counted as failures. */
   readonly expected = new Set<string>()
   readonly jobs = new JobSubscribers()
-  /** The last process of each peer, until it says goodbye. The node itself forgets absent peers. */
+  /**
+   * The last known incarnation of each peer, kept until the peer closes gracefully. It is needed to
+   * detect restarts, because the node itself forgets absent peers.
+   */
   readonly #incarnations = new Map<Pid, string>()
   readonly #byType = new Map<TallyType, Map<string, Tally>>()
   readonly #up = new Set<Pid>()
@@ -85,7 +110,10 @@ export class Tallies {
     this.nowMs = nowMs
   }
 
-  /** Creates the tally at 0: Prometheus sees no increase in the first value of a series. */
+  /**
+   * Returns a counter, and creates it at 0 if it is new. Create counters early, because Prometheus
+   * does not count the first value of a series as an increase.
+   */
   of(type: TallyType, given: string): Tally {
     let names = this.#byType.get(type)
     if (names === undefined) this.#byType.set(type, (names = new Map()))
@@ -113,7 +141,7 @@ export class Tallies {
     if (this.added.observed) this.added.next({ type, name })
   }
 
-  /** Ends an episode before its time, because its cause is gone. */
+  /** Ends the current episode of a counter early, because its cause is gone. */
   endEpisode(type: TallyType, name: string): void {
     const tally = this.#byType.get(type)?.get(name)
     if (tally !== undefined) tally.endMs = -Infinity
@@ -130,7 +158,10 @@ export class Tallies {
     }
   }
 
-  /** Counts a long-lived stream that an error has ended, unless its node or store has closed. */
+  /**
+   * Counts the failure of a long-lived stream, unless the error is expected, or says that the node
+   * or store has closed.
+   */
   addStreamFailure(name: string, error: unknown): void {
     const code = textProperty(error, 'code') ?? ''
     if (code !== 'CLOSED' && !this.expected.has(code)) this.add('stream-failed', name)
@@ -156,7 +187,10 @@ export class Tallies {
     }
   }
 
-  /** The longer a crashed peer was away, the longer its episode waits for the next restart. */
+  /**
+   * Counts a restart of a peer. The longer the peer was down, the longer the episode stays open, so
+   * that the restarts of a crash loop are grouped together.
+   */
   #onRestart(pid: Pid): void {
     const lostMs = this.#byType.get('link-lost')?.get(`${pid}`)?.lastMs ?? -Infinity
     const awayMs = lostMs > this.of('peer-restarted', `${pid}`).lastMs ? this.nowMs() - lostMs : 0
@@ -175,7 +209,10 @@ export class Tallies {
   }
 }
 
-/** Pids come and go with deploys, so a new one takes the place of the one that is quiet longest. */
+/**
+ * Evicts the counter that has been inactive longest if the map is full, because every deploy brings
+ * new pids.
+ */
 function forgetOldest(names: Map<string, Tally>): void {
   if (names.size < NAMES_MAX) return
   const [oldest] = [...names].reduce((a, b) => (b[1].lastMs < a[1].lastMs ? b : a))

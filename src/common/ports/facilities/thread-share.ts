@@ -1,12 +1,14 @@
 /**
- * Divides a thread between the backlogs of its nodes and the application's other work.
+ * Shares a thread between the backlogs (queued work) of its nodes and the application's other work.
  *
- * A backlog works for one slice of time, and then yields to the event loop. If other work makes a
- * turn of the loop last 100 ms, that leaves the backlog a twentieth of the thread. Longer slices
- * would not do: each backlog would take the others for other work, and all would grow together.
+ * A backlog works for one time slice, and then yields to the event loop. If other work makes a turn
+ * of the loop last 100 ms, that leaves the backlog a twentieth of the thread. Longer slices would
+ * not help: each backlog would mistake the others for other work, and all slices would grow
+ * together.
  *
- * So all backlogs yield here, where their time is told from the rest. Each runs once in every turn.
- * After the last of them, they run again in extra cycles, while there is extra time:
+ * So all backlogs yield through this file, which measures their time separately from the rest. Each
+ * runs once in every turn. After the last of them, they run again in extra cycles, while there is
+ * extra time:
  *
  *     ── other work ──┤ A B │ A B │ A B │ A ├── other work ──
  *                           └ extra cycles ─┘
@@ -16,28 +18,40 @@ import { ExtraTime } from './extra-time.ts'
 
 export type ThreadEnvironment = Omit<Environment, 'random'>
 
-/** Work that has yielded. The same function may wait several times. */
+/**
+ * A backlog's callback that waits to run. It is wrapped in an object, because the same function may
+ * be queued several times.
+ */
 interface Waiting {
   readonly work: () => void
 }
 
 const SHARES = new WeakMap<ThreadEnvironment, ThreadShare>()
 
-/** Returns the share of all nodes with this environment. In production, all have the same one. */
+/**
+ * Returns the `ThreadShare` for an environment. In production, all nodes have the same environment,
+ * and so the same instance.
+ */
 export function threadShareOf(environment: ThreadEnvironment): ThreadShare {
   if (!SHARES.has(environment)) SHARES.set(environment, new ThreadShare(environment))
   return SHARES.get(environment) as ThreadShare
 }
 
-/** On a clock that stands still during work, as in a simulation, `defer` is a plain task. */
+/**
+ * Schedules the time slices of all backlogs on a thread. In a simulation, where work takes no time,
+ * `defer` just schedules a task.
+ */
 export class ThreadShare {
-  /** The work that the present turn has started, and that may go on after an `await`. */
+  /** The number of handlers started in this event-loop turn that may continue after an `await`. */
   starts = 0
   readonly #environment: ThreadEnvironment
   readonly #extra = new ExtraTime()
-  /** In the order of yielding. Each has a task, which does nothing if an extra cycle came first. */
+  /**
+   * The backlogs that wait to run, in the order in which they yielded. Each also has a scheduled
+   * task, which does nothing if an extra cycle has already run the backlog.
+   */
   readonly #waiting = new Set<Waiting>()
-  /** How many of the waiting still belong to the present cycle. */
+  /** How many of the waiting backlogs have yet to run in the current cycle. */
   #due = 0
   /**
    * The kind of cycle that is running. It is `none` during other work.
@@ -47,17 +61,20 @@ export class ThreadShare {
    *      └───────────────────────────┴──────────── no backlog or extra time is left ──┘
    */
   #cycle: 'none' | 'usual' | 'extra' = 'none'
-  /** What other work has taken of the latest turn. */
+  /** How long the application's other work took in the latest event-loop turn. */
   #otherMs = 0
   /** When the last cycle of the previous turn ended; undefined while turns are not timed. */
   #turnSinceMs: number | undefined
-  /** What the backlogs have taken since then, without the present task. */
+  /** How long the backlogs have run since `#turnSinceMs`, excluding the current task. */
   #ownMs = 0
-  /** Whether a backlog has yielded since then. */
+  /** Whether any backlog has yielded since `#turnSinceMs`. */
   #hasYielded = false
-  /** Since when the present task works for a backlog; undefined if it does not. */
+  /** When the current task began to run a backlog, or undefined if it is not running one. */
   #taskSinceMs: number | undefined
-  /** Whether `enter` was called again since the present task last ran out of microtasks. */
+  /**
+   * Whether `enter` was called again during the current task, so that `#endTask` must wait for
+   * further microtasks.
+   */
   #goesOn = false
 
   constructor(environment: ThreadEnvironment) {
@@ -65,13 +82,17 @@ export class ThreadShare {
   }
 
   /**
-   * Returns whether a slice that has waited this long is extra, and not the first after other work.
+   * Returns whether a slice that has waited `waitedMs` belongs to an extra cycle, and is not its
+   * backlog's first slice after the application's other work.
    */
   isExtra(waitedMs: number): boolean {
     return this.#cycle === 'extra' && waitedMs < this.#otherMs
   }
 
-  /** Runs the next slice of a backlog: in the next turn, or in an extra cycle of this one. */
+  /**
+   * Schedules the next slice of a backlog, for the next event-loop turn or an extra cycle of this
+   * turn.
+   */
   defer(work: () => void): void {
     this.#hasYielded = true
     this.#add(work)
@@ -81,7 +102,7 @@ export class ThreadShare {
     this.enter()
   }
 
-  /** Counts the rest of the present task, with its microtasks, as the work of a backlog. */
+  /** Accounts the rest of the current task, including its microtasks, as backlog time. */
   enter(): void {
     if (this.#turnSinceMs === undefined || this.#environment.atTaskEnd === undefined) return
     this.#goesOn = this.#taskSinceMs !== undefined
@@ -91,7 +112,8 @@ export class ThreadShare {
   }
 
   /**
-   * Keeps extra cycles from making a turn longer than `turnMs` returns. @returns lifts the limit
+   * Keeps extra cycles from making an event-loop turn longer than `turnMs()`.
+   * @returns a function that removes the limit
    */
   limitTurns(turnMs: () => number): () => void {
     this.#extra.limits.add(turnMs)
@@ -136,7 +158,8 @@ export class ThreadShare {
 
   #endUsualCycle(nowMs: number): void {
     this.#otherMs = nowMs - (this.#turnSinceMs ?? nowMs) - this.#ownMs
-    // In virtual time, work takes no time, and a long turn is a simulated pause.
+    // Grant no extra time in a simulation: work takes no time there, so a long turn is a simulated
+    // pause.
     const isVirtual = this.#environment.task === undefined && this.#ownMs === 0
     if (isVirtual || this.#otherMs <= TASK_MS_MAX || !this.#hasYielded) return this.#endTurn(nowMs)
     if (this.#waiting.size > 0) this.#extra.grant(this.#otherMs, this.#ownMs, nowMs)
@@ -146,7 +169,8 @@ export class ThreadShare {
 
   #runExtra(nowMs: number): void {
     const [next] = this.#waiting
-    // An empty task times the next turn, so that a backlog which arrives in it gets extra time too.
+    // Schedule an empty task so that the next turn is still measured, and a backlog that arrives in
+    // it gets extra time too.
     if (next === undefined) this.#add(() => {})
     if (next === undefined || !this.#extra.allows(this.starts, nowMs)) this.#endTurn(nowMs)
     else if (this.#environment.atTaskEnd !== undefined) this.#run(next)
