@@ -42,8 +42,8 @@ export interface DiscoveringNode {
    */
   isDropped(member: Peer): boolean
   /**
-   * Records that a Raft group has added this pid to its members, which takes precedence over an
-   * earlier removal.
+   * Records that a Raft group has added this pid to its members. That overrides an earlier removal,
+   * unless the member still has the removed key.
    */
   entered(pid: Pid): void
   /** Filters out the peers that the node cannot use. */

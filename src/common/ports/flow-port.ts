@@ -40,8 +40,8 @@ export interface FlowLink {
    */
   readonly isMainLost: boolean
   /**
-   * Whether the main link was refused, because nothing listens or the peer rejects this node. A
-   * timeout does not count, since the peer may still be running.
+   * Whether the peer is absent from the main link or refuses its session. A silent peer does not
+   * count, since it may still be running.
    */
   readonly isMainRefused: boolean
   /**

@@ -11,8 +11,8 @@ import type { Environment } from '../environment.ts'
 const KEYS_MAX = 1_024
 
 /**
- * The keys that `warnOnceInProcess` has already warned about, for each `warn` function. Each run of
- * `explore` therefore starts with none.
+ * The keys that `warnOnceInProcess` has already warned about, for each `warn` function. A run of
+ * `explore` starts with none.
  */
 const sharedKeys = new WeakMap<object, Map<string, true>>()
 

@@ -125,7 +125,7 @@ export class RunningWork {
     this.#begin(0)
   }
 
-  /** Abandons all remaining work, because the close has timed out. */
+  /** Abandons any remaining work, when the close has finished draining or has timed out. */
   abandon(): void {
     this.#onIdle = undefined
     this.#stage = STAGES.length - 1
