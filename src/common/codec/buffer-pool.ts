@@ -1,24 +1,30 @@
 /** A pool of buffers for large messages. */
 import { noteLargeBuffer } from '../base/large-buffers.ts'
 
-/** Sizes are rounded up to a multiple, so that a buffer fits the next message, too. */
+/**
+ * Buffer sizes are rounded up to a multiple of this, so that a buffer also fits a slightly larger
+ * message.
+ */
 const SIZE_MULTIPLE_BYTES = 16 * 1024
 const POOLED_BYTES_MAX = 8 * 1024 * 1024
 
 /**
- * Keeps released buffers, up to 8 MiB of them.
+ * Keeps up to 8 MiB of released buffers for reuse.
  *
- * A buffer is reused only for the receiver that it was acquired for. A receiver may acknowledge
- * bytes before it has read them: then it reads what was written later.
+ * A buffer is reused only for the receiver that it was acquired for. A receiver could acknowledge
+ * bytes before it has read them, and would then see whatever is written to the buffer next.
  */
 export class BufferPool {
   readonly #buffers: Buffer[] = []
   readonly #receivers = new WeakMap<Uint8Array, number>()
   #pooledBytes = 0
 
-  /** Returns a pooled or new buffer of `bytes` to twice as many. Its content is undefined. */
+  /**
+   * Returns a pooled or new buffer whose size is between `bytes` and twice that. It is not zeroed.
+   */
   acquire(bytes: number, receiver: number): Buffer {
-    // The message that is copied into it becomes garbage, even if this buffer is reused.
+    // Report the size even if a pooled buffer is reused, because the source message still becomes
+    // garbage.
     noteLargeBuffer(bytes)
     const index = this.#buffers.findIndex(
       (buffer) =>
@@ -37,7 +43,10 @@ export class BufferPool {
     return created
   }
 
-  /** Takes back a buffer, in place of the oldest ones: their receivers may be gone. */
+  /**
+   * Returns a buffer to the pool. A full pool evicts its oldest buffers, whose receivers may be
+   * gone.
+   */
   release(memory: Uint8Array): void {
     this.#pooledBytes += memory.length
     this.#buffers.push(memory as Buffer)

@@ -8,45 +8,54 @@ import { defineOwn } from '../base/define-own.ts'
 
 const LARGEST_INDEX = 2 ** 32 - 2
 
-/** The range of `Date`, before and after 1970. */
+/** The range of `Date`, in milliseconds before or after 1970. */
 const DATE_MS_MAX = 8.64e15
 
 /**
- * New keys of one message until its further maps are dictionaries. V8 makes a hidden class for each
- * new key of an ordinary object, which takes three times as long. Records, however many, repeat
- * the keys of the first.
+ * After this many new keys in one message, further maps are created in V8's dictionary mode. V8
+ * creates a hidden class for each new key of an ordinary object, which takes three times as long.
+ * An array of records stays under the limit, because all repeat the keys of the first.
  */
 const NEW_NAMES_MAX = 4096
-/** New keys of one message that are cached: more would evict each other, and those of others. */
+/**
+ * The most keys that one message may add to the key cache. More would evict each other, and the
+ * keys of other messages.
+ */
 const CACHED_KEYS_MAX = 1024
-/** This many index slots of a map, plus two per key, do not count as sparse. */
+/** A map may use this many array-index slots, plus two per key, before it counts as sparse. */
 const UNCOUNTED_SLOTS = 32
 /**
- * Slots of one message until its further maps keep their indexes in tables. V8 allocates an array
- * up to the largest index: `{ 1023: 0 }` takes 12 KB, and seven bytes of a message.
+ * The most array slots that the sparse maps of one message may allocate. Further maps are forced to
+ * store their integer keys in hash tables. V8 allocates an array up to the largest integer key, so
+ * the seven bytes of `{ 1023: 0 }` take 12 KB.
  */
 const SPARSE_SLOTS_MAX = 2 ** 16
-/** From this index on, V8 itself compares the length of the array with the keys in it. */
+/**
+ * Integer keys from this value on need no protection, because V8 then checks for sparse arrays
+ * itself.
+ */
 const SPARSE_INDEX_END = 5_000
 
 /**
- * Decodes messages strictly: every encoding outside the list of types is an error.
+ * Decodes messages strictly: any MessagePack type that the codec does not support is an error.
  *
- * Keys and values are counted before memory is allocated for them. Memory grows with the bytes that
- * are present, never with a length in a header. The result shares no memory with the input, unless
- * the input is `owned`. Of a repeated key the last one counts.
+ * Keys and values are counted before memory is allocated for them. Memory use depends on the bytes
+ * that are present, never on a length that a header claims. The result shares no memory with the
+ * input, unless the input is `owned`. If a key is repeated, the last value wins.
  */
 export class MessageDecoder {
   readonly #reader = new MessageReader()
   readonly #keys = new KeyCache()
   readonly #maxValues: number
-  /** The keys and values that the message has by its headers so far. */
+  /**
+   * The number of keys and values that the message's array and map headers have declared so far.
+   */
   #values = 0
-  /** The keys of the message that the cache lacked, except array indexes. */
+  /** The number of this message's keys that were not in the key cache, excluding integer keys. */
   #newNames = 0
-  /** The slots that V8 has allocated for indexes far beyond the sizes of their maps. */
+  /** The number of array slots that V8 has allocated for this message's sparse integer keys. */
   #sparseSlots = 0
-  /** The keys of the message that were cached. */
+  /** The number of keys that this message has added to the key cache. */
   #cachedKeys = 0
 
   /** @param maxValues the largest number of keys and values of a message */
@@ -56,11 +65,13 @@ export class MessageDecoder {
   }
 
   /**
-   * Decodes the message that fills `bytes` from `start` up to `end`.
+   * Decodes the message in `bytes` from `start` up to `end`.
    *
-   * @param owned a `Uint8Array` that is most of the bytes may be a view of them
-   * @param binaries contents that the bytes lack; each must be all of one `Uint8Array`
-   * @throws NotDecodableError and nothing else, where the bytes are no message
+   * @param owned whether the result may keep a view of `bytes`, for a `Uint8Array` that takes up
+   *   most of them
+   * @param binaries binary data that was sent separately. Each part must be exactly one
+   *   `Uint8Array` of the message
+   * @throws NotDecodableError if the bytes are not a valid message. No other error is thrown
    */
   decode(
     bytes: Uint8Array,
@@ -86,7 +97,8 @@ export class MessageDecoder {
       return msg
     } catch (error) {
       if (error instanceof NotDecodableError) throw error
-      // V8 has no such large string or no memory, or the stack is used up.
+      // Any other error means that a string is too long for V8, or that memory or the stack ran
+      // out.
       throw new NotDecodableError(
         `the message is too large or too deep to decode (${String(error)})`,
       )
@@ -169,7 +181,7 @@ export class MessageDecoder {
 
   #array(length: number, depth: number): unknown[] {
     this.#enter(depth, length)
-    // Not preallocated: V8 would keep it as an array with holes.
+    // Do not preallocate the array, because V8 would then treat it as a slower "holey" array.
     const array: unknown[] = []
     for (let index = 0; index < length; index++) array.push(this.#value(depth + 1))
     return array
@@ -189,7 +201,11 @@ export class MessageDecoder {
     return map
   }
 
-  /** @returns how many slots a map has for indexes once it has this one */
+  /**
+   * Accounts for the array that V8 allocates for a sparse integer key, or switches the map to a
+   * hash table if the budget is spent.
+   * @returns the index below which further keys of this map need no check
+   */
   #reserveSlots(map: Record<string, unknown>, index: number): number {
     const slots = index + (index >>> 1) + 17
     this.#sparseSlots += slots
@@ -220,15 +236,16 @@ export class MessageDecoder {
     if (cached !== undefined) return cached
     reader.offset = start
     const key = reader.text(length)
-    // `Object.assign` in a receiver would set the prototype.
+    // Reject `__proto__`, because `Object.assign` in the receiving application would change a
+    // prototype.
     if (key === '__proto__') throw new NotDecodableError('a map has the key __proto__')
-    // Caching a key takes as long as decoding it.
+    // Limit how many keys one message caches, because caching a key takes as long as decoding it.
     const isCached = this.#cachedKeys < CACHED_KEYS_MAX
     if (isCached) this.#cachedKeys++
     const added = isCached
       ? this.#keys.add(reader.memory, start, reader.offset, key)
       : uncached(key)
-    // Array indexes make no hidden classes.
+    // Do not count integer keys, because V8 creates no hidden classes for them.
     if (added.index < 0) this.#newNames++
     return added
   }
@@ -278,10 +295,10 @@ function toNumberIfSafe(integer: bigint): number | bigint {
 }
 
 /**
- * Creates an empty object without a hidden class: V8 keeps it as a hash table from the start.
+ * Creates an empty object in V8's dictionary mode, so that adding keys creates no hidden classes.
  *
- * It has the prototype of other objects. V8 turns an object into a table when a property is deleted
- * that is not the last one.
+ * The object has the normal prototype. V8 switches an object to dictionary mode when a property
+ * other than the last one is deleted.
  */
 function createDictionary(): Record<string, unknown> {
   const object: { first?: null; last?: null } = { first: null, last: null }
@@ -291,11 +308,12 @@ function createDictionary(): Record<string, unknown> {
 }
 
 /**
- * Makes V8 keep the array indexes among the keys of an object in a hash table, for good. Otherwise
- * it allocates an array up to the largest index, as long as that is below 5,000.
+ * Forces V8 to store an object's integer keys in a hash table permanently. Otherwise V8 allocates
+ * an array up to the largest key, if that key is below 5,000.
  */
 function keepIndexesInTable(object: Record<number, unknown>): void {
-  // V8 makes no array of an object that has ever had an index over 2²⁹. A message may have one.
+  // V8 never again uses an array for an object that has had an index above 2²⁹, so add one and
+  // delete it. If the message itself has that key, leave it.
   if (LARGEST_INDEX in object) return
   object[LARGEST_INDEX] = null
   delete object[LARGEST_INDEX]

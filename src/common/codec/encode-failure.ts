@@ -1,11 +1,11 @@
-/** Finds the path of a value that cannot be encoded, at no cost to the messages that can. */
+/** Builds the path of a value that cannot be encoded, without slowing down messages that can be. */
 import { formatPath } from '../base/describe-value.ts'
 import { toText } from '../base/thrown-text.ts'
 import { NotEncodableError } from '../ports/codec.ts'
 
-/** Thrown inside the encoder. A failure collects its path on its way out. */
+/** Thrown inside the encoder. Each enclosing level adds to the path as the failure propagates. */
 export class Failure {
-  /** The objects that hold the value and the keys that lead to it, from the outside in. */
+  /** The containers and keys that lead to the offending value, from outermost to innermost. */
   readonly trail: (string | number | object)[] = []
   readonly found: string
   readonly limit: 'depth' | 'values' | undefined
@@ -16,7 +16,10 @@ export class Failure {
   }
 }
 
-/** Adds to the trail of a failure. Any other error is that of a getter, a proxy or `toJSON`. */
+/**
+ * Prepends steps to the path of a failure. Any other error comes from a getter, a proxy or
+ * `toJSON`, and is first wrapped in a `Failure`.
+ */
 export function within(error: unknown, ...steps: Failure['trail']): Failure {
   const failure =
     error instanceof Failure ? error : new Failure(`a value that cannot be read (${toText(error)})`)
@@ -24,7 +27,10 @@ export function within(error: unknown, ...steps: Failure['trail']): Failure {
   return failure
 }
 
-/** A cycle runs into one of the limits, and shows as a holder that the trail has twice. */
+/**
+ * Converts a failure to a `NotEncodableError`. A circular reference first hits the depth or size
+ * limit, and is recognised here by an object that occurs twice in the path.
+ */
 export function errorOf({ trail, found, limit }: Failure): NotEncodableError {
   const keys: (string | number)[] = []
   for (const [at, step] of trail.entries()) {

@@ -24,7 +24,7 @@ export class MessageEncoder {
   readonly #writer = new MessageWriter()
   readonly #maxValues: number
   #values = 0
-  /** Whether `#tryAsItIs` is running, during which no plain object is converted. */
+  /** Whether `#tryAsItIs` is running. Meanwhile, `toJSON` of plain objects is not called. */
   #isTrial = false
   #binaries: BinaryTaker | undefined
 
@@ -35,9 +35,12 @@ export class MessageEncoder {
   }
 
   /**
-   * @param headroom bytes left free in front
-   * @param binaries takes contents that the encoded message shall lack
-   * @param receiver who may read the memory of a large message, also when it is reused
+   * Encodes one message.
+   *
+   * @param headroom the number of bytes to leave free in front of the message
+   * @param binaries collects binary data that is sent separately instead of being encoded
+   * @param receiver the receiver's id. The buffer of a large message is reused only for the same
+   *   receiver
    * @throws NotEncodableError with the path of the first value that cannot be encoded
    */
   encode(
@@ -61,7 +64,7 @@ export class MessageEncoder {
     }
   }
 
-  /** Takes back the memory of a large message. */
+  /** Returns the buffer of a large message to the pool. */
   recycle(memory: Uint8Array): void {
     this.#writer.recycle(memory)
   }
@@ -95,7 +98,8 @@ export class MessageEncoder {
   }
 
   #object(value: object, depth: number): void {
-    // Reading the prototype is a call into V8's runtime, and takes as long as a short array.
+    // Check for arrays first, because `getPrototypeOf` calls into V8's runtime, and takes as long
+    // as encoding a short array.
     if (Array.isArray(value) && value.constructor === Array) return this.#array(value, depth)
     const prototype: unknown = Object.getPrototypeOf(value)
     if (prototype === Object.prototype || prototype === null) {
@@ -105,7 +109,7 @@ export class MessageEncoder {
     } else if (prototype === Uint8Array.prototype || prototype === Buffer.prototype) {
       this.#binary(value as Uint8Array)
     } else if (prototype === Date.prototype) {
-      // Throws for an object that only inherits from Date.
+      // `getTime` throws for a fake date that only inherits from `Date.prototype`.
       const bytes = encodeDate(Date.prototype.getTime.call(value))
       this.#writer.bytes(bytes, bytes.length)
     } else {
@@ -133,7 +137,8 @@ export class MessageEncoder {
   #standIn(value: object, depth: number): void {
     const plain = this.#converts ? standIn(value) : new Refusal(value, '')
     if (plain instanceof Refusal) {
-      // Objects leave their Observables out, so a nested one is an item, or the result of a `toJSON`.
+      // Encode a nested Observable as `undefined`. It must be an array item or the result of
+      // `toJSON`, because objects omit such fields.
       if (depth > 0 && this.#leavesOut(plain.value)) return this.#value(undefined, depth)
       throw new Failure(describeRefusal(plain, this.#converts))
     }
@@ -144,7 +149,10 @@ export class MessageEncoder {
     }
   }
 
-  /** Writes a plain object. @param isLocal whether its prototype is that of this realm, or none */
+  /**
+   * Writes a plain object.
+   * @param isLocal whether its prototype is this realm's `Object.prototype`, or null
+   */
   #plain(map: Fields, depth: number, isLocal: boolean): void {
     if (!this.#converts || this.#isTrial) {
       if (Object.getOwnPropertySymbols(map).length > 0) throw new Failure('a symbol as a key')
@@ -156,16 +164,16 @@ export class MessageEncoder {
       if (!this.#tryAsItIs(map, depth)) this.#standIn(map, depth)
       return
     }
-    // `for in` is four times as fast as a loop over `Object.keys`. It also visits inherited keys,
-    // so it must not be used once a program has added keys to `Object.prototype`.
+    // Fall back to `Object.keys` if the program has added enumerable keys to `Object.prototype`.
+    // Otherwise use `for in`, which is four times as fast, but also visits inherited keys.
     for (const _ in EMPTY_OBJECT) return this.#ownKeys(map, depth)
     if (isLocal) this.#map(map, depth)
     else this.#ownKeys(map, depth)
   }
 
   /**
-   * A `toJSON` that is not enumerable is only a fallback: receivers rely on the fields of a plain
-   * object that can be sent as it is.
+   * Tries to encode a plain object by its fields, ignoring its non-enumerable `toJSON`. That method
+   * is only a fallback, because receivers rely on getting the fields whenever they can be encoded.
    *
    * @returns whether the object was written
    */
@@ -178,14 +186,16 @@ export class MessageEncoder {
     try {
       this.#plain(map, depth, false)
     } catch {
-      // The result of `toJSON` is sent instead, or refused with its own reason.
+      // The caller then sends the result of `toJSON` instead, or reports why that cannot be
+      // encoded.
       isEncodable = false
     }
     this.#isTrial = false
     if (isEncodable && this.#binaries === undefined) return true
     this.#writer.truncate(length)
     this.#values = values
-    // A trial takes no binaries, because it could not give them back.
+    // Encode the object again, now with separate binaries. The trial run collected none, because it
+    // could not have undone that.
     if (isEncodable) this.#ownKeys(map, depth)
     return isEncodable
   }
@@ -228,14 +238,18 @@ export class MessageEncoder {
     return headerAt
   }
 
-  /** @returns false if the entry is left out */
+  /**
+   * Writes one key and value of a map.
+   * @returns false if the entry is omitted
+   */
   #entry(map: Fields, key: string, value: unknown, depth: number): boolean {
     if (this.#leavesOut(value)) {
       if (isWrapper(map)) throw new Failure(WHOLE_OBSERVABLE)
       this.#values -= 2
       return false
     }
-    // `Object.assign` in a receiver would set the prototype.
+    // Reject `__proto__`, because `Object.assign` in the receiving application would change a
+    // prototype.
     if (key === '__proto__') throw new Failure('a reserved key name')
     this.#text(key)
     this.#value(value, depth + 1)
@@ -248,7 +262,9 @@ export class MessageEncoder {
       this.#converts &&
       !Array.isArray(value) &&
       isBareObservable(value) &&
-      // Receivers rely on the fields beside a Subject or a pipe, and on the `toJSON` beside any other.
+      // In a trial run, omit only an Observable with internal state, such as a Subject or a pipe.
+      // Any other fails the trial, so that its owner's `toJSON` is used. Receivers rely on both
+      // behaviours.
       (!this.#isTrial || Object.values(value).some((field) => typeof field !== 'function'))
     )
   }
@@ -279,7 +295,10 @@ export class MessageEncoder {
     throw new Failure(found, 'values')
   }
 
-  /** A safe integer gets an extension, or it would decode to a number. */
+  /**
+   * Writes a bigint. One in the safe-integer range needs an extension type, or it would decode as a
+   * `number`.
+   */
   #bigint(value: bigint): void {
     if (value < INT64_MIN || value > UINT64_MAX) throw new Failure('a bigint larger than 64 bits')
     const isSafe = value >= Number.MIN_SAFE_INTEGER && value <= Number.MAX_SAFE_INTEGER

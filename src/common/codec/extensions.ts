@@ -1,15 +1,16 @@
 /** The MessagePack extension types of messages. */
 
-/** `undefined`: one byte, 0, as msgpackr has it. */
+/** The extension type for `undefined`. Its payload is a single 0 byte, as in msgpackr. */
 export const EXT_UNDEFINED = 0
 
 /**
- * A `bigint` in the range of safe integers: eight bytes, an int64. Others are a plain int64 or
- * uint64, which decode to `bigint` because no number holds them.
+ * The extension type for a `bigint` in the safe-integer range. Its payload is an int64. A larger
+ * `bigint` is written as a plain int64 or uint64, which decodes to `bigint` because it does not fit
+ * in a `number`.
  */
 export const EXT_BIGINT = 1
 
-/** An invalid `Date`: one byte, 0. */
+/** The extension type for an invalid `Date`. Its payload is a single 0 byte. */
 export const EXT_INVALID_DATE = 2
 
 /** The timestamp of the MessagePack specification. */

@@ -1,12 +1,18 @@
-/** The content of envelopes as JSON, for recordings and `rx-cluster up --json`, and as text. */
+/**
+ * Converts the content of envelopes to JSON, for recordings and `rx-cluster up --json`, and to
+ * text.
+ */
 import { isObject } from '../base/fields.ts'
 import type { Envelope } from '../model/envelope.ts'
 import { fromJson, jsonText, toJson } from './json-message.ts'
 
-/** What an envelope, or the event of one, says. */
+/** The content fields of an envelope, or of a recorded event about an envelope. */
 type Content = Pick<Envelope, 'headers' | 'error' | 'msg'>
 
-/** Converts `msg` of an envelope, or of its event. An error reply has none, but its `error`. */
+/**
+ * Converts the `msg` of an envelope or event to JSON. For an error reply, which has no `msg`,
+ * converts its `error` instead.
+ */
 export function contentToJson<E extends Content>(envelope: E): Omit<E, 'msg'> & { msg?: unknown } {
   const { msg, ...rest } = envelope
   const { error } = envelope
@@ -14,7 +20,7 @@ export function contentToJson<E extends Content>(envelope: E): Omit<E, 'msg'> & 
   return { ...rest, error: mapData(error, toJson) }
 }
 
-/** Converts `msg` or the `data` of an error back; `msg` is undefined in an error reply. */
+/** The inverse of `contentToJson`. In an error reply, `msg` is undefined. */
 export function contentFromJson<E extends { readonly msg?: unknown; readonly error?: unknown }>(
   json: E,
 ): Omit<E, 'msg'> & { readonly msg: unknown } {
@@ -22,7 +28,10 @@ export function contentFromJson<E extends { readonly msg?: unknown; readonly err
   return { ...json, error: mapData(json.error, fromJson), msg: undefined }
 }
 
-/** The other fields of an error are texts and finite numbers. */
+/**
+ * Converts the `data` of an error. Its other fields are strings and finite numbers, which need no
+ * conversion.
+ */
 function mapData(error: unknown, convert: (data: unknown) => unknown): unknown {
   const hasData = isObject(error) && error['data'] !== undefined
   return hasData ? { ...error, data: convert(error['data']) } : error
@@ -38,7 +47,7 @@ export function contentText({ msg, error, headers }: Content): string {
   return body + headersText(headers)
 }
 
-/** Writes headers as marble tests do, with a blank in front; empty for none. */
+/** Formats headers as marble tests do, with a leading space. Returns '' if there are none. */
 export function headersText(headers: Content['headers']): string {
   const isEmpty = headers === undefined || Object.keys(headers).length === 0
   return isEmpty ? '' : ` with ${JSON.stringify(headers)}`

@@ -2,7 +2,10 @@
 import { DEPTH_MAX } from './limits.ts'
 import { isBytes, isDate } from '../base/built-ins.ts'
 
-/** The only key of an object that represents a value JSON lacks. */
+/**
+ * Matches the key of a tagged object such as `{ "$date": … }`, which encodes a value that JSON
+ * cannot represent.
+ */
 const TAG = /^\$(?:bigint|bytes|date|undefined|number|object)$/
 
 /**
@@ -10,7 +13,8 @@ const TAG = /^\$(?:bigint|bytes|date|undefined|number|object)$/
  *
  * A `bigint` becomes `{ "$bigint": "5" }`, a `Uint8Array` `{ "$bytes": "<base64>" }`, a `Date`
  * `{ "$date": "<ISO>" }`, `undefined` `{ "$undefined": true }`, a number that JSON lacks
- * `{ "$number": "NaN" }`. An object that has one of these forms becomes `{ "$object": { … } }`.
+ * `{ "$number": "NaN" }`. A user's object that looks like one of these is escaped as
+ * `{ "$object": { … } }`.
  */
 export function toJson(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) }
@@ -45,10 +49,11 @@ export function fromJson(value: unknown): unknown {
 }
 
 /**
- * Returns whether parsed JSON nests deeper than the form of any message. Check input with it first,
- * because `fromJson` and `JSON.stringify` would overflow the stack.
+ * Returns whether parsed JSON is nested more deeply than any valid message could be. Call it before
+ * `fromJson` or `JSON.stringify`, which would overflow the stack.
  *
- * @param room `$object` can double each level, and a line of a file adds a few
+ * @param room the levels that are still allowed. The default is twice `DEPTH_MAX`, because
+ *   `$object` can double each level, plus a few for the enclosing line of a file
  */
 export function isTooDeep(json: unknown, room = 2 * DEPTH_MAX + 8): boolean {
   if (typeof json !== 'object' || json === null) return false
@@ -56,7 +61,10 @@ export function isTooDeep(json: unknown, room = 2 * DEPTH_MAX + 8): boolean {
   return room === 0 || values.some((inner) => isTooDeep(inner, room - 1))
 }
 
-/** Undefined where the value does not fit the tag: then it is an ordinary object. */
+/**
+ * Decodes the value of a tagged object. Returns undefined if the value does not fit the tag, in
+ * which case the object is an ordinary one.
+ */
 function fromTagged(key: string, inner: unknown): { readonly value: unknown } | undefined {
   switch (key) {
     case '$undefined':

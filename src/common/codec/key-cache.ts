@@ -1,4 +1,4 @@
-/** A cache of object keys by their bytes: most messages have the same few keys. */
+/** Caches decoded object keys by their bytes, because most messages have the same few keys. */
 
 const INDEX_MAX = 2 ** 32 - 2
 const INDEX_LENGTH_MAX = 10
@@ -8,7 +8,10 @@ const DIGIT_0 = 0x30
 export interface CachedKey {
   readonly bytes: Uint8Array
   readonly key: string
-  /** The key as an array index; -1 for a name. V8 keeps the two apart. */
+  /**
+   * The key's value as an array index, or -1 if it is not one. V8 stores integer keys separately
+   * from other keys.
+   */
   readonly index: number
   /** Whether the key is the name of a property of `Object.prototype`. */
   readonly isInherited: boolean
@@ -20,7 +23,8 @@ const NO_BYTES = new Uint8Array()
 
 /** Caches up to 1,024 keys of up to 31 bytes. A peer that sends many keys only evicts others. */
 export class KeyCache {
-  // Every node creates a cache, and `Array.from` would take thirty times as long.
+  // Use `fill`, because every node creates a cache, and `Array.from` would take thirty times as
+  // long.
   readonly #slots = new Array<CachedKey | undefined>(SLOT_COUNT).fill(undefined)
 
   /** Returns the key with these bytes, if it is cached. */
@@ -35,10 +39,10 @@ export class KeyCache {
     return cached
   }
 
-  /** Caches a key, in place of another one with the same hash. */
+  /** Caches a key, evicting any other key with the same hash. */
   add(source: Uint8Array, start: number, end: number, key: string): CachedKey {
     if (end - start > KEY_BYTES_MAX) return uncached(key)
-    // A loop, because a view of the source would take longer to create than a few bytes to copy.
+    // Copy with a loop, because creating a `subarray` takes longer than copying a few bytes.
     const bytes = new Uint8Array(end - start)
     for (let index = 0; index < bytes.length; index++)
       bytes[index] = source[start + index] as number
@@ -48,22 +52,22 @@ export class KeyCache {
   }
 }
 
-/** Returns a key that the cache does not keep. */
+/** Returns a `CachedKey` for a key without adding it to the cache. */
 export function uncached(key: string): CachedKey {
   return { bytes: NO_BYTES, key, index: arrayIndexOf(key), isInherited: key in Object.prototype }
 }
 
-/** Returns a hash below 1,024 of a few of the bytes. */
+/** Hashes a few of the bytes to a slot index below 1,024. */
 export function slotIndex(source: Uint8Array, start: number, end: number): number {
   if (start === end) return 0
   const first = source[start] as number
   const middle = source[(start + end) >>> 1] as number
-  // Two bytes of the end, where numbered names differ.
+  // Include the last two bytes, where numbered names such as `item12` differ.
   const tail = (source[Math.max(start, end - 2)] as number) * 10 + (source[end - 1] as number)
   return ((end - start) * 31 + first * 7 + middle * 17 + tail * 131) & (SLOT_COUNT - 1)
 }
 
-/** Returns the array index that a key is: `12` for `'12'`, and -1 for `'012'` or `'a'`. */
+/** Parses a key as an array index. Returns 12 for `'12'`, and -1 for `'012'` or `'a'`. */
 export function arrayIndexOf(key: string): number {
   const { length } = key
   if (length === 0 || length > INDEX_LENGTH_MAX) return -1

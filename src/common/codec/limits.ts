@@ -1,4 +1,7 @@
-/** The largest depth of a message. Its keys and values are limited by `maxMessageValues`. */
+/**
+ * The nesting limit of a message. The number of its keys and values is limited by
+ * `maxMessageValues`.
+ */
 
-/** Nested arrays and objects. */
+/** The deepest nesting of arrays and objects. */
 export const DEPTH_MAX = 100

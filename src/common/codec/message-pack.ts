@@ -1,29 +1,33 @@
-/** The codec for messages: MessagePack, checked while it is written and while it is read. */
+/** The MessagePack codec for messages, which validates while it encodes and decodes. */
 import type { Codec } from '../ports/codec.ts'
 import { MessageDecoder } from './decoder.ts'
 import { MessageEncoder } from './encoder.ts'
 import { DEFAULT_LIMITS } from '../model/limits.ts'
 
-/** The limits of a codec. */
+/** Options for `messagePack`. */
 export interface MessagePackOptions {
   readonly maxMessageValues: number
-  /** @internal Decoded binaries are views of the input: the caller copies what it keeps. */
+  /**
+   * @internal Whether decoded binaries are views of the input buffer. If so, the caller must copy
+   *   any that it keeps.
+   */
   readonly lendsBinaries?: boolean
   /**
-   * @internal A class instance is encoded as JSON would see it, and a lone surrogate as U+FFFD,
-   * except in a key. Set it for messages, and never for what is stored.
+   * @internal Whether to convert values lossily: class instances as `JSON.stringify` would, and
+   *   lone surrogates to U+FFFD, except in keys. Set it for messages, and never for stored data.
    */
   readonly converts?: boolean
 }
 
 /**
  * Creates a codec for null, boolean, number, string, bigint of up to 64 bits, `Uint8Array`, `Date`,
- * `undefined`, arrays and plain objects. Refuses every other value with its path, unless it
- * `converts` that value.
+ * `undefined`, arrays and plain objects. Any other value causes an error with its path, unless the
+ * `converts` option covers that value.
  *
  * The bytes are plain MessagePack with the extension types of `extensions.ts`.
  *
- * @param options.maxMessageValues the largest number of keys and values of a message, either way
+ * @param options.maxMessageValues the largest number of keys and values in a message, both when
+ *   encoding and when decoding
  */
 export function messagePack({
   maxMessageValues: max,
@@ -36,7 +40,7 @@ export function messagePack({
   return {
     name: 'messagepack',
     encode: (msg, headroom, binaries, receiver = 0) => {
-      // A getter of the message may encode another message.
+      // Use a separate encoder for a re-entrant call, which a getter in the message can make.
       if (isEncoding) {
         return new MessageEncoder(max, converts).encode(msg, headroom, binaries, receiver)
       }

@@ -1,27 +1,34 @@
-/** Reads the bytes of one message, never beyond their end. */
+/** Reads the bytes of one message, with bounds checks. */
 import { isUtf8 } from 'node:buffer'
 import { noteLargeBuffer } from '../base/large-buffers.ts'
 import { NotDecodableError, type SeparateBinaries } from '../ports/codec.ts'
 import { SLOT_COUNT, slotIndex } from './key-cache.ts'
 
-/** The longest text that is kept, in bytes. */
+/** The longest string, in bytes, that is cached in `SLOTS`. */
 const RECENT_BYTES_MAX = 31
 
 /**
- * The latest short ASCII texts, by their bytes. Names, subjects and states repeat, and finding one
- * again costs less than building it, and than hashing it for each map that it is looked up in.
+ * A cache of recently decoded short ASCII strings, indexed by a hash of their bytes. Names,
+ * subjects and states repeat, and reusing a string saves both building it and hashing it again for
+ * map lookups.
  */
 const SLOTS = new Array<string>(SLOT_COUNT).fill('')
 
-/** From this length on, a call into Node.js is faster than a loop: V8 does not flatten it. */
+/**
+ * Strings of at least this length are decoded natively. That is faster than a loop, whose
+ * concatenated result V8 would not flatten.
+ */
 const NATIVE_READ_LENGTH_MIN = 12
-/** Up to this length, V8 keeps the bytes of an array in its own heap. */
+/** The largest typed array whose bytes V8 stores in its own heap. */
 const HEAP_BYTES_MAX = 64
-/** From this length on, avoiding zero-filled memory is worth a call. */
+/**
+ * Copies of at least this size use uninitialized memory, because skipping the zero-fill then
+ * outweighs the extra call.
+ */
 const UNCLEARED_BYTES_MIN = 4096
 const EMPTY_BUFFER: Buffer = Buffer.alloc(0)
 
-/** Reads numbers, bytes and texts in order. Every method throws at the end of the bytes. */
+/** Reads numbers, bytes and strings in order. Every method throws if it would read past the end. */
 export class MessageReader {
   /** The index of the next byte. */
   offset = 0
@@ -31,12 +38,17 @@ export class MessageReader {
 
   #owned = false
   #binaries: SeparateBinaries | undefined
-  /** The index of the next binary, and the offset at which its bytes belong. */
+  /**
+   * The index of the next separately sent binary, and the offset in the message where it belongs.
+   */
   #binary = 0
   #binaryAt = -1
   #start = 0
 
-  /** Begins a message. `bytes` may return views of `owned` memory, and of `binaries`. */
+  /**
+   * Starts reading a message. The method `bytes` may return views of the input if it is `owned`,
+   * and of `binaries`.
+   */
   begin(
     bytes: Uint8Array,
     start: number,
@@ -60,7 +72,7 @@ export class MessageReader {
     this.#binaryAt = -1
   }
 
-  /** Throws if a binary is left over. */
+  /** Throws if a separately sent binary was not used by the message. */
   expectNoBinary(): void {
     if (this.#binaryAt >= 0)
       throw new NotDecodableError('the frame has binary data that the message does not refer to')
@@ -74,7 +86,7 @@ export class MessageReader {
     return start
   }
 
-  /** Throws unless as many bytes follow. */
+  /** Throws unless at least `bytes` bytes remain. */
   expect(bytes: number): void {
     if (bytes > this.end - this.offset) throw endsEarly()
   }
@@ -108,7 +120,10 @@ export class MessageReader {
     return this.memory.readDoubleBE(this.skip(8))
   }
 
-  /** Copies `length` bytes, or returns a view if they are at least half of owned memory. */
+  /**
+   * Reads `length` bytes as a copy, or as a view if the input is `owned` and they make up at least
+   * half of it.
+   */
   bytes(length: number): Uint8Array {
     if (this.offset === this.#binaryAt) return this.#separateBytes(length)
     const start = this.skip(length)
@@ -148,7 +163,7 @@ export class MessageReader {
     this.#binaryAt = offset === undefined ? -1 : this.#start + offset
   }
 
-  /** Avoids a view of the bytes, which would take longer to create than to copy them. */
+  /** Copies a few bytes in a loop, which is faster than creating a `subarray`. */
   #copyFew(start: number, length: number): Uint8Array {
     const copy = new Uint8Array(length)
     for (let index = 0; index < length; index++) copy[index] = this.memory[start + index] as number
@@ -176,7 +191,8 @@ export class MessageReader {
 
   #decode(start: number): string {
     const text = this.memory.toString('utf8', start, this.offset)
-    // Node.js decodes invalid UTF-8 to U+FFFD, which a valid text may contain, too.
+    // Node.js replaces invalid UTF-8 with U+FFFD. Valid text may contain that character too, so
+    // check the bytes if it occurs.
     if (!text.includes('\ufffd') || isUtf8(this.memory.subarray(start, this.offset))) return text
     throw new NotDecodableError('a string is not UTF-8')
   }
@@ -186,7 +202,7 @@ function endsEarly(): NotDecodableError {
   return new NotDecodableError('the message is truncated')
 }
 
-/** Returns the text with these bytes, if it is kept. */
+/** Returns the cached string with these bytes, if there is one. */
 function recentText(source: Uint8Array, start: number, end: number): string | undefined {
   const text = SLOTS[slotIndex(source, start, end)] as string
   if (text.length !== end - start) return undefined
@@ -196,7 +212,7 @@ function recentText(source: Uint8Array, start: number, end: number): string | un
   return text
 }
 
-/** Keeps a text that was decoded from these bytes, unless it has other characters than ASCII. */
+/** Caches a string that was decoded from these bytes, if it is pure ASCII. */
 function keepText(source: Uint8Array, start: number, end: number, text: string): string {
   if (text.length === end - start) SLOTS[slotIndex(source, start, end)] = text
   return text

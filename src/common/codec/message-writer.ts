@@ -1,33 +1,42 @@
-/** Writes the bytes of MessagePack values; small messages follow each other in shared memory. */
+/**
+ * Writes MessagePack values as bytes. Small messages are written back to back into a shared buffer.
+ */
 import type { EncodedMessage } from '../ports/codec.ts'
 import { BufferPool } from './buffer-pool.ts'
 
 /**
- * The size of the memory that small messages share. A message that waits for an unreachable peer
- * keeps its whole slab alive, so slabs are small.
+ * The size of a slab, the buffer that small messages share. Slabs are small, because one message
+ * that waits for an unreachable peer keeps its whole slab alive.
  */
 const SLAB_BYTES = 16 * 1024
-/** Bounds what an idle writer keeps of the memory that a message has outgrown. */
+/**
+ * The largest outgrown buffer that is pooled for reuse, which bounds the memory of an idle writer.
+ */
 const OUTGROWN_BYTES_MAX = 512 * 1024
-/** From this length on, a call into Node.js is faster than a loop. */
+/** Strings of at least this length are encoded natively, which is then faster than a loop. */
 const NATIVE_WRITE_LENGTH_MIN = 24
 /** The longest header of a value. */
 const HEADER_BYTES_MAX = 5
 
-/** Writes one message at a time. Bytes of a finished message are never written again. */
+/** Writes one message at a time, and never overwrites the bytes of a finished message. */
 export class MessageWriter {
   #memory: Buffer = Buffer.allocUnsafeSlow(SLAB_BYTES)
   #view = viewOf(this.#memory)
-  /** The start of the current message, and its next byte. */
+  /** The offsets of the current message's first byte, and of the next byte to write. */
   #start = 0
   #offset = 0
   #headroom = 0
   #receiver = 0
-  /** The slab to return to after a large message, which has memory of its own. */
+  /**
+   * The shared slab and its offset, saved while a large message is written to a buffer of its own.
+   */
   #slab: { readonly memory: Buffer; readonly offset: number } | undefined
   readonly #pool = new BufferPool()
 
-  /** Begins a message behind `headroom` free bytes. @param receiver who may read its memory */
+  /**
+   * Starts a message, leaving `headroom` bytes free in front of it.
+   * @param receiver the receiver's id, for which a pooled buffer may be reused
+   */
   begin(headroom: number, receiver: number): void {
     this.#receiver = receiver
     this.#start = this.#offset
@@ -36,7 +45,7 @@ export class MessageWriter {
     this.#headroom = headroom
   }
 
-  /** The bytes of the current message so far. */
+  /** The number of bytes written for the current message, excluding the headroom. */
   get length(): number {
     return this.#offset - this.#start - this.#headroom
   }
@@ -46,7 +55,10 @@ export class MessageWriter {
     this.#offset -= this.length - length
   }
 
-  /** Lowers the count of a map. Its header keeps its size, so that no later byte has to move. */
+  /**
+   * Lowers the entry count in a map's header. The header keeps its size, so that no later byte has
+   * to move.
+   */
   recountMap(headerAt: number, count: number): void {
     const offset = this.#start + this.#headroom + headerAt
     const type = this.#memory[offset]
@@ -61,21 +73,26 @@ export class MessageWriter {
     this.#returnToSlab()
   }
 
-  /** Takes back the memory of a large message. */
+  /** Returns the buffer of a large message to the pool. */
   recycle(memory: Uint8Array): void {
     this.#pool.release(memory)
   }
 
-  /** Ends the current message. @param values its keys and values, for the result */
+  /**
+   * Finishes the current message.
+   * @param values the number of its keys and values, which is passed on in the result
+   */
   finish(values: number): EncodedMessage {
     const memory = this.#memory
     const start = this.#start
     const end = this.#offset
     if (memory.length <= SLAB_BYTES) return { memory, start, end, values }
-    // A large message has memory of its own: copied, if most of that would be unused.
+    // A large message has its own buffer. Copy it to one of the exact size if much of that buffer
+    // is unused.
     this.#returnToSlab()
     if (end - start > memory.length * 0.6) return { memory, start, end, values }
-    // Not Buffer.from: since Node 24 it takes up to 32 KiB from a pool of 64 KiB.
+    // Avoid `Buffer.from`, which since Node.js 24 takes buffers of up to 32 KiB from a shared 64
+    // KiB pool.
     const copy = Buffer.allocUnsafeSlow(end - start)
     copy.set(memory.subarray(start, end))
     this.#keepForGrowing(memory)
@@ -183,13 +200,16 @@ export class MessageWriter {
     return true
   }
 
-  /** Writes a count: in the first byte up to `fixCountMax`, else as `sizedHeader`. */
+  /**
+   * Writes the header of an array or a map. A count up to `fixCountMax` fits in the type byte, and
+   * a larger one uses `sizedHeader`.
+   */
   header(count: number, fixType: number, fixCountMax: number, type16: number): void {
     if (count <= fixCountMax) this.byte(fixType | count)
     else this.sizedHeader(count, type16)
   }
 
-  /** Writes the byte `type16` and a size of two bytes, or the byte after it and four bytes. */
+  /** Writes the type byte `type16` with a 16-bit size, or `type16 + 1` with a 32-bit size. */
   sizedHeader(size: number, type16: number): void {
     this.#ensureCapacity(HEADER_BYTES_MAX)
     const offset = this.#offset
@@ -204,7 +224,10 @@ export class MessageWriter {
     }
   }
 
-  /** Writes bytes as they are. @param length all of them, as the caller has verified */
+  /**
+   * Writes raw bytes.
+   * @param length the real length of `bytes`, which the caller has verified
+   */
   bytes(bytes: Uint8Array, length: number): void {
     this.#ensureCapacity(length)
     this.#memory.set(bytes, this.#offset)
@@ -220,12 +243,16 @@ export class MessageWriter {
     if (this.#offset + bytes > this.#memory.length) this.#grow(bytes)
   }
 
-  /** Moves the current message to new memory. Finished messages stay where they are. */
+  /**
+   * Moves the current message to a new buffer with room for `bytes` more. Finished messages stay
+   * where they are.
+   */
   #grow(bytes: number): void {
     const old = this.#memory
     const start = this.#start
     const used = this.#offset - start
-    // The size doubles with many small values; a single large one gets what it needs.
+    // Allocate the requested bytes plus twice the used size, so that many small values double the
+    // buffer, and one large value gets just what it needs.
     const size = used + bytes <= SLAB_BYTES / 2 ? SLAB_BYTES : used + bytes + used
     if (size > SLAB_BYTES && old.length <= SLAB_BYTES) this.#slab = { memory: old, offset: start }
     this.#setMemory(
@@ -239,7 +266,10 @@ export class MessageWriter {
     this.#keepForGrowing(old)
   }
 
-  /** The next message grows through the same sizes. As garbage, they would cause full collections. */
+  /**
+   * Pools an outgrown buffer, because the next large message grows through the same sizes. As
+   * garbage, such buffers would trigger full collections.
+   */
   #keepForGrowing(unused: Buffer): void {
     if (unused.length > SLAB_BYTES && unused.length <= OUTGROWN_BYTES_MAX)
       this.#pool.release(unused)

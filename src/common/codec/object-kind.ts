@@ -1,6 +1,6 @@
 /**
- * Finds how an object of another realm (`node:vm`, jest) is encoded: as a map, an array, bytes or
- * a date.
+ * Decides whether an object from another realm (`node:vm`, Jest) is encoded as a map, an array,
+ * bytes or a date.
  */
 import { isObject } from '../base/fields.ts'
 
@@ -12,12 +12,12 @@ const typedArrayName = getterOf(TYPED_ARRAY, Symbol.toStringTag)
 const typedArrayLength = getterOf(TYPED_ARRAY, 'length')
 
 /**
- * Returns the kind of an object whose prototype is none of this realm; undefined for an instance of
- * a class, and for every other object that no message may contain.
+ * Returns the kind of an object whose prototype is not one of this realm's built-ins. Returns
+ * undefined for a class instance, or any other object that a message may not contain.
  *
- * A built-in prototype is recognised by the name of its own constructor and by its distance to the
- * root. A class of the same name fails at what only a built-in can have: the slots that the methods
- * of this realm read.
+ * A built-in prototype is recognised by its constructor's name and its distance from the root of
+ * the prototype chain. A user's class of the same name is still rejected, because it lacks the
+ * internal slots of the built-in.
  */
 export function foreignKind(value: object): ObjectKind | undefined {
   const prototype: unknown = Object.getPrototypeOf(value)
@@ -35,15 +35,22 @@ export function foreignKind(value: object): ObjectKind | undefined {
   }
 }
 
-/** Returns the built-in that an object is or extends; undefined if it is none that messages carry. */
+/**
+ * Returns whether an object is an array, bytes or a date, including subclasses. Returns undefined
+ * if it is none of these.
+ */
 export function extendedKind(value: object): ObjectKind | undefined {
   if (Array.isArray(value)) return 'array'
   if (isBytes(value)) return 'bytes'
-  // `isDate` throws inside for any other object, which is slow.
+  // Check for `getTime` first, because `isDate` throws and catches an error for other objects,
+  // which is slow.
   return 'getTime' in value && isDate(value) ? 'date' : undefined
 }
 
-/** Like `foreignKind`. A codec that converts also takes subclasses for what they extend. */
+/**
+ * Like `foreignKind`, but with `converts`, a subclass of `Array`, `Date` or `Uint8Array` counts as
+ * its base class.
+ */
 export function kindIn(value: object, converts: boolean): ObjectKind | undefined {
   return foreignKind(value) ?? (converts ? extendedKind(value) : undefined)
 }
@@ -61,7 +68,10 @@ function isDate(value: object): boolean {
   }
 }
 
-/** Returns the true length, whatever `length` says. Throws for a mere heir of Uint8Array. */
+/**
+ * Returns the real length, even if `length` is overridden. Throws for an object that only inherits
+ * from `Uint8Array.prototype`.
+ */
 export function intrinsicLength(bytes: Uint8Array): number {
   return typedArrayLength.call(bytes) as number
 }
@@ -70,7 +80,7 @@ function isArrayPrototype(prototype: unknown): boolean {
   return Array.isArray(prototype) && isRoot(parentOf(prototype))
 }
 
-/** Whether it is an `Object.prototype`: the root of a realm. */
+/** Returns whether a value is the `Object.prototype` of any realm. */
 export function isRoot(prototype: unknown): boolean {
   return isObject(prototype) && parentOf(prototype) === null && hasOwn(prototype, 'isPrototypeOf')
 }

@@ -1,16 +1,18 @@
 /**
- * Finds what a message carries in place of a class instance: what JSON would see of it, unless that
- * would be empty or wrong. Stored data does not use this, because it must come back as it was.
+ * Converts a class instance to a plain value (its *stand-in*) for sending. The result is what
+ * `JSON.stringify` would see, and the instance is refused if that would be empty or wrong. Stored
+ * data is never converted, because it must come back unchanged.
  *
- * A subclass of Array, Date or bytes travels as its base. The `toJSON` of a plain object is used only
- * if the object cannot be sent as it is. A bare Observable is left out of an object, and is
- * `undefined` in an array; a spread of one is a plain object, and carries what it has copied.
+ * A subclass of `Array`, `Date` or `Uint8Array` is sent as its base class. The `toJSON` of a plain
+ * object is used only if the object cannot be sent as it is. A bare Observable (one without data
+ * fields) is omitted from an object, and becomes `undefined` in an array. A spread Observable is a
+ * plain object, and is sent with the fields that the spread has copied.
  */
 import { isBareObservable, isObservableObject, userFieldsOf } from '../runtime/observable-fields.ts'
 import { isError, isMap, isSet } from '../base/built-ins.ts'
 import { extendedKind, isRoot } from './object-kind.ts'
 
-/** What to send instead of an instance of a class. */
+/** Advice for error messages: what to send instead of an instance of each built-in class. */
 const INSTEAD: Readonly<Record<string, string>> = {
   Map: 'Object.fromEntries(map) or [...map]',
   Set: '[...set]',
@@ -19,17 +21,17 @@ const INSTEAD: Readonly<Record<string, string>> = {
   Promise: 'its value',
 }
 
-/** Describes an Observable that is the user's whole value. */
+/** The error text for an Observable that is passed as the whole message. */
 export const WHOLE_OBSERVABLE = 'an Observable: subscribe to it, and send its values'
 
-/** The library's wrappers whose `value` is a bare Observable. */
+/** The library's wrapper objects whose `value` is a bare Observable. See `asWrapper`. */
 const wrappers = new WeakSet<object>()
 
-/** Why an instance has no stand-in. */
+/** The result of `standIn` for an instance that cannot be converted to a plain value. */
 export class Refusal {
   /** The instance, or the result of its `toJSON`. */
   readonly value: object
-  /** Follows the name of the class in an error. */
+  /** The reason, as a phrase that follows the class name in the error message. */
   readonly why: string
 
   constructor(value: object, why: string) {
@@ -39,23 +41,26 @@ export class Refusal {
 }
 
 /**
- * Returns the result of an instance's `toJSON`, else a plain object with its own enumerable fields.
- * The result is a `Refusal`, or needs no stand-in itself.
+ * Converts an instance to a plain value: the result of its `toJSON`, or else an object with its own
+ * enumerable fields. The result is either a `Refusal`, or needs no further conversion.
  *
- * @throws the error of `toJSON` or of a getter
+ * @throws any error that `toJSON` or a getter throws
  */
 export function standIn(instance: object): unknown {
   const { toJSON } = instance as { readonly toJSON?: unknown }
   if (typeof toJSON !== 'function') return fieldsOf(instance)
   const json: unknown = toJSON.call(instance)
-  // An invalid date of Luxon or Day.js gives null.
+  // Refuse a null result, which Luxon and Day.js return for an invalid date.
   if (json === null || json === undefined)
     return new Refusal(instance, `, whose toJSON() returns ${json}`)
-  // Like JSON, this does not call the result's own `toJSON`, which could go on for ever.
+  // Like `JSON.stringify`, do not call the result's own `toJSON`, which could recurse for ever.
   return typeof json === 'object' && extendedKind(json) === undefined ? fieldsOf(json) : json
 }
 
-/** Marks an object whose `value` is the user's whole value, which is refused rather than left out. */
+/**
+ * Marks a library object that wraps the user's value in its `value` field. If that value is an
+ * Observable, encoding then fails instead of silently omitting the field.
+ */
 export function asWrapper<T extends { readonly value: unknown }>(wrapper: T): T {
   if (isBareObservable(wrapper.value)) wrappers.add(wrapper)
   return wrapper
@@ -66,7 +71,10 @@ export function isWrapper(holder: object): boolean {
   return wrappers.has(holder)
 }
 
-/** Leaves out symbols, and the methods that a class declares as arrow functions. */
+/**
+ * Copies the enumerable fields of an instance to a plain object, or refuses the instance. Symbol
+ * keys and function fields, such as arrow-function methods, are left out.
+ */
 function fieldsOf(instance: object): object {
   if (isBuiltIn(instance) || isBareObservable(instance)) return new Refusal(instance, '')
   if (isObservableObject(instance)) return Object.fromEntries(userFieldsOf(instance))
@@ -75,21 +83,26 @@ function fieldsOf(instance: object): object {
   return new Refusal(instance, ', which has getters or methods but no enumerable field')
 }
 
-/** A built-in keeps its data in internal slots. Its tag names a global, unlike that of most classes. */
+/**
+ * Returns whether an object is a built-in, whose data is in internal slots and so cannot be copied.
+ * Its `toString` tag is the name of a global, which is not true of most classes.
+ */
 function isBuiltIn(instance: object): boolean {
   if (isError(instance) || isMap(instance) || isSet(instance)) return true
   const tag = Object.prototype.toString.call(instance).slice('[object '.length, -1)
   return tag !== 'Object' && tag in globalThis
 }
 
-/** Returns whether an object has or inherits any property, besides those of every object. */
+/**
+ * Returns whether an object has or inherits any property, apart from those of `Object.prototype`.
+ */
 function hasMembers(object: object | null): boolean {
   if (object === null || isRoot(object)) return false
   const isMember = (key: PropertyKey): boolean => key !== 'constructor'
   return Reflect.ownKeys(object).some(isMember) || hasMembers(Object.getPrototypeOf(object))
 }
 
-/** Says what was refused, and what to send instead. */
+/** Returns the error text for a refused value, with advice on what to send instead. */
 export function describeRefusal({ value, why }: Refusal, converts: boolean): string {
   if (isBareObservable(value)) return WHOLE_OBSERVABLE
   const name: unknown = value.constructor?.name

@@ -4,7 +4,7 @@ import { EXT_INVALID_DATE, EXT_TIMESTAMP } from './extensions.ts'
 /**
  * Encodes a date as the shortest of the three MessagePack timestamps that holds it.
  *
- * @param ms since 1970; NaN for an invalid date
+ * @param ms milliseconds since 1970, or NaN for an invalid date
  */
 export function encodeDate(ms: number): Uint8Array {
   if (Number.isNaN(ms)) return Uint8Array.of(0xd4, EXT_INVALID_DATE, 0)

@@ -1,4 +1,9 @@
-/** The checksum of all files of a replica. It is passed in: the algorithm uses no package. */
+/**
+ * The type of the checksum for a replica's files. The function is injected, so that the consensus
+ * code depends on no package.
+ */
 
-/** Returns a checksum of 32 bits that continues `previous`, as `crc32` of `node:zlib` does. */
+/**
+ * Computes a 32-bit checksum incrementally, starting from `previous`, like `crc32` in `node:zlib`.
+ */
 export type Checksum = (bytes: Uint8Array, previous: number) => number

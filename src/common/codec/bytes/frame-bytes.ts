@@ -3,7 +3,10 @@ import type { Incarnation } from '../../model/envelope.ts'
 import { formatId, parseId } from './id-cache.ts'
 
 const TWO_32 = 2 ** 32
-/** A byte order mark is a character: a name with one is another name. */
+/**
+ * A UTF-8 decoder that rejects invalid bytes. It keeps a byte order mark, so that names with and
+ * without one stay distinct.
+ */
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** Thrown when bytes are not a frame of the protocol; the receiver drops the frame. */
@@ -11,15 +14,21 @@ export class MalformedFrame extends Error {
   override readonly name = 'MalformedFrame'
 }
 
-/** The frame that is being written; `finish` copies it. */
+/** The shared buffer in which a frame is built. `finish` copies the frame out of it. */
 let scratch = new Uint8Array(4096)
 
-/** Small frames share slabs: an ArrayBuffer of its own is larger than a small frame. */
+/**
+ * The size of a slab, an `ArrayBuffer` that many small frames share. A separate `ArrayBuffer` would
+ * have more overhead than a small frame has bytes.
+ */
 const SLAB_BYTES = 8 * 1024
 let slab = new ArrayBuffer(SLAB_BYTES)
 let slabUsed = 0
 
-/** Writes one control frame at a time: all writers share one scratch memory. */
+/**
+ * Writes a control frame. Only one frame can be written at a time, because all writers share one
+ * scratch buffer.
+ */
 export class FrameWriter {
   #length = 0
 
@@ -60,13 +69,13 @@ export class FrameWriter {
     return this
   }
 
-  /** Writes 16 hex digits in eight bytes. */
+  /** Writes an id of 16 hex digits as eight bytes. */
   id(value: string): this {
     const { high, low } = parseId(value)
     return this.u32(high).u32(low)
   }
 
-  /** Writes bytes whose number the reader knows. */
+  /** Writes raw bytes without a length prefix, so the reader must know their length. */
   bytes(value: Uint8Array): this {
     this.#reserve(value.length)
     scratch.set(value, this.#length)
@@ -95,9 +104,13 @@ export class FrameWriter {
   }
 }
 
-/** Reads a frame from its start; every method throws `MalformedFrame` at its end. */
+/**
+ * Reads the fields of a frame in order. Every method throws `MalformedFrame` if it would read past
+ * the end.
+ */
 export class FrameReader {
-  // No DataView: creating one costs more than reading a small frame.
+  // The bytes are read directly, because creating a `DataView` costs more than reading a small
+  // frame.
   readonly #bytes: Uint8Array
   offset = 0
 
@@ -177,7 +190,10 @@ export function readU32(bytes: Uint8Array, at: number): number {
   return (bytes[at] as number) * 2 ** 24 + low
 }
 
-/** Writes a big-endian u32. The method of `Buffer` makes six calls to check its arguments. */
+/**
+ * Writes a big-endian u32. It is faster than `Buffer.writeUInt32BE`, which makes six calls to check
+ * its arguments.
+ */
 export function writeU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value >>> 24
   bytes[at + 1] = value >>> 16
@@ -190,7 +206,11 @@ export function readU64(bytes: Uint8Array, at: number): number {
   return joinWords(readU32(bytes, at), readU32(bytes, at + 4))
 }
 
-/** V8 boxes the product even if it is small, and with it every field that gets the number. */
+/**
+ * Combines two 32-bit words into a number. It skips the multiplication if it can, because V8 would
+ * store the product as a heap number even if it is small, and would then box every field that holds
+ * it.
+ */
 function joinWords(high: number, low: number): number {
   return high === 0 ? low : high * TWO_32 + low
 }

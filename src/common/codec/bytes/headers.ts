@@ -1,14 +1,19 @@
-/** The encoding of the headers of an envelope: texts for tracing, topics and streams. */
+/**
+ * Encodes and decodes envelope headers, the key-value strings used by tracing, topics and streams.
+ */
 import type { EnvelopeHeaders } from '../../model/envelope.ts'
 import { defineOwn } from '../../base/define-own.ts'
 import { FrameReader, MalformedFrame } from './frame-bytes.ts'
 
-/** The most headers of one envelope. */
+/** The most headers that one envelope may have. */
 export const HEADERS_MAX = 32
-/** The most bytes of all keys and values of one envelope, with two bytes for the length of each. */
+/**
+ * The maximum encoded size of an envelope's headers. Each key and each value counts with its
+ * two-byte length prefix.
+ */
 export const HEADER_BYTES_MAX = 8 * 1024
 
-/** The problem of headers that cannot be sent: what was expected, and what was found where. */
+/** An error message that says why headers cannot be sent. */
 export type HeadersProblem = string
 
 /** Returns why headers cannot be sent; undefined if they can. */
@@ -18,9 +23,10 @@ export function problemOfHeaders(value: unknown): HeadersProblem | undefined {
 }
 
 /**
- * Encodes headers: the bytes of what follows as u16, then each key and its value as a text.
+ * Encodes headers as their total size (u16), followed by each key and value as a length-prefixed
+ * string.
  *
- * @returns undefined for no headers, or the problem as a text
+ * @returns the bytes, undefined if there are no headers, or an error message
  */
 export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | undefined {
   if (value === undefined) return undefined
@@ -38,7 +44,10 @@ export function encodeHeaders(value: unknown): Uint8Array | HeadersProblem | und
   return new Uint8Array(memory.buffer, memory.byteOffset, memory.length)
 }
 
-/** Returns the keys and values in turn, and their size when encoded. */
+/**
+ * Validates headers. Returns their keys and values in alternation, with the encoded size, or else
+ * an error message.
+ */
 function measure(value: unknown): { texts: string[]; bytes: number } | HeadersProblem {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     return 'headers: expected an object with string values'
@@ -73,10 +82,11 @@ export function decodeHeaders(bytes: Uint8Array, start: number, end: number): En
   for (let count = 1; reader.remaining > 0; count++) {
     if (count > HEADERS_MAX) throw new MalformedFrame(`more than ${HEADERS_MAX} headers`)
     const key = reader.text()
-    // An assignment would set the prototype.
+    // Reject `__proto__`, because assigning it would change the object's prototype.
     if (key === '__proto__') throw new MalformedFrame('a header has the key __proto__')
     const text = reader.text()
-    // `in` is also true of a duplicate.
+    // Use `defineOwn` for an inherited name such as `toString`. A duplicate key takes this branch
+    // too.
     if (key in headers) defineOwn(headers, key, text)
     else headers[key] = text
   }

@@ -1,8 +1,9 @@
 /**
- * Caches the incarnations, which nearly every control frame repeats.
+ * Caches the conversion of incarnation ids between hex strings and numbers, because nearly every
+ * control frame repeats them.
  *
- * The caches belong to the process, because its hundreds of links read the same few values. A
- * hostile peer can only fill them with other values, which costs the time to convert again.
+ * The caches are process-wide, because hundreds of links read the same few values. A hostile peer
+ * can at worst evict entries, which only costs the time to convert them again.
  */
 
 const ID_PATTERN = /^[0-9a-f]{16}$/
@@ -14,13 +15,13 @@ interface Id {
   readonly low: number
 }
 
-/** A power of two: slots are chosen with a bit mask. */
+/** The size of each cache. It must be a power of two, because slots are chosen with a bit mask. */
 const CACHED_IDS_MAX = 4096
 const idsByText = new Map<string, Id>()
 const idsBySlot: (Id | undefined)[] = Array.from({ length: CACHED_IDS_MAX }, () => undefined)
 
 /**
- * Returns the two halves of an incarnation.
+ * Parses an incarnation id into its high and low 32 bits.
  *
  * @throws RangeError if `text` is not 16 lower-case hex digits
  */
@@ -38,7 +39,7 @@ function parseUncached(text: string): Id {
   return id
 }
 
-/** Returns the incarnation with these halves as 16 hex digits. */
+/** Formats the high and low 32 bits of an incarnation id as 16 hex digits. */
 export function formatId(high: number, low: number): string {
   const slot = (high ^ low) & (CACHED_IDS_MAX - 1)
   const cached = idsBySlot[slot]

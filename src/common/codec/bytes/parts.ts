@@ -1,7 +1,7 @@
-/** The limits for the binaries of a message that travel as separate parts of a frame. */
+/** Limits for a message's binary data that is sent in separate parts of a frame. */
 
-/** A body of at least this many bytes is a separate part of its frame. */
+/** Data of at least this size is sent as a separate part of its frame. */
 export const SEPARATE_PART_BYTES = 32 * 1024
 
-/** The most binaries of one message that its table can hold. */
+/** The most separate binaries that one message can list in its table of binaries. */
 export const BINARIES_MAX = 0xffff
