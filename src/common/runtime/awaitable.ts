@@ -3,8 +3,8 @@ import { type Observable, lastValueFrom } from 'rxjs'
 import { marked } from './awaited-calls.ts'
 
 /**
- * Adds the methods of a promise: the first `await` subscribes, and each gets the last value. The
- * result of `pipe` is an ordinary call.
+ * Adds `then`, `catch` and `finally` to an Observable. The first `await` subscribes, and every
+ * `await` gets the last value. The result of `pipe` is not awaitable.
  */
 export function awaitable<T>(name: string, source: Observable<T>): Observable<T> & PromiseLike<T> {
   let promise: Promise<T> | undefined

@@ -1,11 +1,13 @@
 /**
- * The rule for `await`: it never starts a call. It waits for a durable change that has begun, and
- * warns of a call that nobody subscribes to.
+ * Detects the mistake of awaiting one of the library's Observables (a *call*) instead of
+ * subscribing to it. `await` never starts a call. It only waits for a durable change that has
+ * already begun.
  *
- * A `then` that ran the call would also run each call that an async function merely returns, and
- * hand its caller a value in place of the Observable. So a call has no `then`, and only notices who
- * reads it. A promise reads it from each value, which tells us that the call has been awaited or
- * returned. Whoever has got it then has 5 s to subscribe.
+ * A `then` method that ran the call would also run each call that an async function merely returns,
+ * and give its caller a value instead of the Observable. So a call has no `then`, but is *marked*:
+ * it detects reads of that property. A promise reads `then` from every value that it resolves with,
+ * which shows that the call was awaited or returned. If nobody then subscribes within 5 s, a
+ * warning is printed.
  */
 import {
   Observable,
@@ -16,16 +18,25 @@ import {
 } from 'rxjs'
 import { excuseCall, siteOfRead, suspectCall } from './unused-calls.ts'
 
-/** What `await` gives for a durable change. */
+/** The Observables that resulted from awaiting a durable change. */
 const durableResults = new WeakSet<object>()
 const { lift, pipe } = Observable.prototype
 
-/** Its fields are not private, so that it works behind a proxy, as other Observables do. */
+/**
+ * An Observable that detects when it is awaited without being subscribed to. Its fields are not
+ * `#private`, so that it works behind a proxy, as other Observables do.
+ */
 class MarkedCall<T> extends Observable<T> {
-  /** RxJS follows it if its own `subscribe` is applied to this. */
+  /**
+   * The wrapped Observable. RxJS reads this field if `Observable.prototype.subscribe` is called on
+   * this object directly.
+   */
   override readonly source: Observable<T>
   readonly callName: string
-  /** Whether the library subscribes to it too, so that earlier subscribers prove nothing. */
+  /**
+   * Whether the library also subscribes to this Observable, so that `isSubscribed` says nothing
+   * about the application.
+   */
   isShared = false
   isSubscribed = false
 
@@ -35,20 +46,27 @@ class MarkedCall<T> extends Observable<T> {
     this.source = source
   }
 
-  /** Goes straight to the call: a subscription of its own would cost a tenth of a local read. */
+  /**
+   * Subscribes directly to the source, because an extra subscription would add a tenth to the cost
+   * of a local store read.
+   */
   override subscribe(next?: unknown, error?: unknown, complete?: unknown): Subscription {
     excuse(this)
     return this.source.subscribe(next as never, error as never, complete as never)
   }
 
-  /** Keeps the mark of an operator such as `quorum` in the pipe of an unmarked source. */
+  /**
+   * Keeps derived Observables marked. This covers an operator such as `quorum` in the `pipe` of an
+   * unmarked source.
+   */
   override lift<R>(operator?: Operator<T, R>): Observable<R> {
     return this.withSource(lift.call(this, operator) as Observable<R>)
   }
 
   override pipe(...operators: OperatorFunction<never, unknown>[]): Observable<never> {
     const piped = Reflect.apply(pipe, this, operators) as Observable<never>
-    // A Subject or a ConnectableObservable must keep its class.
+    // Mark only a plain Observable, because a Subject or a `ConnectableObservable` must keep its
+    // class.
     return piped?.constructor === Observable ? this.withSource(piped) : piped
   }
 
@@ -57,12 +75,12 @@ class MarkedCall<T> extends Observable<T> {
   }
 }
 
-/** Returns a prototype without a `then` of its own, which notices each read of one. */
+/** Creates a prototype that has no `then`, but calls `onRead` whenever that property is read. */
 function noticingThen<T>(parent: object, onRead: (reader: T) => void): object {
   return new Proxy(Object.create(parent) as object, {
     get(target, key, receiver: T): unknown {
       const inherited: unknown = Reflect.get(target, key, receiver)
-      // An application may have made all Observables awaitable.
+      // Ignore an inherited `then`, because an application may have made all Observables awaitable.
       if (key === 'then' && inherited === undefined) onRead(receiver)
       return inherited
     },
@@ -79,7 +97,10 @@ const MARKED_OPERATOR = noticingThen(Function.prototype, (operator: { callName: 
   suspectCall(operator, operator.callName),
 )
 
-/** A durable change, or what is piped from one. */
+/**
+ * The Observable of a change to a durable state or log, or a pipe of one. Awaiting it waits for the
+ * write.
+ */
 class MarkedChange<T> extends MarkedCall<T> {
   readonly change: Observable<unknown>
 
@@ -102,17 +123,20 @@ class MarkedChange<T> extends MarkedCall<T> {
   }
 }
 
-/** Marks the result of a public call that has an effect or a single result. */
+/**
+ * Wraps the result of a public function that has an effect or a single result, so that awaiting it
+ * without subscribing causes a warning.
+ */
 export function marked<T>(name: string, source: Observable<T>): Observable<T> {
   return new MarkedCall(name, unmarked(source))
 }
 
-/** Marks a property with a single result, such as `node.closed`. */
+/** Like `marked`, but for a property with a single result, such as `node.closed`. */
 export function markedProperty<T>(name: string, source: Observable<T>): Observable<T> {
   return Object.assign(new MarkedCall(name, source), { isShared: true })
 }
 
-/** Marks the result of `deliver`. */
+/** Like `marked`, but for the result of `deliver`, whose `msgId` is kept. */
 export function markedReceipts<R extends Observable<unknown> & { readonly msgId?: unknown }>(
   receipts: R,
 ): R {
@@ -121,7 +145,10 @@ export function markedReceipts<R extends Observable<unknown> & { readonly msgId?
   return call as R
 }
 
-/** Marks an operator's results, and the operator itself, which may be mistaken for a call. */
+/**
+ * Applies `marked` to an operator's results. The operator function itself also warns if it is
+ * awaited by mistake.
+ */
 export function markedOperator<T, R>(
   name: string,
   operator: OperatorFunction<T, R>,
@@ -136,34 +163,41 @@ export function markedOperator<T, R>(
   ) as typeof apply
 }
 
-/** Marks a change whose write has begun. `await` waits for it, and still gives an Observable. */
+/**
+ * Wraps a durable change whose write has begun, so that `await` waits for the write. The result of
+ * `await` is still an Observable.
+ */
 export function markedChange<T>(change: Observable<T>): Observable<T> {
   return new MarkedChange(change, change)
 }
 
-/** Returns a call without its mark, for the library's own use. */
+/** Removes the wrapper that `marked` has added, for the library's own use. */
 export function unmarked<T>(call: Observable<T>): Observable<T> {
   return call instanceof MarkedCall ? (call.source as Observable<T>) : call
 }
 
-/** Returns whether a value is what `await` gives for a durable change. */
+/** Returns whether a value is the result of awaiting a durable change. */
 export function isDurableResult(value: object): boolean {
   return durableResults.has(value)
 }
 
-/** Withdraws the warning about a value that is used, or whose mistake is reported otherwise. */
+/**
+ * Cancels the pending "awaited but never subscribed" warning for a value that has been used, or
+ * whose misuse is reported in another way.
+ */
 export function excuse(value: object): void {
   try {
     if (value instanceof MarkedCall) value.isSubscribed = true
   } catch {
-    // A frozen call runs all the same.
+    // Ignore the error from a frozen object, because the call works without the flag.
   }
   excuseCall(value)
 }
 
 function thenOfChange<T>(call: MarkedChange<T>): PromiseLike<Observable<T>>['then'] {
   const { callName, change, source } = call
-  // The operators of a pipe still run only for a subscriber.
+  // Warn if the result of a `pipe` is never subscribed to, because its operators do not run on
+  // `await`.
   const mayBeDropped = source !== change && !call.isSubscribed
   const site = mayBeDropped ? siteOfRead(2) : undefined
   const result = mayBeDropped ? new MarkedCall(callName, source) : source

@@ -1,24 +1,33 @@
 /**
- * Measures how long the results of a disk have waited for a blocked event loop.
+ * Measures how much of a disk operation's latency was caused by a blocked event loop.
  *
- * Nothing tells when a call in the thread pool has ended. But a turn of the loop that does not bring
- * its result shows that the disk was still working. The time after the last such turn is the loop's.
+ * Node.js does not report when a call in the thread pool has really ended. But if a turn of the
+ * event loop does not deliver its result, the disk was still working. The time after the last such
+ * turn is attributed to the event loop.
  */
 import { runtime } from './runtime.ts'
 
-/** The resolution of the measurement: a twenty-fifth of what counts as a slow sync. */
+/** The sampling interval, which is 1/25 of the threshold for a slow fsync. */
 const TURN_MS = 10
-/** An idle loop has a turn within this time, so a shorter remainder is still the disk's. */
+/** An idle event loop completes a turn within this time, so only a longer gap counts as blocked. */
 const IDLE_MS = 3 * TURN_MS
 
-/** For one call at a time. */
+/**
+ * Sums up the time for which disk results waited for the event loop. It tracks one disk call at a
+ * time.
+ */
 export class BlockedTime {
   totalMs = 0
-  /** The pending call, with the latest time at which it is known not to have ended. */
+  /**
+   * The pending disk call. `sinceMs` is the latest time at which it was known to be still running.
+   */
   #pending: { sinceMs: number } | undefined
   #isTicking = false
 
-  /** Call it as the work begins. @returns `done`, which then also ends the measurement */
+  /**
+   * Starts measuring a disk call.
+   * @returns a wrapper of the callback `done` that also ends the measurement
+   */
   until<Args extends unknown[]>(done: (...args: Args) => void): (...args: Args) => void {
     const call = (this.#pending = { sinceMs: runtime.nowMs() })
     this.#tickLater()
@@ -40,7 +49,8 @@ export class BlockedTime {
     this.#isTicking = false
     const [call, atMs] = [this.#pending, runtime.nowMs()]
     if (call === undefined) return
-    // The loop reads the results of its thread pool between its timers and its immediates.
+    // If the call is still pending at the next immediate, it was still running at `atMs`, because
+    // Node.js delivers thread-pool results between timers and immediates.
     runtime.setImmediate(() => (call.sinceMs = atMs))
     this.#tickLater()
   }

@@ -1,26 +1,39 @@
-/** Equal timeouts share a timer, which costs more than a small call. */
+/**
+ * Lets calls with the same timeout share one timer, because a timer costs more than a small call
+ * does.
+ */
 import { type SchedulerLike, type Unsubscribable, asyncScheduler } from 'rxjs'
 import { scheduleAfter } from '../ports/long-timer.ts'
 import { runtime, runtimeScheduler } from './runtime.ts'
 import { defaultScheduler, hasRealTimers } from './system.ts'
 
-/** A timer keeps the deadlines of the calls that have ended, so their number is bounded. */
+/**
+ * The most deadlines per timer. The limit bounds memory, because a timer keeps the deadlines of
+ * finished calls too.
+ */
 const DEADLINES_MAX = 256
 
-/** The timeouts of one mailbox or node. Their work runs in the async context of any of them. */
+/**
+ * The timeouts of one mailbox or node. A callback may run in the async context of any call that
+ * shares its timer.
+ */
 export class Deadlines {
   #own: SchedulerLike | undefined
   #latest: SharedTimer | undefined
 
   /**
-   * @param own the scheduler of a node. Its latest timer waits for later calls, until `close`. On any
-   *   other scheduler, only the calls of one millisecond share a timer
+   * @param own the node's own scheduler. On it, the latest timer stays alive for later calls to
+   *   share, until `close`. On any other scheduler, only calls that start in the same millisecond
+   *   share a timer
    */
   constructor(own?: SchedulerLike) {
     this.#own = own
   }
 
-  /** Runs work after a delay, unless the result is unsubscribed. @param nowMs of the scheduler */
+  /**
+   * Runs `work` after a delay, unless the result is unsubscribed first.
+   * @param nowMs the scheduler's current time, if the caller already has it
+   */
   after(
     scheduler: SchedulerLike,
     delayMs: number,
@@ -38,17 +51,21 @@ export class Deadlines {
     return this.#latest.add(work, startMs)
   }
 
-  /** Leaves no timer that nothing waits for. */
+  /** Stops keeping an unused timer alive for later calls. */
   close(): void {
     this.#own = undefined
     this.#latest?.stopLingering()
   }
 
-  /** Returns the present time; undefined in virtual time, where traces show each timer. */
+  /**
+   * Returns the start time for a new deadline. Returns undefined in virtual time, where timers are
+   * not shared because traces show each one.
+   */
   #startOn(scheduler: SchedulerLike, nowMs: number | undefined): number | undefined {
     if (scheduler === this.#own) return nowMs ?? scheduler.now()
     if (scheduler === runtimeScheduler) return Math.floor(nowMs ?? scheduler.now())
-    // Fake timers advance the clock of RxJS. Virtual time lies in the past.
+    // Use the RxJS clock, which fake timers advance too. A time before the process started must be
+    // virtual.
     const wallMs = scheduler === defaultScheduler ? asyncScheduler.now() : 0
     return wallMs < runtime.startedAtMs ? undefined : wallMs
   }
@@ -58,9 +75,9 @@ class SharedTimer {
   readonly #scheduler: SchedulerLike
   readonly #delayMs: number
   readonly #isOwn: boolean
-  /** In the order of their starts. */
+  /** The deadlines, ordered by start time. */
   readonly #deadlines: Deadline[] = []
-  /** The start of the deadline for which the timer is set. */
+  /** The start time of the deadline that the timer is currently set for. */
   #startMs: number
   #action: Unsubscribable
   #pending = 0
@@ -113,12 +130,14 @@ class SharedTimer {
   #fire(): void {
     this.#isOver = true
     this.#lingers = false
-    // A timer may fire a fraction of a millisecond early.
+    // Always run the deadline that the timer was set for, even if the timer fired a fraction of a
+    // millisecond early.
     const lastStartMs = this.#startMs + Math.max(0, -this.#leftMs)
     try {
       for (const one of this.#deadlines) if (one.startMs <= lastStartMs) this.#take(one)?.()
     } finally {
-      // Also if a caller's teardown has thrown: the other calls still need their timeouts.
+      // Set the timer again even if a caller's teardown threw, because the other calls still need
+      // their timeouts.
       const next = this.#deadlines.find(({ work }) => work !== undefined)
       if (next !== undefined) {
         this.#startMs = next.startMs
@@ -127,7 +146,10 @@ class SharedTimer {
     }
   }
 
-  /** How long the deadline of `#startMs` has left, once the timer has fired. */
+  /**
+   * The time left until the deadline that started at `#startMs`. It is only used after the timer
+   * has fired.
+   */
   get #leftMs(): number {
     return this.#isOwn ? this.#startMs + this.#delayMs - this.#scheduler.now() : 0
   }

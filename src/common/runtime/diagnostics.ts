@@ -1,6 +1,6 @@
 /**
- * The channels of `node:diagnostics_channel` where nodes and operators publish what they do. Guard
- * each use with `hasSubscribers`: without a subscriber nothing may be created.
+ * The `node:diagnostics_channel` channels on which nodes and operators publish their activity.
+ * Check `hasSubscribers` before each use, so that nothing is allocated without a subscriber.
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel'
 import type { Channel, TracingChannel } from 'node:diagnostics_channel'
@@ -18,7 +18,7 @@ import type { NodeEvent } from '../model/node-event.ts'
 import type { Receipts } from '../ports/mailbox.ts'
 import { inSubscriberContext } from './subscriber-context.ts'
 
-/** The plain channels. */
+/** The diagnostics channels for single events, as opposed to tracing channels. */
 export const CHANNELS = {
   send: channel('rx-cluster:send') as Channel<unknown, SendMessage>,
   deadLetter: channel('rx-cluster:dead-letter') as Channel<unknown, DeadLetterMessage>,
@@ -36,7 +36,10 @@ export const OPERATIONS = {
   reply: tracingChannel('rx-cluster.reply') as Operations<Envelope>,
 }
 
-/** Publishes an outgoing envelope. @returns the envelope, with any headers a subscriber has set */
+/**
+ * Publishes an outgoing envelope on the `send` diagnostics channel.
+ * @returns the envelope, with any headers that a subscriber has set
+ */
 export function publishSend(
   mailbox: object,
   envelope: OutgoingEnvelope,
@@ -47,20 +50,22 @@ export function publishSend(
   return withHeaders(message)
 }
 
-/** Publishes an event of a node. */
+/** Publishes a node's event on the matching diagnostics channel. */
 export function publishEvent(mailbox: object, event: NodeEvent): void {
   const events = event.type === 'link' ? CHANNELS.link : CHANNELS.event
   if (events.hasSubscribers) events.publish({ mailbox, event })
 }
 
-/** Marks an operation as failed although its source goes on, or completes. */
+/** Marks a traced operation as failed, even though its Observable does not error. */
 export type FailOperation = (error: unknown) => void
 
 /**
- * Returns a source that publishes each subscription as an operation: `start` before it and `end`
- * after it; when it ends, `error` if it failed, then `asyncStart` and `asyncEnd`.
+ * Traces each subscription to `source` on a tracing channel. It publishes `start` before
+ * subscribing, and `end` afterwards. When the subscription ends, it publishes `error` if it failed,
+ * and then `asyncStart` and `asyncEnd`.
  *
- * @param source gets the envelope, with the headers of a subscriber
+ * @param source is called with the envelope, including any headers that a tracing subscriber has
+ *   set
  */
 export function traceSubscriptions<E extends object, T>(
   channels: Operations<E>,
@@ -94,13 +99,14 @@ export function traceSubscriptions<E extends object, T>(
     })
     channels.end.publish(message)
   })
-  // The values of a handler stay in the context of its own span.
+  // Restore the subscriber's async context, except for a handler, whose values must stay in its own
+  // span.
   return Object.is(channels, OPERATIONS.reply) ? traced : inSubscriberContext(traced)
 }
 
 /**
- * Publishes a call of `deliver` as an operation. It starts with the call, because that encodes the
- * envelope, and ends with the subscription of its receipts.
+ * Traces a call of `deliver`. The operation starts at the call, because the envelope is encoded
+ * then, and ends when the subscription to its receipts ends.
  */
 export function traceDelivery(
   mailbox: object,
@@ -124,7 +130,8 @@ function publishEnd<E extends object, T>(
   return tap({
     error: (error: unknown) => publishError(channels, message, error),
     unsubscribe: () => {
-      // A signal ends its call by unsubscribing. That of `AbortSignal.timeout` is no cancellation.
+      // An aborted signal ends its call by unsubscribing. Report a timeout from
+      // `AbortSignal.timeout` as an error, not as a cancellation.
       const reason: unknown = signal?.reason
       if (textProperty(reason, 'name') === 'TimeoutError') publishError(channels, message, reason)
     },

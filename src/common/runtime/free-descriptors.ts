@@ -1,11 +1,13 @@
-/** Checks that enough file descriptors are free, where a missing one could not be handled. */
+/**
+ * Checks for free file descriptors in advance, for code that could not handle running out of them.
+ */
 import { closeSync, openSync } from 'node:fs'
 import { devNull } from 'node:os'
 
 /**
- * Opens as many descriptors as are needed, and closes them again.
+ * Checks that `count` file descriptors are free, by opening and closing that many.
  *
- * @throws Error with the code `EMFILE` where too few are left
+ * @throws Error with the code `EMFILE` if too few are left
  */
 export function requireDescriptors(count: number): void {
   const held: number[] = []
@@ -13,7 +15,7 @@ export function requireDescriptors(count: number): void {
     while (held.length < count) held.push(openSync(devNull, 'r'))
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
-    // A sandbox may deny or lack this file, which says nothing about descriptors.
+    // Ignore other errors, which only mean that a sandbox denies or lacks the null device.
     if (code !== 'EMFILE' && code !== 'ENFILE') return
     const limit = code === 'EMFILE' ? 'the limit (ulimit -n)' : "the system's limit of open files"
     const message = `fewer than ${count} file descriptors are left: raise ${limit}`

@@ -1,25 +1,26 @@
-/** How much long-lived data this thread can hold. */
+/** Finds V8's heap limit for long-lived data in this thread. */
 import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 
 const MIB = 1_048_576
-/** The young generation takes this many semi-spaces. */
+/** The size of V8's young generation, in semi-spaces. */
 const SEMI_SPACES = 3
-/** The largest default, that of Node.js 24. */
+/** The largest default size of a semi-space, which Node.js 24 uses. */
 const SEMI_SPACE_MIB_MAX = 64
 
 /**
- * Returns the limit of V8's old generation; undefined on Bun, which has none.
+ * Returns the size limit of V8's old generation, or undefined on Bun, which has none.
  *
- * V8 reports only the sum of both generations. The young one is under a tenth of a default heap,
- * but stays large beside an old one that was set to be small.
+ * V8 reports only the sum of the young and old generations. The young generation is under a tenth
+ * of a default heap, but does not shrink when the old generation is configured to be small.
  */
 export function heapLimitBytes(): number | undefined {
   if ('bun' in process.versions) return undefined
   const totalMib = getHeapStatistics().heap_size_limit / MIB
   const oldMib = flagMib('old') || (resourceLimits?.maxOldGenerationSizeMb ?? Infinity)
   const semiMib = flagMib('semi')
-  // A setting that does not fit the sum has had no effect: `NODE_OPTIONS` was set after the start.
+  // Trust the flag only if it is consistent with V8's total. It has no effect if `NODE_OPTIONS` was
+  // set after the process started.
   const youngMib = totalMib - oldMib
   if (youngMib >= 0 && youngMib <= SEMI_SPACES * (semiMib || SEMI_SPACE_MIB_MAX))
     return oldMib * MIB
@@ -27,7 +28,10 @@ export function heapLimitBytes(): number | undefined {
   return (restMib > 0 ? restMib : totalMib) * MIB
 }
 
-/** Returns the last value of a flag for the size of a space, or 0. */
+/**
+ * Returns the value of the last `--max-old-space-size` or `--max-semi-space-size` flag, or 0 if
+ * there is none.
+ */
 function flagMib(space: 'old' | 'semi'): number {
   const flags = `${process.env['NODE_OPTIONS']} ${process.execArgv.join(' ')}`
   const pattern = new RegExp(`--max[-_]${space}[-_]space[-_]size=(\\d+)`, 'g')

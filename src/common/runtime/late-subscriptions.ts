@@ -3,17 +3,27 @@ import { Observable, type Subscriber } from 'rxjs'
 import { type Environment, runTask } from '../ports/environment.ts'
 import type { LateEnds } from '../ports/late-ends.ts'
 
-/** The stack is measured once per this many subscriptions. Each takes at least two frames. */
+/**
+ * The stack depth is checked once per this many subscriptions. Each nested subscription adds at
+ * least two frames.
+ */
 const PROBE_EVERY = 100
-/** A loop through promises has no deep stack. */
+/**
+ * The most late subscriptions to end in one task. This catches a loop through promises, whose stack
+ * never gets deep.
+ */
 const PER_TASK_MAX = 1_000
-/** A loop that outlasts both is taken to be endless. */
+/**
+ * A resubscription loop is considered endless once it exceeds both this many subscriptions and this
+ * many deferred rounds.
+ */
 const [SUBSCRIPTIONS_MAX, ROUNDS_MIN] = [20_000, 4]
 const ENDLESS_ROUND_MS = 500
 
 /**
- * The streams of a closed node end at once, so `repeat` subscribes again within the same call. Such
- * a loop goes on in later tasks, and at last at a slow pace that does not keep the process alive.
+ * Breaks up resubscription loops on a closed node. Its streams end at once, so `repeat` would
+ * resubscribe recursively. Such a loop is continued in later tasks, and finally at a slow rate that
+ * does not keep the process alive.
  */
 export class LateSubscriptions implements LateEnds {
   isClosed = false
@@ -21,9 +31,15 @@ export class LateSubscriptions implements LateEnds {
   readonly #pid: number
   #waiting: (() => void)[] = []
   #inTask = 0
-  /** Holds until the stack is empty. */
+  /**
+   * Whether the call stack was found to be too deep. It is reset in a microtask, when the stack has
+   * unwound.
+   */
   #isDeep = false
-  /** Both count from the time at which nothing waited. */
+  /**
+   * The subscriptions and the deferred rounds of the current loop. Both are reset when nothing is
+   * waiting.
+   */
   #subscriptions = 0
   #rounds = 0
   #hasWarned = false
@@ -81,14 +97,21 @@ export class LateSubscriptions implements LateEnds {
   }
 }
 
-/** An operator for a stream that ends at once for each new subscriber, from some time on. */
+/**
+ * An operator that prevents resubscription loops on a stream which, once it has ended, ends at once
+ * for every new subscriber.
+ */
 export interface LateGuard {
   <T>(source: Observable<T>): Observable<T>
-  /** Does the same without a further Observable. */
+  /** Subscribes with the same protection, without allocating another Observable. */
   subscribe<T>(source: Observable<T>, subscriber: Subscriber<T>): void
 }
 
-/** @param late undefined for a hand-made mailbox @param hasEnded returns whether that time has come */
+/**
+ * Creates a `LateGuard`.
+ * @param late undefined for a user-made mailbox, which gets no protection
+ * @param hasEnded returns whether the stream has ended for good
+ */
 export function lateGuard(late: LateEnds | undefined, hasEnded: () => boolean): LateGuard {
   const subscribe = <T>(source: Observable<T>, subscriber: Subscriber<T>): void => {
     if (late !== undefined && hasEnded()) late.subscribe(source, subscriber)

@@ -4,17 +4,20 @@
  */
 import { constants, networkInterfaces } from 'node:os'
 
-/** Returns the addresses of each interface by its name, or no interface if the list is refused. */
+/**
+ * Returns the addresses of each network interface, keyed by its name. The result is empty if the
+ * system refuses to list them.
+ */
 export function listInterfaces(): ReturnType<typeof networkInterfaces> {
   try {
     return networkInterfaces()
   } catch {
-    // A caller that cannot do without an address fails with its own advice.
+    // Swallow the error, because a caller that needs an address reports its own, more helpful one.
     return {}
   }
 }
 
-/** Returns whether the list is refused because this process may not use `AF_NETLINK`. */
+/** Returns whether listing the interfaces fails because this process may not use `AF_NETLINK`. */
 export function lacksNetlink(): boolean {
   try {
     networkInterfaces()

@@ -1,20 +1,28 @@
 /**
- * Tells the data of an Observable from its inside. The inside leads to the Subject behind a pipe,
- * and so to values that the pipe was meant to filter out: it must never be sent.
+ * Separates the user's data fields on an Observable from RxJS's internal fields. Internal fields
+ * must never be sent, because they lead to the Subject behind a pipe, and so to values that the
+ * pipe was meant to filter out.
  */
 import { Observable, isObservable } from 'rxjs'
 import { servicesOf } from '../ports/node-services.ts'
 import { unmarked } from './awaited-calls.ts'
 
-/** The classes of RxJS are known by name, because a program may have several copies of it. */
+/**
+ * Matches the class names of RxJS. Names are compared instead of classes, because a program may
+ * have several copies of RxJS.
+ */
 const RXJS_CLASS =
   /^((Connectable|Grouped|Hot|Cold)?Observable|(Anonymous|Async|Behavior|Replay|WebSocket)?Subject)$/
 
-/** In RxJS these hold objects, so a text or a number under such a name is the user's. */
+/**
+ * The internal fields of a piped Observable. RxJS stores objects in them, so a string or a number
+ * under such a name belongs to the user.
+ */
 const PIPE_FIELDS = ['source', 'operator']
 /**
- * The fields of the subclasses in RxJS 6 and 7, each under a member that identifies the subclass. In
- * any other class, a name such as `closed` or `value` is the user's.
+ * The internal fields of the Observable subclasses in RxJS 6 and 7, keyed by a member that
+ * identifies the subclass. In any other class, a field such as `closed` or `value` belongs to the
+ * user.
  */
 const SUBCLASS_FIELDS: Readonly<Record<string, readonly string[]>> = {
   observers: ['observers', 'currentObservers', 'closed', 'isStopped', 'hasError', 'thrownError'],
@@ -28,12 +36,17 @@ const SUBCLASS_FIELDS: Readonly<Record<string, readonly string[]>> = {
   multiplex: ['_config', '_socket', '_output', 'destination'],
 }
 
-/** Like `isObservable`, but reads no missing key, for which a strict proxy would throw. */
+/**
+ * Like `isObservable`, but never reads a missing property, which would make a strict proxy throw.
+ */
 export function isObservableObject(value: unknown): value is Observable<unknown> {
   return typeof value === 'object' && value !== null && 'lift' in value && isObservable(value)
 }
 
-/** Returns the fields that a user's subclass has added; none for any other Observable. */
+/**
+ * Returns the data fields that a user's subclass of Observable has added. The result is empty for
+ * any other Observable.
+ */
 export function userFieldsOf(observable: Observable<unknown>): [string, unknown][] {
   const { constructor } = observable
   if (constructor === Observable || RXJS_CLASS.test(constructor?.name)) return []
@@ -49,7 +62,10 @@ export function userFieldsOf(observable: Observable<unknown>): [string, unknown]
   )
 }
 
-/** Returns whether a value is an Observable without data to send: no `toJSON`, and no user's field. */
+/**
+ * Returns whether a value is an Observable with no data to send, because it has neither `toJSON`
+ * nor user-defined data fields.
+ */
 export function isBareObservable(value: unknown): value is Observable<unknown> {
   if (!isObservableObject(value) || typeof Reflect.get(value, 'toJSON') === 'function') return false
   return userFieldsOf(value).every(([, field]) => isObservableObject(field))

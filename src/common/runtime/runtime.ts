@@ -1,9 +1,9 @@
 /**
- * The timers and the clock of Node.js as they are without the fake timers of a test runner.
+ * The real timers and clock of Node.js, unaffected by a test runner's fake timers.
  *
- * Fake timers of test runners replace the globals, for a while. I/O goes on meanwhile, so it keeps
- * the functions that were there at import; `node:timers` has them even if the globals are replaced
- * before.
+ * Fake timers temporarily replace the globals, but I/O must keep working meanwhile. So this module
+ * captures the functions at import. It takes the timers from `node:timers`, which has the real ones
+ * even if the globals were replaced earlier.
  */
 import { performance } from 'node:perf_hooks'
 import { clearTimeout, setImmediate, setInterval, setTimeout } from 'node:timers'
@@ -11,7 +11,7 @@ import { type SchedulerAction, type SchedulerLike, Subscription, type TeardownLo
 
 const { queueMicrotask } = globalThis
 
-/** The functions of the runtime that no fake timers replace. */
+/** The real timer and clock functions, which fake timers do not replace. */
 export const runtime = {
   setTimeout,
   clearTimeout,
@@ -27,7 +27,7 @@ export const runtime = {
 
 type ActionWork<T> = (this: SchedulerAction<T>, state?: T) => void
 
-/** As `asyncScheduler`, on timers that no fake timers replace; `now()` never goes back. */
+/** Like `asyncScheduler`, but it ignores fake timers, and its `now()` is monotonic. */
 export const runtimeScheduler: SchedulerLike = {
   now: runtime.nowMs,
   schedule: <T>(work: ActionWork<T>, delay = 0, state?: T): Subscription =>
@@ -35,8 +35,9 @@ export const runtimeScheduler: SchedulerLike = {
 }
 
 /**
- * Holds a Subscription and is none. RxJS calls its constructors on every instance, with `this`: one
- * class more than V8's limit of four would slow down each subscription of the process by 10 %.
+ * A scheduler action that wraps a `Subscription` instead of extending it. RxJS's constructors run
+ * for every subclass, and a fifth class would exceed V8's inline cache of four shapes. That would
+ * slow down every subscription in the process by 10%.
  */
 class RuntimeAction<T> {
   readonly #work: ActionWork<T>

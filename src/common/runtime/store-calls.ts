@@ -1,14 +1,20 @@
-/** Tells `rx-cluster/otel` of the calls of stores. The channel is private to the library. */
+/**
+ * Publishes store calls for `rx-cluster/otel`, on a diagnostics channel that is private to the
+ * library.
+ */
 import { type Channel, channel } from 'node:diagnostics_channel'
 import { type Observable, defer, tap } from 'rxjs'
 
-/** One subscription to a call of a store. */
+/** The diagnostics message for one subscription to a store call. */
 export interface StoreCallMessage {
   readonly mailbox: object
   readonly group: string
-  /** Its name in the metrics, such as `put`. */
+  /** The name of the call in the metrics, such as `put`. */
   readonly call: string
-  /** Set by a subscriber. It is called when the call has its outcome, and may be called again. */
+  /**
+   * A callback that a channel subscriber sets to learn the call's outcome. It may be called more
+   * than once.
+   */
   end?: ((failure?: { readonly error: unknown }) => void) | undefined
 }
 
@@ -17,7 +23,10 @@ export const STORE_CALLS = channel('rx-cluster:private:store-call') as Channel<
   StoreCallMessage
 >
 
-/** Publishes a call that begins now. @returns what to call with its outcome, if anyone listens */
+/**
+ * Publishes the start of a store call.
+ * @returns the callback to call with the outcome, or undefined if nobody is tracing
+ */
 export function beginStoreCall(
   mailbox: object,
   group: string,
@@ -29,10 +38,10 @@ export function beginStoreCall(
   return message.end
 }
 
-/** Publishes each subscription as a call that ends with its first value. */
+/** Traces each subscription to `source` as a store call, which ends at its first value. */
 export type TraceStoreCall = <T>(call: string, source: Observable<T>) => Observable<T>
 
-/** Returns the tracing of one store handle. */
+/** Returns the tracing function for one store handle. */
 export function storeTracing(mailbox: object, group: string): TraceStoreCall {
   return (call, source) => {
     if (!STORE_CALLS.hasSubscribers) return source

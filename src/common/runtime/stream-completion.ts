@@ -1,14 +1,18 @@
 /**
- * Lets an operator hold an error while a node completes its streams.
+ * Lets an operator delay an error while a closing node completes its streams.
  *
- * A node completes its inbox before it emits `closed`, so that buffers can deliver their rest. An
- * error in between would come too early for `takeUntil(node.closed)`. An operator does not know the
- * node behind its source, but both steps happen in one call, so one variable serves all nodes.
+ * A node completes its inbox before it emits `closed`, so that buffering operators can flush. An
+ * error in between would come too early for `takeUntil(node.closed)` to suppress it. An operator
+ * does not know which node its source belongs to. But both steps happen in one synchronous call, so
+ * one module variable serves all nodes.
  */
 import { Observable, Subject } from 'rxjs'
 import { inSubscriberContext } from './subscriber-context.ts'
 
-/** Exists during the outermost call of `completeStreams`, and completes at its end. */
+/**
+ * A Subject that completes when the outermost call of `completeStreams` returns. It is undefined
+ * outside that call.
+ */
 let completion: Subject<never> | undefined
 
 /** Runs `work`, which completes the streams of a node and emits its `closed`. */
@@ -25,8 +29,9 @@ export function completeStreams(work: () => void): void {
 }
 
 /**
- * Completes after `closed` if a node is completing its streams, and otherwise at once. It does not
- * wait if a `catchError` follows, because `takeUntil(node.closed)` would then cut off its fallback.
+ * Completes after the node has emitted `closed` if a node is completing its streams, and otherwise
+ * at once. It does not wait if there is a `catchError` downstream, because `takeUntil(node.closed)`
+ * would then cut off its fallback.
  */
 export function afterStreamCompletion(): Observable<never> {
   return new Observable((subscriber) => {
@@ -35,7 +40,10 @@ export function afterStreamCompletion(): Observable<never> {
   })
 }
 
-/** In RxJS 7, the subscriber of `catchError` replaces the method for errors, but not that for values. */
+/**
+ * Returns whether there is a `catchError` downstream. In RxJS 7, its subscriber can be recognised
+ * because it overrides `_error` but not `_next`.
+ */
 function leadsToCatchError(subscriber: object | null | undefined): boolean {
   for (let link = subscriber; link; link = Reflect.get(link, 'destination')) {
     if (overrides(link, '_error') && !overrides(link, '_next')) return true

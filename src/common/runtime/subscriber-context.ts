@@ -1,9 +1,10 @@
 /**
- * Carries `AsyncLocalStorage`, and with it the active span, from a subscription to its values.
+ * Propagates the `AsyncLocalStorage` context, including the active tracing span, from the call of
+ * `subscribe` to the subscriber's callbacks.
  *
- * Before Node.js 24, a store is a property of the running `AsyncResource`, and `enterWith` overwrites
- * it. Whatever runs next in that resource would inherit the store, so user code runs in a copy
- * of the resource that holds a context.
+ * Before Node.js 24, a store is a property of the running `AsyncResource`, and `enterWith`
+ * overwrites it. Whatever runs next in that resource would inherit the store, so user code always
+ * runs in a copy of the captured resource.
  */
 import { AsyncResource } from 'node:async_hooks'
 import {
@@ -15,20 +16,25 @@ import {
 } from 'rxjs'
 import type { LateGuard } from './late-subscriptions.ts'
 
-/** A context that was captured for later. */
+/** An async context that was captured for later use. */
 export interface Context {
-  /** Runs `work` in a clean copy of the context: what it enters reaches no other run. */
+  /**
+   * Runs `work` in a fresh copy of the context, so that an `enterWith` in it does not affect other
+   * runs.
+   */
   runInAsyncScope(work: () => void): void
 }
 
-/** Emits each notification in a clean copy of the context of the subscription. */
+/**
+ * Delivers each notification in a fresh copy of the async context in which `subscribe` was called.
+ */
 export function inSubscriberContext<T>(source: Observable<T>): Observable<T> {
   return new Observable((subscriber) => {
     source.subscribe(new ContextSubscriber(subscriber))
   })
 }
 
-/** Emits each value in a copy of the context in which the source emits it. */
+/** Delivers each value in a copy of the async context in which the source emits it. */
 export function inCopiedContext<T>(source: Observable<T>): Observable<T> {
   return new Observable((subscriber) => {
     const copying = new ContextSubscriber(subscriber)
@@ -37,7 +43,10 @@ export function inCopiedContext<T>(source: Observable<T>): Observable<T> {
   })
 }
 
-/** Counts and times calls. Each `start` is followed by one of the others. */
+/**
+ * Counts and times calls. Each `start` is followed by exactly one of `succeed`, `fail` and
+ * `cancel`.
+ */
 export interface CallCounter {
   start(): number
   succeed(startMs: number): void
@@ -49,7 +58,7 @@ export interface CallCounter {
  * Like `inSubscriberContext` followed by `map`, but in one step.
  *
  * @param counter counts each subscription as a call that ends with its first value
- * @param guard is applied to the source
+ * @param guard protects the source against resubscription loops
  */
 export function mapInSubscriberContext<T, R>(
   source: Observable<T>,
@@ -65,10 +74,15 @@ export function mapInSubscriberContext<T, R>(
   })
 }
 
-/** The method by which a source that carries contexts can be subscribed to without one. */
+/**
+ * The key of an optional method that subscribes to a source without capturing the async context.
+ */
 export const SUBSCRIBE_BARE = Symbol('subscribeBare')
 
-/** Subscribes a callback that needs no context, at half the cost. */
+/**
+ * Subscribes a callback without capturing the async context, if the source supports that. It halves
+ * the cost.
+ */
 export function subscribeBare<T>(
   source: Observable<T> & { [SUBSCRIBE_BARE]?(next: (value: T) => void): Subscription },
   next: (value: T) => void,
@@ -76,25 +90,31 @@ export function subscribeBare<T>(
   return source[SUBSCRIBE_BARE]?.(next) ?? source.subscribe(next)
 }
 
-/** Returns the present context, for work that a shared callback runs later. */
+/** Captures the current async context, for work that a shared callback runs later. */
 export function currentContext(): Context {
   return new CapturedContext()
 }
 
-/** Returns the present context for exactly one run, which therefore needs no copy. */
+/** Captures the current async context for a single run, which needs no further copy. */
 export function contextForOneRun(): Context {
   return copyOfCurrent()
 }
 
-/** For work that needs no particular context, or enters one itself. */
+/**
+ * A `Context` that just calls `work`, for work that needs no particular async context, or sets its
+ * own.
+ */
 export const ANY_CONTEXT: Context = { runInAsyncScope: (work) => work() }
 
-/** A reusable copy costs as much as this many single ones, and most contexts run once or twice. */
+/**
+ * After this many runs, a context switches to one reusable copy. Creating that costs as much as 64
+ * single-use copies, and most contexts run only once or twice.
+ */
 const SINGLE_COPIES_MAX = 64
 
 const copyOfCurrent = (): AsyncResource => new AsyncResource('rx-cluster')
 
-/** The present context, for any number of runs. */
+/** Captures the async context at construction, and runs any number of callbacks in copies of it. */
 export class CapturedContext implements Context {
   readonly #original = copyOfCurrent()
   #singleCopies = 0
@@ -104,7 +124,10 @@ export class CapturedContext implements Context {
     this.call(work, undefined, undefined)
   }
 
-  /** Needs no closure. */
+  /**
+   * Like `runInAsyncScope`, but takes `this` and an argument, so that the caller need not allocate
+   * a closure.
+   */
   call<This, T>(work: (this: This, value: T) => void, self: This, value: T): void {
     const reusable = this.#reusable
     if (reusable !== undefined && !reusable.isRunning) return reusable.call(work, self, value)
@@ -115,15 +138,19 @@ export class CapturedContext implements Context {
     this.#original.runInAsyncScope(copyOfCurrent).runInAsyncScope(work, self, value)
   }
 
-  /** No run follows that could inherit anything. */
+  /**
+   * Runs the final callback in the captured context itself. No copy is needed, because no later run
+   * could inherit its changes.
+   */
   runLast(work: () => void): void {
     this.#original.runInAsyncScope(work)
   }
 }
 
 /**
- * Stands in for a subscriber: RxJS takes any object with these members for one. A real one would add
- * a subscription and three calls, and a subclass would slow down RxJS, as `runtime.ts` explains.
+ * A wrapper that calls a subscriber in its captured async context. It is duck-typed, because RxJS
+ * accepts any object with these members. A real `Subscriber` would add a subscription and three
+ * calls, and a subclass would slow down RxJS, as `runtime.ts` explains.
  */
 class ContextSubscriber<T> extends CapturedContext implements Observer<T> {
   readonly #subscriber: Subscriber<T>
@@ -166,7 +193,9 @@ class MappingSubscriber<T, R> extends ContextSubscriber<unknown> {
   readonly #target: Subscriber<R>
   readonly #project: (value: T) => R
   readonly #startMs: number
-  /** Undefined once the call has been counted. */
+  /**
+   * The counter to report the call's outcome to. It is cleared once the outcome has been reported.
+   */
   #counter: CallCounter | undefined
 
   constructor(subscriber: Subscriber<R>, project: (value: T) => R, counter?: CallCounter) {
@@ -209,14 +238,18 @@ class MappingSubscriber<T, R> extends ContextSubscriber<unknown> {
   }
 }
 
-/** The properties of a resource that are no stores, and never change. */
+/**
+ * The symbols that Node.js puts on an `AsyncResource` for its own bookkeeping. They are not
+ * `AsyncLocalStorage` stores, and never change.
+ */
 const BOOKKEEPING = new Set(['async_id_symbol', 'trigger_async_id_symbol', 'context_frame'])
 
 type Stores = Record<PropertyKey, unknown>
 
 /**
- * Returns whether putting back the properties of a resource puts back its stores. That is not so on
- * Node.js 24 with `--no-async-context-frame`, which keeps them all in one object and changes that.
+ * Returns whether a resource's `AsyncLocalStorage` stores can be reset by restoring its properties.
+ * They cannot on Node.js 24 with `--no-async-context-frame`, which keeps all stores in one mutable
+ * object.
  */
 function hasOnlyPlainStores(resource: AsyncResource): boolean {
   return Object.getOwnPropertySymbols(resource).every(
@@ -225,13 +258,17 @@ function hasOnlyPlainStores(resource: AsyncResource): boolean {
 }
 
 /**
- * A copy whose stores are put back after each run. A new copy for each message would cost 0.2 µs,
- * half as much as the message, and listing the properties of this one even more.
+ * A copy of an async context that is reused, by resetting its stores after each run. A new copy for
+ * each message would cost 0.2 µs, half as much as the message itself. The stores are listed only
+ * once, because listing them costs even more.
  */
 class ReusableCopy {
   isRunning = false
   readonly #resource: AsyncResource
-  /** Empty in a process without `AsyncLocalStorage`, and by default from Node.js 24 on. */
+  /**
+   * The `AsyncLocalStorage` stores to restore after each run. The list is empty if the process uses
+   * none, and by default from Node.js 24 on.
+   */
   readonly #stores: { readonly key: PropertyKey; readonly store: unknown }[]
 
   constructor(resource: AsyncResource) {
@@ -244,7 +281,10 @@ class ReusableCopy {
   }
 
   static readonly #owners = new WeakMap<object, ReusableCopy>()
-  /** A storage that is first used later adds a property, and that assignment asks the prototype. */
+  /**
+   * A prototype that detects new stores. An `AsyncLocalStorage` that is first used later adds a
+   * property to the resource, and that assignment reaches this proxy's `set` trap.
+   */
   static readonly #watching: object = Object.create(
     new Proxy(AsyncResource.prototype, {
       set: (prototype, key, store, resource: object) => {
@@ -253,7 +293,7 @@ class ReusableCopy {
         return Reflect.set(prototype, key, store, resource)
       },
     }),
-    // Calls must not pass through the proxy.
+    // Copy the methods here, so that calling them bypasses the proxy.
     Object.getOwnPropertyDescriptors(AsyncResource.prototype),
   )
 

@@ -4,7 +4,7 @@ import { escapeIndented } from '../base/escape-text.ts'
 import type { Environment } from '../ports/environment.ts'
 import { runtime, runtimeScheduler } from './runtime.ts'
 
-/** Returns a uniform number in [0, 1), different in every run. */
+/** Returns an unseeded uniform number in [0, 1). */
 export function systemRandom(): number {
   return Math.random()
 }
@@ -14,13 +14,16 @@ export function systemDate(): Date {
   return new Date()
 }
 
-/** A `TestScheduler` in run mode counts from 0, decades before any wall clock. */
+/**
+ * If the RxJS clock differs from the wall clock by this much, time is virtual. A `TestScheduler` in
+ * run mode counts from 0, decades before the wall clock.
+ */
 const RUN_MODE_DIFFERENCE_MS = 86_400_000
 
 /**
- * The `asyncScheduler` with a clock that never goes back: `now()` is the number of milliseconds
- * since the process started. While a `TestScheduler` is in run mode it is its virtual time, as
- * `schedule` is: time is either real or virtual, never both.
+ * The `asyncScheduler` with a monotonic clock: `now()` returns the milliseconds since the process
+ * started. While a `TestScheduler` is in run mode, both `now()` and `schedule` use its virtual
+ * time, so real and virtual time never mix.
  */
 export const defaultScheduler: SchedulerLike = {
   now: () => {
@@ -35,7 +38,10 @@ export function hasRealTimers(): boolean {
   return setInterval === runtime.setInterval && asyncScheduler.now() >= runtime.startedAtMs
 }
 
-/** The environment of a node in production: its I/O goes on under fake timers of a test runner. */
+/**
+ * The production environment of a node. It uses real timers, so that I/O keeps working under a test
+ * runner's fake timers.
+ */
 export const systemEnvironment: Environment = {
   scheduler: runtimeScheduler,
   random: systemRandom,
@@ -49,7 +55,10 @@ export const systemEnvironment: Environment = {
   warn: (message) => process.emitWarning(escapeIndented(message), 'ClusterWarning'),
 }
 
-/** Runs `work` after a real delay, unless the process ends first. @returns cancels it */
+/**
+ * Runs `work` after a real delay, on a timer that does not keep the process alive.
+ * @returns a function that cancels the timer
+ */
 export function idleTimeout(work: () => void, delayMs: number): () => void {
   const timer = runtime.setTimeout(work, delayMs).unref()
   return () => runtime.clearTimeout(timer)

@@ -1,25 +1,39 @@
 /**
- * Warns of the calls and operators that were awaited, and that nobody has used since. Streams that
- * only observe, such as `listen` or `watch`, cause no warning.
+ * Warns about Observables and operators that were awaited, but then never subscribed to or used.
+ * Read-only streams, such as `listen` or `watch`, cause no warning.
  */
 import { simulation } from '../ports/stand-ins.ts'
 import { idleTimeout, systemEnvironment } from './system.ts'
 
 const PAGE = 'docs/how-to/async-code.md'
-/** Longer than the awaits between a middleware or a factory and its subscriber usually take. */
+/**
+ * How long an awaited call may stay unsubscribed before the warning. A middleware or an async
+ * factory usually passes it on much sooner.
+ */
 const GRACE_MS = 5_000
 const PLACES_MAX = 100
-/** Each suspect holds a stack. Beyond this many, a place gets only one. */
+/**
+ * Limits the memory for awaited calls that are being watched, since each holds a stack trace.
+ * Beyond this number, only one is watched per call site.
+ */
 const SUSPECTS_MAX = 100
-/** `firstValueFrom` would end these calls, and with them what they hold. */
+/**
+ * The calls that hold something for as long as they are subscribed. The warning must not suggest
+ * `firstValueFrom` for them, because it would unsubscribe.
+ */
 const HOLDING = new Set(
   `durableLog durableState handle onOneNode publish replyWith serve serveDashboard store.lease
   store.singleton track whileLeader`.split(/\s+/),
 )
-/** `firstValueFrom` would cancel the rest of their work. */
+/**
+ * The calls that emit several values. The warning suggests `lastValueFrom` for them, because
+ * `firstValueFrom` would cancel the rest of their work.
+ */
 const MANY_VALUED = new Set(['deliver', 'the pipe of store.withLock'])
 
-/** The stack at a read of `then`, whose first `depth` frames are the library's. */
+/**
+ * The stack trace of the code that awaited a call. Its first `depth` frames are inside the library.
+ */
 export interface Site {
   readonly error: Error
   readonly depth: number
@@ -28,27 +42,34 @@ export interface Site {
 interface Suspect {
   readonly name: string
   readonly site: Site
-  /** Undefined in a simulation, which refuses real timers. */
+  /** Cancels the timer of the warning. Undefined in a simulation, which forbids real timers. */
   readonly cancelTimer: (() => void) | undefined
   readonly crowdedPlace: string | undefined
 }
 
-/** The places that have caused their warning. */
+/** The call sites that have already caused a warning. */
 export const warnedCalls: Set<string> = new Set()
 const suspects = new Map<object, Suspect>()
-/** The places of the suspects beyond `SUSPECTS_MAX`. */
+/** The call sites of the calls that are watched beyond `SUSPECTS_MAX`. */
 const crowdedPlaces = new Set<string | undefined>()
 
-/** @param depth the library's frames between the reader and this function */
+/**
+ * Captures the stack trace of the code that is reading `then`.
+ * @param depth the number of library frames between that code and this function
+ */
 export function siteOfRead(depth: number): Site {
   return { error: new Error('awaited'), depth: depth + 1 }
 }
 
-/** Starts the time in which a call or an operator has to be used. Called from a trap's callback. */
+/**
+ * Starts the grace period within which an awaited call or operator must be used. It is called from
+ * the proxy trap that detects a read of `then`.
+ */
 export function suspectCall(call: object, name: string, given?: Site): void {
   if (warnedCalls.size >= PLACES_MAX || suspects.has(call)) return
   const site = given ?? siteOfRead(3)
-  // Reading a stack costs ten times as much as making it, so a few suspects do without.
+  // Format the stack trace only when many calls are watched, because that costs ten times as much
+  // as capturing it.
   const crowdedPlace = suspects.size < SUSPECTS_MAX ? undefined : placeOf(name, framesOf(site))
   if (crowdedPlace !== undefined) {
     if (warnedCalls.has(crowdedPlace) || crowdedPlaces.has(crowdedPlace)) return
@@ -71,13 +92,19 @@ export function excuseCall(call: object): void {
   if (suspects.size === 0) process.off('exit', warnAtExit)
 }
 
-/** Warns of the suspects of a simulation that has ended, or of all. */
+/**
+ * Warns now about the awaited but unused calls of a simulation that has ended. With `isOfAll`, it
+ * includes those outside simulations.
+ */
 export function warnOfAwaitedCalls(warn = systemEnvironment.warn, isOfAll = false): void {
   for (const [call, { cancelTimer }] of suspects)
     if (isOfAll || cancelTimer === undefined) judge(call, warn)
 }
 
-/** `emitWarning` needs another tick, which `process.exit` does not allow. */
+/**
+ * Emits the pending warnings synchronously at exit. `emitWarning` would wait for a tick, which
+ * never comes after `process.exit`.
+ */
 function warnAtExit(): void {
   const emit = (message: string): void =>
     void process.emit('warning', Object.assign(new Error(message), { name: 'ClusterWarning' }))
@@ -89,7 +116,8 @@ function judge(call: object, warn: ((message: string) => void) | undefined): voi
   excuseCall(call)
   const frames = framesOf(site)
   const place = placeOf(name, frames)
-  // A framework looks for `then` in whatever it is given, and may subscribe much later.
+  // Do not warn if a framework read `then`: frameworks check every value for it, and may subscribe
+  // much later.
   const isFramework = frames[0]?.includes('node_modules') === true
   if (isFramework || warnedCalls.has(place) || warnedCalls.size >= PLACES_MAX) return
   warnedCalls.add(place)
@@ -109,7 +137,10 @@ function adviceFor(name: string): string {
   return `use ${MANY_VALUED.has(name) ? 'lastValueFrom' : 'firstValueFrom'}(…) or subscribe()`
 }
 
-/** Returns the frames of the reader and its callers; none if a promise has read `then` by itself. */
+/**
+ * Returns the stack frames of the code that read `then`. The list is empty if the promise machinery
+ * read it with no user code on the stack.
+ */
 function framesOf({ error, depth }: Site): string[] {
   const frames = `${error.stack}`.split('\n').slice(1 + depth)
   return frames.filter((frame) => /:\d+/.test(frame) && !/[( ]node:/.test(frame))

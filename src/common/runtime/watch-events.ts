@@ -5,8 +5,8 @@ import type { NodeEvent } from '../model/node-event.ts'
 import { CHANNELS } from './diagnostics.ts'
 
 /**
- * Emits what `node.events` emits, without counting as its subscriber: a node throws some errors
- * only while the application does not listen. It never completes.
+ * Emits the same events as `node.events`, but does not count as a subscriber, because a node throws
+ * some errors only if the application is not subscribed. It never completes.
  */
 export function watchEvents(node: object): Observable<NodeEvent> {
   return new Observable((subscriber) => {
