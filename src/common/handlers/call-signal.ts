@@ -1,4 +1,7 @@
-/** The `signal` of a call: it cancels the call, and that of a handler also limits its timeout. */
+/**
+ * Implements the `signal` option of a call. Any signal cancels the call, and a handler's signal
+ * also caps the call's timeout at the handler's deadline.
+ */
 import { Observable, type ObservableInput, defer, share, takeUntil } from 'rxjs'
 import { type Rule, withMethods } from '../model/check-arguments.ts'
 import { ClusterError } from '../model/cluster-error.ts'
@@ -6,15 +9,21 @@ import { remainingMsOf } from './handler-context.ts'
 
 export const A_SIGNAL: Rule = withMethods('an AbortSignal', 'throwIfAborted')
 
-/** The calls of one signal share a listener, because Node.js warns of more than ten. */
+/**
+ * One shared Observable per signal that errors on abort. Calls share it because Node.js warns if a
+ * signal has more than ten listeners.
+ */
 const abortErrors = new WeakMap<AbortSignal, ObservableInput<never>>()
 
-/** Returns the timeout of an attempt that begins now. */
+/** Returns the timeout for an attempt that starts now, capped at the signal's deadline. */
 export function timeoutWithin(timeoutMs: number, signal: AbortSignal | undefined): number {
   return signal === undefined ? timeoutMs : Math.min(timeoutMs, remainingMsOf(signal) ?? Infinity)
 }
 
-/** Returns a call that errors with the reason of its signal, and is not sent once its time is over. */
+/**
+ * Makes a call error with the signal's reason when the signal aborts. If the signal's deadline has
+ * already passed, the call fails without being sent.
+ */
 export function untilAborted<T>(
   call: Observable<T>,
   signal: AbortSignal | undefined,

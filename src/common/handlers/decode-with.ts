@@ -8,7 +8,7 @@ import type { Rule } from '../model/check-arguments.ts'
 import type { AnySchema, DecodeResult, OutputOf, StandardSchema } from '../ports/schema.ts'
 import { systemEnvironment } from '../runtime/system.ts'
 
-/** More issues than this are counted, not listed. */
+/** The most issues to list in an error. The rest are only counted. */
 const ISSUES_MAX = 20
 
 /** A decoded value, or a list of reasons why the value does not match the schema. */
@@ -34,9 +34,9 @@ export const A_SCHEMA: Rule = anyOf(
 /**
  * Returns the function that decodes with a schema.
  *
- * @param where the function that the schema was passed to, and the argument, for messages
- * @throws ClusterError `INVALID_ARGUMENT` for anything but a schema, and for an asynchronous one.
- *   A schema that is asynchronous only for some values rejects those
+ * @param where the names of the public function and of its schema argument, for error messages
+ * @throws ClusterError `INVALID_ARGUMENT` if `schema` is not a schema, or is asynchronous. If it is
+ *   asynchronous only for some values, those values are rejected
  */
 export function decodeWith<S extends AnySchema>(
   [name, argument]: readonly [string, string],
@@ -47,7 +47,8 @@ export function decodeWith<S extends AnySchema>(
   const asynchronous =
     `${name}: ${argument}: expected a synchronous schema, got an asynchronous ` +
     `${standard?.vendor} schema: run asynchronous checks afterwards, in mergeMap`
-  // zod also returns a promise when a synchronous check throws, as many do for undefined.
+  // Detect an asynchronous schema by validating `undefined`. Skip zod, which also returns a promise
+  // when a synchronous check throws, as many do for `undefined`.
   if (standard !== undefined && standard.vendor !== 'zod') {
     if (decodeStandard(standard, undefined) === PROMISED)
       throw new ClusterError('INVALID_ARGUMENT', asynchronous)
@@ -58,7 +59,8 @@ export function decodeWith<S extends AnySchema>(
     hasWarned = true
   }
   const decode = (value: unknown): Raw => {
-    // First: zod has a method `decode` as well, which is another one; arktype is a function.
+    // Test for a Standard Schema first, because zod also has an unrelated `decode` method, and an
+    // arktype schema is also a function.
     if (standard !== undefined) return decodeStandard(standard, value, warn)
     return 'decode' in schema ? decodeEither(schema, value) : checkWith(schema as TypeGuard, value)
   }
@@ -99,7 +101,10 @@ function checkWith(guard: TypeGuard, value: unknown): Raw {
 
 const PROMISED: Raw = { left: 'msg: the schema threw, or is asynchronous' }
 
-/** @param onAsynchronous called later, if the schema proves to be asynchronous */
+/**
+ * Validates a value with a Standard Schema.
+ * @param onAsynchronous called later, if the schema turns out to be asynchronous
+ */
 function decodeStandard(
   standard: StandardSchema['~standard'],
   value: unknown,
@@ -126,7 +131,7 @@ function thrown(what: string, error: unknown): Raw {
 }
 
 function standardOf(schema: unknown): StandardSchema['~standard'] | undefined {
-  // A schema of arktype is a function.
+  // Accept functions too, because an arktype schema is a function.
   if ((typeof schema !== 'object' && typeof schema !== 'function') || schema === null) return
   const standard = (schema as Partial<StandardSchema>)['~standard']
   return typeof standard?.validate === 'function' ? standard : undefined

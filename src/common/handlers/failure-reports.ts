@@ -6,22 +6,27 @@ import { excuse, isDurableResult } from '../runtime/awaited-calls.ts'
 import { describeThrown, throwSiteOf } from '../ports/facilities/error-reports.ts'
 import { servicesBehind } from '../ports/node-services.ts'
 
-/** The functions of `replyWith` that have failed. */
+/** The `replyWith` handler functions that have already caused a warning. */
 const failedFunctions = new WeakSet<object>()
 
 /** A handler of `handle`, `serve` or `replyWith`. */
 export interface ReportedHandler {
   readonly mailbox: object
-  /** That of its definition. */
+  /** The name of the handler's definition. */
   readonly name?: string | undefined
-  /** Identifies a handler without a name. */
+  /** The handler function, which identifies a handler that has no name. */
   readonly project?: object | undefined
   readonly failed?: unknown
-  /** Whether a meter counts its calls, and tells the log of their errors. */
+  /**
+   * Whether the handler's calls are counted in the call metrics, which then also log their errors.
+   */
   readonly hasMeter: boolean
 }
 
-/** Returns whether a handler's error is a bug: it has no code, or comes from Node.js itself. */
+/**
+ * Returns whether a handler's error looks like a bug, because it has no `code` or comes from
+ * Node.js itself.
+ */
 export function isBug(error: unknown): boolean {
   const code = textProperty(error, 'code') ?? 'HANDLER_FAILED'
   return (
@@ -31,7 +36,10 @@ export function isBug(error: unknown): boolean {
   )
 }
 
-/** Shows the stack of a bug at its provider, since no stack reaches the caller. */
+/**
+ * Logs or warns of a bug in a handler on the node that ran it, because the stack trace is not sent
+ * to the caller.
+ */
 export function reportHandlerFailure(handler: ReportedHandler, error: unknown): void {
   const { mailbox, name, project, failed, hasMeter } = handler
   const services = servicesBehind(mailbox)
@@ -47,23 +55,28 @@ export function reportHandlerFailure(handler: ReportedHandler, error: unknown): 
   }
   const what = name === undefined ? 'a handler of replyWith' : `the handler of "${name}"`
   const advice = 'to see its further failures, call logTo or pass a `failed` sink'
-  // Within `boundedMergeMap`, each request has a `replyWith` and a function of its own.
+  // Identify an unnamed handler by where it threw, because inside `boundedMergeMap` each request
+  // creates a new handler function.
   errors.warnOnce(
     `handler ${name ?? throwSiteOf(error)}`,
     `${what} has failed (${advice}): ${describeThrown(error)}`,
   )
 }
 
-/** Lets `health` name a stream that an error has ended. Its subscriber gets the error. */
+/**
+ * An operator that records a stream's error, so that `health` can report the failed stream. The
+ * error still reaches the subscriber.
+ */
 export function countFailure<T>(mailbox: object, name: string): MonoTypeOperatorFunction<T> {
   const tallies = servicesBehind(mailbox)?.tallies
   return tallies ? tap({ error: (error) => tallies.addStreamFailure(name, error) }) : identity
 }
 
 /**
- * Warns if the promise of a job has resolved with work that goes on, or has yet to start.
+ * Warns if an async job has resolved with an Observable, a Subscription or a timer. The job is then
+ * over, although its author meant that work to go on.
  *
- * @param job names it in a sentence
+ * @param job a phrase that names the job in the warning
  */
 export function checkJobResult(mailbox: object, job: string, result: unknown): void {
   if (!isObject(result) || isDurableResult(result)) return

@@ -1,33 +1,36 @@
-/** The context of one call of a handler. */
+/** The context object that a handler receives with each call. */
 import type { Environment } from '../ports/environment.ts'
 import type { HandlerContext } from '../ports/flow-port.ts'
 
 const contexts = new WeakMap<AbortSignal, CallContext>()
 let lastOrder = 0
 
-/** Returns the `order` of the latest call of a handler, a job or the function of an `update`. */
+/** Returns the sequence number of the most recently started handler, job or `update` callback. */
 export function latestCallOrder(): number {
   return lastOrder
 }
 
-/** Returns the `order` of a call that begins now. */
+/** Returns a new sequence number for a call that starts now. */
 export function nextCallOrder(): number {
   return ++lastOrder
 }
 
-/** Returns the time that is left to the handler whose signal this is, if it has a deadline. */
+/** Given a handler's signal, returns the time left until that handler's deadline, if it has one. */
 export function remainingMsOf(signal: AbortSignal): number | undefined {
   return contexts.get(signal)?.remainingMs
 }
 
-/** Returns the context of the handler whose signal this is, if it has a deadline. */
+/** Given a handler's signal, returns that handler's context, if it has a deadline. */
 export function contextOf(signal: AbortSignal): CallContext | undefined {
   return contexts.get(signal)
 }
 
-/** Creates the signal lazily: it costs more than a small request, and few handlers read it. */
+/**
+ * The context of one handler call. Its `signal` is created lazily, because it costs more than a
+ * small request, and few handlers read it.
+ */
 export class CallContext implements HandlerContext {
-  /** Whether the handler has its result, or its caller has left. */
+  /** Whether the call has ended, because the handler has its result or the caller has gone. */
   hasEnded = false
   #onEnded: ((wasLeft: boolean) => void)[] | undefined
   #controller: AbortController | undefined
@@ -36,7 +39,7 @@ export class CallContext implements HandlerContext {
   #deadlineMs = 0
   readonly #order = nextCallOrder()
 
-  /** Grows from call to call, in this process. */
+  /** The call's sequence number, which increases with each call in this process. */
   get order(): number {
     return this.#order
   }

@@ -1,22 +1,25 @@
-/** The rules of mailboxes as arguments. They allocate nothing: a request checks its mailbox. */
+/**
+ * Validation rules for mailbox arguments. They allocate nothing, because every request checks its
+ * mailbox.
+ */
 import type { Rule } from '../model/check-arguments.ts'
 
 type Parts = Readonly<Partial<Record<'inbox' | 'outbox' | 'peers' | 'links' | 'deliver', unknown>>>
 
-/** Accepts mailboxes that replies can be sent with. */
+/** Accepts a mailbox that can send replies. */
 export const A_REPLYING_MAILBOX: Rule = {
   expected: 'a node, or a mailbox with an outbox',
   accepts: (value) => hasMethod((value as Parts | null | undefined)?.outbox, 'next'),
 }
 
-/** Accepts mailboxes that requests can be received and replied to with. */
+/** Accepts a mailbox that can receive requests and send replies. */
 export const A_HANDLING_MAILBOX: Rule = {
   expected: 'a node, or a mailbox with inbox and outbox',
   accepts: (value) =>
     A_REPLYING_MAILBOX.accepts(value) && hasMethod((value as Parts).inbox, 'subscribe'),
 }
 
-/** Accepts mailboxes that requests can be sent with. */
+/** Accepts a mailbox that can send requests. */
 export const A_REQUESTING_MAILBOX: Rule = {
   expected: 'a node, or a mailbox with inbox, peers, links and deliver',
   accepts: (value) => {
@@ -26,14 +29,17 @@ export const A_REQUESTING_MAILBOX: Rule = {
   advice: (value) => missingParts(value, ['inbox', 'peers', 'links', 'deliver']),
 }
 
-/** Accepts mailboxes that have everything. */
+/** Accepts a mailbox that can both send requests and reply to them. */
 export const A_MAILBOX: Rule = {
   expected: 'a node, or a mailbox with inbox, outbox, peers, links and deliver',
   accepts: (value) => A_REPLYING_MAILBOX.accepts(value) && A_REQUESTING_MAILBOX.accepts(value),
   advice: (value) => missingParts(value, ['inbox', 'outbox', 'peers', 'links', 'deliver']),
 }
 
-/** Names what a mailbox lacks, unless the value is no mailbox at all. */
+/**
+ * Returns an error suffix that lists the missing parts of a mailbox. It is empty if none or all of
+ * them are missing.
+ */
 function missingParts(value: unknown, parts: readonly (keyof Parts)[]): string {
   const missing = parts.filter((part) => (Object(value) as Parts)[part] === undefined)
   if (missing.length === 0 || missing.length === parts.length) return ''

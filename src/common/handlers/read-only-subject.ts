@@ -1,4 +1,4 @@
-/** A view of a BehaviorSubject that can be read and subscribed to, and nothing else. */
+/** A read-only view of a `BehaviorSubject`. */
 import { type BehaviorSubject, Observable, type Subscription } from 'rxjs'
 import {
   SUBSCRIBE_BARE,
@@ -6,7 +6,9 @@ import {
   subscribeBare,
 } from '../runtime/subscriber-context.ts'
 
-/** Emits the current value and all later ones, and has the current `value`. */
+/**
+ * Emits the current value and all later ones, and exposes the current `value`, but has no `next`.
+ */
 export class ReadOnlySubject<T> extends Observable<T> {
   readonly #subject: BehaviorSubject<T>
 

@@ -1,10 +1,13 @@
-/** The failures of handlers, as their own node sees them. */
+/** Errors and types that describe a handler's failure on the serving node. */
 import type { Envelope } from '../model/envelope.ts'
 
-/** Not a code: a handler that has run may throw any code. */
+/**
+ * The errors marked by `refusal`. An error code could not mark them, because a handler that has run
+ * may throw any code.
+ */
 const REFUSALS = new WeakSet<object>()
 
-/** Marks an error as the reason why a handler has not run. */
+/** Marks an error as a refusal, which means that the handler did not run. */
 export function refusal(error: Error): Error {
   REFUSALS.add(error)
   return error

@@ -25,31 +25,43 @@ import { nextCallOrder } from './handler-context.ts'
 
 export const STOP_ADVICE = 'make the job stop when its signal is aborted'
 
-/** The runs that were aborted and have not settled, by their node's list and their key. */
+/**
+ * The job runs that were aborted but have not finished yet, keyed by their node's `RunningWork` and
+ * then by `Job.key`.
+ */
 const STOPPING = new WeakMap<RunningWork, Map<string, Set<Subscription>>>()
 
 /** One run of a job. */
 export interface Job<T> {
   readonly mailbox: object
   readonly work: RunningWork
-  /** Runs with equal keys succeed each other. */
+  /** Identifies the job. A run starts only after aborted runs with the same key have finished. */
   readonly key: string
-  /** Names it in a sentence, such as `the job "mail"`. */
+  /** A phrase that names the job in messages, such as `the job "mail"`. */
   readonly what: string
-  /** Whether it has begun during the close. */
+  /** Whether the run started while the node was already closing. */
   readonly isLate?: boolean
-  /** Whether its promise may resolve with anything, because that is a result for the caller. */
+  /**
+   * Whether the job's promise resolves with a result for the caller. If so, no value causes a
+   * warning.
+   */
   readonly hasResult?: boolean
-  /** What follows if a close gives up on it, and what to do, as the rest of a sentence. */
+  /**
+   * The end of the warning for a close that times out on this job. It states the consequence, and
+   * what to do.
+   */
   readonly ifAbandoned: string
   readonly warn: ((message: string) => void) | undefined
   start(signal: AbortSignal): ObservableInput<T>
-  /** Called once, when it has been stopped and its promise has settled. */
+  /** Called once, when the run has been stopped and its promise has settled. */
   onEnded(hasFailed: boolean): void
   onAbandoned?(): void
 }
 
-/** Returns a list for a store or a replica, within that of its node if it has one. */
+/**
+ * Creates the `RunningWork` of a store or a replica, nested in its node's if the mailbox belongs to
+ * a node.
+ */
 export function workWithin(mailbox: object, scheduler = defaultScheduler): RunningWork {
   const parent = servicesBehind(mailbox)?.work
   const timeoutMs = parent?.limit.timeoutMs ?? DEFAULT_LIMITS.closeTimeoutMs
@@ -57,8 +69,8 @@ export function workWithin(mailbox: object, scheduler = defaultScheduler): Runni
 }
 
 /**
- * Runs a job until `run` is unsubscribed, which aborts its signal. The observer hears nothing after
- * that. The job starts once its predecessors on this node have settled, and a close waits for it.
+ * Runs a job until `run` is unsubscribed, which aborts the job's signal and silences the observer.
+ * The job starts once its previous runs on this node have finished, and `close` waits for it.
  */
 export function runJob<T>(job: Job<T>, run: Subscription, observer: Observer<T>): void {
   const { mailbox, work, what, warn } = job
@@ -74,7 +86,8 @@ export function runJob<T>(job: Job<T>, run: Subscription, observer: Observer<T>)
     },
   })
   let hasFailed = false
-  // The job may unsubscribe, or close its node, before it returns its promise.
+  // Whether the job's promise is unsettled. It is set before the job starts, because the job may
+  // unsubscribe, or close its node, before it returns the promise.
   let isPending = false
   const ended = new Subscription(() => job.onEnded(hasFailed))
   ended.add(listed)
@@ -129,7 +142,9 @@ export function runJob<T>(job: Job<T>, run: Subscription, observer: Observer<T>)
   run.add(() => isPending || ended.unsubscribe())
 }
 
-/** Such an error only passes the abort on, as that of a nested `withLock` does. */
+/**
+ * Returns whether an error merely propagates the abort, as the error of a nested `withLock` does.
+ */
 function isAbort(error: unknown): boolean {
   const cause = isClusterError(error, 'CLOSED') ? error.cause : error
   return textProperty(cause, 'name') === 'AbortError'
@@ -152,7 +167,10 @@ function listAsStopping({ work, key }: Job<unknown>, ended: Subscription): void 
   ended.add(() => runs.delete(ended) && runs.size === 0 && byKey.delete(key))
 }
 
-/** Returns undefined if there are none. A run that ignores its signal is waited for only once. */
+/**
+ * Returns an Observable that emits when the job's aborted runs have finished, or undefined if there
+ * are none. A run that ignores its signal is waited for only once, until the timeout.
+ */
 function untilPredecessorsEnd(job: Job<unknown>): Observable<unknown> | undefined {
   const { work, key, what, warn } = job
   const runs = STOPPING.get(work.parent ?? work)?.get(key)

@@ -1,4 +1,4 @@
-/** The rules of arguments that operators share with streams. */
+/** Argument validation rules that operators and streams share. */
 import type { EnvelopeHeaders } from '../model/envelope.ts'
 import { type Rule, anyOf, oneOf, withMethods } from '../model/check-arguments.ts'
 import type { OneOf } from '../ports/flow-port.ts'
@@ -18,7 +18,7 @@ export const SOME_HEADERS: Rule = {
 
 const PAUSABLE = withMethods('a node', 'pause')
 
-/** Accepts what a full buffer may do. */
+/** Accepts the values of the `overflow` option. */
 export const AN_OVERFLOW: Rule = anyOf(oneOf('drop-oldest', 'drop-newest', 'error'), {
   expected: '{ pause: node }',
   accepts: (value) =>
@@ -32,16 +32,19 @@ export const AN_OVERFLOW: Rule = anyOf(oneOf('drop-oldest', 'drop-newest', 'erro
       : ': this mailbox cannot pause, so pass the node or the channel that it wraps',
 })
 
-/** Returns a copy of what the check of headers reads: no symbols, and no undefined values. */
+/**
+ * Copies headers without symbol keys and `undefined` values, which is exactly what their validation
+ * looks at.
+ */
 export function plainHeaders(headers: EnvelopeHeaders | undefined): EnvelopeHeaders | undefined {
   if (headers === undefined) return undefined
   return Object.fromEntries(Object.entries(headers).filter(([, text]) => text !== undefined))
 }
 
-/** A name, a key or a subject, in UTF-8. */
+/** The maximum length of a name, a key or a subject, in UTF-8 bytes. */
 export const TEXT_BYTES_MAX = 255
 
-/** Accepts names and keys. */
+/** Accepts a well-formed string of 1 to 255 bytes, for use as a name or a key. */
 export const A_TEXT: Rule = {
   expected: `a string of 1 to ${TEXT_BYTES_MAX} bytes`,
   accepts: (value) =>

@@ -1,4 +1,7 @@
-/** Sinks of operators, for values that are not part of the result. */
+/**
+ * Sinks: the callbacks or observers to which an operator passes values that are not part of its
+ * result, such as rejected messages.
+ */
 import type { Observer } from 'rxjs'
 
 /**
@@ -13,7 +16,10 @@ export function emitTo<T>(sink: Sink<T> | undefined, value: T): void {
   else sink?.next(value)
 }
 
-/** Passes a value to a sink outside an operator. If the sink throws, the subscriber errors. */
+/**
+ * Like `emitTo`, but if the sink throws, the error goes to `subscriber`. Use it where no RxJS
+ * operator would catch the error.
+ */
 export function emitOrFail<T>(
   subscriber: Pick<Observer<never>, 'error'>,
   sink: Sink<T> | undefined,

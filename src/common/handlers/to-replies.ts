@@ -11,8 +11,9 @@ import { isBareObservable } from '../runtime/observable-fields.ts'
  * single reply even though it is iterable, as is any value that is not an `ObservableInput`.
  * `undefined` produces no reply.
  *
- * @typeParam Later the Observable that a promise resolves with. It gives the replies, unless it has
- *   data of its own. `Observable<unknown>` stands for a promise of anything else
+ * @typeParam Later the Observable that the handler's promise resolves with. Its values are the
+ *   replies, unless it has data fields of its own. `Observable<unknown>` means that the promise
+ *   resolves with something else
  */
 export type ReplyOf<Result, Later = never> = [Later] extends [never]
   ? Exclude<
@@ -32,13 +33,13 @@ export type ReplyOf<Result, Later = never> = [Later] extends [never]
             : Key
         }[Exclude<
           keyof Later,
-          // The named keys are those of `Receipts` and `RetainedMap`.
+          // Ignore the keys that the library's own Observables add (`Receipts` and `RetainedMap`).
           keyof BehaviorSubject<unknown> | 'msgId' | 'values' | 'rejected' | 'unreached' | symbol
         >] extends never
       ? ReplyOf<Later | Exclude<Result, PromiseLike<unknown>>>
       : ReplyOf<Result>
 
-/** Returns the values of a result, of which `undefined` may be one. */
+/** Converts a handler's result to an Observable of its values, which may include `undefined`. */
 export function toReplies<Result>(result: Result): Observable<ReplyOf<Result>> {
   if (isThenable(result)) return promisedReplies(result, toReplies) as Observable<ReplyOf<Result>>
   const replies = (isInput(result) ? from(result) : of(result)) as Observable<ReplyOf<Result>>
@@ -48,8 +49,8 @@ export function toReplies<Result>(result: Result): Observable<ReplyOf<Result>> {
 /**
  * Emits the value of a handler's promise, or the values of the Observable that it resolves with.
  *
- * @param follow reads an Observable as if the handler had returned it directly
- * @param hold keeps the slot of the call until its result is called
+ * @param follow converts a resolved Observable as if the handler had returned it directly
+ * @param hold reserves the call's concurrency slot, and returns a function that releases it
  */
 export function promisedReplies(
   promise: PromiseLike<unknown>,
@@ -71,7 +72,8 @@ export function promisedReplies(
       settled?.()
     }
     try {
-      // Without a promise of our own, which a simulation would refuse.
+      // Use the callbacks of `then` instead of `await` or a new promise, which a simulation would
+      // forbid.
       void promise.then(resolved, rejected)
     } catch (error) {
       rejected(error)
@@ -79,25 +81,33 @@ export function promisedReplies(
   })
 }
 
-/** A call that can be awaited, such as `withLock`, is read as the Observable that it also is. */
+/**
+ * Returns whether a result is a promise. An awaitable Observable, such as that of `withLock`, is
+ * treated as an Observable instead.
+ */
 function isThenable(result: unknown): result is PromiseLike<unknown> {
   return isObject(result) && !('subscribe' in result) && typeof result['then'] === 'function'
 }
 
-/** A Node.js stream's iterator closes it only after the next chunk, which may never come. */
+/**
+ * Returns whether a result is a Node.js stream. Such a stream must be destroyed explicitly, because
+ * its iterator closes it only after the next chunk, which may never come.
+ */
 export function isNodeStream(result: unknown): result is { destroy(): void } {
   const { destroy, read } = (result ?? {}) as Partial<Record<'destroy' | 'read', unknown>>
   return typeof destroy === 'function' && typeof read === 'function'
 }
 
 /**
- * Returns whether a handler's result stands for its replies, instead of being one. That is what RxJS
- * takes: streams, also of other versions of it, promises, iterables and readers.
+ * Returns whether a handler's result is a source of replies, rather than a single reply. Sources
+ * are what RxJS's `from` accepts: Observables (also of other RxJS versions), promises, iterables
+ * and readable streams.
  */
 export function isInput(result: unknown): result is ObservableInput<unknown> {
   if (typeof result === 'function') return true
   if (typeof result !== 'object' || result === null || ArrayBuffer.isView(result)) return false
-  // Every reply passes here, and fixed keys are quicker to look up than those of a loop.
+  // Spell out the keys, because this runs for every reply, and constant keys are faster to look up
+  // than keys from a loop.
   const methods = result as Record<symbol | string, unknown>
   const hasMethod =
     typeof methods[Symbol.iterator] === 'function' ||

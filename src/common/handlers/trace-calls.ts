@@ -9,23 +9,25 @@ import { rawMailboxOf } from './raw-mailbox.ts'
 import { checkArgument } from '../model/check-arguments.ts'
 import { SOME_HEADERS, plainHeaders } from './service-rules.ts'
 
-/** Makes one call, which ends with its subscriber. */
+/** Starts one call, which is cancelled when `subscriber` unsubscribes. */
 export type StartCall<T> = (
   subscriber: Subscriber<T>,
   headers: EnvelopeHeaders | undefined,
   fail?: FailOperation,
 ) => void
 
-/** The traced calls to `oneOf`, by their subscribers. */
+/** The tracing message of each traced call to `oneOf`, keyed by the call's subscriber. */
 const operations = new WeakMap<object, OperationMessage<object>>()
 
-/** Notes which provider the call of a subscriber is sent to, if that call is traced. */
+/** Records the chosen provider in the trace of a subscriber's call, if that call is traced. */
 export function traceProvider(subscriber: object, pid: Pid): void {
   const message = OPERATIONS.request.hasSubscribers ? operations.get(subscriber) : undefined
   if (message !== undefined) message.provider = pid
 }
 
-/** Publishes each subscription on the diagnostics channel of requests, which may add headers. */
+/**
+ * Traces each subscription on the `request` diagnostics channel, whose subscribers may add headers.
+ */
 export function traceCall<T>(
   mailbox: object,
   {
@@ -57,8 +59,8 @@ export function traceCall<T>(
 }
 
 /**
- * Headers may have changed since the call checked them, and their packet is encoded in a later task,
- * where no caller could get the error.
+ * Copies and revalidates the headers. They may have changed since the call first checked them, and
+ * they are encoded in a later task, where an error could not reach the caller.
  */
 function checkedCopy(
   call: string,
@@ -69,7 +71,10 @@ function checkedCopy(
   return copy
 }
 
-/** Runs a handler at subscription, within the trace of its envelope. */
+/**
+ * Returns an Observable that runs a handler on subscription, and traces it as the handling of
+ * `envelope`.
+ */
 export function traceHandler<T>(
   mailbox: object,
   envelope: Envelope,

@@ -1,30 +1,36 @@
-/** Takes over the memory that an envelope hands over, as `postMessage` does. */
+/**
+ * Implements an envelope's `transfer` list, which moves buffers instead of copying them, as
+ * `postMessage` does.
+ */
 import { BINARIES_MAX, SEPARATE_PART_BYTES } from '../codec/bytes/parts.ts'
 import type { BinaryTaker, SeparateBinaries } from '../ports/codec.ts'
 import { describeValue } from '../base/describe-value.ts'
 import { isDetached } from '../base/is-detached.ts'
 import { noteLargeBuffer } from '../base/large-buffers.ts'
 
-/** Memory that cannot be handed over is not tried again: a failure may cost a copy of all of it. */
+/**
+ * The buffers that could not be detached. They are not tried again, because a failed attempt may
+ * copy the whole buffer.
+ */
 const undetachable = new WeakSet<ArrayBufferLike>()
 
 /**
- * The buffers of one envelope. They are detached once the envelope is known to be valid: the sender
- * keeps what was not sent.
+ * The buffers in one envelope's `transfer` list. They are detached only once the envelope is known
+ * to be valid, so that the sender keeps them if it is refused.
  */
 export class Transfer implements BinaryTaker {
   readonly #buffers: readonly ArrayBufferLike[]
   readonly #found = new Set<ArrayBufferLike>()
   readonly #views: Uint8Array[] = []
   readonly #offsets: number[] = []
-  /** The bytes of the message that are not in its encoded form. */
+  /** The total size of the binary data that is sent separately from the encoded message. */
   bytes = 0
 
   private constructor(buffers: readonly ArrayBufferLike[]) {
     this.#buffers = buffers
   }
 
-  /** Returns the transfer of a list that an application gave, or the problem of it as a text. */
+  /** Validates an application's `transfer` list. Returns a `Transfer`, or an error message. */
   static of(list: unknown): Transfer | string {
     if (!Array.isArray(list)) {
       return `transfer: expected an array of ArrayBuffers, got ${describeValue(list)}`
@@ -37,7 +43,10 @@ export class Transfer implements BinaryTaker {
     return new Transfer(buffers as readonly ArrayBufferLike[])
   }
 
-  /** Small contents are encoded: a part of its own costs more than to copy them. */
+  /**
+   * Takes a view of a listed buffer to send separately. A small view is left to the encoder,
+   * because copying it is cheaper than a separate part.
+   */
   take(bytes: Uint8Array, length: number, offset: number): boolean {
     const { buffer, byteOffset } = bytes
     if (!this.#buffers.includes(buffer)) return false
@@ -49,7 +58,7 @@ export class Transfer implements BinaryTaker {
     return true
   }
 
-  /** Returns the problem of a buffer that the message does not contain, as a text. */
+  /** Returns an error message if a listed buffer is not used by the message. */
   unusedProblem(): string | undefined {
     const index = this.#buffers.findIndex((buffer) => !this.#found.has(buffer))
     if (index < 0) return undefined
@@ -60,12 +69,13 @@ export class Transfer implements BinaryTaker {
   /**
    * Detaches the buffers, and copies what cannot be detached.
    *
-   * @returns the taken contents, if any, and how many buffers are still attached
+   * @returns the binary data to send separately, if any, and the number of buffers that could not
+   *   be detached
    */
   complete(): { readonly binaries: SeparateBinaries | undefined; readonly copied: number } {
     const taken = new Map<ArrayBufferLike, ArrayBuffer>()
     let copied = 0
-    // The views of a detached buffer have length 0.
+    // Save the ranges first, because the views of a detached buffer have length 0.
     const ranges = this.#views.map(({ buffer, byteOffset, length }) => {
       return { buffer, byteOffset, length }
     })
@@ -87,10 +97,12 @@ export class Transfer implements BinaryTaker {
 }
 
 /**
- * Returns the memory of a buffer and detaches it, or returns a copy; undefined if neither works.
+ * Detaches a buffer and returns its memory, or else returns a copy. Returns undefined if neither
+ * works.
  *
- * Not `ArrayBuffer.prototype.transfer`: it also detaches the pool that small Buffers share. Node 20
- * copies what cannot be detached; later versions throw.
+ * It avoids `ArrayBuffer.prototype.transfer`, which would also detach the pool that small Buffers
+ * share. For a buffer that cannot be detached, `structuredClone` copies on Node.js 20, and throws
+ * on later versions.
  */
 function takeMemory(buffer: ArrayBufferLike): ArrayBuffer | undefined {
   if (undetachable.has(buffer)) return undefined
@@ -98,7 +110,8 @@ function takeMemory(buffer: ArrayBufferLike): ArrayBuffer | undefined {
   try {
     memory = structuredClone(buffer as ArrayBuffer, { transfer: [buffer as ArrayBuffer] })
   } catch {
-    // Shared memory, or a later version of Node.
+    // The buffer is shared memory, or cannot be detached and Node.js is newer than 20. The caller
+    // copies it.
   }
   if (buffer.byteLength > 0) undetachable.add(buffer)
   return memory
@@ -115,7 +128,7 @@ function bufferProblem(buffer: unknown, first: number, index: number): string | 
     : undefined
 }
 
-/** Also for buffers of another realm. */
+/** Returns whether a value is an `ArrayBuffer` or a `SharedArrayBuffer`, from any realm. */
 function isBuffer(value: unknown): value is ArrayBufferLike {
   const tag = Object.prototype.toString.call(value)
   return tag === '[object ArrayBuffer]' || tag === '[object SharedArrayBuffer]'
