@@ -1,12 +1,15 @@
-/** Former names of properties: accepted in arguments, and readable on results. */
+/**
+ * Backward compatibility for renamed properties: the old names are accepted in arguments, and can
+ * be read on results.
+ */
 import { DEFAULT_LIMITS } from '../model/limits.ts'
 
 /** Maps former names to current ones. */
 type Names = Readonly<Record<string, string>>
 
 /**
- * The type of an optional former property. Programs of one release read it without a check, and
- * those of the next build the object without it; only `any` lets both compile.
+ * The type of a deprecated optional property. It must be `any`, because programs for one release
+ * read the property without a check, and programs for the next build the object without it.
  */
 // oxlint-disable-next-line typescript/no-explicit-any
 export type FormerValue = any
@@ -20,14 +23,14 @@ export interface FormerLimits {
   readonly record?: number | undefined
 }
 
-/** Whether an argument that is not validated yet has a property. */
+/** Returns whether an unvalidated argument is an object with this property. */
 export function has<Key extends string>(value: unknown, key: Key): value is Record<Key, unknown> {
   return typeof value === 'object' && value !== null && key in value
 }
 
 /**
- * Renames former keys. A key whose current name is also set, to other than its default, stays for
- * validation to refuse.
+ * Renames deprecated option keys to their current names. If the current key is also set to a
+ * non-default value, the old key is kept, so that validation rejects it.
  */
 export function renamed<T>(options: T, names: Names, defaults: object = {}): T {
   let result = options as Readonly<Record<string, unknown>>
@@ -46,7 +49,10 @@ export function currentLimits<T>(options: T): T {
   return renamed(options, LIMIT_NAMES, DEFAULT_LIMITS)
 }
 
-/** Adds former names to a result. They are not enumerable, so JSON and comparisons ignore them. */
+/**
+ * Adds deprecated aliases to a result's properties. They are not enumerable, so JSON and
+ * comparisons ignore them.
+ */
 export function aliased<T extends object, const N extends Record<string, keyof T>>(
   result: T,
   names: N,

@@ -1,4 +1,7 @@
-/** Former arguments of `createNode`, `openNode` and `memoryTransport`, and the former pause. */
+/**
+ * Backward compatibility for the old arguments of `createNode`, `openNode` and `memoryTransport`,
+ * and for the old result of `pause`.
+ */
 import { Subscription } from 'rxjs'
 import type { Envelope, MsgId } from '../model/envelope.ts'
 import { DEFAULT_LIMITS, type LimitOptions } from '../model/limits.ts'
@@ -90,12 +93,14 @@ export function formerBudget(transport: Transport, links: number): DescriptorBud
   return room && { needed: room.need, available: room.have, limit: room.limit }
 }
 
-/** Lets a transport call `gone` in place of `disconnected`. */
+/**
+ * Adds `gone`, the deprecated name of `disconnected`, so that an old transport can still call it.
+ */
 export function withGone(handler: BindingHandler): BindingHandler {
   return Object.assign(handler, { gone: handler.disconnected })
 }
 
-/** Accepts a handler that has `gone` in place of `disconnected`. */
+/** Adapts an old handler that implements `gone` instead of `disconnected`. */
 export function currentHandler(handler: BindingHandler): BindingHandler {
   if (!has(handler, 'gone') || handler.disconnected !== undefined) return handler
   return {
@@ -127,7 +132,7 @@ export interface FormerResume {
   (): void
 }
 
-/** Creates a Subscription that is also a function, which unsubscribes. */
+/** Creates a Subscription that can also be called as a function to unsubscribe. */
 export function callableSubscription(teardown: () => void): Subscription & FormerResume {
   const { apply, bind, call } = Function.prototype
   const subscription: Subscription & FormerResume = Object.assign(

@@ -1,4 +1,4 @@
-/** Former positional arguments of operators that kept their names. */
+/** Backward compatibility for the old positional arguments of operators. */
 import type { SchedulerLike } from 'rxjs'
 import type { Random } from '../base/seeded-random.ts'
 import { has } from './names.ts'

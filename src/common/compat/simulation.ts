@@ -1,4 +1,4 @@
-/** Former names in the options and results of simulations. */
+/** Backward compatibility for the old names in the options and results of simulations. */
 import type { Pid } from '../model/pid.ts'
 import { type FormerValue, currentLimits, has, renamed } from './names.ts'
 
