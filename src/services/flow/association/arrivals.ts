@@ -1,20 +1,23 @@
-/** Keeps the order of one peer's messages while subscribers are served over several turns. */
+/** Handles one peer's messages in order, even if emitting them takes several event loop turns. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { TimeSlicer } from '../time-slicer.ts'
 import type { Message } from './packet.ts'
 
-/** Subscribers that are further behind have a backlog, which the other messages pass. */
+/** The longest that a message waits for earlier ones to be emitted. It then overtakes them. */
 export const WAIT_MS_MAX = 150
 
-/** What handles the messages. */
+/** The callbacks and the time slicer that `Arrivals` uses to handle messages. */
 export interface ArrivalHost {
   readonly slicer: TimeSlicer
-  /** See `Emitter.catchUp`. */
+  /**
+   * Emits the messages that must precede `message`. Returns when the oldest one still pending
+   * arrived, or Infinity if none is.
+   */
   catchUp(message: Message): number
   handle(message: Message): void
 }
 
-/** A call waits here until the topic messages and presence changes in front of it are emitted. */
+/** Delays an incoming call until earlier topic messages and presence changes have been emitted. */
 export class Arrivals {
   readonly #host: ArrivalHost
   readonly #waiting = new RingQueue<{ readonly message: Message; readonly atMs: number }>()
@@ -31,7 +34,7 @@ export class Arrivals {
     if (isFirst) slicer.defer(this.#resume)
   }
 
-  /** Removes the messages that wait, because their association ends. */
+  /** Removes and returns the waiting messages. Called when their association ends. */
   drain(): readonly Message[] {
     return this.#waiting.drain().map(({ message }) => message)
   }

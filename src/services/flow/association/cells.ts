@@ -1,40 +1,45 @@
-/** Cells: encoded values behind their length, so that they are queued and packed as bytes. */
+/** A cell is an encoded value with a length prefix. Values are queued and packed as cells. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { messagePack } from '../../../common/codec/message-pack.ts'
 import { type Codec, type EncodedMessage, NotEncodableError } from '../../../common/ports/codec.ts'
 import type { MessageLimits } from '../../../common/ports/flow-port.ts'
 
-/** The length of a cell is a big-endian u32. */
+/** The size of a cell's length prefix, a big-endian u32. */
 export const LENGTH_BYTES = 4
-/** Room for a subject and headers beside a value at the limit. */
+/**
+ * Added to `maxMessageValues`, so that a value at the limit can still have a subject and headers.
+ */
 const EXTRA_VALUES = 80
-/** From this size on, the codec gives a value memory of its own. */
+/** The size from which the codec allocates a separate buffer for a value. */
 const LARGE_BYTES = 32 * 1024
-/** More than a packet has: a peer must not cause millions of objects with one envelope. */
+/**
+ * The most cells to parse from one range, so that a peer cannot force millions of allocations. A
+ * valid packet has fewer.
+ */
 const CELLS_MAX = 512
 const CHUNK_BYTES_MIN = 256
 const ONE_CELL: Room = { count: 1, bytes: 0 }
 
-/** A range of bytes: one cell with its length, or several. */
+/** A byte range that holds one or more cells, including their length prefixes. */
 export interface Bytes {
   readonly memory: Uint8Array
   readonly start: number
   readonly end: number
 }
 
-/** How much may be added to something. The last cell may exceed the bytes. */
+/** The remaining capacity, in cells and in bytes. The last cell added may exceed `bytes`. */
 export interface Room {
   readonly count: number
   readonly bytes: number
 }
 
-/** Why a value cannot travel. */
+/** Why a value cannot be sent. */
 export interface Unsendable {
   readonly reason: 'not-encodable' | 'too-complex' | 'too-large'
   readonly detail: string
 }
 
-/** Encodes and decodes the cells of one node. */
+/** Encodes and decodes cells (length-prefixed values), within one node's message limits. */
 export class CellCodec {
   readonly #codec: Codec
 
@@ -42,14 +47,18 @@ export class CellCodec {
     this.#codec = messagePack({ maxMessageValues: maxMessageValues + EXTRA_VALUES, converts: true })
   }
 
-  /** The result shares memory with other cells: copy what is kept. @throws NotEncodableError */
+  /**
+   * Encodes a cell. It shares its buffer with other cells, so copy it to keep it.
+   *
+   * @throws NotEncodableError
+   */
   encode(value: unknown): EncodedMessage {
     const cell = this.#codec.encode(value, LENGTH_BYTES)
     writeLength(cell.memory, cell.start, cell.end)
     return cell
   }
 
-  /** Encodes a value of the application. */
+  /** Encodes an application value, or returns why it cannot be sent. */
   tryEncode(value: unknown, limits: MessageLimits): EncodedMessage | Unsendable {
     try {
       const cell = this.encode(value)
@@ -61,7 +70,9 @@ export class CellCodec {
   }
 
   /**
-   * @param isLastUse lets a large binary be a view of the cell
+   * Decodes a cell.
+   *
+   * @param isLastUse allows a large binary value to share the cell's memory instead of being copied
    * @throws NotDecodableError
    */
   decode({ memory, start, end }: Bytes, isLastUse = false): unknown {
@@ -73,13 +84,16 @@ export class CellCodec {
     )
   }
 
-  /** Takes back the memory of a cell of `encode` that nothing reads any more. */
+  /**
+   * Returns the buffer of a large cell from `encode` for reuse. Nothing may read the cell
+   * afterwards.
+   */
   recycle({ memory, start, end }: Bytes): void {
     if (end - start >= LARGE_BYTES) this.#codec.recycle(memory)
   }
 }
 
-/** Returns which limit a cell exceeds, if any. */
+/** Returns an error description if an encoded value exceeds a size limit. */
 export function excessOf(cell: EncodedMessage, limits: MessageLimits): Unsendable | undefined {
   const { maxMessageBytes, maxMessageValues } = limits
   const bytes = cell.end - cell.start - LENGTH_BYTES
@@ -96,7 +110,7 @@ export function excessOf(cell: EncodedMessage, limits: MessageLimits): Unsendabl
   return { reason: 'too-complex', detail }
 }
 
-/** Writes the length of the cell that fills a range. */
+/** Writes the length prefix of the cell that spans `start` to `end`. */
 export function writeLength(memory: Uint8Array, start: number, end: number): void {
   const length = end - start - LENGTH_BYTES
   memory[start] = length >>> 24
@@ -111,7 +125,7 @@ function endOfCell(memory: Uint8Array, start: number): number {
   return start + LENGTH_BYTES + high * 0x1_0000 + low
 }
 
-/** Returns the cells that fill a range; undefined if their lengths do not add up. */
+/** Splits a byte range into cells. Returns undefined if their lengths do not add up. */
 export function splitCells({ memory, start, end }: Bytes): Bytes[] | undefined {
   const cells: Bytes[] = []
   let at = start
@@ -120,14 +134,14 @@ export function splitCells({ memory, start, end }: Bytes): Bytes[] | undefined {
   return at === end ? cells : undefined
 }
 
-/** Returns a copy that keeps no larger memory alive. */
+/** Copies a byte range into its own buffer, so that the larger source buffer can be collected. */
 export function copyOf({ memory, start, end }: Bytes): Bytes {
   return { memory: new Uint8Array(memory.subarray(start, end)), start: 0, end: end - start }
 }
 
-/** Copies a range to an offset. @returns the offset behind it */
+/** Copies a byte range into `target` at `offset`. @returns the offset after the copy */
 export function copyTo(target: Uint8Array, offset: number, { memory, start, end }: Bytes): number {
-  // A view costs more than a short loop.
+  // Copy short ranges in a loop, which is cheaper than creating a subarray.
   if (end - start > 96) target.set(memory.subarray(start, end), offset)
   else for (let at = start; at < end; at++) target[offset + at - start] = memory[at] as number
   return offset + end - start
@@ -140,7 +154,10 @@ interface Chunk {
   readonly capacity: number
 }
 
-/** A queue of cells whose memory is proportional to their bytes: small ones are copied together. */
+/**
+ * A queue of encoded values. Small ones are copied into shared chunks, so that memory use stays
+ * proportional to the queued bytes.
+ */
 export class CellQueue {
   length = 0
   bytes = 0
@@ -156,8 +173,8 @@ export class CellQueue {
   }
 
   /**
-   * Adds a cell whose bytes never change, without a copy. Cells that follow each other in memory
-   * stay there, shared by all queues. Only the last of them may keep much unused memory alive.
+   * Adds an immutable cell without copying it, so that several queues can share its memory. Only
+   * the last run of adjacent cells may pin a mostly unused buffer: earlier runs are copied out.
    */
   share(cell: Bytes): void {
     const { memory, start, end } = cell
@@ -172,7 +189,9 @@ export class CellQueue {
     this.bytes += end - start
   }
 
-  /** Removes as many of the first cells as follow each other in memory and fit; at least one. */
+  /**
+   * Removes the first cell, and the following cells that are adjacent in memory and fit in `room`.
+   */
   shiftRun(room: Room): Bytes & { readonly count: number } {
     const first = this.#chunks.at(0) as Chunk
     const { memory, start } = first

@@ -1,14 +1,17 @@
-/** Which peers a node waits for when it wakes from a long stall. */
+/** Tracks the peers that a node waits for after a long stall of its process. */
 import { Subject, type Unsubscribable } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import { CATCH_UP_MS } from '../tuning.ts'
 import type { StallClock } from './stall-clock.ts'
 
-/** A peer is expected back for `CATCH_UP_MS`, unless it closes or is removed. */
+/**
+ * The peers expected to reconnect. Each is awaited for `CATCH_UP_MS`, unless it closes or is
+ * removed.
+ */
 export class ExpectedPeers {
-  /** Emits when the process wakes, before it notices any loss. */
+  /** Emits when the process wakes from a stall, before it notices that any peer is lost. */
   readonly woken = new Subject<void>()
-  /** Emits each peer that is expected no longer. */
+  /** Emits the pid of each peer that is no longer awaited. */
   readonly ended = new Subject<Pid>()
   readonly #clock: StallClock
   readonly #pids = new Set<Pid>()

@@ -1,23 +1,21 @@
 /**
- * Answers "is this node alone?". Five decisions ask that, and each needs its own answer, because
- * they count different peers for different times. Do not merge them. This class has the first
- * three.
+ * Decides whether this node is isolated from its peers. There are five such checks, which consider
+ * different peers for different times. Do not merge them. This class implements the first three.
  *
- * - `reachesNobody` holds while no peer's link is up, not even that of a peer which uses no flow.
- *   It also holds for a node without peers. `whenPublished` then still counts a lost listener whose
- *   messages are kept, although discovery has removed its pid.
- * - `isCutOff` holds while no association with another node is up, and some peer has fallen silent
- *   in the last `LOST_PROCESS_MS`. So a node whose peers have all closed or crashed is not cut off.
- * - `wasCutOff` holds while `isCutOff` does, and for `LATE_MS` afterwards, because a node may
- *   notice one loss after other peers are back. It tells an outage of this node from a split, in
- *   `resume`, and makes a publisher that is first met afterwards a possible gap.
- * - `LostProcess.wasAlone` belongs to one lost process. It is set when the last association with
- *   another node ends, for any reason. It has no time limit, and lasts until the next catch-up. If
+ * - `reachesNobody` is true while no peer's link is up, including peers that use no streams or
+ *   topics, and for a node without peers. `whenPublished` then still waits for a lost listener
+ *   whose messages are kept, even if discovery has removed its pid.
+ * - `isCutOff` is true while no association with another node is up, and some peer went silent in
+ *   the last `LOST_PROCESS_MS`. So a node whose peers have all closed or crashed is not cut off.
+ * - `wasCutOff` is true while `isCutOff` is, and for `LATE_MS` afterwards, because a node may
+ *   notice one loss after other peers are back. `resume` uses it to distinguish this node's own
+ *   outage from a partition. A publisher first seen during that time is treated as a possible gap.
+ * - `LostProcess.wasAlone` is kept for each lost process. It is set when the last association with
+ *   another node ends, for any reason, and stays set until the next catch-up on retained topics. If
  *   it is set when that process returns, this node catches up as after a stall.
- * - `BusRoster.#isolatedMs` is the last time at which a member of `joinCluster` on NATS had no
- *   server, saw no member other than clients, or had stalled. It needs no association. If the node
- *   learns within `RETURN_MS` that others have given it up, it catches up. On such a member, this
- *   takes the place of `wasAlone`.
+ * - `BusRoster.#isolatedMs` is the last time that a `joinCluster` member on NATS had no server, saw
+ *   only clients, or had stalled. It needs no association. If the node finds within `RETURN_MS`
+ *   that others declared it lost, it catches up. On such a member, this replaces `wasAlone`.
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import { LATE_MS } from '../tuning.ts'
@@ -26,7 +24,7 @@ import type { FlowPeer } from './flow-peer.ts'
 import type { LostProcesses } from './lost-processes.ts'
 import type { StallClock } from './stall-clock.ts'
 
-/** What `Isolation` reads of a mesh. */
+/** The parts of `Mesh` that `Isolation` reads. */
 export interface IsolationHost {
   readonly pid: Pid
   readonly clock: StallClock
@@ -35,11 +33,13 @@ export interface IsolationHost {
   readonly associations: ReadonlySet<Association>
 }
 
-/** Whether a node is out of contact with all its peers. The header compares the three answers. */
+/**
+ * Checks whether a node has lost contact with all its peers. The file header compares the checks.
+ */
 export class Isolation {
   readonly #mesh: IsolationHost
   /**
-   * The `StallClock.runningMs` until which `isCutOff` has held, or Infinity while it still does.
+   * When `isCutOff` stopped being true, in `StallClock.runningMs`. Infinity while it is still true.
    */
   #cutOffUntilMs = -Infinity
 
@@ -47,7 +47,7 @@ export class Isolation {
     this.#mesh = mesh
   }
 
-  /** Whether no peer answers, not even one that uses no flow. */
+  /** Whether no peer is reachable, including peers that use no streams or topics. */
   get reachesNobody(): boolean {
     for (const { state } of this.#mesh.peers.values())
       if (state === 'up' || state === 'unopened') return false
@@ -61,14 +61,14 @@ export class Isolation {
     return this.#mesh.lostProcesses.silent.length > 0
   }
 
-  /** Whether this node is cut off, or was a moment ago. It knows only what `update` has seen. */
+  /** Whether `isCutOff` is true, or was within the last `LATE_MS`, as sampled by `update`. */
   get wasCutOff(): boolean {
     return this.#mesh.clock.runningMs - this.#cutOffUntilMs < LATE_MS
   }
 
   /**
-   * Samples `isCutOff` for `wasCutOff`. `OfflineQueues`, its only reader, calls this when a peer
-   * changes.
+   * Samples `isCutOff` to maintain `wasCutOff`. `OfflineQueues`, the only user of `wasCutOff`,
+   * calls this whenever a peer changes.
    */
   update(): void {
     if (this.isCutOff) this.#cutOffUntilMs = Infinity

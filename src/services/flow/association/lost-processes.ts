@@ -1,4 +1,6 @@
-/** What a node remembers of the processes that it has lost, and what it tells them when they return. */
+/**
+ * Remembers the peer processes that this node has lost, and builds the greeting for their return.
+ */
 import { remember } from '../../../common/base/remember.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -6,26 +8,36 @@ import { LOST_PROCESS_MS } from '../tuning.ts'
 import type { Association, Greeting, Loss } from './association.ts'
 import type { StallClock } from './stall-clock.ts'
 
-/** A process that has crashed never returns. This many cover the largest tested cluster. */
+/**
+ * The most lost processes to remember, since crashed ones never return. Covers the largest tested
+ * cluster.
+ */
 const LOST_PROCESSES_MAX = 1_024
 
 /**
- * What is known of a process from its loss until its records are in again. Further associations may
- * open and end in between.
+ * The state kept for a lost peer process until its directory records are loaded again. It may
+ * outlive several associations.
  */
 export type LostProcess = Readonly<Entry>
 
 interface Entry {
   readonly incarnation: Incarnation
-  /** If this node had stalled just before the loss: the `StallClock.runningMs` at which it woke. */
+  /**
+   * When this node woke, in `StallClock.runningMs`. Set only if it stalled just before the loss.
+   */
   readonly wokenMs: number | undefined
-  /** If either node may have stalled: the `StallClock.runningMs` of the loss. */
+  /**
+   * When the loss occurred, in `StallClock.runningMs`. Set only if either node may have stalled.
+   */
   readonly silentMs: number | undefined
-  /** `LostProcesses.writes` at the loss. */
+  /** The value of `LostProcesses.writes` at the time of the loss. */
   readonly writes: number
-  /** Whether this node has been without any peer since, and has not caught up. See `Isolation`. */
+  /**
+   * Whether this node has been without any peer since the loss, and has not caught up. See
+   * `Isolation`.
+   */
   wasAlone: boolean
-  /** The services that the process had offered. Only a node with retained topics notes them. */
+  /** The services that the process offered. Recorded only by a node with retained topics. */
   offers: readonly string[] | undefined
 }
 
@@ -33,7 +45,10 @@ interface Entry {
 export class LostProcesses {
   readonly #all = new Map<Pid, Entry>()
   readonly all: ReadonlyMap<Pid, LostProcess> = this.#all
-  /** Counts the retained writes of this node, except while it catches up and starts no call. */
+  /**
+   * Counts this node's writes to retained topics, except while it holds all calls to catch up after
+   * an outage.
+   */
   writes = 0
   readonly #pid: Pid
   readonly #clock: StallClock
@@ -45,7 +60,7 @@ export class LostProcesses {
     this.#associations = associations
   }
 
-  /** The peers that are out of reach without a sign that they have ended. */
+  /** The unreachable peers that may still be running, because they went silent without closing. */
   get silent(): Pid[] {
     const sinceMs = this.#clock.runningMs - LOST_PROCESS_MS
     const lost = [...this.all].filter(([, { silentMs = -Infinity }]) => silentMs > sinceMs)
@@ -81,37 +96,45 @@ export class LostProcesses {
     for (const lostProcess of this.#all.values()) lostProcess.wasAlone = true
   }
 
-  /** Keeps the offers of the first loss: in a later association, the peer may have hidden them. */
+  /**
+   * Stores the services that a peer offered when it was first lost. Later calls are ignored,
+   * because the peer may hide its offers in a later association.
+   */
   noteOffers(association: Association, offers: readonly string[]): void {
     const lostProcess: Entry | undefined = this.of(association)
     if (lostProcess !== undefined) lostProcess.offers ??= offers
   }
 
   /**
-   * Clears `wasAlone` of all lost processes, because one catch-up serves them all.
+   * Clears `wasAlone` for all lost processes, because one catch-up covers them all.
    *
-   * @param ended those that have returned, and are still being taken back
+   * @param ended processes that are no longer listed here, but are still rejoining
    */
   noteCatchUp(ended: Iterable<LostProcess>): void {
     const entries: Entry[] = [...this.#all.values(), ...ended]
     for (const lostProcess of entries) lostProcess.wasAlone = false
   }
 
-  /** Forgets a lost process whose records are in. @returns what was known of it, if it was lost */
+  /**
+   * Forgets a lost process once its records have loaded again. @returns its entry, if it was lost
+   */
   end(association: Association): LostProcess | undefined {
     const lostProcess = this.of(association)
     this.#all.delete(association.pid)
     return lostProcess
   }
 
-  /** Returns undefined unless this node had lost that process. */
+  /**
+   * Returns the greeting for a returning peer, or undefined if this node had not lost that process.
+   */
   greetingFor(
     association: Association,
     isInDoubt: (one: Association) => boolean,
   ): Greeting | undefined {
     const lostProcess = this.of(association)
     if (lostProcess === undefined) return undefined
-    // A node that has run for longer may have served the peer's keys meanwhile.
+    // Report a stall to the peer only just after waking. Any later, this node may already have
+    // served calls for the peer's `oneOf` keys.
     const hasWoken = this.#clock.isWithinCatchUp(lostProcess.wokenMs)
     const reachablePeers = [...this.#associations]
       .filter((one) => !one.carrier.isAway && !(hasWoken && isInDoubt(one)))

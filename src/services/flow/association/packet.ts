@@ -1,6 +1,6 @@
 /**
- * A packet is a series of messages. A message is a cell that holds further cells: an array that
- * begins with its type, and then its values.
+ * The packet format. A packet is a series of messages. Each message is a cell (length-prefixed
+ * bytes) that contains further cells: an array of its type and fields, and then its values.
  */
 import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import { NotDecodableError } from '../../../common/ports/codec.ts'
@@ -15,68 +15,96 @@ import {
   writeLength,
 } from './cells.ts'
 
-/** The types of messages, each with the fields that follow it. */
+/** The message types. Each comment lists the fields that follow the type on the wire. */
 export const MESSAGE = {
   /**
-   * id, limit, byteLimit, service, graceMs, headers, and either the channel (for the own pid) or
-   * the milliseconds that are left (if it may be shed), and true for a retry; the request
+   * Starts a call. Fields: id, limit, byteLimit, service, graceMs, headers. Then follow either the
+   * channel (for a call to the node itself), or the milliseconds left (if the call may be shed) and
+   * true for a retry. The value is the request.
    */
   open: 0,
-  /** id, limit, byteLimit: totals since the stream began */
+  /**
+   * Allows more values. Fields: id, limit, byteLimit. Both limits are totals since the stream
+   * began.
+   */
   demand: 1,
-  /** id, and `timed-out` or `left` if the caller has run out of time */
+  /** Cancels a call. Fields: id, and `timed-out` or `left` if the caller has run out of time. */
   cancel: 2,
-  /** id, index of the first value. The first one accepts the stream, and may be empty. */
+  /**
+   * Carries stream values. Fields: id, index of the first value. The first such message accepts the
+   * stream, and may be empty.
+   */
   values: 3,
-  /** id, count, and for a failure: code, message; the rest of the error as its value */
+  /**
+   * Ends a stream. Fields: id, count. A failure adds code and message, with the rest of the error
+   * as the value.
+   */
   end: 4,
-  /** id, code, message, whether to `wait`, whether it was shed: the handler has not run */
+  /**
+   * Refuses a call whose handler has not run. Fields: id, code, message, whether the caller may
+   * send `wait`, whether the call was shed.
+   */
   refuse: 5,
-  /** id, message: the provider has lost the subscriber */
+  /** Aborts a stream, as when the provider has lost the subscriber. Fields: id, message. */
   abort: 6,
-  /** ref, and unless it is removed: kind, name, key, headers; for presence, one value */
+  /**
+   * Sets a directory record. Fields: ref, kind, name, key, headers. A removal has only ref. A
+   * presence entry also has a value.
+   */
   record: 7,
   /**
-   * version, whether to confirm, features, two fields of a `Greeting`, whether to wait for
-   * subscribers: all changes of records up to this version were sent
+   * Announces that all record changes up to a version were sent. Fields: version, whether to
+   * confirm, features, the two fields of a `Greeting`, whether to wait for subscribers before
+   * confirming.
    */
   mark: 8,
-  /** version */
+  /** Acknowledges the record changes announced by a `mark` message. Field: version. */
   confirm: 9,
   /**
-   * true for retained messages that pass a replay; each value has one of the layouts in
-   * `topics/topic-cell.ts`
+   * Carries topic messages, laid out as in `topics/topic-cell.ts`. Field: true for retained
+   * messages that are sent ahead of a backlog being replayed.
    */
   publish: 10,
-  /** the last id of `open` that was read: the node closes */
+  /** Announces that the sender is closing. Field: the id of the last `open` that it has read. */
   bye: 11,
-  /** service, count: asks for permits at a full provider. Only after a `refuse` has invited it. */
+  /**
+   * Asks a full provider to reserve slots, if its `refuse` allowed that. Fields: service, count.
+   */
   wait: 12,
-  /** service, count: answers `wait`, and holds as many slots for a moment */
+  /** Answers `wait` by briefly reserving slots for the caller. Fields: service, count. */
   turn: 13,
-  /** service, count: gives permits back */
+  /** Gives back unused slots that `turn` has reserved. Fields: service, count. */
   pass: 14,
   /**
-   * whether to hold back `publish`, because the listeners are behind; whether a closing node must,
-   * too
+   * Backpressure from slow listeners. Fields: whether to pause `publish` messages, whether even a
+   * closing node must pause.
    */
   hold: 15,
-  /** id, whether it is the last; some bytes of the cell of one value */
+  /** Carries a fragment of a large value. Fields: id, whether it is the last fragment. */
   part: 16,
   /**
-   * series, cells heard, first cell kept, last ref of a listener, whether it stalled: see
-   * `OfflineQueues`
+   * Resumes topics after a loss: see `OfflineQueues`. Fields: series, messages received, first
+   * message kept, last listener ref, whether the sender stalled.
    */
   resume: 17,
-  /** the cells that listeners have got; without a field, it asks for that */
+  /**
+   * Acknowledges topic messages. Field: how many the listeners have received. Without the field, it
+   * requests a receipt.
+   */
   receipt: 18,
-  /** topic, version, the pids of the keepers that have all its messages: the node closes */
+  /**
+   * Sent by a closing node for a retained topic. Fields: topic, version, pids of the retaining
+   * nodes that have all its messages.
+   */
   farewell: 19,
-  /** the milliseconds that the long turns of the node's event loop add to a round trip */
+  /** Reports a slow event loop. Field: the milliseconds that it adds to a round trip. */
   busy: 20,
 } as const
 
-/** The messages and fields that a peer may send only after a `mark` has named them. */
+/**
+ * Bits for optional messages and fields. A peer may send these only after a `mark` message has
+ * announced the bit.
+ */
 export const FEATURE = {
   hold: 1,
   part: 2,
@@ -85,28 +113,29 @@ export const FEATURE = {
   busy: 16,
   queued: 32,
   /**
-   * No feature, but set from the start of a node's close. A bit leaves the size of a `mark` alone.
+   * A status flag, set once the node starts closing. Using a bit keeps `mark` messages the same
+   * size.
    */
   closing: 64,
   lateAcks: 128,
-  /** No feature, but set while a node has no use for the association, other than a roll call. */
+  /** A status flag, set while the node has used the connection only for a query about listeners. */
   unused: 256,
 } as const
 /** The features that every node of this release has. */
 export const FEATURES =
   FEATURE.hold | FEATURE.part | FEATURE.farewell | FEATURE.busy | FEATURE.queued
 
-/** A peer with this feature also sets `closing`. */
+/** The feature bit that shows that a peer also supports the `closing` flag. */
 export const SAYS_IF_CLOSING = FEATURE.queued
 
-/** A packet takes nothing more from this size on; its last value may be of any size. */
+/** The size at which a packet is full. Its last value may exceed this by any amount. */
 export const PACKET_BYTES = 64 * 1024
-/** The messages and values of a packet. */
+/** The limit on the number of messages and values in a packet. */
 export const PACKET_VALUES = 256
 
 /**
- * The type and the fields of a message. Readers take them by index: an array pattern runs an
- * iterator for each message until V8 has optimized the reader, which takes thousands of calls.
+ * The type and the fields of a message. Read them by index: array destructuring runs an iterator
+ * for each message until V8 optimizes the function, which takes thousands of calls.
  */
 export type Fields = readonly unknown[]
 
@@ -116,7 +145,7 @@ export interface Message {
   readonly values: readonly Bytes[]
 }
 
-/** Builds one packet at a time, in memory that the next one reuses. */
+/** Builds one packet at a time, reusing the same buffer. */
 export class PacketWriter {
   readonly #codec: CellCodec
   readonly #usual: Uint8Array = Buffer.allocUnsafeSlow(3 * PACKET_BYTES)
@@ -149,7 +178,7 @@ export class PacketWriter {
     return this.#count
   }
 
-  /** The values of the last message so far. */
+  /** The values added to the current message so far. */
   get values(): Bytes {
     return { memory: this.#memory, start: this.#valuesAt, end: this.#length }
   }
@@ -164,7 +193,7 @@ export class PacketWriter {
     if (value !== undefined) this.value(value)
   }
 
-  /** Adds a value to the last message, or several that follow each other. */
+  /** Appends a value, or `count` adjacent values, to the current message. */
   value(cell: Bytes, count = 1): void {
     const needed = this.#length + cell.end - cell.start
     if (needed > this.#memory.length) {
@@ -177,7 +206,7 @@ export class PacketWriter {
     writeLength(this.#memory, this.#messageAt, this.#length)
   }
 
-  /** Adds any bytes to the last message, as a cell. */
+  /** Appends raw bytes to the current message, with a length prefix. */
   bytes(bytes: Bytes): void {
     const start = this.#length
     this.#length += LENGTH_BYTES
@@ -198,7 +227,7 @@ export class PacketWriter {
 
 /** Returns the messages of a packet; undefined if it is malformed. */
 export function readPacket(packet: Uint8Array, codec: CellCodec): Message[] | undefined {
-  // The codec would otherwise create this view for each cell.
+  // Wrap the packet in a Buffer once, or the codec would do so for each cell.
   const memory = Buffer.from(packet.buffer, packet.byteOffset, packet.length)
   const cells = splitCells({ memory, start: 0, end: memory.length })
   if (cells === undefined) return undefined
@@ -212,7 +241,10 @@ export function readPacket(packet: Uint8Array, codec: CellCodec): Message[] | un
   return messages
 }
 
-/** Returns the value of a cell of a peer, or the error: no decoded value is an `Error`. */
+/**
+ * Decodes a received cell. Returns the error on failure, which is unambiguous because no decoded
+ * value is an `Error`.
+ */
 export function tryDecode(
   codec: CellCodec,
   cell: Bytes | undefined,
@@ -228,7 +260,7 @@ export function tryDecode(
   }
 }
 
-/** Returns whether a value is undefined, or headers that an envelope could carry. */
+/** Returns whether a value is undefined or a valid set of envelope headers. */
 export function isHeaders(value: unknown): value is EnvelopeHeaders | undefined {
   return problemOfHeaders(value) === undefined
 }

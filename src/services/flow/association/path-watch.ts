@@ -1,51 +1,56 @@
 /**
- * Times the failure of the connection to a peer, for as long as the main link to it works.
+ * Measures how long the stream connection to a peer has been failing while the main link works.
  *
- * Over a path that drops large packets, the transport keeps replacing the connection, and each new
- * one counts as up until its PING has failed. Such moments do not end the failure.
+ * If the network path drops large packets, the transport keeps reconnecting, and each new
+ * connection appears up until its PING fails. These brief recoveries do not reset the measurement.
  */
 import type { FlowLink } from '../../../common/ports/flow-port.ts'
 import { SETTLE_MS, TICK_MS } from '../tuning.ts'
 
 const SETTLE_SECONDS = SETTLE_MS / TICK_MS
-/** More than an Ethernet packet holds. */
+/** A size that exceeds the payload of one Ethernet packet. */
 const LARGE_BYTES = 1_500
 
 export class PathWatch {
-  /** From the first second in which the connection has failed to the latest. 0 if it works. */
+  /** Seconds from the first to the latest failed check of the connection. 0 if it works. */
   failedSeconds = 0
-  /** Whether the connection opens and carries nothing, as when only its small packets pass. */
+  /** Whether the connection opens but carries no data, as when only small packets get through. */
   isStalled = false
   reason: string | undefined
   #wasUp = false
   #linkState: FlowLink['state'] | undefined
-  /** Whether this node's own connection has worked throughout the failure. */
+  /**
+   * Whether this node's own connection has stayed up during the failure, so the peer is only
+   * silent.
+   */
   #isOnlySilent = false
   #wellSeconds = 0
   #closedSeconds = 0
 
-  /** Called with each new state of the peer, and of this node's connection to it. */
+  /** Handles a change of the peer's state, or of this node's connection to the peer. */
   update(state: FlowLink['state'], linkState: FlowLink['state']): void {
     if (state === 'up') this.#wasUp = true
     else if (state !== 'away' && state !== 'connecting') this.reset()
-    // A connection that answers again without having been replaced was only slow.
+    // Clear the failure if the connection recovered without reconnecting: it was only slow.
     if (this.#linkState === 'away' && linkState === 'up') this.failedSeconds = 0
     this.#linkState = linkState
   }
 
-  /** A peer that was silent while it sent a large message is only slow, too. */
+  /**
+   * Clears the failure when a large message arrives: the peer seemed silent only while sending it.
+   */
   received(bytes: number): void {
     if (bytes > LARGE_BYTES && this.#isOnlySilent) this.failedSeconds = 0
   }
 
-  /** Called every second. */
+  /** Updates the failure time. Called every second. */
   tick(state: FlowLink['state'], reason: string | undefined, link: FlowLink | undefined): void {
     if (!this.#wasUp || link?.isMainUp !== true) this.failedSeconds = 0
     else if (state !== 'up') this.#onFailed(reason, link)
     else if (++this.#wellSeconds >= SETTLE_SECONDS) this.failedSeconds = 0
   }
 
-  /** The peer does not use the connection, or is another process now. */
+  /** Resets the measurement, because the peer does not use the connection or has restarted. */
   reset(): void {
     this.#wasUp = false
     this.failedSeconds = 0

@@ -1,4 +1,4 @@
-/** How much an association keeps in flight. */
+/** The send window, which limits the data in flight to one peer. */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import { LATE_ACK_DELAY_MS } from '../../../common/ports/flow-port.ts'
@@ -8,39 +8,45 @@ import type { TurnClock } from './turn-clock.ts'
 const PACKETS_MAX = 64
 const BYTES_MIN = PACKET_BYTES
 const BYTES_MAX = 4 * 2 ** 20
-/** Control messages and small replies may have this many times the largest window in flight. */
+/** Control messages and small replies may use this multiple of the maximum window. */
 const CONTROL_SHARE = 4
-/** How long the window may let a packet queue in the network. */
+/** The target for how long a packet may queue in the network. */
 const QUEUE_MS_MAX = 150
-/** With no more in flight, a packet measures the round trip alone. */
+/**
+ * With at most this many bytes in flight, a packet's delay is taken as the pure round-trip time.
+ */
 export const UNLOADED_BYTES = 4 * 1024
-/** The most that the turns of both ends count: a third of the time that a PING may take. */
+/** The cap on the combined event loop delay of both nodes: a third of the PING timeout. */
 const TURNS_MS_MAX = 1_000
-/** For how many times its delay a peer's report counts. A busy peer reports in each round trip. */
+/**
+ * A peer's `busy` report expires after this multiple of the reported delay. A busy peer renews it
+ * in each round trip.
+ */
 const REPORT_TTL_FACTOR = 4
 
 interface Packet {
   readonly envelopes: number
   readonly bytes: number
   readonly sentMs: number
-  /** What was in flight once it was sent. */
+  /** The bytes in flight just after this packet was sent. */
   readonly inFlightBytes: number
   /** Whether the peer may delay its acknowledgement, which then overstates the round trip. */
   readonly mayBeLate: boolean
 }
 
 /**
- * Follows the speed of the link, as LEDBAT (RFC 6817) does. What is in flight cannot be passed, so
- * a fixed window that suits a fast link would delay each call by seconds on a slow one.
+ * Adapts the bytes in flight to the link's speed, like LEDBAT (RFC 6817). Data in flight cannot be
+ * overtaken, so a fixed window sized for a fast link would delay each call by seconds on a slow
+ * link.
  *
- * An acknowledgement also waits for the event loops of both ends. A smaller window would not
- * shorten that wait, so it counts as a part of the round trip.
+ * Acknowledgements also wait for the event loops of both nodes. A smaller window would not shorten
+ * that wait, so it is treated as part of the round trip.
  *
- * A busy process thus keeps about 1.5 turns of traffic in flight, so calls can time out if the link
- * suddenly falls below a tenth of its speed.
+ * A busy process thus keeps the traffic of about 1.5 event loop turns in flight. Its calls can time
+ * out if the link suddenly falls below a tenth of its speed.
  */
 export class SendWindow {
-  /** The number of packets that were sent, and that the peer has acknowledged. */
+  /** The numbers of packets sent and acknowledged so far. */
   sent = 0
   acknowledged = 0
   readonly #environment: Pick<Environment, 'monotonicMs'>
@@ -50,7 +56,10 @@ export class SendWindow {
   #bytes = 0
   #limitBytes = 2 * BYTES_MIN
   #roundTripMs = Infinity
-  /** The shortest delay ever seen. Unlike the round trip, it does not rise with long turns. */
+  /**
+   * The shortest acknowledgement delay seen. Unlike `#roundTripMs`, a slow event loop never raises
+   * it.
+   */
   #leastMs = Infinity
   #peerDelay = { ms: 0, untilMs: 0 }
 
@@ -64,12 +73,15 @@ export class SendWindow {
     return this.#roundTripMs === Infinity ? 0 : this.#roundTripMs
   }
 
-  /** Whether the link could carry more bytes in a packet that leaves anyway. */
+  /**
+   * Whether the bytes in flight are below the limit. Unlike `isOpen`, this ignores the envelope
+   * count.
+   */
   get hasRoom(): boolean {
     return this.#bytes < this.#limitBytes
   }
 
-  /** For tests: the bytes and envelopes that it counts although nothing is in flight. */
+  /** For leak checks in tests: the bytes and envelopes still counted when nothing is in flight. */
   get idleCount(): number {
     return this.#inFlight.length === 0 ? Math.abs(this.#bytes) + Math.abs(this.#envelopes) : 0
   }
@@ -82,12 +94,14 @@ export class SendWindow {
     return this.#envelopes < CONTROL_SHARE * PACKETS_MAX && this.#bytes < CONTROL_SHARE * BYTES_MAX
   }
 
-  /** Returns whether a value of this size would hold up the link for too long. */
+  /** Returns whether a value of this size would block the link for too long if sent whole. */
   isTooLarge(bytes: number): boolean {
     return bytes > Math.max(this.#limitBytes, 2 * PACKET_BYTES) && this.#limitBytes < BYTES_MAX
   }
 
-  /** Notes the peer's report of what its long turns add to a round trip. */
+  /**
+   * Records the delay that the peer's slow event loop adds to a round trip, as the peer reports it.
+   */
   notePeerDelay(delayMs: number): void {
     const ms = Math.min(delayMs, TURNS_MS_MAX)
     this.#peerDelay = { ms, untilMs: this.#environment.monotonicMs() + REPORT_TTL_FACTOR * ms }
@@ -101,7 +115,7 @@ export class SendWindow {
     this.#inFlight.push({ envelopes, bytes, sentMs, inFlightBytes: this.#bytes, mayBeLate })
   }
 
-  /** Notes that only this many envelopes are still in flight. */
+  /** Handles an acknowledgement, after which `envelopes` envelopes are still in flight. */
   settled(envelopes: number): void {
     const nowMs = this.#environment.monotonicMs()
     const peerMs = nowMs < this.#peerDelay.untilMs ? this.#peerDelay.ms : 0
@@ -117,12 +131,13 @@ export class SendWindow {
   }
 
   #adapt({ bytes, inFlightBytes, mayBeLate }: Packet, delayMs: number, turnsMs: number): void {
-    // It rises slowly: a route may have changed, but one stall of a process proves nothing.
+    // Let the round-trip estimate rise only slowly: a longer delay may be a new route, or just a
+    // stall.
     const risenMs = inFlightBytes <= UNLOADED_BYTES ? 1.25 * this.#roundTripMs + 1 : undefined
     const provenMs = Math.max(this.#roundTripMs, delayMs - (mayBeLate ? LATE_ACK_DELAY_MS : 0))
     this.#roundTripMs = Math.min(delayMs, provenMs, risenMs ?? this.#roundTripMs)
     this.#leastMs = Math.min(this.#leastMs, delayMs)
-    // The window grows only while delays stay below the target, so that needs a margin.
+    // Add a margin to the event loop delay, because the window grows only below the target delay.
     const busyMs = this.#leastMs + turnsMs + Math.min(turnsMs / 2, QUEUE_MS_MAX)
     const targetMs = Math.max(this.#roundTripMs + QUEUE_MS_MAX, busyMs)
     const fittingBytes = (inFlightBytes * targetMs) / delayMs
@@ -131,7 +146,7 @@ export class SendWindow {
         ? Math.min(this.#limitBytes, fittingBytes)
         : Math.max(
             this.#limitBytes,
-            // It at most doubles per round trip, since a traffic shaper lets a first burst pass.
+            // At most double the window per round trip: a traffic shaper lets a first burst pass.
             Math.min(this.#limitBytes + bytes, 2 * inFlightBytes, fittingBytes),
           )
     this.#limitBytes = Math.min(BYTES_MAX, Math.max(BYTES_MIN, limitBytes))

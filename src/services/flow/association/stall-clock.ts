@@ -1,19 +1,21 @@
-/** Measures the time in which this process runs, so that no peer is blamed for a stall here. */
+/** A clock that excludes stalls of this process, so that no peer is blamed for a local stall. */
 import { type Observable, defer, first, repeat } from 'rxjs'
 import type { Environment } from '../../../common/ports/environment.ts'
 import { delayOf } from '../../../common/ports/long-timer.ts'
 import { CATCH_UP_MS, LATE_MS, LONG_STALL_MS, RETURN_MS, STALL_MS } from '../tuning.ts'
 
-/** Notices a stall by a tick that is overdue. */
+/** Detects a stall of this process when its periodic tick is overdue. */
 export class StallClock {
-  /** When the tick that is due was scheduled, or a stall has ended. Infinity while none is due. */
+  /**
+   * When the pending tick was scheduled, or the last stall ended. Infinity if no tick is pending.
+   */
   tickedMs = Infinity
-  /** The `runningMs` at the end of the last stall. */
+  /** The value of `runningMs` when the last stall ended. */
   wokenMs = -Infinity
   readonly #environment: Environment
   readonly #onStalled: (isLong: boolean) => void
   #stalledMs = 0
-  /** The `runningMs` at the end of the last stall of `LONG_STALL_MS` or more. */
+  /** The value of `runningMs` when the last stall of at least `LONG_STALL_MS` ended. */
   #longWokenMs = -Infinity
 
   constructor(environment: Environment, onStalled: (isLong: boolean) => void) {
@@ -21,29 +23,31 @@ export class StallClock {
     this.#onStalled = onStalled
   }
 
-  /** The monotonic clock without the stalls. */
+  /** The monotonic time, minus the time spent in stalls. */
   get runningMs(): number {
     const nowMs = this.#environment.monotonicMs()
     this.notice(nowMs)
     return nowMs - this.#stalledMs
   }
 
-  /** Whether this process has woken so recently that its peers may still be reconnecting. */
+  /** Whether the last stall ended so recently that peers may still be reconnecting. */
   get expectsPeersBack(): boolean {
     return this.runningMs - this.wokenMs < RETURN_MS
   }
 
-  /** Whether the last stall may be the cause of a loss that this process notices now. */
+  /** Whether the last stall is recent enough to explain losing a peer now. */
   get explainsLoss(): boolean {
     return this.runningMs - this.wokenMs < LATE_MS
   }
 
-  /** Whether a recent stall was so long that peers may have gone on without this process. */
+  /** Whether a recent stall was so long that peers may have declared this process lost. */
   get mayHaveBeenLost(): boolean {
     return this.runningMs - this.#longWokenMs < LATE_MS
   }
 
-  /** Returns whether calls may still be waiting for the catch-up that began at this `wokenMs`. */
+  /**
+   * Returns whether less than `CATCH_UP_MS` has passed since `wokenMs`, so calls may still be held.
+   */
   isWithinCatchUp(wokenMs: number = -Infinity): boolean {
     return this.runningMs - wokenMs < CATCH_UP_MS
   }
@@ -59,7 +63,7 @@ export class StallClock {
     this.#onStalled(isLong)
   }
 
-  /** Emits once the process has run for this long. */
+  /** Emits after `delayMs`, not counting stalls. */
   after(delayMs: number): Observable<unknown> {
     return defer(() => {
       const endMs = this.runningMs + delayMs

@@ -1,13 +1,26 @@
-/** Measures the turns of a node's event loop, while it sends or receives large packets. */
+/**
+ * Measures how long the turns of the event loop take, while a node sends or receives large packets.
+ */
 import type { Environment } from '../../../common/ports/environment.ts'
 
-/** Two or three shorter turns take little of the 150 ms for which a packet may queue anyway. */
+/**
+ * Turns shorter than this are ignored: two or three of them use little of the 150 ms for which a
+ * packet may queue anyway.
+ */
 const LONG_MS = 20
-/** It stops after this many short turns in a row, because measuring keeps the loop from sleeping. */
+/**
+ * Measuring stops after this many consecutive short turns, because it keeps the event loop awake.
+ */
 const SHORT_TURNS_MAX = 3
-/** How long it then rests, so that an idle loop has at most 30 more tasks per second. */
+/**
+ * The pause between measurements, so that an idle event loop runs at most 30 extra tasks per
+ * second.
+ */
 const REST_MS = 100
-/** It stops after this many turns without a large packet: a round trip over hardened ZeroMQ. */
+/**
+ * Measuring stops after this many turns without a large packet. That is one round trip over
+ * hardened ZeroMQ.
+ */
 const QUIET_TURNS_MAX = 6
 
 /**
@@ -16,14 +29,14 @@ const QUIET_TURNS_MAX = 6
  */
 export class TurnClock {
   /**
-   * What long turns add to a round trip, or 0 unless the process is busy now. It follows the shorter
-   * of the last two long turns, since a single one says nothing about the next.
+   * The delay that long event loop turns add to a round trip, or 0 if the process is not busy. It
+   * uses the shorter of the last two long turns, because a single one may be an outlier.
    */
   delayMs = 0
   readonly #environment: Pick<Environment, 'monotonicMs' | 'task'>
   readonly #turnsPerTrip: number
   #isRunning = false
-  /** When the present turn began, or when the measurement stopped. */
+  /** When the current event loop turn began, or when measuring stopped. */
   #sinceMs = -Infinity
   #lastLongMs = 0
   #shortTurns = 0
@@ -34,7 +47,7 @@ export class TurnClock {
     this.#environment = environment
   }
 
-  /** Notes a large packet, and starts to measure. */
+  /** Starts or prolongs the measurement. Called for each large packet. */
   watch(): void {
     this.#quietTurns = 0
     if (this.#isRunning) return
