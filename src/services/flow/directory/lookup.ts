@@ -1,27 +1,30 @@
-/** How a node learns the records of others, beyond what associations bring. */
+/** How a node finds other nodes' directory records, other than over its associations with them. */
 import { type Observable, noop } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Content, Kind, RecordIndex } from './record.ts'
 
-/** The records of one definition. */
+/** Identifies the records of one topic, service or presence. */
 export type Definition = Pick<Content, 'kind' | 'name'>
 
-/** A source of records beside the associations. */
+/** An additional source of directory records, such as the NATS bus. */
 export interface Lookup {
-  /** Returns whether associations carry the records of a kind. */
+  /** Returns whether records of this kind must be sent over associations. */
   needsAssociations(kind: Kind): boolean
-  /** @throws ClusterError `OVERLOADED` if it cannot carry the records of a further definition */
+  /** @throws ClusterError `OVERLOADED` if there is no room for the records of another definition */
   checkRoom?(definition: Definition): void
-  /** Publishes a change of an own record. */
+  /** Publishes a change to one of this node's records. */
   set(ref: number, content: Content, isRemoved: boolean): void
-  /** Notes that a subscriber is about to read a presence or a retained topic, and so to `follow` it. */
+  /**
+   * Announces that a subscriber is about to read a presence or a retained topic, and will call
+   * `follow`.
+   */
   noteRead?(definition: Definition): void
-  /** Feeds the records of other nodes to an index. @returns stops that, for this caller */
+  /** Feeds other nodes' records to an index. @returns a function that unsubscribes this caller */
   follow(kind: Kind, name: string, index: RecordIndex): () => void
   /**
-   * Emits once the records of one definition, or of all, are known.
+   * Emits once the records of the definition `only`, or of all definitions, are known.
    *
-   * @param ofPeers emits once every reachable peer has sent what its association carries
+   * @param ofPeers emits once every reachable peer has sent its records over its association
    */
   synced(only: Definition | undefined, ofPeers: Observable<void>): Observable<void>
   /** Drops the records of a former peer. */
@@ -29,7 +32,7 @@ export interface Lookup {
   close(): void
 }
 
-/** Every node has an association with every other, and these carry all records. */
+/** The no-op lookup for direct connections, where associations carry all records. */
 export const NO_LOOKUP: Lookup = {
   needsAssociations: () => true,
   set: noop,

@@ -1,4 +1,6 @@
-/** The message `record`, which associations and the bus share. */
+/**
+ * Encodes and decodes the `record` message, which is used both on associations and on the NATS bus.
+ */
 import type { Greeting } from '../association/association.ts'
 import { isCount } from '../../../common/base/fields.ts'
 import { LENGTH_BYTES, copyOf } from '../association/cells.ts'
@@ -6,13 +8,13 @@ import { MESSAGE, type Message, type PacketWriter, isHeaders } from '../associat
 import { type Content, KINDS, RECORD_BYTES_MAX } from './record.ts'
 import { TEXT_BYTES_MAX } from '../../../common/handlers/service-rules.ts'
 
-/** Adds a record to a packet, or without content its removal. */
+/** Writes a record to a packet. If `one` is undefined, writes the record's removal. */
 export function writeRecord(packet: PacketWriter, ref: number, one: Content | undefined): void {
   const content = one === undefined ? [] : [KINDS.indexOf(one.kind), one.name, one.key, one.headers]
   packet.message([MESSAGE.record, ref, ...content], one?.value)
 }
 
-/** Returns undefined for a malformed record. */
+/** Parses a `record` message. Returns undefined if it is malformed. */
 export function contentOf({ fields, values: [value] }: Message): Content | undefined {
   const [, , index, name, key, headers] = fields
   const kind = isCount(index) ? KINDS[index] : undefined
@@ -22,19 +24,22 @@ export function contentOf({ fields, values: [value] }: Message): Content | undef
   return { kind, name, key, headers, value: value && copyOf(value) }
 }
 
-/** The name of a service has a prefix. */
+/** Checks a name or a key. The limit is doubled, because service names have a prefix. */
 function isText(value: unknown): value is string {
   return typeof value === 'string' && value.length <= 2 * TEXT_BYTES_MAX
 }
 
-/** Returns the last fields of a first `mark`. The peers are a text, since a list may exceed `maxMessageValues`. */
+/**
+ * Encodes a greeting as trailing fields of the first `mark` message. The pids are joined into a
+ * string, because a list could exceed `maxMessageValues`.
+ */
 export function fieldsOfGreeting(greeting: Greeting | undefined): unknown[] {
   if (greeting === undefined || (greeting.reachablePeers.length === 0 && !greeting.wasFrozen))
     return []
   return [greeting.reachablePeers.join(' '), greeting.wasFrozen]
 }
 
-/** The reverse of `fieldsOfGreeting`. */
+/** Parses the fields written by `fieldsOfGreeting`. */
 export function greetingOf([reachablePeers, wasFrozen]: readonly unknown[]): Greeting | undefined {
   if (typeof reachablePeers !== 'string') return undefined
   return {

@@ -7,37 +7,52 @@ import { fieldsOfGreeting, writeRecord } from './record-message.ts'
 /** The records that a node owns. */
 export interface OwnRecords {
   readonly own: ReadonlyMap<number, Content>
-  /** Counts the changes. */
+  /** Incremented with each change to the records. */
   readonly version: number
-  /** The bits of `FEATURE` that the node has. */
+  /** The `FEATURE` bits that this node announces. */
   readonly features: number
   readonly awaitsConfirmation: boolean
-  /** Whether a peer is to confirm only what its subscribers of presences have got. */
+  /**
+   * Whether peers must delay their confirmation until their presence subscribers have the records.
+   */
   readonly awaitsSubscribers: boolean
-  /** The first version after the node's last stall, or 0. */
+  /** The first record version after this node's last stall, or 0 if it has not stalled. */
   readonly wokenVersion: number
 }
 
-/** Remembers only which records are unsent, so that waiting changes coalesce. */
+/**
+ * Sends records to one peer. It queues only their ids, so repeated changes to a record coalesce.
+ */
 export class RecordSender implements OrderedWriter {
   isQueued = false
-  /** The version that the peer must confirm before its calls start. */
+  /** The record version that the peer must confirm before this node starts the peer's calls. */
   required: number
   readonly #association: Association
   readonly #records: OwnRecords
-  /** The version of the first unsent change of each ref, ascending; 0 within the snapshot. */
+  /**
+   * Maps each unsent record's id to the version of its first unsent change, in ascending order. The
+   * version is 0 for the initial snapshot.
+   */
   readonly #unsent = new Map<number, number>()
-  /** The unsent refs that no call may pass: all but presence entries, which are many and large. */
+  /**
+   * The unsent records that no call may overtake. Excludes presence entries, which are many and
+   * large.
+   */
   readonly #urgent = new Set<number>()
-  /** The refs of the offers that a returning peer has not got yet. */
+  /** The ids of the service offers that are still hidden from a returning peer. */
   readonly #hidden = new Set<number>()
-  /** The services whose offers are hidden from the peer. */
+  /**
+   * The services whose offers are hidden from a returning peer, until this node has caught up with
+   * it.
+   */
   #hides: 'all' | ReadonlySet<string> | undefined
-  /** Until the first `mark`. */
+  /** The greeting to send with the first `mark` message. Cleared afterwards. */
   #greeting: Greeting | undefined
   #highestSent = 0
   #markedVersion = -1
-  /** Whether the last `mark` has let the peer rest. */
+  /**
+   * Whether the last `mark` message declared the association unused, allowing the peer to idle it.
+   */
   #wasUnused = false
 
   constructor(association: Association, records: OwnRecords, greeting: Greeting | undefined) {
@@ -58,7 +73,7 @@ export class RecordSender implements OrderedWriter {
     return this.#urgent.size > 0
   }
 
-  /** Whether the peer may be resting, although this node has come to use the association. */
+  /** Whether the peer must be notified that this node has started to use the association. */
   get mustTellUse(): boolean {
     return this.#wasUnused && this.#association.carrier.isUnused !== true
   }
@@ -77,7 +92,7 @@ export class RecordSender implements OrderedWriter {
     for (const ref of hidden) this.changed(ref, 'offer')
   }
 
-  /** Sends the present version, even without a change. */
+  /** Schedules a `mark` message with the current version, even if no record has changed. */
   mark(): void {
     this.#association.schedule(this)
   }

@@ -1,4 +1,6 @@
-/** The records of the directory: what one process tells all others about itself. */
+/**
+ * Directory records, by which a process announces its listeners, publishers, services and presence.
+ */
 import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import type { Limits } from '../../../common/model/limits.ts'
 import type { Association } from '../association/association.ts'
@@ -7,14 +9,13 @@ import type { LostProcess } from '../association/lost-processes.ts'
 
 /** The kinds of records; the index is the number on the wire. */
 export const KINDS = ['listener', 'publisher', 'offer', 'presence'] as const
-/** The kind of a record. */
 export type Kind = (typeof KINDS)[number]
 
 const RECORDS_MAX = 10_000
 /** The maximum size of a record's encoded value. */
 export const RECORD_BYTES_MAX = 1_024
 
-/** What a record says. */
+/** The content of a directory record. */
 export interface Content {
   readonly kind: Kind
   /** The name of the topic, the service or the presence. */
@@ -25,31 +26,37 @@ export interface Content {
   readonly value?: Bytes | undefined
 }
 
-/** The process that has a record: an association, unless the record came over a bus. */
+/**
+ * The process that owns a record. This is an `Association`, unless the record came over the NATS
+ * bus.
+ */
 export type RecordOwner = Pick<Association, 'pid' | 'incarnation'>
 
-/** A record of any node. */
+/** A record of this node or of a peer. */
 export interface DirectoryRecord extends Content {
   readonly owner: RecordOwner
-  /** Unique within the owner's process. */
+  /** The record's id, unique within the owner's process. */
   readonly ref: number
 }
 
-/** Follows the records of one kind. */
+/** Receives the changes to the records of one kind. */
 export interface RecordIndex {
-  /** @param former the record of the same `ref` that it replaces; it has the same name and key */
+  /** @param former the record being replaced, which has the same `ref`, name and key */
   added(record: DirectoryRecord, former?: DirectoryRecord): void
-  /** @param isWithdrawn whether a peer has removed the record itself, instead of being lost */
+  /** @param isWithdrawn true if the peer removed the record itself, as opposed to being lost */
   removed(record: DirectoryRecord, isWithdrawn?: boolean): void
   /**
-   * The snapshot of a peer was added.
+   * Called after all of a peer's initial records have been added.
    *
-   * @param lostProcess present if that peer was lost until now
+   * @param lostProcess set if the peer is returning after being lost
    */
   loaded?(owner: Association, lostProcess: LostProcess | undefined): void
-  /** A peer has said whether it closes, behind the changes of its records. */
+  /**
+   * Called when a peer's `mark` message, which follows its record changes, shows whether it is
+   * closing.
+   */
   marked?(owner: Association, isClosing: boolean): void
-  /** Calls back once the subscribers have got the present records of an owner. */
+  /** Calls `onShown` once the subscribers have received the owner's current records. */
   whenShown?(owner: RecordOwner, onShown: () => void): void
 }
 
@@ -58,7 +65,7 @@ export function recordsMaxOf({ maxDirectoryEntries = RECORDS_MAX }: Limits): num
   return maxDirectoryEntries
 }
 
-/** Returns how many records a node expects of a peer, which may have the default limit. */
+/** Returns how many records of one kind to expect from a peer, which may use the default limit. */
 export function peerRecordsMaxOf(limits: Limits): number {
   return Math.max(RECORDS_MAX, recordsMaxOf(limits))
 }
