@@ -9,7 +9,7 @@ export const DURATION_BOUNDS_MS: readonly number[] = [
   ...[0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500],
   ...[1_000, 2_500, 5_000, 10_000, 30_000, Infinity],
 ]
-/** Stands for the names and codes beyond the limits, as in OpenTelemetry. */
+/** Replaces call names and error codes that exceed the limits below, as in OpenTelemetry. */
 export const OTHER = '_OTHER'
 
 const NAMES_MAX = 256
@@ -22,7 +22,7 @@ type Side = CallStats['side']
 type Kind = CallStats['kind']
 type Identity = Pick<CallStats, 'side' | 'kind' | 'name'>
 
-/** An error that has passed between a provider and a caller, inside a packet of the flow. */
+/** An error that a provider has sent to a caller in a stream message. */
 export interface FailedAnswer {
   readonly meter: CallMeter
   readonly peer: Pid
@@ -35,12 +35,15 @@ export function isLibraryCall(name: string): boolean {
   return name.startsWith('rx-cluster/')
 }
 
-/** Returns the code under which a thrown value is counted. */
+/** Returns the error code that the metrics use for a thrown value. */
 export function codeOf(error: unknown): string {
   return textProperty(error, 'code') ?? 'HANDLER_FAILED'
 }
 
-/** The calls of one name, on one side. Each `start` needs one `succeed`, `fail` or `cancel`. */
+/**
+ * The metrics of one call name, as caller or provider. Each `start` needs one `succeed`, `fail` or
+ * `cancel`.
+ */
 export class CallMeter implements Identity {
   readonly side: Side
   readonly kind: Kind
@@ -56,9 +59,9 @@ export class CallMeter implements Identity {
   #failed = 0
   #cancelled = 0
   #durationMs = 0
-  /** When a call last had a result, or when the first call after a pause started. */
+  /** When a call last succeeded or failed, or when the first call after an idle period started. */
   #progressMs = 0
-  /** When calls began to wait, and when the latest call started. */
+  /** When calls began to wait (`#queuedMs`), and when the latest call started (`#startedMs`). */
   #queuedMs = 0
   #startedMs = 0
 
@@ -73,16 +76,17 @@ export class CallMeter implements Identity {
     return this.#all.nowMs()
   }
 
-  /** @returns the time to pass at the end of the call */
+  /** Counts a new call. @returns the `startMs` to pass when the call ends */
   start(startMs: number = this.nowMs()): number {
     if (this.#running++ + this.#waiting === 0) this.#progressMs = startMs
     this.#startedMs = startMs
     return startMs
   }
 
-  /** Moves a started call from running to waiting, or with -1 back. */
+  /** Moves a started call from running to waiting (1), or back (-1). */
   wait(change: 1 | -1): void {
-    // A request waits from its start, but a stream may wait again hours later.
+    // Read the clock only for streams, which may wait again hours later. A request waits from its
+    // start.
     if (this.#waiting === 0)
       this.#queuedMs = this.kind === 'stream' ? this.nowMs() : this.#startedMs
     this.#waiting += change
@@ -104,7 +108,7 @@ export class CallMeter implements Identity {
     const errors = this.#errors
     const { expected, failures } = this.#all
     const own = codeOf(error).toWellFormed()
-    // A caller counts an expected error under the provider's code, apart from the other ones.
+    // Count an expected remote error under the provider's code, instead of under `REMOTE_ERROR`.
     const remote = own === 'REMOTE_ERROR' ? codeOf((error as Error).cause) : own
     const isExpected = expected.has(remote)
     const given = isExpected ? remote : own
@@ -119,7 +123,9 @@ export class CallMeter implements Identity {
     if (!isExpected && failures.observed) failures.next({ meter: this, code, error })
   }
 
-  /** Shows an error to a dashboard, which cannot see it in the envelope that carries it. */
+  /**
+   * Reports an error to dashboards, which cannot read it from the binary envelope that carries it.
+   */
   onFailedAnswer(peer: Pid, id: number, error: unknown): void {
     const { failedAnswers } = this.#all
     if (failedAnswers.observed) failedAnswers.next({ meter: this, peer, id, error })
@@ -160,21 +166,21 @@ export class CallMeter implements Identity {
   }
 }
 
-/** The meters of a node. Their number is bounded, because a name may be made from data. */
+/** The call meters of a node. Their number is limited, because names may be generated from data. */
 export class CallMeters {
   readonly nowMs: () => number
-  /** In the order of their first use. */
+  /** All meters, in the order of their first use. */
   readonly list: CallMeter[] = []
   readonly failedAnswers = new Subject<FailedAnswer>()
-  /** The error codes that are no sign of a fault: see `expectErrors`. */
+  /** The error codes that do not indicate a fault. See `expectErrors`. */
   readonly expected = new Set<string>(['KEY_MOVED'])
-  /** Emits each call that fails with any other code. */
+  /** Emits each call that fails with a code that is not in `expected`. */
   readonly failures = new Subject<{
     readonly meter: CallMeter
     readonly code: string
     readonly error: unknown
   }>()
-  /** Gets each call that ends, and the code of one that has failed. It must not throw. */
+  /** Called when a call ends, with its error code if it failed. Must not throw. */
   onEnded: ((meter: CallMeter, durationMs: number, code: string | undefined) => void) | undefined
   readonly #sides = { caller: byKind(), provider: byKind() }
 
@@ -186,7 +192,7 @@ export class CallMeters {
     return this.#sides[side][kind].get(name) ?? this.#add(side, kind, name)
   }
 
-  /** Returns undefined until the first call or handler. */
+  /** Returns the statistics of all meters, or undefined before the first call or handler. */
   stats(): readonly CallStats[] | undefined {
     return this.list.length === 0 ? undefined : this.list.map((meter) => meter.stats())
   }

@@ -7,7 +7,8 @@ import { openFlowOf } from './publish.ts'
 
 /**
  * Removes the retained messages of a subject from all nodes. `retainedMap` emits the removal, and
- * `listen` does not. An unreachable node follows when it is back, since the clearing is retained.
+ * `listen` does not. The removal is itself retained, so an unreachable node applies it when it
+ * returns.
  *
  *     clearRetained(node, Prices, 'ACME')
  *

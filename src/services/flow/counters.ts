@@ -1,7 +1,7 @@
 /** The counters of streams, topics and presence. */
 import type { FlowStats } from '../../common/model/stats.ts'
 
-/** What `stats().flow` reports. */
+/** The counters that `stats().flow` reports. */
 export class FlowCounters implements FlowStats {
   streamsServed = 0
   streamsObserved = 0

@@ -1,4 +1,4 @@
-/** How nodes find each other's offers, listeners and presences: through a bus, or all to all. */
+/** How nodes find each other's services, listeners and presence entries: over NATS, or directly. */
 import type { Mesh } from './association/mesh.ts'
 import type { FlowCounters } from './counters.ts'
 import type { Directory } from './directory/directory.ts'
@@ -7,15 +7,15 @@ import { FirstMessages } from './topics/first-messages.ts'
 import type { Rendezvous, TopicSender } from './topics/rendezvous.ts'
 import type { TopicCarrier } from './topics/topic-carrier.ts'
 
-/** Parts that depend on the transport. A further difference between transports belongs here. */
+/** The parts that depend on the transport. Add any new transport-specific behaviour here. */
 export interface Fabric {
   readonly lookup: Lookup
   rendezvous(sender: TopicSender, directory: Directory): Rendezvous
-  /** Carries the topics with `via: 'bus'`. */
+  /** Delivers the topics that have `via: 'bus'` through the NATS server. */
   readonly fanOut?: TopicCarrier
 }
 
-/** Every node that uses flow has an association with every other. */
+/** Creates the fabric for direct connections, where every node connects to every other. */
 export function allToAll(mesh: Mesh, counters: FlowCounters): Fabric {
   return {
     lookup: NO_LOOKUP,

@@ -1,4 +1,7 @@
-/** Each subscriber gets its own copy of a value. Without nested parts, that needs no decoding. */
+/**
+ * Each subscriber gets its own copy of a value. A flat value can be copied without decoding it
+ * again.
+ */
 import { isPlainObject } from '../../common/base/built-ins.ts'
 
 /** Returns whether a decoded value is a primitive, or an object that has only primitives. */
@@ -6,7 +9,7 @@ export function isFlat(value: unknown): boolean {
   return isPrimitive(value) || (isPlainObject(value) && Object.values(value).every(isPrimitive))
 }
 
-/** Copies a value that `isFlat`. */
+/** Copies a value for which `isFlat` is true. */
 export function copyOfFlat<T>(value: T): T {
   return isPrimitive(value) ? value : { ...value }
 }

@@ -39,7 +39,7 @@ const A_NODE: Rule = {
   advice: otherCopyAdvice,
 }
 
-/** A node creates its flow at the first use. */
+/** The streams, topics and presence of one node, created on first use. */
 export class Flow {
   readonly mesh: Mesh
   readonly directory: Directory
@@ -47,11 +47,13 @@ export class Flow {
   readonly calls: Calls
   readonly presences: Presences
   readonly publishers: Publishers
-  /** Present with `maxStallMs`. */
+  /** The topic messages kept for stalled peers. Defined only with `maxStallMs`. */
   readonly offlineQueues: OfflineQueues | undefined
   readonly listeners: Listeners
   readonly meters: CallMeters
-  /** Present once a topic is retained: what the close waits for after the last message. */
+  /**
+   * Hands retained messages over to peers when the node closes. Set once a retained topic is used.
+   */
   handover:
     | {
         readonly keepers: ReadonlySet<Pid>
@@ -60,13 +62,18 @@ export class Flow {
         end(): ReadonlyMap<Association, readonly string[]>
       }
     | undefined
-  /** Whether a topic has gone over the bus, for which nothing is kept or replayed. */
+  /**
+   * Whether a `via: 'bus'` topic has used NATS directly, where no messages are kept or replayed.
+   */
   hasBusTopics = false
   readonly #topics: TopicCarrier
   readonly #fanOut: TopicCarrier
   readonly #rendezvous: Rendezvous
   readonly #counters = new FlowCounters()
-  /** The subscribers to complete at close. Not a Subject, whose removals take linear time. */
+  /**
+   * The subscribers to complete when the node closes. A Subject would take linear time for each
+   * removal.
+   */
   readonly #subscribers = new Map<Subscriber<never>, Context>()
   readonly #reports: ErrorReports
   #isEnded = false
@@ -103,20 +110,20 @@ export class Flow {
   }
 
   /**
-   * Sets the order in which the features learn of an event. They learn of a stall in reverse order.
+   * Sets the order in which the subsystems are notified of events. Stalls use the reverse order.
    *
-   * @param retained the retained topics, which a node creates at their first use
+   * @param retained the retained topics, which are created on first use
    */
   orderFeatures(retained: Feature | undefined): void {
     this.mesh.features = [
-      // The handover counts a lost peer's queue before `publishers` empties it. And `PeerRejoin`
-      // marks a new association as returning before `offlineQueues` and `directory` read that.
+      // First, because the handover must count a lost peer's queue before `publishers` empties it.
+      // Also, `PeerRejoin` must set `isReturning` before `offlineQueues` and `directory` read it.
       retained,
-      // An offline queue takes the queue and the records of a lost peer before their owners drop
+      // Must take over a lost peer's queue and records before `publishers` and `directory` drop
       // them.
       this.offlineQueues,
       this.publishers,
-      // Listeners need the publishers of a lost peer, which the directory then removes.
+      // Must see a lost peer's publishers before `directory` removes them.
       this.listeners,
       this.directory,
       this.calls,
@@ -129,14 +136,16 @@ export class Flow {
     return this.#isEnded
   }
 
-  /** Returns what carries a topic that is not retained. */
+  /** Returns the delivery mechanism for a topic without `retain`. */
   topicsOf({ via }: TopicDefinition): TopicCarrier {
     const carrier = via === 'bus' ? this.#fanOut : this.#topics
     this.hasBusTopics ||= carrier !== this.#topics
     return carrier
   }
 
-  /** Returns undefined until something has used the network. */
+  /**
+   * Returns the statistics, or undefined if no stream, topic or presence has used the network yet.
+   */
   stats(): FlowStats | undefined {
     if (!this.mesh.isConnected) return undefined
     return {
@@ -146,7 +155,7 @@ export class Flow {
     }
   }
 
-  /** Returns an Observable that completes when the node closes, at the latest. */
+  /** Creates an Observable that also completes when the node closes. */
   whileOpen<T>(subscribe: (subscriber: Subscriber<T>) => TeardownLogic): Observable<T> {
     return new Observable((subscriber) => {
       if (this.#isEnded) return this.mesh.late.end(() => subscriber.complete())
@@ -156,7 +165,7 @@ export class Flow {
     })
   }
 
-  /** Returns the default of a sink `rejected`: one warning per definition. */
+  /** Returns the default `rejected` sink, which warns once per definition. */
   warnOfRejected({ kind, name }: { kind: string; name: string }): Sink<RejectedMessage> {
     return ({ envelope, issues }) => {
       const what = `${kind} "${name}"`
@@ -168,7 +177,7 @@ export class Flow {
     }
   }
 
-  /** Warns if an application expects that its channel carries what `call` sends. */
+  /** Warns if `call` was given a channel instead of the node, because the channel is ignored. */
   warnOfChannel(call: string, mailbox: object): void {
     const name = channelOf(mailbox)
     if (name === '' || isLibraryChannel(name)) return
@@ -182,8 +191,9 @@ export class Flow {
   }
 
   /**
-   * Drains the services first, which may still use everything else. Ends the rest last: sends what
-   * is queued, also for lost peers, and says goodbye.
+   * Registers the shutdown steps. Services drain first, because their handlers may still use topics
+   * and calls. The last step sends the queued messages, including those for lost peers, and then
+   * `bye`.
    */
   closeWith(work: RunningWork): void {
     const { providers, publishers, mesh } = this
@@ -194,10 +204,11 @@ export class Flow {
     const drain = new Observable<never>((subscriber) => {
       deadlineMs = environment.monotonicMs() + work.limit.timeoutMs
       const done = (): void => subscriber.complete()
-      // Later than the application's own reactions to `node.closing`, such as `until`.
+      // Defer, so that the application's own reactions to `node.closing`, such as `until`, run
+      // first.
       environment.microtask(() => {
         if (subscriber.closed) return
-        // The last reply to a caller on this node arrives in a later task.
+        // Wait one more task after draining, so that the last reply to a local caller arrives.
         providers.close(providers.hasCallsToDrain ? () => runTask(environment, done) : done)
       })
     })
@@ -227,7 +238,7 @@ export class Flow {
       this.#rendezvous.whenFound(() => (this.handover ? this.handover.whenDone(finish) : finish()))
     })
     if (work.isReleasing) return leave.subscribe().unsubscribe()
-    // Only from the last stage on: a node that awaits anything at first keeps its outbox open.
+    // Report no pending work before the last stage, or the closing node would keep its outbox open.
     const awaited = (): string[] =>
       last?.waiting.map((one) => `its messages to leave (${one})`) ?? []
     work.add({ stage: 'releases', finish: leave, awaited })
@@ -248,12 +259,12 @@ export class Flow {
   }
 }
 
-/** Returns the flow of a mailbox; undefined for a hand-made one. */
+/** Returns the `Flow` behind a mailbox, or undefined for a custom mailbox without a node. */
 export function findFlow(mailbox: object): Flow | undefined {
   return servicesOf(mailbox)?.flow() as Flow | undefined
 }
 
-/** Returns the flow of a node. @throws ClusterError `INVALID_ARGUMENT` for anything else */
+/** Returns the `Flow` of a node. @throws ClusterError `INVALID_ARGUMENT` if `node` is not a node */
 export function flowOf(call: string, node: object): Flow {
   checkArgument(call, 'node', node, A_NODE)
   const flow = findFlow(node) as Flow

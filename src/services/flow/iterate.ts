@@ -34,7 +34,8 @@ export function iterate<Request extends AnySchema, Value extends AnySchema>(
 ): AsyncIterableIterator<OutputOf<Value>> {
   checkOptions('iterate', options, ITERATE)
   const valve = new OpenValve()
-  // A loop may outlive the handler whose signal it has, so it does not inherit the deadline.
+  // Do not pass `signal` on: the loop may outlive the signal's handler, so must not inherit its
+  // deadline.
   const { signal, ...rest } = options
   const values = streamOf('iterate', node, target, definition, request, { ...rest, valve })
   return new StreamIterator(values, valve, signal)

@@ -18,8 +18,9 @@ import type { Missed, TopicMessage } from './topics/topic-carrier.ts'
 export interface ListenOptions {
   /**
    * Called once, when every reachable peer knows about this listener, and after the retained
-   * messages have been replayed. A silent peer may have more, which only `retainedMap` reports.
-   * With `via: 'bus'`, it means only that this node's own NATS server knows the listener.
+   * messages have been replayed. An unresponsive peer may hold further retained messages; only
+   * `retainedMap` reports that case. With `via: 'bus'`, it means only that this node's own NATS
+   * server knows the listener.
    */
   readonly ready?: Sink<void> | undefined
   /**
@@ -78,10 +79,11 @@ export function listen<Value extends AnySchema>(
       const traced = traceHandler(node, message, () => of(message), undefined, definition.name)
       traced.subscribe((one) => subscriber.next(one))
     }
-    // A local packet has the `AsyncLocalStorage` of its first publisher.
+    // Run the listener in the subscriber's async context. A local message would otherwise carry the
+    // `AsyncLocalStorage` of the first publisher in its packet.
     const context = currentContext()
     const run = (work: () => void): void => {
-      // A message or a gap may have waited for longer than its listener.
+      // Skip the callback if the listener unsubscribed while the notification was queued.
       if (!subscriber.closed) context.runInAsyncScope(work)
     }
     const listener = {

@@ -24,7 +24,7 @@ const A_VALVE: Rule = {
   expected: 'a valve returned by createValve',
   accepts: (value) => value instanceof OpenValve,
 }
-/** The rules of the options that `observe` and `iterate` share. */
+/** The validation rules for the options that `observe` and `iterate` share. */
 export const STREAM_RULES = {
   timeoutMs: numberFrom({ min: 0 }),
   graceMs: integerFrom({ min: 0, max: TIMER_MS_MAX }),

@@ -1,4 +1,4 @@
-/** The headers of what `publish` and `track` send. */
+/** Builds the headers that `publish` and `track` send. */
 import { A_FUNCTION, type Rule, anyOf, checkArgument } from '../../common/model/check-arguments.ts'
 import type { EnvelopeHeaders } from '../../common/model/envelope.ts'
 import { BROADCAST } from '../../common/model/pid.ts'
@@ -13,7 +13,7 @@ export interface PublishOptions<T = unknown> {
   readonly headers?: EnvelopeHeaders | ((value: T) => EnvelopeHeaders | undefined) | undefined
 }
 
-/** The rules of `PublishOptions`. */
+/** The validation rules for `PublishOptions`. */
 export const PUBLISH_RULES: Readonly<Record<string, Rule>> = {
   headers: anyOf(SOME_HEADERS, A_FUNCTION),
 }

@@ -15,7 +15,10 @@ import { A_TEXT } from '../../common/handlers/service-rules.ts'
 
 export type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence/presence-update.ts'
 
-/** A blocked event loop uses up only one step, so that the entries in its sockets still count. */
+/**
+ * The sync timeout runs in this many steps. A blocked event loop uses up only one, which leaves
+ * time to read the entries waiting in the sockets.
+ */
 const SYNC_TIMEOUT_STEPS = 20
 
 /** Options for `presence`. */
@@ -101,7 +104,8 @@ function updatesOf<Value extends AnySchema>(
     })
     flow.directory.noteRead(definition)
     subscriber.add(flow.directory.follow('presence', definition.name, flow.presences))
-    // On a bus, entries come only on request, so a busy member has not sent them beforehand.
+    // Wait longer on NATS: entries are sent only on request, so a busy member cannot have sent them
+    // earlier.
     const syncTimeoutMs =
       definition.syncTimeoutMs && flow.mesh.busRoster ? BUSY_MS : definition.syncTimeoutMs
     const timeout = syncTimeoutMs

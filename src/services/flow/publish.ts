@@ -108,7 +108,8 @@ function publisherOf<T>(
     send: (subject, value) => {
       if (published !== undefined) published.total++
       const headers = headersOf(call, node, options, value, definition.name)
-      // A carrier puts the value into an array, where an Observable would become `undefined`.
+      // Reject an Observable here. Later it is encoded inside an array, where it would become
+      // `undefined`.
       const cell =
         isBareObservable(value) && flow.mesh.codec.tryEncode(asWrapper({ value }), flow.mesh.limits)
       if (cell && 'reason' in cell)
@@ -119,7 +120,7 @@ function publisherOf<T>(
 }
 
 /**
- * Checks the arguments of a single write.
+ * Validates the arguments of a single write, and returns the node's `Flow`.
  *
  * @throws ClusterError `CLOSED` if the node has closed
  * @internal

@@ -41,7 +41,8 @@ export interface RetainedMap<T = unknown> extends Observable<RetainedUpdate<T>> 
   /** Whether the map is subscribed to and loaded, and every peer has answered. */
   readonly complete: boolean
   /**
-   * The subjects whose current value does not match the schema. They exist, so write no default.
+   * The subjects whose current value does not match the schema. They do have a value, so do not
+   * overwrite them with a default.
    *
    * @throws ClusterError `CLOSED` like `values`
    */
@@ -104,7 +105,7 @@ export function retainedMap<Value extends AnySchema>(
   }
   const topic = (): ReturnType<typeof retainedTopicOf> =>
     retainedTopicOf(call, node, flow, definition)
-  // A map counts as one listener of its topic, to which each accepted value is delivered.
+  // Count each accepted value in the `heard` metric, treating the map as one listener.
   const countingDecoder = (): Decode<unknown> => {
     const decode = decoderOf(value)
     const heard = servicesOf(node)?.tallies?.of('heard', name)

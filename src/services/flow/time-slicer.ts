@@ -1,9 +1,9 @@
 /**
- * Bounds the time that handlers, sources and subscribers take from one turn of the event loop.
+ * Limits the time that handlers, sources and subscribers take from one turn of the event loop.
  *
- * NestJS events, and an inbox with one sender, can take more than half of a busy thread. What a
- * subscriber does after a query or a timer counts as other work. Under a backlog, it can make turns
- * four times as long as the first slices alone would.
+ * The limit is not strict. NestJS events, and an inbox with one sender, can take more than half of
+ * a busy thread. What a subscriber does after awaiting a query or a timer is not counted either.
+ * Under a backlog, that work can make turns four times as long as their first time slices alone.
  */
 import { RingQueue } from '../../common/base/ring-queue.ts'
 import { TASK_MS_MAX } from '../../common/ports/environment.ts'
@@ -14,23 +14,29 @@ import {
   threadShareOf,
 } from '../../common/ports/facilities/thread-share.ts'
 
-/** The gap between clock reads doubles, up to this many values. */
+/**
+ * The most values between two clock reads. The interval starts at 1 and doubles up to this limit.
+ */
 const VALUES_PER_READ_MAX = 16
 
 /**
- * The time slice of a node's streams, topics and presence. That of the inbox does not fit: it leaves
- * frames unread, while here the values have arrived, and their work queues.
+ * Time slicing for a node's streams, topics and presence. The inbox's time slice cannot be reused:
+ * it leaves frames unread, whereas these values have already arrived and must be queued.
  *
- * Learning where each task begins would cost a further task per message. So the first slice that
- * runs out only asks for a turn: if a second one runs out before that turn, the event loop is stuck.
- * In a busy process, the next slice may come within the same turn, before timers and sockets have run.
+ * Detecting where each task begins would cost an extra task per message. So the first expired slice
+ * only schedules a callback for the next event loop turn. If a second slice expires before that
+ * callback, the event loop is blocked and work must yield. In a busy process, the next slice may
+ * start in the same turn, before timers and sockets have run.
  */
 export class TimeSlicer {
-  /** Whether work must wait for a later turn. */
+  /** Whether the time slice is used up, so that work must wait for a later event loop turn. */
   isOver = false
-  /** When `spend` has last read the clock, which it does for the first value after `begin`. */
+  /** When `spend` last read the clock. It always does so for the first value after `begin`. */
   spentMs = 0
-  /** Counts the starts of work. The count stays the same within one handler or subscriber. */
+  /**
+   * The number of successful `begin` calls. It does not change while one handler or subscriber
+   * runs.
+   */
   begun = 0
   readonly thread: ThreadShare
   readonly #environment: ThreadEnvironment
@@ -41,7 +47,10 @@ export class TimeSlicer {
   #untilRead = 1
   #isTurnDue = false
   #isInJob = false
-  /** The tasks that follow the next turn. A job has its own, so that its microtasks are timed. */
+  /**
+   * The number of tasks scheduled to run jobs. Each job gets its own task, so that its microtasks
+   * are timed too.
+   */
   #steps = 0
 
   constructor(environment: ThreadEnvironment) {
@@ -53,7 +62,7 @@ export class TimeSlicer {
     return this.#environment.monotonicMs()
   }
 
-  /** Whether any work waits for a later turn. */
+  /** Whether any deferred jobs are waiting. */
   get hasJobs(): boolean {
     return this.#jobs.length > 0
   }
@@ -68,13 +77,16 @@ export class TimeSlicer {
     return true
   }
 
-  /** Takes back what `begin` has counted, for work that has ended at once and so was timed. */
+  /**
+   * Undoes the start counted by `begin`, for work that finished synchronously and so was fully
+   * timed.
+   */
   refund(): void {
     this.#starts--
     this.thread.starts--
   }
 
-  /** Counts one value. @returns whether another may follow */
+  /** Counts one processed value. @returns whether there is time for another */
   spend(): boolean {
     if (--this.#untilRead > 0 || this.isOver) return !this.isOver
     this.#untilRead = this.#valuesPerRead = Math.min(2 * this.#valuesPerRead, VALUES_PER_READ_MAX)
@@ -85,7 +97,7 @@ export class TimeSlicer {
     return !this.isOver
   }
 
-  /** Runs a job in a later turn, after the earlier jobs. */
+  /** Runs a job in a later event loop turn, after the earlier jobs. */
   defer(job: () => void): void {
     this.#jobs.push(job)
     if (!this.#isTurnDue) this.#askForTurn(this.nowMs)
@@ -125,13 +137,16 @@ export class TimeSlicer {
 }
 
 /**
- * Calls `TimeSlicer.spend` after each value.
+ * Resumable work that calls `TimeSlicer.spend` after each value.
  *
- * @returns false if it has stopped early for lack of time
+ * @returns false if it stopped early because the time slice ended
  */
 export type SlicedWork = () => boolean
 
-/** Returns the work of visiting each item. It does not call `spend` after the last one. */
+/**
+ * Returns resumable work that visits each item. It calls `spend` between items, but not after the
+ * last.
+ */
 export function eachInSlices<T>(
   slicer: TimeSlicer,
   items: readonly T[],
@@ -147,7 +162,9 @@ export function eachInSlices<T>(
   }
 }
 
-/** Runs work in order: at once while there is time, and otherwise in later turns. */
+/**
+ * Runs work in order: synchronously while the time slice lasts, and then in later event loop turns.
+ */
 export class SlicedQueue {
   readonly #slicer: TimeSlicer
   readonly #queue = new RingQueue<SlicedWork>()
@@ -166,7 +183,7 @@ export class SlicedQueue {
     if (!this.#isBusy) this.#run()
   }
 
-  /** Runs the first work, even if the time is over. */
+  /** Runs the first queued work, even if the time slice is used up. */
   force(): void {
     if (this.#queue.at(0)?.() === true) this.#queue.shift()
   }

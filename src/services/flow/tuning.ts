@@ -1,46 +1,83 @@
 /**
- * The times that concern silence and loss. A peer that stops answering is *away* after `STALL_MS` to
- * `SILENT_MS`, and *lost* after a further `GRACE_MS`.
+ * Timeouts for unresponsive peers. A peer that stops answering becomes *away* after a time between
+ * `STALL_MS` and `SILENT_MS`, and *lost* after a further `GRACE_MS`.
  */
 
-/** A link's `idlePingMs` and `pongTimeoutMs`. Services cannot import those, so a test compares them. */
+/**
+ * Mirrors a link's `idlePingMs` and `pongTimeoutMs`, which this layer cannot import. A test
+ * compares them.
+ */
 export const PING_MS = 3_000
-/** A link's `backOffMaxMs`. */
+/** Mirrors a link's `backOffMaxMs`, the longest wait between reconnection attempts. */
 export const BACK_OFF_MS = 2_000
-/** How often the mesh counts the silence of its peers, and proves that its own process runs. */
+/** The interval of the timer that measures the silence of peers and detects local stalls. */
 export const TICK_MS = 1_000
 
-/** A peer counts this node as away once a PING has had no answer for this long. */
+/**
+ * The gap between ticks that counts as a stall (a pause) of this process. After this long without
+ * an answer to a PING, a peer considers this node unreachable.
+ */
 export const STALL_MS = PING_MS
-/** How long a busy peer on a bus may be silent, and still be awaited: the longest block that is no stall. */
+/**
+ * How long to wait for a busy peer on NATS that sends nothing. This is the longest that its event
+ * loop can block without that counting as a stall.
+ */
 export const BUSY_MS = STALL_MS + TICK_MS
-/** A healthy link would have sent two PINGs. */
+/** The silence after which a peer is considered away. A healthy link would have sent two PINGs. */
 export const SILENT_MS = 2 * PING_MS
-/** How long a peer may be away, unless a stream sets its own time: a back-off, and an answer. */
+/**
+ * How long a peer may be unreachable before it is lost, unless a stream sets `graceMs`. Allows for
+ * one reconnection back-off and one answer.
+ */
 export const GRACE_MS = BACK_OFF_MS + PING_MS
-/** After a stall of this length, peers may have lost this node. */
+/** After a stall of this length, peers may have declared this node lost. */
 export const LONG_STALL_MS = STALL_MS + GRACE_MS
-/** A silent peer is lost after this time at the latest. */
+/** The longest time until a silent peer is declared lost. */
 export const LOSS_MS = SILENT_MS + GRACE_MS
-/** A connection that has worked for this long has outlasted a PING, and a handshake that stalls. */
+/**
+ * How long a connection must work to count as stable: longer than a PING and a stalled handshake.
+ */
 export const SETTLE_MS = SILENT_MS + BACK_OFF_MS
-/** The links of one outage return within two back-offs of each other. */
+/**
+ * The longest time between the first and the last link reconnecting after one outage: two
+ * back-offs.
+ */
 export const STRAGGLER_MS = 2 * BACK_OFF_MS
-/** A live message is rarely this late, because its link would have been given up. */
+/**
+ * A practical upper bound on a live message's delay. Any later, and its link would have been
+ * dropped.
+ */
 export const LATE_MS = LOSS_MS + STRAGGLER_MS
-/** How long a lost peer is expected back: enough for a host to reboot. */
+/** How long a lost peer is expected to return: long enough for a host to reboot. */
 export const LOST_PROCESS_MS = 600_000
 
-/** How long calls wait for a catch-up. A peer that has died meanwhile never answers. */
+/**
+ * How long calls wait for the node to catch up after a stall. Limited, because a dead peer never
+ * answers.
+ */
 export const CATCH_UP_MS = GRACE_MS
-/** How long a catch-up may hide a service that others provide too. At 10 Mbit/s, a full history fits. */
+/**
+ * How long a node that is catching up may hide a service that other nodes also provide. Enough to
+ * fetch a full retained history at 10 Mbit/s.
+ */
 export const HIDE_MS = 6 * CATCH_UP_MS
-/** How long a rejoin pauses other calls. With their round trip, that stays below half a second. */
+/**
+ * How long other calls are paused while a peer rejoins. Including their round trip, the delay stays
+ * below half a second.
+ */
 export const PAUSE_MS = 400
-/** A connection that was only reset is back within its first few back-offs. */
+/**
+ * How long a connection needs to recover from a mere reset: its first few reconnection back-offs.
+ */
 export const RESET_MS = 300
 
-/** How long a node that has woken expects its peers: they notice it, and then connect again. */
+/**
+ * How long a node waits for its peers after a stall. They must notice that it is back, and
+ * reconnect.
+ */
 export const RETURN_MS = 2 * GRACE_MS
-/** How long a node that closes just after a stall waits for the peers of its last messages. */
+/**
+ * How long a node that closes just after a stall waits for peers to reconnect for its last
+ * messages.
+ */
 export const LAST_RETURN_MS = BACK_OFF_MS

@@ -21,11 +21,11 @@ import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
  * Call it directly after publishing. A loop that awaits it after each batch runs at the pace of its
  * slowest synchronous listener. True does not mean stored: it waits for no async work of a
  * listener, and a message that fails the schema counts as given. Without listeners, it emits true.
- * `unheard` counts such messages for all topics of the node, but none that any node listens to.
+ * `unheard` counts the messages, of any topic of this node, that no node listened to.
  *
- * In doubt it emits false, although the messages may have arrived: at the timeout, if this node
- * closes, after a dead letter of the topic, and in the events below. A doubt lasts until a call has
- * reported it and this node publishes again.
+ * If delivery is uncertain, it emits false, although the messages may have arrived: at the timeout,
+ * if this node closes, after a dead letter of the topic, and in the events below. Calls stay false
+ * until one has reported the uncertainty and this node publishes again.
  *
  * | Event | Calls are false | With `maxStallMs` |
  * | --- | --- | --- |
@@ -37,8 +37,9 @@ import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
  * | NATS is down | Until the listeners are back or have left `peers`; with `createNode`, until this node is back | The same |
  *
  * After that, calls are true although the listener lacks the messages. But while `maxStallMs` keeps
- * them, it still counts if it has a fixed pid, or if this node reaches nobody. With `createNode` on
- * NATS, that option has no effect, and a hanging server counts as down only after about 10 s.
+ * the messages, calls stay false if the listener has a fixed pid, or if this node reaches no peer.
+ * With `createNode` on NATS, that option has no effect, and a hanging server counts as down only
+ * after about 10 s.
  *
  * A silent peer that may listen makes the first call of a topic false, or on direct connections the
  * first calls of this node. A listener does not count if this node has never met its node, has

@@ -18,8 +18,8 @@ import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
  *     publishOne(node, Devices, id, device)
  *     const isShared = await whenShared(node, Devices, id)
  *
- * It serves reading one's own write at another node, and does not make the write durable: a node
- * that is cut off from all others also gets true. It covers maps, and not the backlog of a
+ * Use it to read your own write on another node. It does not make the write durable: a node that is
+ * cut off from all others also gets true. It waits for `retainedMap`, but not for the backlog of a
  * listener.
  *
  * It emits false at the timeout, or if the node closes. It emits false at once if that write was
