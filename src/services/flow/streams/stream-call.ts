@@ -62,7 +62,10 @@ export const [DEMAND, DEMAND_BYTES] = [1_024, 2 ** 20]
 
 const A_TARGET = anyOf(A_PID, { expected: 'oneOf()', accepts: isOneOf })
 
-/** @param call the name of the function, for errors */
+/**
+ * Creates the Observable behind `observe` and `iterate`. @param call the function name for error
+ * messages
+ */
 export function streamOf<Value extends AnySchema>(
   call: string,
   node: object,

@@ -8,10 +8,12 @@ import { ownerOfKey } from './key-owner.ts'
 import { Offer } from './offer.ts'
 import { Outliers } from './outliers.ts'
 
-/** Whether a provider can be asked now (`ready`), only later (`full`), or not at all (`away`). */
+/**
+ * Whether a provider can take a call now (`ready`), only later (`full`), or not at all (`away`).
+ */
 export type Availability = (offer: Offer) => 'ready' | 'full' | 'away'
 
-/** The offers of one service. */
+/** The load balancer of one service. It holds one `Offer` per provider. */
 export class Balancer {
   readonly offers = new Map<Pid, Offer>()
   readonly #outliers = new Outliers()
@@ -28,7 +30,10 @@ export class Balancer {
     return this.#outliers.ejected.size
   }
 
-  /** One provider with `shed: false` keeps all calls, and their order. */
+  /**
+   * Whether calls may be shed. One provider with `shed: false` disables all shedding and
+   * reordering.
+   */
   get allowsShedding(): boolean {
     for (const offer of this.offers.values()) if (!offer.allowsShedding) return false
     return true
@@ -37,11 +42,15 @@ export class Balancer {
   add(record: DirectoryRecord): void {
     const former = this.offers.get(record.owner.pid)
     if (former !== undefined) this.remove(former.record)
-    // All callers may learn of the offers in one order, and would all begin with the first.
+    // Start with a random order, or callers that received the offers in the same order would all
+    // pick the same provider first.
     this.offers.set(record.owner.pid, new Offer(record, this.#environment.random() - 1))
   }
 
-  /** After a gap on a bus, an outdated record is removed later than its successor is added. */
+  /**
+   * Removes an offer, unless it was already replaced. After lost messages on NATS, the replacement
+   * arrives before the removal.
+   */
   remove({ owner, ref }: DirectoryRecord): void {
     const offer = this.offers.get(owner.pid)
     if (offer?.record.ref !== ref || offer.record.owner.incarnation !== owner.incarnation) return
@@ -49,18 +58,20 @@ export class Balancer {
     this.offers.delete(owner.pid)
   }
 
-  /** A provider that is only away keeps its keys. */
+  /** Returns the provider that owns a key. A temporarily unreachable provider keeps its keys. */
   ownerOf(key: string): Offer | undefined {
     return this.offers.get(ownerOfKey(key, this.offers.keys()) as Pid)
   }
 
   /**
-   * Chooses the offer with the least load; ties rotate. A slow provider gets the calls for which
-   * the others have no room, and a failing one gets calls only if no other is reachable. One that
-   * the call has tried gets it only if no other is free, and one that has rejected it only if no
-   * other could take it later.
+   * Chooses the provider with the least load, rotating among ties.
    *
-   * @param silent the first choice, if it is silent. Quicker providers then count as usual
+   * A slow provider gets a call only if the others are full, and a failing provider only if no
+   * other is reachable. A provider that this call has already tried is used only if no other is
+   * free. A provider that rejected the request is used only if no other could take it later.
+   *
+   * @param silent the first choice, if it has stopped answering. Providers that are quicker than it
+   *   then lose their slow or suspect rank
    */
   choose(
     availability: Availability,
@@ -90,10 +101,12 @@ export class Balancer {
       bestLoad = load
     }
     if (best === undefined) return undefined
-    // Only answers can spoil a reputation, so a dead provider would keep the best one.
+    // Choose again if the best provider is silent. Only answers lower a reputation, so a dead
+    // provider would keep ranking first.
     if (silent === undefined && this.results.isSilent(best, setup, nowMs))
       return this.choose(availability, nowMs, setup, best)
-    // While the others are full, no calls pass that would earn it a probe.
+    // Allow a probe (a test call to an ejected provider) based on time alone. While the other
+    // providers are full, the call count that normally triggers a probe does not advance.
     const isProbe =
       bestRank === RANK.probe || this.#outliers.isProbeDue(best.reputation, nowMs, true)
     if (
@@ -108,7 +121,10 @@ export class Balancer {
     return best
   }
 
-  /** A call that skipped every provider would wait forever, although each could answer it. */
+  /**
+   * Returns the providers that the call's policy avoids, unless that is all of them. The call would
+   * then wait forever, although any provider could answer it.
+   */
   #skippedBy({ policy }: CallSetup): ReadonlySet<Pid> | undefined {
     const pids = policy?.avoids?.()
     return pids && [...this.offers.keys()].some((pid) => !pids.has(pid)) ? pids : undefined
@@ -125,8 +141,8 @@ export class Balancer {
   }
 
   /**
-   * A provider whose failures are being compared gets its share of calls at random. In a fixed
-   * rotation, an error of every third call could stay with one of three providers.
+   * Returns a provider's load, randomized while its failures are being evaluated. With a fixed
+   * rotation, an error in every third call could always hit the same one of three providers.
    */
   #loadOf(offer: Offer, nowMs: number): number {
     if (offer.reputation.failing === undefined) return offer.load(nowMs)
@@ -140,18 +156,19 @@ export class Balancer {
     if (setup.attempts.tried?.has(pid) === true)
       return ejectedAs === 'failing' ? RANK.failing : RANK.tried
     if (ejectedAs !== undefined) {
-      // Streams may be so rare that a probe every few seconds would be a large share of them.
+      // For plain streams, elapsed time alone must not trigger a probe (a test call to an ejected
+      // provider). Streams may be so rare that a large share would become probes.
       const isOften = !isStream || setup.policy !== undefined
       return this.#outliers.isProbeDue(reputation, nowMs, isOften) ? RANK.probe : RANK[ejectedAs]
     }
     if (permits > 0) return RANK.permit
-    // Beside long streams, a provider that loses its own always has the fewest. It would get all
-    // new ones, and leave none to compare it with. Two that fail alike have no comparison, but a
-    // streak.
+    // Limit a suspect provider to its round-robin share of streams. If it drops long streams, it
+    // always has the least load, and would get all new streams, leaving none to compare it with.
+    // Check the failure streak too, because a comparison misses two providers that fail alike.
     const isSuspect = isStream && ((failing ?? slow) !== undefined || streak < 0)
     return isSuspect && this.#lastOrder - order < this.offers.size - 1 ? RANK.suspect : RANK.usual
   }
 }
 
-/** The lowest is chosen first. */
+/** The priority of a provider for a call. The lowest rank is chosen first. */
 const RANK = { probe: 0, permit: 1, usual: 2, suspect: 3, slow: 4, tried: 5, failing: 6 } as const

@@ -1,21 +1,21 @@
-/** The calls of one service that wait for a provider. */
+/** The queue of calls that wait for a provider of one service. */
 import type { Call } from './call.ts'
 import { isChoosy } from './call-setup.ts'
 import type { ChildCalls } from '../shedding/child-calls.ts'
 import { OVERTAKES_MAX, REFUSALS_PER_ARRIVAL, isLongWait } from '../shedding/shedding.ts'
 
 /**
- * A call that a provider has sent back goes in front of those that were never sent. Under overload,
- * the calls of handlers that have waited long come next: work that has begun is finished first.
+ * A queue in which calls returned by a provider precede calls that were never sent. Under overload,
+ * calls from handlers that have waited long come second, so that started work finishes first.
  */
 export class CallQueue {
-  /** How many stale calls may still be shed in favour of newer calls. */
+  /** How many more calls that have waited too long may be refused in favour of newer calls. */
   refusals = 0
-  /** The call that has arrived last. It may have left since. */
+  /** The call last passed to `arrived`. It may have left the queue since. */
   latest: Call | undefined
   /**
-   * Whether a call has waited here that some providers must not get, so that later ones may pass
-   * it.
+   * Whether the queue has held a call that avoids some providers. Later calls may overtake such a
+   * call.
    */
   hasRejected = false
   readonly #returned = new Set<Call>()
@@ -23,7 +23,8 @@ export class CallQueue {
   readonly #unsent = new Set<Call>()
   readonly #retries = new Set<Call>()
   /**
-   * The calls in `#unsent` of each handler. They move ahead with a later one, to keep their order.
+   * The calls in `#unsent`, grouped by the handler that made them. A group is promoted as a whole,
+   * to keep its order.
    */
   readonly #unsentOf = new Map<ChildCalls, Set<Call>>()
   #overtakes = 0
@@ -43,14 +44,12 @@ export class CallQueue {
     yield* this.#retries
   }
 
-  /**
-   * The parts of the queue, each with its oldest call first, in the order in which they are shed.
-   */
+  /** The sub-queues in the order in which they are shed. Each has its oldest call first. */
   get parts(): readonly Iterable<Call>[] {
     return [this.#returned, this.#unsent, this.#retries, this.#begun]
   }
 
-  /** @param hasBegun whether the call goes ahead of the first calls of other handlers */
+  /** @param hasBegun whether to prioritize the call, because its handler has already waited long */
   add(call: Call, hasBegun = false): this {
     const { childCalls } = call.setup
     this.hasRejected ||= isChoosy(call.setup)
@@ -69,7 +68,10 @@ export class CallQueue {
     return this
   }
 
-  /** Notes a new call under overload. Calls of one burst never cause each other to be shed. */
+  /**
+   * Records a new call under overload. It allows shedding only if a queued call has waited long, so
+   * calls of one burst never shed each other.
+   */
   arrived(call: Call): void {
     this.latest = call
     const isBehind = this.parts.some(
@@ -78,7 +80,7 @@ export class CallQueue {
     if (isBehind) this.refusals = Math.min(this.size, this.refusals + REFUSALS_PER_ARRIVAL)
   }
 
-  /** Notes that a call has left for a provider. */
+  /** Records that a call was sent, counting how many calls have overtaken the retries. */
   sent(call: Call): void {
     this.#overtakes = call.isRetry || this.#retries.size === 0 ? 0 : this.#overtakes + 1
   }

@@ -1,6 +1,4 @@
-/**
- * Learns from the calls of one service whether it is overloaded, and which providers are outliers.
- */
+/** Uses the results of calls to one service to detect overload, and failing or slow providers. */
 import { ChurnSet } from '../../../../common/base/churn-map.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Environment } from '../../../../common/ports/environment.ts'
@@ -12,34 +10,37 @@ import type { CallSetup } from './call-setup.ts'
 import type { Offer } from './offer.ts'
 import type { Outliers, Timing } from './outliers.ts'
 
-/** A stream that is still open is judged between these ages. */
+/** The range of ages in which a stream that is still open is evaluated as healthy or slow. */
 const [JUDGED_MS_MIN, JUDGED_MS_MAX] = [250, 30_000]
 const JUDGE_EVERY_MS = 50
 
 /**
- * How a call has left its provider. `cancelled`: before any answer. `full`: it was refused, and may
- * ask for a permit.
+ * How a call ended at its provider. `cancelled`: before any answer. `full`: refused, but the caller
+ * may ask for a permit (a reserved slot).
  */
 export type Outcome = 'done' | 'failed' | 'timed-out' | 'cancelled' | 'refused' | 'full'
 
-/** One call at one provider. */
+/** The assignment of one call to one provider. */
 export interface Placement {
   readonly results: CallResults
   readonly offer: Offer
   startMs: number
   readonly timeoutMs: number
-  /** How long the call has waited for a slot, up to its timeout; undefined if it is never shed. */
+  /** How long the call waited for a slot, capped at its timeout. Undefined if it cannot be shed. */
   readonly waitedMs: number | undefined
   readonly childCalls: ChildCalls | undefined
   readonly isKeyed: boolean
-  /** Only a stream is ever accepted. */
+  /** Whether the provider has accepted the stream. Always false for a request. */
   isAccepted: boolean
   /**
-   * Whether a call with a `policy`, as those of NestJS have, has had no value yet. Only these can
-   * show a hang: any other stream may rightly be quiet, and a request is timed at its end anyway.
+   * Whether a call with a `policy`, such as a NestJS call, still awaits its first value. Only such
+   * calls can reveal a hang: other streams may be legitimately quiet, and requests are timed when
+   * they end.
    */
   awaitsAnswer: boolean
-  /** Whether the reputation has counted the call's result, and its time to the first value. */
+  /**
+   * Whether the call's success or failure has been recorded. `isTimed` is the same for its latency.
+   */
   isCounted: boolean
   isTimed: boolean
   stopFollowing: (() => void) | undefined
@@ -54,17 +55,17 @@ interface PlacedCall {
   readonly priorMs: number
 }
 
-/** The results that one caller has seen. */
+/** Collects the call results that this node has seen for one service. */
 export class CallResults {
   shedding: Shedding = NO_EVIDENCE
   readonly #hiddenTimeout = new HiddenTimeout()
   readonly #offers: ReadonlyMap<Pid, Offer>
   readonly #outliers: Outliers
   readonly #clock: Clock
-  /** The streams that are not yet judged, oldest first. */
+  /** The open streams that have not been evaluated yet, oldest first. */
   readonly #open = new ChurnSet<Placement>()
   #judgedMs = 0
-  /** How long the recent failures have taken. */
+  /** How long recent calls ran before they failed, as a decaying maximum. */
   #failureAgeMs = 0
 
   constructor(offers: ReadonlyMap<Pid, Offer>, outliers: Outliers, clock: Clock) {
@@ -73,10 +74,10 @@ export class CallResults {
     this.#outliers = outliers
   }
 
-  /** Notes that a call goes to an offer. */
+  /** Records that a call is assigned to a provider. */
   place(call: PlacedCall, offer: Offer, nowMs: number): Placement {
     const { service, target, timeoutMs, childCalls, policy } = call.setup
-    // Some keys fail or take longer than others, whichever provider has them.
+    // Keyed calls are not used to rate a provider: some keys fail or are slow on any provider.
     const isKeyed = (target as OneOf).key !== undefined
     const placement: Placement = {
       results: this,
@@ -100,8 +101,9 @@ export class CallResults {
   }
 
   /**
-   * Returns whether a provider may be dead or frozen, which its link notices only after seconds. A
-   * living one accepts a stream at once, but answers a request only when its handler has.
+   * Returns whether a provider seems dead or frozen, which its link would detect only after
+   * seconds. Requests get more time than streams: a stream is accepted at once, but a reply needs
+   * the handler.
    */
   isSilent(offer: Offer, { service }: CallSetup, nowMs: number): boolean {
     const silenceMs = offer.silenceMs(nowMs)
@@ -109,7 +111,7 @@ export class CallResults {
     return service.kind === 'stream' || silenceMs >= this.#outliers.silentMs
   }
 
-  /** Notes that a stream is accepted, and perhaps that its first value has come. */
+  /** Records that a stream was accepted and, with `hasAnswered`, that its first value arrived. */
   progressed(placement: Placement, hasAnswered: boolean, nowMs: number): void {
     this.#learn(placement, 'answered', nowMs)
     placement.isAccepted = true
@@ -143,7 +145,8 @@ export class CallResults {
     }
     if (hasFailed)
       this.#failureAgeMs = Math.max(Math.min(ageMs, JUDGED_MS_MAX / 2), this.#failureAgeMs / 2)
-    // Brief streams must count too, or no provider would be healthy. A probe has to prove more.
+    // Count a stream as a success once it has outlasted recent failures, or brief streams would
+    // never prove a provider healthy. A probe of an ejected provider must last twice as long.
     const provenMs = (offer.reputation.ejectedAs === undefined ? 1 : 2) * this.#failureAgeMs
     const hasLasted = outcome === 'done' || (isAccepted && ageMs >= provenMs)
     if (hasFailed || (hasLasted && !placement.isCounted)) this.#count(placement, ageMs, hasFailed)
@@ -152,16 +155,17 @@ export class CallResults {
   }
 
   /**
-   * Notes that the caller of a cancelled call has left.
+   * Records that the caller unsubscribed before an answer.
    *
-   * @param isReplaced whether another call has followed at once
-   * @returns whether the caller may have run out of time
+   * @param isReplaced whether a new call followed immediately
+   * @returns whether the cause may be a timeout in the caller
    */
   left(placement: Placement, isReplaced: boolean, nowMs: number): boolean {
-    // The end of its handler counts instead.
+    // Ignore the call if the end of the handler that made it is evaluated instead.
     if (placement.childCalls?.isAwaited === true) return false
     const ageMs = (placement.waitedMs ?? 0) + nowMs - placement.startMs
-    // This node cannot see whether the caller of a handler has replaced its call.
+    // For a call made by a handler, use its age: this node cannot see whether the handler's own
+    // caller replaced its call.
     const isDoubtful =
       placement.childCalls === undefined ? isReplaced : ageMs < AT_DEADLINE * placement.timeoutMs
     const isCounted = this.#hiddenTimeout.left(ageMs) || !isDoubtful
@@ -170,8 +174,8 @@ export class CallResults {
   }
 
   /**
-   * A stream may never end. It counts as a success once it has outlived the recent failures, and as
-   * slow once it has been silent for much longer than others take to their first value.
+   * Evaluates open streams, since they may never end. A stream is a success once it has outlived
+   * recent failures, and slow once its first value takes much longer than usual.
    */
   judgeOpenStreams(nowMs: number): void {
     if (this.#open.size === 0 || nowMs - this.#judgedMs < JUDGE_EVERY_MS) return

@@ -1,4 +1,4 @@
-/** What describes a call. */
+/** The types that describe a call and its attempts. */
 import type { SchedulerLike } from 'rxjs'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Decode } from '../../../../common/handlers/decode-with.ts'
@@ -10,71 +10,93 @@ import type { Offer } from './offer.ts'
 import type { ServiceId } from '../shared/service-id.ts'
 import type { OpenValve } from '../shared/valve.ts'
 
-/** How often an idempotent call may be started, unless it says otherwise. */
+/** The default `maxAttempts` of an idempotent call. */
 export const ATTEMPTS_MAX = 3
 
-/** What the attempts of one call share, also across the retries of `request`. */
+/** The state shared by all attempts of one call, including the retries of `request`. */
 export interface Attempts {
-  /** How often it may still be started. */
+  /** How many more times the call may be started. */
   left: number
-  /** The providers at which it has failed. */
+  /** The providers at which the call has failed. */
   tried?: Set<Pid>
 }
 
-/** What the subscriptions of one Observable share, so that any kind of `retry` is recognised. */
+/**
+ * The state shared by all subscriptions to one Observable, so that any `retry` operator is
+ * detected.
+ */
 export interface History {
-  /** Whether the last one was shed or has timed out, and no other has begun since. */
+  /**
+   * Whether the last subscription was shed or timed out, and no new subscription has started since.
+   */
   wasTooLate: boolean
-  /** The providers that have found the request invalid, since its last success. */
+  /** The providers that have rejected the request as invalid since it last succeeded. */
   rejectedBy?: WeakSet<Offer> | undefined
 }
 
-/** A call, as the application has described it. */
+/** The parameters and options of a call. */
 export interface CallSetup extends Omit<FlowRequest, 'name'> {
   readonly service: ServiceId
   readonly timeoutMs: number
-  /** For the timeout, instead of the node's. */
+  /** The scheduler for the timeout. Undefined means the node's scheduler. */
   readonly scheduler: SchedulerLike | undefined
   readonly idempotent: boolean
   readonly attempts: Attempts
   readonly history: History | undefined
-  /** Set if a handler has passed its signal. */
+  /**
+   * The waiting time of the handler that makes this call. Set only if the handler passed its
+   * `signal`.
+   */
   readonly childCalls: ChildCalls | undefined
-  /** Checks the values of a stream. A request emits its one value as an envelope. */
+  /**
+   * Validates a stream's values. Unused for a request, which emits its reply as an undecoded
+   * envelope.
+   */
   readonly decode: Decode<unknown> | undefined
   readonly demand: number
   readonly demandBytes: number
   readonly graceMs: number
   readonly valve: OpenValve | undefined
   readonly followKey?: boolean | undefined
-  /** For a request to the own pid: the channel of its handler, or '' for the node. */
+  /**
+   * For a request to this node's own pid: the channel of its handler, or '' for the node itself.
+   */
   readonly channel?: string | undefined
   readonly policy?: CallPolicy | undefined
-  /** A stream is counted here. Other calls have several attempts, which only note their waiting. */
+  /**
+   * The call's metrics. A stream records its whole life here. An attempt of any other call records
+   * only that it is waiting.
+   */
   readonly meter: CallMeter | undefined
 }
 
-/** How the calls of a protocol on top of streams differ from those of `observe`. */
+/**
+ * Overrides the behaviour of `observe` for a protocol built on streams, such as the NestJS
+ * transport.
+ */
 export interface CallPolicy {
-  /** Whether an accepted stream outlasts `graceMs` while its provider is connected but busy. */
+  /**
+   * Whether an accepted stream survives past `graceMs` while its provider is connected but
+   * unresponsive.
+   */
   readonly waitsIfBusy: boolean
-  /** Replaces `graceMs` at the provider. */
+  /** Overrides `graceMs` on the provider's side. */
   readonly providerGraceMs?: number | undefined
-  /** Whether `timeoutMs` limits only the lookup of a provider. */
+  /** Whether `timeoutMs` limits only the search for a provider, and not the wait for its answer. */
   readonly outlastsTimeout: boolean
-  /** Whether it is shed like a request. If not, it is never shed. */
+  /** Whether the call may be shed under overload, like a request. */
   readonly isSheddable: boolean
-  /** Whether the subscriber relies on the context of its subscription. */
+  /** Whether values must be emitted in the async context of the subscription. */
   readonly needsContext: boolean
   /**
-   * Returns the providers that get the call only if no other offers the service, if there are any.
+   * Returns any providers to avoid. They get the call only if no other provider offers the service.
    */
   readonly avoids: (() => ReadonlySet<Pid> | undefined) | undefined
   /** Returns whether an encoded value reports an error of the handler. */
   isFailure(cell: Bytes): boolean
 }
 
-/** Returns whether some providers must not get a call, so that later calls may pass it. */
+/** Returns whether a call avoids some providers, in which case later calls may overtake it. */
 export function isChoosy({ history, policy }: CallSetup): boolean {
   return (history?.rejectedBy ?? policy?.avoids?.()) !== undefined
 }

@@ -1,4 +1,4 @@
-/** The subscriber's end of one stream: emits its values, and renews the demand. */
+/** The subscriber's end of one stream: emits its values, and requests more from the provider. */
 import type { SchedulerLike, Subscriber, Unsubscribable } from 'rxjs'
 import { ClusterError, withService } from '../../../../common/model/cluster-error.ts'
 import type { Decode } from '../../../../common/handlers/decode-with.ts'
@@ -21,12 +21,13 @@ import { valvesOf } from '../shared/relay.ts'
 import { quoteService } from '../shared/service-id.ts'
 import type { OpenValve } from '../shared/valve.ts'
 
-/** What the calls of a node share. */
+/** The dependencies shared by all calls of a node. */
 export interface CallParts {
   readonly codec: CellCodec
   readonly slicer: TimeSlicer
   /**
-   * The calls that wait for time to emit. Many go in one task, so that what they send is batched.
+   * The calls waiting for a time slice to emit in. Many run in one task, so that their sends are
+   * batched.
    */
   readonly deferred: SlicedQueue
   readonly scheduler: SchedulerLike
@@ -35,65 +36,76 @@ export interface CallParts {
 }
 
 /**
- * - `waiting`: no provider has it.
- * - `sent`: a provider has it, and has not accepted it. A refusal or a loss makes it wait again.
- * - `running`: the stream is accepted, so its timeout is over. A request skips this state.
- * - `ended`: nothing more will arrive, although values may still wait to be emitted.
+ * The state of a call.
+ *
+ * - `waiting`: not assigned to a provider.
+ * - `sent`: sent but not accepted. A refusal or a lost provider returns the call to `waiting`.
+ * - `running`: the stream is accepted, so its timeout has stopped. A request skips this state.
+ * - `ended`: nothing more will arrive, although buffered values may still be emitted.
  */
 type CallState = 'waiting' | 'sent' | 'running' | 'ended'
 
-/** It may be offered to several providers, one after another, until one has sent a value. */
+/** One outgoing call. It may try several providers in turn, until one of them sends a value. */
 export class Call {
   readonly setup: CallSetup
   readonly subscriber: Subscriber<unknown>
-  /** Whether it repeats a call that was shed or has timed out. */
+  /** Whether this call retries an earlier call that was shed or timed out. */
   readonly isRetry: boolean
-  /** How long the earlier calls of its handler have waited for this service. */
+  /** How long earlier calls from the same handler have waited for this service. */
   readonly priorMs: number
-  /** The async context of the subscription. A packet or a valve may have that of another caller. */
+  /**
+   * The subscriber's async context. Values are emitted in it, because the code that delivers them
+   * may be running in another caller's context.
+   */
   readonly context: Context
-  /** Dropped with the first value. */
+  /** The encoded request. Released when the first value arrives. */
   request: EncodedMessage | undefined
-  /** Its place among the calls of this node, from 1. Only the router sets it. */
+  /** The call's sequence number on this node, starting at 1. Only the router sets it. */
   serial = 0
-  /** The provider that has it now, and its id there. */
+  /** The association with the current provider. `id` identifies the call to that provider. */
   association: Association | undefined
   id = 0
-  /** The provider that may have run it, also after its end. Undefined while it waits for one. */
+  /**
+   * The provider that may have run the call. Kept after the call ends, and undefined while it
+   * waits.
+   */
   takenBy: Association | undefined
-  /** For `oneOf`: the chosen offer. Only the router sets it. */
+  /** The provider chosen for a `oneOf` call. Only the router sets it. */
   placement: Placement | undefined
-  /** Why an earlier provider, which may have run it, is gone. */
+  /** The error from losing an earlier provider, which may have run the call. */
   loss: ClusterError | undefined
   received = 0
-  /** Whether a value was a failure, by the policy. */
+  /** Whether a received value reported an error, according to `CallPolicy.isFailure`. */
   hasFailed = false
-  /** What its subscriber has been told. */
+  /** The result reported to the subscriber. Stays `cancelled` if it unsubscribes first. */
   outcome: 'cancelled' | 'succeeded' | ClusterError = 'cancelled'
   readonly #parts: CallParts
   readonly #isRequest: boolean
   #state: CallState = 'waiting'
   #timer: Unsubscribable | undefined
   #timerStartMs = 0
-  /** Whether its timeout has only just begun, which saves reading the clock. */
+  /** Whether the timeout has only just started, so that `waitedMs` can skip reading the clock. */
   #isNew = false
-  /** The last provider that has had it. */
+  /** The last provider that the call was sent to. */
   #provider: Association | undefined
   #backlog: CellQueue | undefined
-  /** Those of a stream, from its first value on: its own, and that of a relay. */
+  /**
+   * The backpressure valves that can pause this stream: its own, and that of any served stream that
+   * forwards its values. Set when the first value arrives.
+   */
   #valves: readonly OpenValve[] | undefined
-  /** The first bytes of a value that comes in parts. */
+  /** The fragments received so far of a large value. */
   #pieces: { readonly all: Uint8Array[]; bytes: number } | undefined
   #receivedBytes = 0
   #consumed = 0
   #consumedBytes = 0
   #limit: number
   #byteLimit: number
-  /** Why it has ended, unless it has completed. */
+  /** The error that ended the call. Undefined if it completed normally. */
   #error: ClusterError | undefined
-  /** Whether it is emitting, or waits for time to do so. */
+  /** Whether the call is emitting, or waiting for a time slice to do so. */
   #isBusy = false
-  /** The argument of `#emitCell`, which saves a closure per value. */
+  /** The argument for `#emitCell`, kept in a field to avoid one closure per value. */
   #cell: Bytes | undefined
 
   constructor(
@@ -124,18 +136,21 @@ export class Call {
     return this.#provider !== undefined
   }
 
-  /** Whether it may be refused for lack of time. A call by pid is always delivered. */
+  /** Whether the call may be shed under overload. A call addressed to a pid is never shed. */
   get isSheddable(): boolean {
     const { target, timeoutMs, policy } = this.setup
     return typeof target !== 'number' && timeoutMs < Infinity && policy?.isSheddable !== false
   }
 
-  /** How much of its timeout has passed. */
+  /** How much of the call's timeout has elapsed. */
   get waitedMs(): number {
     return this.#isNew ? 0 : this.#scheduler.now() - this.#timerStartMs
   }
 
-  /** Waits for a provider. A timeout that is running goes on. */
+  /**
+   * Passes the call to the router to find a provider. Starts the timeout unless it is already
+   * running.
+   */
   wait(router: { route(call: Call): void }): void {
     this.#enter('waiting')
     this.takenBy = undefined
@@ -154,7 +169,7 @@ export class Call {
     this.#isNew = false
   }
 
-  /** If it has to wait again, it gets its whole timeout. */
+  /** Cancels the timeout. If the call has to wait again, the timeout restarts from zero. */
   stopTimeout(): void {
     this.#timer?.unsubscribe()
     this.#timer = undefined
@@ -168,7 +183,7 @@ export class Call {
     this.id = id
     traceProvider(this.subscriber, association.pid)
     this.#pieces = undefined
-    // The timeout of a plain stream ends when its provider reads `open`.
+    // Send no deadline for a plain stream, whose timeout ends as soon as the provider reads `open`.
     const hasBudget = this.isSheddable && (this.#isRequest || policy !== undefined)
     const leftMs = hasBudget ? Math.max(0, timeoutMs - this.waitedMs) : 0
     const budgetMs = Math.round(leftMs - Math.min(association.window.roundTripMs, leftMs / 4))
@@ -183,7 +198,7 @@ export class Call {
     this.stopTimeout()
   }
 
-  /** Ends the stream after the values that have arrived. */
+  /** Ends the stream once the values already received have been emitted. */
   end(error?: ClusterError): void {
     this.#error = error
     this.leave()
@@ -197,19 +212,19 @@ export class Call {
     this.#drain(this.received === 0 || this.#isRequest)
   }
 
-  /** Ends without telling the subscriber. */
+  /** Ends the call without notifying the subscriber. */
   leave(): void {
     this.#enter('ended')
     this.stopTimeout()
   }
 
-  /** Gives the subscriber an error at once. */
+  /** Errors the subscriber immediately, skipping any buffered values. */
   fail(error: ClusterError): void {
     this.outcome = error
     this.subscriber.error(withService(error, this.setup.service.name))
   }
 
-  /** Collects a value that comes in parts. @returns all its bytes so far */
+  /** Stores one fragment of a large value. @returns the bytes received so far */
   addPiece(piece: Uint8Array): number {
     this.#pieces ??= { all: [], bytes: 0 }
     this.#pieces.all.push(piece)
@@ -222,9 +237,12 @@ export class Call {
     return { memory, start: 0, end: memory.length }
   }
 
-  /** @returns false if the values exceed the demand */
+  /**
+   * Emits or buffers received values. @returns false if the provider sent more than was requested
+   */
   receive(cells: readonly Bytes[]): boolean {
-    // The demand that these values renew cannot have reached their sender.
+    // Check against the current limits. Emitting may raise them, but the provider cannot have known
+    // that.
     const limit = this.#limit
     const byteLimit = this.#byteLimit
     const { slicer } = this.#parts
@@ -242,7 +260,7 @@ export class Call {
       this.request = undefined
       isDirect &&= this.#mayEmit
       if (isDirect) isDirect = this.#emit(cell)
-      // A reply waits only for the end of its packet.
+      // Buffer a reply without copying it, since it waits only until the end of its packet.
       else if (this.#isRequest) (this.#backlog ??= new CellQueue()).share(cell)
       else (this.#backlog ??= new CellQueue()).push(cell)
     }
@@ -251,7 +269,7 @@ export class Call {
     return isWithinDemand
   }
 
-  /** Returns the error for a provider that breaks the protocol or the schema. */
+  /** Returns the error for a provider that violates the protocol or the schema. */
   invalid(problem: string, issues?: readonly string[]): ClusterError {
     const message = `${quoteService(this.setup.service)} on peer ${this.#provider?.pid} ${problem}`
     return new ClusterError('REPLY_INVALID', message, { issues })
@@ -267,7 +285,10 @@ export class Call {
     this.#state = state
   }
 
-  /** A reply waits for the end, which is in the same packet: unsubscribing would send `cancel`. */
+  /**
+   * Whether values may be emitted now. A reply waits for the `end` message in the same packet, or
+   * unsubscribing at the reply would send a needless `cancel`.
+   */
   get #mayEmit(): boolean {
     return this.#isRequest ? this.#state === 'ended' : this.#closedValve === undefined
   }
@@ -279,7 +300,7 @@ export class Call {
   }
 
   #findValves(): readonly OpenValve[] {
-    // A protocol on top of streams relays nothing.
+    // Skip the search for protocols built on streams, which never relay a stream.
     if (this.setup.policy !== undefined) return []
     const valves = valvesOf(this.subscriber, this.setup.valve)
     for (const { waiting } of valves) this.subscriber.add(() => waiting.delete(this.#onValve))
@@ -288,7 +309,11 @@ export class Call {
 
   readonly #onValve = (): void => this.#drain(false)
 
-  /** @param isNew false if it goes on with what it was doing, which need not queue behind others */
+  /**
+   * Emits the buffered values, and then the end of the stream.
+   *
+   * @param isNew false when resuming interrupted work, which need not queue behind other work
+   */
   #drain(isNew: boolean): void {
     if (this.#isBusy || this.subscriber.closed) return
     if (!this.#backlog?.length) {
@@ -301,7 +326,8 @@ export class Call {
       this.#emitRest()
       return true
     }
-    // The reader behind a valve works in microtasks, which only a task of its own leaves time for.
+    // Give a stream with backpressure its own task, so that its consumer's microtasks have time to
+    // run.
     if (!this.#valves?.length) deferred.push(resume)
     else slicer.defer(resume)
   }
@@ -321,7 +347,7 @@ export class Call {
     this.#parts.slicer.spend()
   }
 
-  /** @returns whether there is time for another value */
+  /** Emits one value. @returns whether the time slice allows another */
   #emit(cell: Bytes): boolean {
     this.#cell = cell
     this.context.runInAsyncScope(this.#emitCell)
@@ -353,7 +379,7 @@ export class Call {
     this.#consume(cell.end - cell.start)
   }
 
-  /** Renews the demand once a quarter of it is consumed. */
+  /** Counts a consumed value, and requests more once a quarter of the demand is used. */
   #consume(bytes: number): void {
     const { demand, demandBytes } = this.setup
     const limit = ++this.#consumed + demand

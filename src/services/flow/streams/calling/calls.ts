@@ -1,5 +1,5 @@
 /**
- * The calls of a node: sends them, reads the answers, and moves them on when a provider is lost.
+ * A node's outgoing calls: sends them, reads the answers, and fails over when a provider is lost.
  */
 import { Observable, type Subscriber, type Unsubscribable } from 'rxjs'
 import { ChurnMap, ChurnSet } from '../../../../common/base/churn-map.ts'
@@ -41,10 +41,10 @@ const { values: VALUES, part: PART, end: END, refuse: REFUSE, abort: ABORT } = M
 const ANSWERS = new Set<unknown>([VALUES, PART, END, REFUSE, ABORT])
 const PROBE_MS = 500
 
-/** The calls that one provider has. */
+/** The open calls to one provider. */
 interface Sent {
   readonly calls: ChurnMap<unknown, Call>
-  /** The number of these calls for each service. */
+  /** The number of open calls, keyed by service. */
   readonly counts: Map<string, number>
 }
 
@@ -74,13 +74,15 @@ export class Calls implements Feature, CallSender {
     this.router = directory.indexes.offer = new Router(mesh, directory, this)
   }
 
-  /** @param setup for one subscription */
+  /** Returns an Observable that starts the call. @param setup valid for a single subscription */
   call(setup: CallSetup): Observable<unknown> {
     return new Observable((subscriber) => this.start(setup, subscriber))
   }
 
   /**
-   * Makes a call, which ends with its subscriber. @param owner is given the call before it leaves
+   * Starts a call, which ends when `subscriber` closes.
+   *
+   * @param owner receives the call as `latest` before it is sent
    */
   start(
     setup: CallSetup,
@@ -193,7 +195,7 @@ export class Calls implements Feature, CallSender {
     }
     if (!ANSWERS.has(type)) return false
     const call = this.#sent.get(association)?.calls.get(id)
-    // An unknown id belongs to a call that was cancelled.
+    // Ignore an unknown id: it belongs to a cancelled call.
     const problem = call && this.#onAnswer(association, call, message)
     if (call !== undefined && problem !== undefined) {
       this.#cancel(call, 'failed')
@@ -240,11 +242,15 @@ export class Calls implements Feature, CallSender {
     }
   }
 
-  /** A call without a timeout that waits because of a long stall must not wait for dead peers. */
+  /**
+   * Sets a time limit for a call that has no timeout and is held after a long local stall.
+   * Otherwise it could wait forever for a peer that has died.
+   */
   #limitDoubt(call: Call): void {
     if (!this.#mesh.holdsCalls) return
     const { service, target, idempotent, graceMs } = call.setup
-    // Such a call outlasts the loss of any provider.
+    // An idempotent `oneOf` call needs no limit, because it is meant to survive the loss of any
+    // provider.
     if (idempotent && typeof target !== 'number') return
     const doubted = this.router.candidatesFor(call).filter((one) => this.#directory.mayBeLost(one))
     const [first] = doubted
@@ -260,13 +266,16 @@ export class Calls implements Feature, CallSender {
     call.subscriber.add(timeout)
   }
 
-  /** Returns whether a former provider still runs, or has left a bus in order. */
+  /** Returns whether a former provider is still running, or has left a NATS cluster gracefully. */
   #hasWithdrawn(pid: Pid): boolean {
     const { state = 'closed', association } = this.#mesh.peers.get(pid) ?? {}
     return state === 'closed' ? this.#mesh.isOnDemand : association?.carrier.isAway === false
   }
 
-  /** A broker reveals a crash only to a sender, so calls without grace keep sending a no-op. */
+  /**
+   * Periodically sends a no-op while calls with `graceMs: 0` are open, because NATS reveals a
+   * crashed peer only to a node that sends to it.
+   */
   #scheduleProbe(): void {
     this.#probeTimer ??= this.#mesh.environment.scheduler.schedule(() => {
       this.#probeTimer = undefined
@@ -278,7 +287,7 @@ export class Calls implements Feature, CallSender {
     }, PROBE_MS)
   }
 
-  /** @returns what is wrong with the message, if anything */
+  /** Handles a provider's message for a call. @returns the protocol violation, if any */
   #onAnswer({ pid }: Association, call: Call, { fields, values }: Message): string | undefined {
     const { 0: type, 2: first, 3: second, 4: third, 5: fourth } = fields
     if (type === VALUES && first === call.received) return this.#onValues(call, values)
@@ -348,7 +357,7 @@ export class Calls implements Feature, CallSender {
     const { service, target, idempotent, attempts } = call.setup
     if (mayHaveRun) this.#noteStart(call)
     this.#cancel(call, 'failed')
-    // After a value, another provider would break the order.
+    // Fail over only before the first value. After that, another provider would break the order.
     const canMove = typeof target !== 'number' && call.received === 0 && (idempotent || !mayHaveRun)
     const isSpent = canMove && attempts.left <= 0
     const advice = isSpent ? '; no attempts are left (maxAttempts)' : ''
@@ -358,20 +367,23 @@ export class Calls implements Feature, CallSender {
     )
     if (!canMove || isSpent) return this.#fail(call, error)
     if (mayHaveRun) {
-      // The grace period must not have used up the time of the next provider.
+      // Restart the timeout for the next provider, since the grace period may have used it up.
       call.loss = error
       call.stopTimeout()
     }
     call.wait(this.router)
   }
 
-  /** Notes an attempt that may have run, and has brought no answer. */
+  /** Counts an attempt that may have run but was not answered. */
   #noteStart(call: Call): void {
     call.setup.attempts.left--
     this.#noteTried(call, (call.association as Association).pid)
   }
 
-  /** During a deploy, another provider may know the new schema already. */
+  /**
+   * Records that a provider rejected the request as invalid, so that a retry goes elsewhere. During
+   * a deploy, another provider may already have the new schema.
+   */
   #noteRejection(call: Call, pid: Pid): void {
     const { setup, placement } = call
     this.#noteTried(call, pid)
@@ -405,7 +417,8 @@ export class Calls implements Feature, CallSender {
 
   #fail(call: Call, error: ClusterError): void {
     this.#counters.streamsFailed++
-    // The call's end may wait for a time slice, and the call must not be sent meanwhile.
+    // Remove the call from the router first. Its end may be deferred, and it must not be sent
+    // meanwhile.
     this.#release(call, 'cancelled')
     call.end(namingOutage(error, this.#mesh.busRoster))
   }
@@ -428,7 +441,8 @@ export class Calls implements Feature, CallSender {
 }
 
 /**
- * Under overload most calls fail. Their stacks would cost more than the calls, and show only ours.
+ * Creates an error without a stack trace. Under overload most calls fail, and their traces would
+ * cost more than the calls while showing only library frames.
  */
 export function withoutStack(code: ErrorCode, message: string): ClusterError {
   const { stackTraceLimit } = Error

@@ -1,4 +1,4 @@
-/** Which provider has a key. */
+/** Maps a `oneOf` key to the provider that owns it. */
 import type { Pid } from '../../../../common/model/pid.ts'
 
 /** Returns the owner of a key by rendezvous hashing. The formula is part of the protocol. */
@@ -19,7 +19,7 @@ export function ownerOfKey(key: string, pids: Iterable<Pid>): Pid | undefined {
 /** Returns the unsigned 32-bit FNV-1a hash of a text in UTF-8. */
 export function fnv1a(text: string): number {
   let hash = 0x811c9dc5
-  // ASCII is its own UTF-8, and encoding would take most of the time.
+  // Skip UTF-8 encoding for ASCII text. It would change nothing, and take most of the time.
   const bytes = /^[ -~]*$/.test(text) ? text : Buffer.from(text).toString('latin1')
   for (let at = 0; at < bytes.length; at++)
     hash = Math.imul(hash ^ bytes.charCodeAt(at), 0x01000193)

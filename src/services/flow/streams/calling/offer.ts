@@ -5,39 +5,50 @@ import type { DirectoryRecord } from '../../directory/record.ts'
 import { NEVER_SHED } from '../shedding/shedding.ts'
 import { Reputation } from './outliers.ts'
 
-/** A provider that fails at once would otherwise always have the fewest pending calls. */
+/**
+ * How long a failed call still counts as load. Otherwise a provider that fails instantly would
+ * always look the least loaded.
+ */
 export const PENALTY_MS = 100
 
-/** One call without an answer may just be a long one. The next tells. */
+/** The unanswered calls needed to consider a provider silent. A single call may just be slow. */
 const SILENT_CALLS_MIN = 2
 
-/** One provider, as one caller sees it. */
+/** The caller's view of one provider of a service. */
 export class Offer {
   readonly record: DirectoryRecord
   readonly pid: Pid
   readonly concurrency: number
   readonly reputation = new Reputation()
   pending = 0
-  /** Whether the provider has just refused a call without offering a permit, as when it drains. */
+  /**
+   * Whether the provider has just refused a call without letting the caller wait, as when it
+   * drains.
+   */
   isRefusing = false
   /**
-   * Whether the provider has refused a call for lack of a slot, so further calls ask for permits.
+   * Whether the provider has refused a call for lack of a slot. Further calls must then reserve a
+   * slot.
    */
   isFull = false
-  /** The permits that were asked for and have not come, and those that have and are unused. */
+  /**
+   * The permits (reserved slots) requested but not yet granted. `permits` counts granted, unused
+   * ones.
+   */
   askedPermits = 0
   permits = 0
   /** The reason for the provider's last refusal. */
   refusal: string | undefined
-  /** When the provider was last chosen, as a count of choices. Zero or less before the first. */
+  /** The sequence number of the last time this provider was chosen. At most 0 until then. */
   order: number
   readonly #failedAtMs = new RingQueue<number>()
   /**
-   * The open calls that have left since the provider's last answer, and when the first of them did.
+   * The number of open calls sent since the provider's last answer. `#askedMs` is when the first
+   * was sent.
    */
   #unanswered = 0
   #askedMs = 0
-  /** When the latest call has left. */
+  /** When the latest call was sent. */
   #lastAskedMs = 0
 
   constructor(record: DirectoryRecord, order: number) {
@@ -56,7 +67,7 @@ export class Offer {
     return this.permits > 0 || !(this.isFull || this.askedPermits > 0)
   }
 
-  /** At most this many calls could be sent to the provider now. */
+  /** The most calls that could be sent to the provider now. */
   get freeSlots(): number {
     if (!this.hasFreeSlot) return 0
     return this.isFull || this.askedPermits > 0 ? this.permits : this.concurrency - this.pending
@@ -71,21 +82,22 @@ export class Offer {
     this.#unanswered = 0
   }
 
-  /** Notes that a call has ended without an answer. */
+  /** Records that a call has ended without an answer. */
   abandoned(startMs: number): void {
     if (this.#unanswered > 0 && startMs >= this.#askedMs) this.#unanswered--
   }
 
-  /** Returns for how long the provider has answered none of its calls. */
+  /** Returns how long the provider has left all its calls unanswered. */
   silenceMs(nowMs: number): number {
     return this.#unanswered < SILENT_CALLS_MIN ? 0 : nowMs - this.#askedMs
   }
 
   /**
-   * Returns whether this provider should answer in less time than another has been silent.
-   * A provider that was already hanging gets one call, which shows whether it has recovered. After
-   * that, it counts as needing as long as its callers have waited in vain.
-   * If the silent one was hanging too, neither is the worse choice, so neither counts as hanging.
+   * Returns whether this provider is expected to answer in less time than `silent` has been silent.
+   *
+   * A provider that was already hanging gets one call, to test whether it has recovered. After
+   * that, its expected latency is how long its last caller waited before giving up. That penalty
+   * does not apply if `silent` was hanging too, because neither is then the worse choice.
    */
   isQuickerThan(silent: Offer, nowMs: number): boolean {
     const hung = ({ reputation }: Offer): boolean => reputation.hangsSinceMs < silent.#askedMs
@@ -99,7 +111,7 @@ export class Offer {
     this.#failedAtMs.push(nowMs)
   }
 
-  /** Returns the pending calls, and those that have failed within `PENALTY_MS`. */
+  /** Returns the number of pending calls, plus the calls that failed in the last `PENALTY_MS`. */
   load(nowMs: number): number {
     const failed = this.#failedAtMs
     while ((failed.at(0) ?? Infinity) <= nowMs - PENALTY_MS) failed.shift()

@@ -1,39 +1,54 @@
 /**
- * Finds the providers of a service that fail or are slow while the others are not, and keeps calls
- * from them until they have recovered. The model is the outlier detection of Envoy.
+ * Detects providers that fail or are slow while the others are not, and ejects them (routes calls
+ * elsewhere) until they recover. Modelled on Envoy's outlier detection.
  *
- * One provider always remains, and at most half are ejected as slow.
+ * At least one provider always remains, and at most half are ejected for being slow.
  */
 
-/** An ejected provider gets a probe after this long and this many other calls. */
+/** An ejected provider gets a probe call after this delay and `PROBE_AFTER_CALLS` other calls. */
 const PROBE_AFTER_MS = 1_000
 const PROBE_AFTER_CALLS = 24
-/** With few calls, it gets one after this long. */
+/** The delay before a probe call if traffic is too low to reach `PROBE_AFTER_CALLS`. */
 const PROBE_AFTER_MS_MAX = 9_000
-/** One quick call can be luck. */
+/** The fast probe calls needed to restore a slow provider. A single one could be luck. */
 const QUICK_PROBES_MIN = 3
-/** A difference of this many standard errors arises by chance once in 10,000 comparisons. */
+/** The significance threshold, in standard errors. Chance exceeds it once in 10,000 comparisons. */
 const STANDARD_ERRORS_MIN = 3.7
-/** A comparison that is undecided after this many calls on both sides begins again. */
+/** A comparison restarts if it is still undecided after this many calls on each side. */
 const COMPARED_CALLS_MAX = 64
-/** The typical duration follows about this many calls. */
+/** The approximate number of calls in the moving average of the typical latency. */
 const TYPICAL_CALLS = 16
-/** Failures that all providers have alike give one this many in a row, and another none, only rarely. */
+/**
+ * The streak length that identifies a broken provider. If all providers fail equally often, it is
+ * rare for one to fail this many calls in a row while another fails none.
+ */
 const STREAK_CALLS = 8
 const SLOW_FACTOR = 3
-/** Well above `SLOW_FACTOR`, because a silent stream is noted as if it had answered then. */
+/**
+ * A stream without a first value is classed as silent after this multiple of the typical latency.
+ * The factor is well above `SLOW_FACTOR`, because that time is then recorded as the stream's
+ * latency.
+ */
 const SILENT_FACTOR = 10
-/** A provider hangs after this many abandoned calls in a row, as many as an ejection takes. */
+/**
+ * A provider counts as hanging once callers have given up on this many calls in a row. An ejection
+ * takes the same number of bad calls.
+ */
 const HANGING_CALLS = 5
 
-/** What makes an outlier in one measure. */
+/** The thresholds that make a provider an outlier, for either failures or latency. */
 interface Criterion {
-  /** By how much its mean must exceed that of the others. */
+  /** How far the provider's mean must exceed the mean of the others. */
   readonly excess: number
-  /** How many bad calls it needs, and how many of them one after another: a stall hits many. */
+  /**
+   * The failed or slow calls needed for an ejection. At least `rounds` of them must have run one
+   * after another, because a single pause hits many concurrent calls.
+   */
   readonly badCalls: number
   readonly rounds: number
-  /** How many standard errors it needs if the others are not at zero either. */
+  /**
+   * The significance threshold, in standard errors, if the other providers' mean is above zero too.
+   */
   readonly errorsIfShared: number
 }
 
@@ -44,13 +59,15 @@ const CRITERIA = {
 
 type Fault = keyof typeof CRITERIA
 
-/** One call, until what is noted of it. */
+/** When a call started, and how long it ran until its result was recorded. */
 interface CallResult {
   readonly startMs: number
   readonly durationMs: number
 }
 
-/** Whether the first value has come, the caller has left before it, or is still waiting for it. */
+/**
+ * How a call's timing ended: the first value arrived, the caller cancelled, or it is still waiting.
+ */
 export type Timing = 'answered' | 'cancelled' | 'silent'
 
 /** How one provider compares with the others. */
@@ -58,34 +75,42 @@ export class Reputation {
   ejectedAs: Fault | undefined
   failing: Comparison | undefined
   slow: Comparison | undefined
-  /** Its successes in a row, or if negative its failures, and when half of `STREAK_CALLS` had failed. */
+  /**
+   * The number of consecutive successes, or failures if negative. `streakMs` is when the failures
+   * reached half of `STREAK_CALLS`.
+   */
   streak = 0
   streakMs = 0
   failedMs = 0
   ejectedMs = 0
-  /** The time of its ejection or its last probe, and the number of calls until then. */
+  /**
+   * When the provider was last ejected or probed. `probedCalls` is the service's call count at that
+   * time.
+   */
   probedMs = 0
   probedCalls = 0
   quickProbes = 0
   isProbing = false
-  /** How long its last call took, at least. */
+  /** A lower bound on the latency of the provider's last call. */
   lastMs = 0
-  /** Since when it has counted as hanging. Infinity while it does not. */
+  /** When the provider began to hang. Infinity while it is not hanging. */
   hangsSinceMs = Infinity
-  /** How long its last abandoned call had waited. */
+  /** How long the last abandoned call waited before its caller gave up. */
   abandonedAfterMs = 0
-  /** When its last answer came, and how many later calls have been abandoned. */
+  /**
+   * When the provider last answered. `#abandonedCalls` counts the later calls that were abandoned.
+   */
   #answeredMs = -Infinity
   #abandonedCalls = 0
 
-  /** Notes a call's first value, or its completion without one. */
+  /** Records a call's first value, or its completion without a value. */
   answered(nowMs: number): void {
     this.#answeredMs = nowMs
     this.#abandonedCalls = 0
     this.hangsSinceMs = Infinity
   }
 
-  /** Notes that a caller has given up before any answer. */
+  /** Records that a caller gave up before any answer. */
   abandoned(startMs: number, nowMs: number): void {
     if (startMs < this.#answeredMs) return
     this.abandonedAfterMs = nowMs - startMs
@@ -93,27 +118,32 @@ export class Reputation {
   }
 }
 
-/** The providers of one service, as one caller sees them. */
+/** Outlier detection for the providers of one service, based on this node's calls. */
 export class Outliers {
   readonly ejected = new Set<Reputation>()
   readonly #totals: Record<Fault, Sums> = { failing: new Sums(), slow: new Sums() }
-  /** The mean of `scoreOf` at the providers that are not ejected. */
+  /** The moving average of `scoreOf` (log latency) across the providers that are not ejected. */
   #typical = 0
   #typicalCalls = 0
   #hasAnswers = false
-  /** The start of the last call that has continued a streak of successes. */
+  /**
+   * The start time of the latest call that extended a long streak of successes, at any provider.
+   */
   #healthyMs = -Infinity
   #calls = 0
 
-  /** After how long a stream without a value is slow. Infinity until a call has been answered. */
+  /**
+   * How long a stream may go without a first value before it is slow. Infinity until any call is
+   * answered.
+   */
   get silentMs(): number {
     return this.#hasAnswers ? SILENT_FACTOR * Math.exp(this.#typical) : Infinity
   }
 
   /**
-   * Returns whether the next call should test an ejected provider.
+   * Returns whether the next call should probe an ejected provider.
    *
-   * @param isOften whether time alone makes a probe due
+   * @param isOften whether elapsed time alone makes a probe due, even after few calls
    */
   isProbeDue(one: Reputation, nowMs: number, isOften: boolean): boolean {
     if (one.ejectedAs === undefined) return false
@@ -130,33 +160,34 @@ export class Outliers {
     one.isProbing = true
   }
 
-  /** Notes a success or a failure. @param providers how many there are */
+  /** Records a call's success or failure. @param providers the number of providers */
   counted(one: Reputation, result: CallResult, hasFailed: boolean, providers: number): void {
     if (one.ejectedAs === undefined) {
       this.#compare(one, 'failing', Number(hasFailed), hasFailed, result, providers - 1)
       return this.#followStreak(one, result, hasFailed, providers - 1)
     }
-    // Older calls say nothing about the present.
+    // Ignore calls that started before the ejection: they cannot show a recovery.
     if (result.startMs < one.ejectedMs) return
     if (hasFailed) one.quickProbes = 0
     else if (one.ejectedAs === 'failing') this.restore(one)
   }
 
-  /** Notes the time to a first value, or how long it has not come. */
+  /** Records a call's time to its first value, or how long it has waited without one. */
   timed(one: Reputation, result: CallResult, timing: Timing, providers: number): void {
     const score = scoreOf(result.durationMs)
     one.lastMs = Math.max(result.durationMs, timing === 'answered' ? 0 : one.lastMs)
     if (one.ejectedAs !== undefined) return this.#judgeSpeed(one, result, timing)
     const isSlow = score - this.#typical > CRITERIA.slow.excess / 3
-    // A cancelled call would have taken at least as long.
+    // A cancelled call's duration is only a lower bound, so ignore it unless it is already slow.
     if (timing === 'cancelled' && !isSlow) return
     this.#compare(one, 'slow', score, isSlow, result, Math.floor(providers / 2))
     this.#hasAnswers ||= timing === 'answered'
-    // The duration of a silent stream is derived from the typical one, and would inflate it.
+    // Exclude a stream that has not answered: its recorded duration is a multiple of the average,
+    // and would inflate it.
     if (timing !== 'silent') this.#addTypical(score)
   }
 
-  /** Notes the first value of a stream that has counted as silent. */
+  /** Records the real latency of a stream that was already classed as silent. */
   answeredLate(durationMs: number): void {
     this.#addTypical(scoreOf(durationMs))
   }
@@ -183,9 +214,12 @@ export class Outliers {
     if (verdict === 'outlier') this.#eject(one, fault, result, ejectedMax)
   }
 
-  /** Providers that break together hide each other in a comparison with all the others. */
+  /**
+   * Ejects a provider after a streak of failures, if another is healthy. A comparison would miss
+   * providers that break together, because they mask each other.
+   */
   #followStreak(one: Reputation, result: CallResult, hasFailed: boolean, ejectedMax: number): void {
-    // Calls that were open together, and failed together, are one failure.
+    // Count concurrent calls that fail together as one failure.
     if (hasFailed && one.streak < 0 && result.startMs < one.failedMs) return
     one.streak = hasFailed ? Math.min(one.streak, 0) - 1 : Math.max(one.streak, 0) + 1
     if (hasFailed) one.failedMs = result.startMs + result.durationMs
@@ -224,7 +258,9 @@ export class Outliers {
   }
 }
 
-/** Durations compare by ratio, but a fraction of a millisecond makes nobody slow. */
+/**
+ * Returns the log of a duration, to compare by ratio. The offset damps sub-millisecond differences.
+ */
 function scoreOf(durationMs: number): number {
   return Math.log(durationMs + 0.5)
 }
@@ -242,8 +278,8 @@ class Sums {
 }
 
 /**
- * Compares a provider with all others, from its first bad call on. It looks at the same period on
- * both sides, so that errors and delays which they all have make no difference.
+ * Compares a provider with all others, starting at its first bad call. Both sides cover the same
+ * period, so errors and delays that affect all providers cancel out.
  */
 class Comparison {
   readonly #totals: Sums
@@ -260,7 +296,10 @@ class Comparison {
     this.#criterion = criterion
   }
 
-  /** Adds a call that the totals have already. @returns undefined while it is undecided */
+  /**
+   * Adds a call that is already included in `totals`. @returns the verdict, or undefined if
+   * undecided
+   */
   add(value: number, isBad: boolean, result: CallResult): 'outlier' | 'alike' | undefined {
     const [own, totals, before, criterion] = [
       this.#own,
@@ -279,7 +318,8 @@ class Comparison {
     if (others === 0) return undefined
     const excess = own.sum / own.count - (sum - own.sum) / others
     if (excess < criterion.excess / 2) return 'alike'
-    // The variance of that difference, if calls were dealt to the providers at random.
+    // Estimate the standard error of `excess`, assuming that calls were assigned to providers at
+    // random.
     const variance = (totals.squares - before.squares - (sum * sum) / count) / (count - 1)
     const error = Math.sqrt(variance * (1 / own.count + 1 / others))
     const errors = sum > own.sum ? criterion.errorsIfShared : STANDARD_ERRORS_MIN

@@ -1,4 +1,4 @@
-/** Keeps calls until a provider can take them. */
+/** Routes calls to providers, and queues them until a provider can take them. */
 import { Observable, Subscription, merge, race, switchMap, tap, timer } from 'rxjs'
 import { ClusterError } from '../../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -18,47 +18,54 @@ import { streamsMaxOf } from '../shared/streams-max.ts'
 import { quoteService } from '../shared/service-id.ts'
 import { isOverloaded, isStale } from '../shedding/shedding.ts'
 
-/** The first calls wait this long for all offers, or they would all go to the quickest peer. */
+/**
+ * How long the first calls wait to discover all providers. Otherwise they would all go to the first
+ * one found.
+ */
 const FIRST_SYNC_MS_MAX = 1_000
 
-/** Sends calls. */
+/** What the router uses to send calls and to fail them. */
 export interface CallSender {
   hasRoom(association: Association, service: string): boolean
   send(call: Call, association: Association): void
-  /** Returns whether this node is closing, and still answers its own calls of a service. */
+  /** Returns whether this node is closing, but still serves its own calls to this service. */
   drainsOwn(service: string): boolean
-  /** The key of a running call has another owner now. */
+  /** Fails a running call because its key has moved to a new owner. */
   moved(call: Call, owner: Pid): void
-  /** A waiting call gives way to a later one. */
+  /** Rejects a waiting call under overload, in favour of a newer call. */
   shed(call: Call, message: string): void
 }
 
-/** Follows the offers of all nodes. */
+/** Tracks the service offers of all nodes, and assigns each call to a provider. */
 export class Router implements RecordIndex {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #sender: CallSender
   readonly #balancers = new Map<string, Balancer>()
-  /** By service, the calls that any provider may take. */
+  /** The waiting calls that any provider may take, keyed by service. */
   readonly #queues = new Map<string, CallQueue>()
-  /** The calls that wait for one provider: of a pid, or of a key. */
+  /** The calls that wait for one specific provider, addressed by pid or by key. */
   readonly #bound = new Set<Call>()
-  /** The calls whose provider is known, and is being connected. */
+  /** The calls that wait for a connection to their chosen provider. */
   readonly #connecting = new Set<Call>()
-  /** The offers of the full providers whose permits this node awaits or holds. */
+  /** The full providers from which this node has requested or holds permits (reserved slots). */
   readonly #awaitingPermits = new Set<Offer>()
-  /** By service, what to call after its offers have changed. */
+  /** The callbacks to run when a service's offers change, keyed by service. */
   readonly #watchers = new Map<string, Set<() => void>>()
   readonly #changed = new Set<string>()
-  /** Whether the first offers are in: by service on demand, and otherwise of all services. */
-  readonly #isSynced = new Map<string, boolean>()
   /**
-   * The services for which a member on a bus still owes its offer, so that no key has an owner yet.
+   * Whether the initial list of providers has loaded. Keyed by service on NATS. On direct
+   * connections, the key '' covers all services.
    */
+  readonly #isSynced = new Map<string, boolean>()
+  /** The services whose provider list is still incomplete on NATS. Their keys have no owner yet. */
   readonly #partial = new Set<string>()
-  /** By the ref of an own offer on a bus, what stops following the other offers of its service. */
+  /**
+   * The subscriptions by which a local provider on NATS tracks the other providers of its service.
+   * Maps the id of the local offer to the function that unsubscribes.
+   */
   readonly #ownOffers = new Map<number, () => void>()
-  /** By service, its providers before the last long stall of this node. */
+  /** The providers of each service before this node's last long stall. */
   readonly #formerProviders = new Map<string, readonly Pid[]>()
   readonly #following = new Subscription()
   #lastSerial = 0
@@ -74,12 +81,12 @@ export class Router implements RecordIndex {
     this.#following.add(merge(waits, mesh.expected.ended).subscribe(() => this.retryAll()))
   }
 
-  /** The providers that get no calls now, because they fail or are slow. */
+  /** The number of providers that are currently avoided because they fail or are slow. */
   get ejected(): number {
     return [...this.#balancers.values()].reduce((sum, { ejected }) => sum + ejected, 0)
   }
 
-  /** Sends a call now, later, or ends it with the reason why no provider will take it. */
+  /** Sends a call, queues it, or fails it if no provider will take it. */
   route(call: Call): void {
     const { target } = call.setup
     const name = call.setup.service.wire
@@ -107,7 +114,10 @@ export class Router implements RecordIndex {
     if (mayShed || queue?.hasRejected === true || this.#awaitingPermits.size > 0) this.#schedule()
   }
 
-  /** Notes that a call waits no longer, or has left its provider. @param refusal the reason */
+  /**
+   * Removes a call from its queue or its provider. @param refusal the provider's reason for
+   * refusing it
+   */
   release(call: Call, outcome: Outcome, refusal?: string): void {
     this.#dequeue(call)
     this.#bound.delete(call)
@@ -119,7 +129,7 @@ export class Router implements RecordIndex {
     call.placement = undefined
     placement.stopFollowing?.()
     offer.pending--
-    // The reason outlasts the calls that end while this node waits for permits.
+    // Keep the last refusal reason while the provider is full, even if other calls end meanwhile.
     if (refusal !== undefined || !offer.isFull) offer.refusal = refusal
     if (outcome === 'full') {
       offer.isFull = true
@@ -129,12 +139,12 @@ export class Router implements RecordIndex {
     placement.results.ended(placement, outcome, this.#mesh.environment.monotonicMs())
   }
 
-  /** Notes that a provider has accepted a stream, or has sent its first value. */
+  /** Records that a provider has accepted a stream, or has sent its first value. */
   progressed({ placement }: Call, hasAnswered: boolean): void {
     placement?.results.progressed(placement, hasAnswered, this.#mesh.environment.monotonicMs())
   }
 
-  /** For tests, while no call is open. */
+  /** For leak checks in tests: yields the counters that must be zero while no call is open. */
   *idleCounters(): Iterable<readonly [string, number]> {
     for (const [name, { offers }] of this.#balancers) {
       for (const offer of offers.values()) {
@@ -145,7 +155,7 @@ export class Router implements RecordIndex {
     }
   }
 
-  /** Takes permits that a provider has granted. */
+  /** Handles permits (reserved slots) granted by a provider. */
   granted(association: Association, name: string, count: number): void {
     const offer = this.#balancers.get(name)?.offers.get(association.pid)
     if (offer === undefined) return association.send([MESSAGE.pass, name, count])
@@ -166,7 +176,10 @@ export class Router implements RecordIndex {
       .filter(({ carrier }) => !carrier.isAway)
   }
 
-  /** Returns whether a member on a bus still owes its offer of a service. */
+  /**
+   * Returns whether a service's provider list is incomplete, because a member on NATS has yet to
+   * answer.
+   */
   lacksOffers(name: string): boolean {
     return this.#partial.has(name)
   }
@@ -175,7 +188,10 @@ export class Router implements RecordIndex {
     return [...this.#awaitingPermits].some((offer) => offer.pid === pid)
   }
 
-  /** The permits at a provider end with the association, although a bus may keep its offer. */
+  /**
+   * Drops the slots reserved at a lost provider. They end with the connection, even if NATS still
+   * lists the provider.
+   */
   lost(pid: Pid): void {
     for (const offer of this.#awaitingPermits) {
       if (offer.pid !== pid) continue
@@ -191,7 +207,10 @@ export class Router implements RecordIndex {
     this.#schedule()
   }
 
-  /** Emits the pids of the providers, once the first offers are in and after each change. */
+  /**
+   * Emits the pids of a service's providers once the initial offers have loaded, and after each
+   * change.
+   */
   providers(name: string): Observable<readonly Pid[]> {
     return new Observable((subscriber) => {
       const emit = (): void => {
@@ -205,7 +224,7 @@ export class Router implements RecordIndex {
     })
   }
 
-  /** Returns why no provider has taken a call. */
+  /** Returns the error that explains why no provider took a call in time. */
   timeoutError(call: Call): ClusterError {
     const { service: id, target, timeoutMs } = call.setup
     const service = quoteService(id)
@@ -271,7 +290,8 @@ export class Router implements RecordIndex {
     this.#balancers.set(record.name, balancer)
     balancer.add(record)
     this.#mesh.peers.get(record.owner.pid)?.probe()
-    // A provider's first call may come during an outage, when it could no longer learn its keys.
+    // Track the other providers from the start. If this node's first call came during an outage, it
+    // could no longer find out which keys it owns.
     if (this.#isOwnOnBus(record) && !this.#ownOffers.has(record.ref))
       this.#ownOffers.set(record.ref, this.#directory.follow('offer', record.name, this))
     this.#onChanged(record.name)
@@ -287,7 +307,10 @@ export class Router implements RecordIndex {
     this.#ownOffers.delete(record.ref)
   }
 
-  /** After a long stall, the providers return one by one, and the first must not get all calls. */
+  /**
+   * Remembers the providers after a long stall. They reconnect one by one, and the first must not
+   * get all calls.
+   */
   #onWoken(): Observable<unknown> {
     for (const [name, { offers }] of this.#balancers)
       this.#formerProviders.set(name, [...offers.keys()])
@@ -304,7 +327,7 @@ export class Router implements RecordIndex {
     this.retryAll()
   }
 
-  /** @returns stops watching */
+  /** Calls `watcher` when a service's offers change. @returns a function that unsubscribes */
   #watch(name: string, watcher: () => void): () => void {
     const watchers = this.#watchers.get(name) ?? new Set()
     this.#watchers.set(name, watchers.add(watcher))
@@ -352,11 +375,12 @@ export class Router implements RecordIndex {
     })
   }
 
-  /** Tries the calls that wait for one provider, or for the connection to it. */
+  /** Retries the calls that wait for a specific provider, or for the connection to it. */
   #retryBound(): void {
     this.#mustRetryBound = false
     const calls = [...this.#connecting, ...this.#bound]
-    // A call whose provider was being connected must not pass an earlier call to that pid.
+    // Restore the call order, so that a call that waited for a connection cannot overtake an
+    // earlier call.
     if (this.#connecting.size > 0) calls.sort((one, other) => one.serial - other.serial)
     for (const call of calls) {
       if (this.#connecting.delete(call)) this.#sendAgain(call)
@@ -365,7 +389,8 @@ export class Router implements RecordIndex {
   }
 
   /**
-   * Sends the calls of a queue in order. One that waits for particular providers holds up no other.
+   * Sends queued calls in order until one must wait. A call that avoids some providers blocks no
+   * others.
    */
   #sendWaiting(queue: CallQueue, balancer: Balancer | undefined): void {
     if (queue.refusals > 0 && balancer?.results.shedding.overload) this.#shedStale(queue, balancer)
@@ -378,7 +403,8 @@ export class Router implements RecordIndex {
   }
 
   /**
-   * Sheds stale calls from the front while a fresh one waits, and leaves a call for each free slot.
+   * Refuses the oldest calls that have waited too long, if a fresh call is waiting. Keeps enough
+   * calls to fill the free slots.
    */
   #shedStale(queue: CallQueue, balancer: Balancer): void {
     if (!balancer.allowsShedding) return
@@ -395,7 +421,8 @@ export class Router implements RecordIndex {
     if (queue.latest?.state !== 'waiting' || isLate(queue.latest)) return
     for (const calls of queue.parts) {
       for (const call of calls) {
-        // A call that may have run must not end as refused.
+        // Never shed a call that may have run at a lost provider: a refusal implies that it has not
+        // run.
         if (!call.isSheddable || call.loss !== undefined || !isLate(call)) break
         const full = this.#describeFull(balancer)
         if (full === undefined || queue.size <= free || queue.refusals === 0) return
@@ -416,7 +443,10 @@ export class Router implements RecordIndex {
     if (queue?.size === 0) this.#queues.delete(name)
   }
 
-  /** Gives back the permits that no call has used, and asks for one per call that still waits. */
+  /**
+   * Gives unused permits (reserved slots) back to a provider, and requests one for each call that
+   * still waits.
+   */
   #settlePermits(offer: Offer): void {
     const { name } = offer.record
     const isOffered = this.#balancers.get(name)?.offers.get(offer.pid) === offer
@@ -448,7 +478,7 @@ export class Router implements RecordIndex {
     this.retryAll()
   }
 
-  /** @returns false if the call has to wait */
+  /** Tries to send a call now. @returns false if the call has to wait */
   #try(call: Call): boolean {
     const { target } = call.setup
     const name = call.setup.service.wire
@@ -484,13 +514,16 @@ export class Router implements RecordIndex {
     })
   }
 
-  /** Returns whether a call has the time to wait for further providers, so that a burst spreads. */
+  /**
+   * Returns whether a call should wait for more providers to reconnect after a stall, so that a
+   * burst is spread out. Calls with short timeouts do not wait.
+   */
   #awaitsOthers({ setup: { service, timeoutMs } }: Call): boolean {
     if (!this.#hasJustWoken || timeoutMs <= 2 * FIRST_SYNC_MS_MAX) return false
     return Boolean(this.#returningProviders(service.wire)?.length)
   }
 
-  /** Returns whether a key may belong to a provider whose offer is yet to come. */
+  /** Returns whether a key may belong to a provider that this node has not heard from yet. */
   #lacksOwner(name: string, key: string): boolean {
     if (this.#partial.has(name)) return true
     const returning = this.#returningProviders(name)
@@ -532,7 +565,8 @@ export class Router implements RecordIndex {
   }
 
   /**
-   * Returns undefined unless the provider is connected, and its calls are not held after a stall.
+   * Returns the association with a provider, or undefined if it is unreachable or its calls are
+   * held after a local stall.
    */
   #connectionTo({ pid }: { readonly pid: Pid }): Association | undefined {
     const association = this.#associationWith(pid)
@@ -548,7 +582,8 @@ export class Router implements RecordIndex {
 
   readonly #availability: Availability = (offer) => {
     const { pid, busRoster } = this.#mesh
-    // Idle links notice a hanging server late, and this node can answer the call itself.
+    // During a NATS outage, avoid remote providers if this node offers the service itself. Idle
+    // links are slow to detect a hanging server.
     const isInOutage = busRoster?.reception.outage !== undefined && offer.pid !== pid
     if (isInOutage && this.#balancers.get(offer.record.name)?.offers.has(pid)) return 'away'
     const association = this.#connectionTo(offer)
@@ -556,7 +591,7 @@ export class Router implements RecordIndex {
     return this.#sender.hasRoom(association, offer.record.name) ? 'ready' : 'full'
   }
 
-  /** Returns why the providers take no call; undefined if none is reachable. */
+  /** Describes why the providers cannot take a call. Returns undefined if none is reachable. */
   #describeFull(balancer: Balancer | undefined): string | undefined {
     const reachable = [...(balancer?.offers.values() ?? [])].filter((one) => this.#isReachable(one))
     const reasons = reachable.slice(0, 3).map((one) => this.#whyFull(one))
@@ -595,7 +630,7 @@ export class Router implements RecordIndex {
   }
 }
 
-/** Returns the error for something that never left this node. */
+/** Returns the error for a call or a value that was never sent. */
 export function notSent(what: string, reason: string, detail: string): ClusterError {
   const cause = { reason, outcome: 'not-delivered', detail }
   return new ClusterError('NOT_DELIVERED', `${what} was not sent: ${reason} (${detail})`, { cause })

@@ -1,4 +1,4 @@
-/** A stream as an async iterator. */
+/** Adapts a stream to an async iterator. */
 import { type Observable, Subscription, fromEvent } from 'rxjs'
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import type { OpenValve } from '../shared/valve.ts'
@@ -11,8 +11,8 @@ interface Reader<T> {
 }
 
 /**
- * Keeps the valve closed unless a `next` waits. Not an async generator, whose `return` would wait
- * for a pending `next`: a quiet stream could not be cancelled.
+ * An async iterator that pauses its stream unless a `next` call is pending. An async generator
+ * would not do: its `return` waits for a pending `next`, so a quiet stream could not be cancelled.
  */
 export class StreamIterator<T> implements AsyncIterableIterator<T> {
   readonly #valve: OpenValve
@@ -64,7 +64,10 @@ export class StreamIterator<T> implements AsyncIterableIterator<T> {
     )
   }
 
-  /** An error goes to one `next`, now or later. */
+  /**
+   * Ends the iteration. An error rejects exactly one `next` call: a pending one, or else the
+   * following one.
+   */
   #end(failure: { readonly error: unknown } | undefined): void {
     this.#running.unsubscribe()
     this.#failure = this.#readers.length === 0 ? failure : undefined

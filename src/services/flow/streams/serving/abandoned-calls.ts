@@ -1,4 +1,4 @@
-/** The handlers of one service that go on after their callers have left. */
+/** Tracks the handlers of one service that keep running after their callers have cancelled. */
 import type { Subscription } from 'rxjs'
 import { scheduleAfter } from '../../../../common/ports/long-timer.ts'
 import type { Mesh } from '../../association/mesh.ts'
@@ -7,24 +7,32 @@ import type { Service } from './service.ts'
 import { quoteService } from '../shared/service-id.ts'
 import { ABANDONED_ADVICE } from './slots.ts'
 
-/** A handler that keeps its slot this long without a caller causes a warning. */
+/**
+ * How long a handler may keep its slot after its caller has cancelled, before a warning is logged.
+ */
 const WARNING_MS = 10_000
 
-/** Frees their slots after `abandonAfterMs`, or else warns of them once. */
+/**
+ * Frees the slots of cancelled but running handlers after `abandonAfterMs`. Without it, warns once.
+ */
 export class AbandonedCalls {
   readonly #service: Service
   readonly #owner: Subscription
   readonly #node: Pick<Mesh, 'pid' | 'environment'>
   #hasWarned = false
 
-  /** @param owner of the timers */
+  /** @param owner the subscription that cancels the timers when it ends */
   constructor(service: Service, owner: Subscription, node: Pick<Mesh, 'pid' | 'environment'>) {
     this.#service = service
     this.#owner = owner
     this.#node = node
   }
 
-  /** @returns what to call when the handler has ended, unless it counts as ended already */
+  /**
+   * Tracks a cancelled call whose handler is still running.
+   *
+   * @returns a function to call when the handler ends, or undefined if its slot was freed at once
+   */
   add(stream: ServedStream): (() => void) | undefined {
     const { slots } = this.#service
     if (slots.abandonAfterMs === 0) return void stream.stopWaiting()

@@ -2,14 +2,15 @@
  * Decides whether a call that a provider has accepted may start.
  *
  * A handler often reads a retained value and writes it back. After a stall or an outage, that value
- * may be out of date, so the steps in `catch-up/` close this gate until they have fetched it anew.
- * A held call keeps its place in `Starts`, which asks the gate again at each `release`.
+ * may be out of date, so the steps in `catch-up/` close this gate until they have fetched it again.
+ * A held call keeps its place in the queue of `Starts`, which checks the gate again at each
+ * `release`.
  *
- *     a call is held while       until                                       opened by
- *     its caller is in doubt     the caller confirms the association         `Directory`
- *     the node is behind         the node has caught up after its own stall  `WakeUp`
- *     new calls are paused       a fetch from a returning peer ends          `PeerRejoin`
- *     its caller is returning    `welcome`, or an `EarlyRule` lets it start  `PeerRejoin`
+ *     a call is held while        until                                       opened by
+ *     this node has stalled       the caller confirms the association         `Directory`
+ *     this node is catching up    it has caught up after its stall            `WakeUp`
+ *     new calls are paused        a fetch from a returning peer ends          `PeerRejoin`
+ *     its caller is returning     `welcome`, or an `EarlyRule` lets it start  `PeerRejoin`
  *
  * The first row applies to every call. The others apply only to the calls of offered services.
  */
@@ -25,25 +26,31 @@ export interface GatedCall {
   readonly service: Service
   readonly id: number
   readonly arrivedMs: number
-  /** Whether the call is a request to this node's own pid, and so was not routed by an offer. */
+  /** Whether the call is a request to this node's own pid, as opposed to one routed by `oneOf`. */
   readonly isToPid: boolean
 }
 
-/** Returns whether a call of a returning peer may start before that peer is welcomed. */
+/**
+ * Returns whether a call from a reconnecting peer may start before `CallGate.welcome` admits that
+ * peer.
+ */
 export type EarlyRule = (service: string, id: number) => boolean
 
-/** The gate of all services of one node. */
+/** Holds back the calls to all services of a node while its retained values may be out of date. */
 export class CallGate {
   /** Starts the held calls that may start now. */
   readonly release: () => void
   readonly #mesh: Mesh
   readonly #directory: Directory
-  /** The wire names of the library's own services, which a catch-up needs and so does not hold. */
+  /**
+   * The wire names of the library's own services. Their calls are not held, because the node needs
+   * them to catch up.
+   */
   readonly #lasting: ReadonlySet<string>
   readonly #earlyRules = new WeakMap<Association, EarlyRule | undefined>()
   #isBehind = false
   /**
-   * When the current pause began. Calls that have arrived since then wait. Infinity without one.
+   * When the current pause began, or Infinity if there is none. Calls that arrived since then wait.
    */
   #pausedMs = Infinity
 
@@ -55,7 +62,7 @@ export class CallGate {
     directory.answers.subscribe(release)
   }
 
-  /** Returns whether a call must go on waiting. */
+  /** Returns whether a call must keep waiting. */
   holds({ association, service, id, arrivedMs, isToPid }: GatedCall, nowMs: number): boolean {
     this.#mesh.noticeStall(nowMs)
     if (this.#directory.isInDoubt(association)) return true
@@ -66,13 +73,19 @@ export class CallGate {
     return isBehind || this.earlyRuleOf(association)?.(name, id) !== true
   }
 
-  /** Holds the calls of all peers while this node catches up, or lets them start again. */
+  /**
+   * Holds all peers' calls while this node catches up after a stall (true), or releases them
+   * (false).
+   */
   setBehind(isBehind: boolean): void {
     this.#isBehind = isBehind
     if (!isBehind) this.release()
   }
 
-  /** Holds the calls that arrive while this is subscribed. It takes one subscriber at a time. */
+  /**
+   * Holds newly arriving calls for as long as it is subscribed to. Supports one subscriber at a
+   * time.
+   */
   readonly pause = new Observable<never>(() => {
     this.#pausedMs = this.#mesh.environment.monotonicMs()
     return () => {
@@ -81,12 +94,12 @@ export class CallGate {
     }
   })
 
-  /** Holds the calls of a peer that was lost or silent, until `welcome`. */
+  /** Holds the calls from a peer that was lost or silent, until `welcome` is called. */
   holdReturning(association: Association): void {
     association.isReturning = true
   }
 
-  /** Lets the calls of a returning peer start. */
+  /** Releases the held calls of a peer that has reconnected. */
   welcome(association: Association): void {
     association.isReturning = false
     this.release()
@@ -96,7 +109,7 @@ export class CallGate {
     return this.#earlyRules.get(association)
   }
 
-  /** Sets or removes the rule for a returning peer. It is asked for each held call of that peer. */
+  /** Sets or removes the rule that lets some held calls of a reconnecting peer start early. */
   setEarlyRule(association: Association, rule: EarlyRule | undefined): void {
     this.#earlyRules.set(association, rule)
   }

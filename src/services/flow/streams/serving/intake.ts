@@ -1,24 +1,31 @@
 /**
- * Keeps the backlog of blocking handlers out of the sockets, where no wait and no timeout shows.
+ * Drains the sockets between blocking handlers, because calls queued in a socket cannot be timed.
  *
- * A transport reads for one slice in each turn of the event loop, and a handler that starts at once
- * uses that up. Calls would then arrive one by one, each seeming fresh, and ever later.
+ * A transport reads for one time slice per event loop turn, and a handler that starts immediately
+ * uses up that slice. Calls would then be read one by one, each seeming fresh while the real delay
+ * grows.
  */
 import { type Environment, TASK_MS_MAX } from '../../../../common/ports/environment.ts'
 import { threadShareOf } from '../../../../common/ports/facilities/thread-share.ts'
 
-/** A hardened ZeroMQ socket needs one turn to wake up, and another to deliver. */
+/**
+ * The fewest event loop turns to spend reading: hardened ZeroMQ needs one to wake and one to
+ * deliver.
+ */
 const READ_TURNS_MIN = 2
 
-/** Gives the sockets time after a handler has held the thread. Other work of the process never counts. */
+/**
+ * Gives the sockets time to be read after a handler has blocked the thread. Ignores other blocking
+ * work.
+ */
 export class Intake {
-  /** Whether the last handler that settled has held the thread in its microtasks. */
+  /** Whether the last handler that settled blocked the thread in its microtasks. */
   isBlocking = false
   readonly #environment: Environment
-  /** When the first async handler of the current task has started. */
+  /** When the first async handler of the current task started. Infinity if there is none. */
   #taskMs = Infinity
   #arrivals = 0
-  /** How long the last blocking handler took, and when it ended. */
+  /** How long the last blocking handler ran. `#freedMs` is when it ended. */
   #blockedMs = 0
   #freedMs = -Infinity
 
@@ -26,13 +33,15 @@ export class Intake {
     this.#environment = environment
   }
 
-  /** Notes a call. @returns how long it has waited in its socket behind a handler, on average */
+  /**
+   * Counts an arriving call. @returns its estimated wait in the socket behind a blocking handler
+   */
   arrived(nowMs: number): number {
     this.#arrivals++
     return this.isDue(nowMs) ? this.#blockedMs / 2 : 0
   }
 
-  /** Notes that a handler has returned. @param goesOn whether its microtasks count too */
+  /** Records that a handler has returned. @param goesOn whether to time its microtasks too */
   returned(startMs: number, nowMs: number, goesOn: boolean): void {
     this.#held(startMs, nowMs)
     if (!goesOn || this.#taskMs < Infinity || this.#environment.atTaskEnd === undefined) return
@@ -49,9 +58,11 @@ export class Intake {
   }
 
   /**
-   * Calls back once a turn has brought no further call, or after as long as the handler took.
-   * A busy process may run deferred work several times in one turn. Each time counts as a turn here,
-   * or every handler would wait for the application's other work.
+   * Calls `onRead` after an event loop turn with no new call, or after as long as the handler
+   * blocked.
+   *
+   * A busy process may run deferred work several times per turn. Each run counts as a turn here, or
+   * every handler would wait for the application's other work.
    */
   whenRead(onRead: () => void, turn = 1): void {
     const arrivals = this.#arrivals

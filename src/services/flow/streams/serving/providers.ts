@@ -27,13 +27,13 @@ import { CallGate } from './call-gate.ts'
 import type { Service } from './service.ts'
 import { streamsMaxOf } from '../shared/streams-max.ts'
 
-/** Longer than a usual database query. */
+/** How long `defersAccept` delays accepting a stream. Longer than a typical database query. */
 const ACCEPT_DELAY_MS = 20
 
 interface Provider {
   readonly service: Service
   readonly subscriber: Subscriber<never>
-  /** The unfinished calls: those that are open, and those whose handler has not settled. */
+  /** The unfinished calls: either the stream is still open, or the handler has not settled. */
   readonly streams: ChurnSet<ServedStream>
   /**
    * The async context of `serve`. Handlers run in it, so that they do not inherit a local caller's.
@@ -41,15 +41,21 @@ interface Provider {
   readonly context: ReturnType<typeof currentContext>
   shedding: Shedding
   readonly abandoned: AbandonedCalls
-  /** The calls that wait for the service's `limit`, where they hold up no others. */
+  /**
+   * A separate queue for the calls subject to the service's `limit`, so that they block no other
+   * calls.
+   */
   readonly limited: { readonly starts: Starts; readonly lanes: WeakMap<Caller, Lane> } | undefined
   ref: number
 }
 
 interface Caller extends ServedPeer {
-  /** The caller's handlers start in the order of its calls. */
+  /** The queue that starts this caller's calls in order. */
   readonly lane: Lane
-  /** The stream that the caller has cancelled since its last `open`, if the handler went on. */
+  /**
+   * The stream that the caller cancelled since its last `open`, if that stream's handler kept
+   * running.
+   */
   cancelled: ServedStream | undefined
   postponed: Message[] | undefined
 }
@@ -59,7 +65,8 @@ type Refusal = readonly [code: string, message: string, mayWait?: true]
 /** The provider's side of streams. */
 export class Providers implements Feature {
   /**
-   * The wire names of the streams that a closing node serves to its end, without waiting for them.
+   * The wire names of the streams that a closing node keeps serving to the end, but does not wait
+   * for.
    */
   readonly lasting = new Set<string>()
   readonly gate: CallGate
@@ -69,8 +76,9 @@ export class Providers implements Feature {
   readonly #starts: Starts
   readonly #callers = new Map<Association, Caller>()
   /**
-   * The providers that take new calls, by name; the offered one first. While the node closes, they
-   * take only the requests of this node, which its running handlers may need.
+   * The providers that take new calls, keyed by service name, with the one offered to `oneOf`
+   * first. While the node closes, they take only local requests, which its running handlers may
+   * need.
    */
   readonly #active = new Map<string, readonly Provider[]>()
   readonly #all = new Set<Provider>()
@@ -79,7 +87,7 @@ export class Providers implements Feature {
   /** The requests that were running when the node began to close. */
   readonly #awaited = new Set<ServedStream>()
   readonly #unaccepted: ServedStream[] = []
-  /** The providers whose offers are withdrawn until the node has caught up. */
+  /** The providers whose offers are withdrawn until the node has caught up after a stall. */
   readonly #withheld = new Set<Provider>()
   #isClosing = false
   #onDrained: (() => void) | undefined
@@ -102,7 +110,7 @@ export class Providers implements Feature {
     return this.#drained().length > 0
   }
 
-  /** The number of calls for each service that `close` waits for. */
+  /** Describes each service that `close` waits for, with its number of running calls. */
   get undrained(): string[] {
     const textOf = ({ service }: Provider): string =>
       `${service.slots.running} for ${quoteService(service.id)}`
@@ -118,7 +126,7 @@ export class Providers implements Feature {
     return contexts.reduce((oldest, { order }) => Math.min(oldest, order), Infinity)
   }
 
-  /** Returns whether a request is handled on a channel, or with '' on the node itself. */
+  /** Returns whether a request has a handler on a channel. The channel '' means the node itself. */
   handles({ wire }: ServiceId, channel: string): boolean {
     return this.#find(wire, channel) !== undefined
   }
@@ -131,7 +139,9 @@ export class Providers implements Feature {
     return this.#callers.get(association)?.lastOpened ?? 0
   }
 
-  /** Serves while subscribed, and completes once drained. */
+  /**
+   * Provides a service while the result is subscribed to. Completes once the service has drained.
+   */
   provide(service: Service): Observable<never> {
     return new Observable((subscriber) => {
       if (this.#refuses(service.id.wire)) return this.#mesh.late.end(() => subscriber.complete())
@@ -174,7 +184,7 @@ export class Providers implements Feature {
     })
   }
 
-  /** Withdraws the offers until `offerAgain`. Open calls go on. */
+  /** Withdraws the service offers until `offerAgain` is called. Open calls continue. */
   withholdOffers(): void {
     for (const provider of this.#all) {
       if (provider.ref === 0 || this.lasting.has(provider.service.id.wire)) continue
@@ -184,7 +194,7 @@ export class Providers implements Feature {
     }
   }
 
-  /** @returns whether an offer was withheld */
+  /** Restores the offers withdrawn by `withholdOffers`. @returns whether there were any */
   offerAgain(): boolean {
     const withheld = [...this.#withheld]
     this.#withheld.clear()
@@ -202,7 +212,7 @@ export class Providers implements Feature {
         for (const stream of provider.streams) this.#awaited.add(stream)
         continue
       }
-      // A stream may be endless: only `until` makes a node wait for it.
+      // Stop streams now, because they may never end. Only a service with `until` is drained.
       this.#withdraw(provider)
       for (const stream of provider.streams) stream.stopSource('it is closing')
     }
@@ -210,7 +220,7 @@ export class Providers implements Feature {
     this.#checkDrained()
   }
 
-  /** Names the handlers that `close` has waited for in vain. */
+  /** Warns about the calls that were still running when `close` timed out. */
   warnOfUndrained(): void {
     const calls = this.undrained.join(', ')
     if (calls === '') return
@@ -219,7 +229,7 @@ export class Providers implements Feature {
     environment.warn?.(`node ${pid} closed while calls were still running (${calls}): ${advice}`)
   }
 
-  /** Completes all services: the node has closed. */
+  /** Completes all services. Called when the node has closed. */
   complete(): void {
     this.#isClosing = true
     for (const { subscriber } of this.#all) subscriber.complete()
@@ -304,7 +314,7 @@ export class Providers implements Feature {
     }
   }
 
-  /** For tests: names each invariant of the waiting calls that does not hold. */
+  /** For tests: describes each violated invariant of the call queues. */
   *violations(): Iterable<string> {
     yield* this.#starts.violations()
     for (const { limited } of this.#all) yield* limited?.starts.violations() ?? []
@@ -384,10 +394,10 @@ export class Providers implements Feature {
       if (service.meter !== undefined) countEnd(service.meter, start, endMs, request)
       starts.ended(start, endMs)
     })
-    // The timeout of a stream ends when it is accepted.
+    // Only a request gets a deadline. A stream's timeout ends when the stream is accepted.
     if (isCount(extra) && service.id.kind === 'request')
       stream.context.setDeadline(this.#mesh.environment, arrivedMs + extra)
-    // A request to the own pid names its channel.
+    // Only a request to this node's own pid has a channel name in `extra`.
     const isToPid = typeof extra === 'string' && service.id.kind === 'request'
     const call = { association, service, id, arrivedMs, isToPid }
     const start: Start = {
@@ -399,7 +409,7 @@ export class Providers implements Feature {
       unreadMs: 0,
       isHeld: (nowMs) => this.gate.holds(call, nowMs),
       run: () => {
-        // Until then, the caller's timeout limits the wait.
+        // Accept a limited call only once it starts, so that the caller's timeout limits its wait.
         if (limited) this.#deferAccept(stream)
         runHandler(provider, request, stream)
       },
@@ -415,8 +425,9 @@ export class Providers implements Feature {
   }
 
   /**
-   * A promise that obeys its signal settles only after the packet with its `cancel`. The call that
-   * replaces it, as with `switchMap`, waits that long for the slot, and so do the later messages.
+   * Defers an `open` that follows a `cancel`, as with `switchMap`, if the service has no free slot.
+   * The cancelled handler's promise settles, and frees its slot, only after the current packet.
+   * Later messages are deferred too. Returns whether the message was deferred.
    */
   #postpones(caller: Caller, message: Message): boolean {
     if (caller.postponed !== undefined) return caller.postponed.push(message) > 0
@@ -459,7 +470,7 @@ export class Providers implements Feature {
     const isOwn = association.pid === pid
     const provider = this.#find(name, isOwn ? channel : undefined)
     if (provider === undefined || (!isOwn && (this.#refuses(name) || !provider.service.offer))) {
-      // Only the service's wire name is known.
+      // Build the quoted name from the wire name, since there is no `ServiceId` for it.
       const service = name
         .slice(0, 300)
         .toWellFormed()
@@ -489,7 +500,8 @@ export class Providers implements Feature {
     onSettled: () => void,
   ): ServedStream {
     const { service, streams } = provider
-    // A drain waits for the handler and for its reply, which may end in either order.
+    // Count down two events, in either order: the handler settles, and the stream ends. A drain
+    // needs both.
     let left = 2
     let endAbandonment: (() => void) | undefined
     const ended = (): void => {
@@ -595,7 +607,8 @@ function runHandler(provider: Provider, request: Envelope, stream: ServedStream)
   const guarded = (work: () => void): void => emitOrFail(subscriber, work, undefined)
   stream.isStarted = true
   service.meter?.wait(-1)
-  // The handler may end its own call, before it has returned its promise.
+  // Keep the slot while the handler runs, in case it ends its own call before returning its
+  // promise.
   const returned = stream.hold()
   context.runInAsyncScope(() => {
     let values: Observable<unknown> | undefined

@@ -1,4 +1,7 @@
-/** The provider's end of one stream: buffers encoded values, and sends them as demand allows. */
+/**
+ * The provider's end of one stream: buffers encoded values, and sends as many as the subscriber
+ * allows.
+ */
 import { Observable, type Unsubscribable, UnsubscriptionError } from 'rxjs'
 import type { ChurnMap } from '../../../../common/base/churn-map.ts'
 import type { ReplyError } from '../../../../common/model/envelope.ts'
@@ -23,26 +26,32 @@ import type { ServiceId } from '../shared/service-id.ts'
 import type { Demand } from './source.ts'
 import { OpenValve } from '../shared/valve.ts'
 
-/** A stream counts as a small reply until it has had this many bytes. */
+/**
+ * A stream of up to this many bytes in total is a small reply, which may bypass a full send window.
+ */
 const SMALL_BYTES = 8 * 1024
-/** While less waits for a peer, a value that is about to leave is not copied out of its slab. */
+/**
+ * While fewer bytes are buffered for a peer, the next value to send is queued without being copied.
+ */
 const UNCOPIED_BYTES_MAX = 4 * 1024
 
-/** What a stream does with values of an Observable that exceed the demand. */
+/**
+ * How a stream buffers the values that an Observable emits faster than the subscriber requests
+ * them.
+ */
 export interface Buffering {
   readonly bufSize: number
   readonly bufBytes: number
   readonly overflow: 'error' | 'drop-oldest' | 'drop-newest' | { readonly pause: Pausable }
 }
 
-/** The buffering of a stream that sets none. */
 export const DEFAULT_BUFFERING: Buffering = {
   bufSize: 5_000,
   bufBytes: 8 * 2 ** 20,
   overflow: 'error',
 }
 
-/** What the streams to one peer share. */
+/** The state shared by all streams served to one peer. */
 export interface ServedPeer {
   readonly association: Association
   readonly codec: CellCodec
@@ -51,7 +60,7 @@ export interface ServedPeer {
   readonly streams: ChurnMap<number, ServedStream>
   /** The number of streams for each service. */
   readonly counts: Map<string, number>
-  /** The bytes that all these streams have buffered. */
+  /** The total bytes buffered by all streams to this peer. */
   bytes: number
   lastOpened: number
 }
@@ -65,23 +74,26 @@ export interface ServedSetup {
   /** The async context in which the source is torn down. */
   readonly context: ReturnType<typeof currentContext>
   readonly onReleased: () => void
-  /** Called once the handler has ended: that of a request, even if its reply cannot leave yet. */
+  /** Called when the handler has ended. For a request, this may be before its reply is sent. */
   readonly onSettled: () => void
-  /** Called if the handler is still running when the stream has been released. */
+  /** Called if the stream is closed while its handler is still running. */
   readonly onAbandoned: () => void
 }
 
-/** A stream's end is sent after its last value, even if the end is an error. */
+/** One stream served to a subscriber. Its completion or error is sent after its buffered values. */
 export class ServedStream implements Writer, Demand {
   isQueued = false
   /** Whether the stream's handler has been called. */
   isStarted = false
   pull: (() => void) | undefined
-  /** The subscription to its handler's values. */
+  /** The subscription to the handler's values. */
   source: Unsubscribable | undefined
-  /** `isLate`: the stream has ended, so its subscriber does not learn of the error. */
+  /**
+   * Called for each error. `isLate` means that the stream had ended, so the subscriber is not
+   * notified.
+   */
   onFailed: ((error: unknown, isLate: boolean) => void) | undefined
-  /** Stays `cancelled` unless its source ends by itself. */
+  /** How the stream ended. Stays `cancelled` unless the source completes or fails. */
   outcome: 'cancelled' | 'succeeded' | { readonly error: unknown } = 'cancelled'
   readonly context = new CallContext()
   readonly setup: ServedSetup
@@ -90,7 +102,7 @@ export class ServedStream implements Writer, Demand {
   readonly #isRequest: boolean
   #phase: 'running' | 'ending' | 'ended' | 'released' = 'running'
   #error: ReplyError | undefined
-  /** Why the provider has given up, if it has. */
+  /** The reason passed to `stopSource`, if the provider has aborted the stream. */
   #abortion: string | undefined
   #mustAccept = false
   #isAcceptedFirst = false
@@ -98,11 +110,14 @@ export class ServedStream implements Writer, Demand {
   #byteLimit = 0
   #sent = 0
   #sentBytes = 0
-  /** The unsent rest of a value that is sent in parts. */
+  /** The unsent remainder of a large value that is being sent in fragments. */
   #rest: Bytes | undefined
   #paused: Unsubscribable | undefined
   #relayValve: OpenValve | undefined
-  /** The stream itself, and the promises of its handler. */
+  /**
+   * The number of things that must end before the call's slot is freed: the stream itself, and each
+   * pending promise of the handler.
+   */
   #unsettled = 1
 
   constructor(peer: ServedPeer, setup: ServedSetup) {
@@ -115,7 +130,10 @@ export class ServedStream implements Writer, Demand {
     return this.#peer.slicer
   }
 
-  /** An iterator is read one packet ahead, and never beyond the demand. */
+  /**
+   * Whether to pull another value from an iterator. Reads at most one packet ahead, and never more
+   * than the subscriber requested.
+   */
   get wantsMore(): boolean {
     const { length, bytes } = this.#queue
     if (this.#isBeyondDemand || length >= PACKET_VALUES || bytes >= PACKET_BYTES) return false
@@ -153,7 +171,7 @@ export class ServedStream implements Writer, Demand {
     return () => this.#settle()
   }
 
-  /** Tells the subscriber that the handler runs, even if no value follows soon. */
+  /** Notifies the subscriber that the stream is accepted, even if no value follows soon. */
   accept(): void {
     if (this.#phase !== 'running' || this.#sent > 0) return
     this.#mustAccept = true
@@ -161,13 +179,14 @@ export class ServedStream implements Writer, Demand {
   }
 
   start(source: Observable<unknown>): void {
-    // The subscriber also stops a source that emits before `subscribe` returns.
+    // Store the subscriber before subscribing, so that a source that emits synchronously can be
+    // stopped.
     new Observable((subscriber) => void source.subscribe((this.source = subscriber))).subscribe({
       next: (value) => this.next(value),
       error: (error: unknown) => this.fail(error),
       complete: () => this.complete(),
     })
-    // The handler may have ended its own call before it returned the source.
+    // Unsubscribe if the handler ended its own call before it returned the source.
     if (!this.isRunning) this.#unsubscribe()
   }
 
@@ -186,7 +205,7 @@ export class ServedStream implements Writer, Demand {
     this.written()
   }
 
-  /** Tears down the source. The subscriber gets what it has emitted, and then `PEER_DOWN`. */
+  /** Tears down the source. The subscriber gets the values emitted so far, and then `PEER_DOWN`. */
   stopSource(reason: string): void {
     if (this.#phase !== 'running') return
     this.#abortion = reason
@@ -194,13 +213,13 @@ export class ServedStream implements Writer, Demand {
     this.#tearDown()
   }
 
-  /** Ends the stream now, with an error, unless its own end is about to leave. */
+  /** Fails the stream immediately, unless it has finished and is about to send its own `end`. */
   abort({ code, message }: ReplyError): void {
     if (this.#phase === 'ending' && this.#sent + this.#queue.length <= this.#limit) return
     this.release([MESSAGE.end, this.setup.id, this.#sent, code, message])
   }
 
-  /** Ends the stream now. @param last the message that tells the subscriber */
+  /** Ends the stream immediately. @param last a final message to send to the subscriber */
   release(last?: Fields): void {
     const phase = this.#phase
     if (phase === 'released') return
@@ -217,7 +236,7 @@ export class ServedStream implements Writer, Demand {
     if (!this.hasSettled) this.setup.onAbandoned()
   }
 
-  /** Counts the handler as ended, although it has not settled. */
+  /** Treats the handler as ended, and so frees its slot, although it has not settled. */
   stopWaiting(): void {
     this.#unsettled = 1
     this.#settle()
@@ -272,7 +291,8 @@ export class ServedStream implements Writer, Demand {
     if (this.#abortion !== undefined) return packet.message([MESSAGE.abort, id, this.#abortion])
     if (this.#error === undefined) return packet.message([MESSAGE.end, id, this.#sent])
     const { code, message, ...rest } = this.#error
-    // The value is copied, because the fields are encoded before it is written.
+    // Copy the value out of the codec's buffer, because `message` encodes the fields before it
+    // writes the value.
     const value = Object.keys(rest).length > 0 ? copyOf(this.#peer.codec.encode(rest)) : undefined
     packet.message([MESSAGE.end, id, this.#sent, code, message], value)
   }
@@ -286,7 +306,10 @@ export class ServedStream implements Writer, Demand {
     return this.#sent + length >= this.#limit || this.#sentBytes + bytes >= this.#byteLimit
   }
 
-  /** Stalled streams get three quarters, so that they cannot fail one that keeps up. */
+  /**
+   * The limit on the bytes buffered for the peer. A stream with a slow subscriber gets only three
+   * quarters, so that it cannot cause a stream that keeps up to fail.
+   */
   get #peerBytesMax(): number {
     return this.#isBeyondDemand ? 0.75 * PEER_BYTES_MAX : PEER_BYTES_MAX
   }
@@ -322,14 +345,17 @@ export class ServedStream implements Writer, Demand {
     this.#giveUp(code, `a value was not sent: ${problem}`)
   }
 
-  /** Large first values may take longer than the subscriber waits for its stream to be accepted. */
+  /**
+   * Accepts the stream in a separate message, because a large first value could arrive after the
+   * timeout.
+   */
   #acceptFirst(): void {
     if (this.#isAcceptedFirst) return
     this.#isAcceptedFirst = true
     this.#peer.association.send([MESSAGE.values, this.setup.id, 0])
   }
 
-  /** @returns whether the new value is kept */
+  /** Applies the `overflow` option to a full buffer. @returns whether to keep the new value */
   #makeRoom(): boolean {
     const { overflow } = this.setup.buffering
     if (typeof overflow === 'object' && !this.#isFull(2)) {

@@ -6,7 +6,7 @@ import type { ServiceId } from '../shared/service-id.ts'
 import type { Buffering, ServedStream } from './served-stream.ts'
 import type { CallSlots } from './slots.ts'
 
-/** A limit on the handlers that run at once, which the service counts itself. */
+/** A limit on concurrent handlers, for which the service does its own counting. */
 export interface HandlerLimit {
   appliesTo(request: Envelope): boolean
   hasRoom(): boolean
@@ -14,30 +14,42 @@ export interface HandlerLimit {
   readonly freed: Observable<unknown>
 }
 
-/** One subscription of `serve` or `handle`. */
+/** A service, as provided by one subscription to `serve` or `handle`. */
 export interface Service {
   readonly id: ServiceId
   readonly offer: boolean
   /** False if the service's calls are never shed. */
   readonly shed?: boolean | undefined
-  /** Accepts a stream a little later, so that the reply of a quick async handler shares its frame. */
+  /**
+   * Whether to delay accepting a stream, so that a quick async handler's reply goes in the same
+   * frame.
+   */
   readonly defersAccept?: boolean
-  /** Peers can call the service by pid. It stays out of the directory, which connects to all. */
+  /**
+   * Whether the service is callable only by pid. Listing it in the directory would dial all peers.
+   */
   readonly isUnlisted?: boolean
-  /** Whether its streams outlast `graceMs` while their subscriber is connected but busy. */
+  /**
+   * Whether streams survive past `graceMs` while their subscriber is connected but unresponsive.
+   */
   readonly waitsIfBusy?: boolean
-  /** For a request: the channel that it is handled on, or '' for the node. */
+  /** The channel on which a request is handled, or '' for the node itself. */
   readonly channel?: string
-  /** Counts its calls, unless they are the library's, or `run` counts them. */
+  /**
+   * The call metrics. Undefined for the library's own services, or if `run` records them itself.
+   */
   readonly meter?: CallMeter | undefined
   readonly slots: CallSlots
-  /** Makes some of its calls wait at the provider, where its callers cannot tell them apart. */
+  /**
+   * A concurrency limit for some of the calls. They wait at the provider, because the callers'
+   * queues cannot tell them from the other calls.
+   */
   readonly limit?: HandlerLimit | undefined
   readonly buffering: Buffering
   readonly until: Observable<unknown> | undefined
   /**
-   * Returns the values of one call, or throws. An error within `guarded` ends the service.
-   * It returns undefined if it feeds the stream itself.
+   * Runs the handler for one call, and may throw. Returns its values, or undefined if it writes to
+   * `stream` itself. An error thrown inside `guarded` ends the whole service.
    */
   readonly run: (
     request: Envelope,

@@ -3,28 +3,42 @@ import type { SchedulerLike, Unsubscribable } from 'rxjs'
 import type { Association } from '../../association/association.ts'
 import { MESSAGE } from '../../association/packet.ts'
 
-/** A caller that has not used its permit after this long is blocked or gone. */
+/** How long a slot stays reserved. A caller that has not used it by then is blocked or gone. */
 const SLOT_OFFER_MS_MAX = 1_000
 
-/** The calls that a provider is running. `handle` shares them with requests from its inbox. */
+/**
+ * Counts a provider's running calls against its `concurrency`. `handle` also counts inbox requests
+ * here.
+ */
 export interface CallSlots {
   readonly concurrency: number
-  /** Includes cancelled calls, until their handlers have settled. */
+  /** The number of slots in use. A cancelled call keeps its slot until its handler settles. */
   running: number
-  /** How many of those have lost their caller. */
+  /** The number of running calls whose caller has cancelled. */
   abandoned?: number
-  /** How long such a call keeps its slot. Undefined: until it settles, with a warning. */
+  /**
+   * How long a cancelled call keeps its slot. If undefined, until its handler settles, with a
+   * warning.
+   */
   readonly abandonAfterMs?: number | undefined
-  /** The requests of the inbox, and how many of those go on after a reply. */
+  /**
+   * The running requests that came through the inbox. `replied` counts those that have already
+   * replied.
+   */
   readonly ofInbox?: ReadonlyMap<unknown, { readonly order: number }>
   replied?: number
   readonly onRefused?: () => void
-  /** Both are set while a provider serves with these slots. */
+  /** `permitQueue` and `onFreed` are set by the provider that serves with these slots. */
   permitQueue?: PermitQueue | undefined
   onFreed?: (() => void) | undefined
 }
 
-/** @param caller undefined for a request of the inbox @returns false if no slot is free for it */
+/**
+ * Takes a slot for a call.
+ *
+ * @param caller undefined for a request from the inbox
+ * @returns false if no slot is free for this caller
+ */
 export function takeSlot(slots: CallSlots, caller?: Association): boolean {
   const isFree = slots.permitQueue?.admits(caller) ?? slots.running < slots.concurrency
   if (isFree) slots.running++
@@ -39,14 +53,17 @@ export function freeSlot(slots: CallSlots): void {
   slots.onFreed?.()
 }
 
-/** What a user can do about handlers that keep their slots without a caller. */
+/** Advice for messages about handlers that keep their slots after their caller has cancelled. */
 export const ABANDONED_ADVICE =
   "stop a handler's work when its `signal` is aborted, or set the option abandonAfterMs"
 
-/** What a user can do about sources that keep their slots after their reply. */
+/** Advice for messages about handlers that keep their slots by emitting after their first reply. */
 export const FOLLOWED_ADVICE = 'end them with take(1), or set the option endAtFirstReply to true'
 
-/** Returns the end of a refusal's message, which names the handlers that no caller waits for. */
+/**
+ * Returns the suffix of an overload error, which reports slots held by handlers that no caller
+ * waits for.
+ */
 export function describeHolders({ abandoned = 0, replied = 0 }: CallSlots): string {
   const left =
     abandoned === 1
@@ -60,24 +77,27 @@ export function describeHolders({ abandoned = 0, replied = 0 }: CallSlots): stri
 }
 
 /**
- * Gives free slots to the waiting callers, round-robin. A permit is a slot that is reserved for one
- * caller, and travels as the message `turn`. The calls themselves wait at their callers, which can
- * still send them to any provider that has room sooner.
+ * Gives free slots to the waiting callers, round-robin. A permit is a slot reserved for one caller,
+ * and is sent as a `turn` message. The calls themselves stay queued at their callers, so they can
+ * still go to any provider that has room sooner.
  */
 export class PermitQueue {
   readonly #service: string
   readonly #slots: CallSlots
   readonly #scheduler: SchedulerLike
-  /** How many permits each caller has asked for, in the order in which they are served. */
+  /**
+   * How many permits (reserved slots) each caller has requested, in the order in which callers are
+   * served.
+   */
   readonly #waiting = new Map<Association, number>()
   readonly #granted = new Map<Association, { count: number; timer: Unsubscribable }>()
   #reserved = 0
   /**
-   * Calls that cannot wait, such as keyed ones, would never find a free slot while callers are
-   * queued. So one of them may take a reserved slot, but the next one may not.
+   * Whether a call without a reservation has just taken a reserved slot. This is allowed so that
+   * calls that cannot wait, such as keyed calls, do not starve. It may not happen twice in a row.
    */
   #wasOvertaken = false
-  /** The caller that has lost its slot in this way. It is served first. */
+  /** The caller whose reserved slot was taken by another call. It gets the next permit. */
   #overtaken: Association | undefined
 
   constructor(service: string, slots: CallSlots, scheduler: SchedulerLike) {
@@ -90,7 +110,10 @@ export class PermitQueue {
     return this.#waiting.has(caller) || this.#granted.has(caller)
   }
 
-  /** For tests: the reserved slots and the permits that no live caller accounts for. */
+  /**
+   * For leak checks in tests: the reserved slots and requested permits that belong to no live
+   * caller.
+   */
   get unaccounted(): number {
     let count = this.#reserved
     for (const [caller, granted] of this.#granted) if (!caller.isEnded) count -= granted.count
@@ -122,7 +145,7 @@ export class PermitQueue {
     this.grant()
   }
 
-  /** Reserves the free slots for the callers in front. */
+  /** Reserves the free slots for the next waiting callers, and sends them permits. */
   grant(): void {
     const slots = this.#slots
     while (this.#waiting.size > 0 && slots.running + this.#reserved < slots.concurrency) {
@@ -136,7 +159,8 @@ export class PermitQueue {
   }
 
   /**
-   * Removes a caller. It gets the permits that it has asked for, without slots, and may try again.
+   * Removes a caller from the queue. Answers its pending request without reserving slots, so that
+   * it retries.
    */
   dismiss(caller: Association): void {
     const count = this.#waiting.get(caller)
@@ -146,7 +170,9 @@ export class PermitQueue {
     this.pass(caller, Infinity)
   }
 
-  /** The provider takes no more calls. */
+  /**
+   * Releases all waiting callers and reserved slots. Called when the provider stops taking calls.
+   */
   close(): void {
     for (const [caller, count] of this.#waiting) caller.send([MESSAGE.turn, this.#service, count])
     this.#waiting.clear()

@@ -1,4 +1,4 @@
-/** Reads what a handler has returned: pulls iterators on demand, and subscribes to the rest. */
+/** Reads a handler's result: pulls iterators on demand, and subscribes to anything else. */
 import { Observable, type Observer, type Subscriber, isObservable } from 'rxjs'
 import { isObject } from '../../../../common/base/fields.ts'
 import { isNodeStream, promisedReplies, toReplies } from '../../../../common/handlers/to-replies.ts'
@@ -7,13 +7,13 @@ import type { TimeSlicer } from '../../time-slicer.ts'
 import { relayed } from '../shared/relay.ts'
 import type { OpenValve } from '../shared/valve.ts'
 
-/** A stream, as its source sees it. */
+/** The interface through which a source sees how many values its stream wants. */
 export interface Demand {
   readonly wantsMore: boolean
   readonly slicer: TimeSlicer
-  /** Set by a source that can wait: called whenever `wantsMore` may have become true. */
+  /** A callback set by a pull-based source. Called whenever `wantsMore` may have become true. */
   pull: (() => void) | undefined
-  /** Keeps the slot of the call, even after a cancellation, until the result is called. */
+  /** Keeps the call's slot, even after a cancellation, until the returned function is called. */
   hold(): () => void
   relayValve(): OpenValve | undefined
 }
@@ -21,9 +21,10 @@ export interface Demand {
 type OnError = Observer<never>['error']
 
 /**
- * Returns the values of a handler's result.
+ * Converts a handler's result to an Observable of its values.
  *
- * @param onLateError gets an error of an iterator's clean-up, which no subscriber can get
+ * @param onLateError receives errors from an iterator's cleanup, which can no longer reach the
+ *   subscriber
  */
 export function sourceOf(
   result: unknown,
@@ -50,7 +51,10 @@ export function sourceOf(
   )
 }
 
-/** The `return` of a stream's own iterator waits for the next chunk. */
+/**
+ * Returns an iterator that can be cancelled at once. In the built-in iterators of web and Node.js
+ * streams, `return` waits for the next chunk.
+ */
 function iteratorOf(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
   if (typeof (source as Partial<ReadableStream>).getReader === 'function') {
     const reader = (source as ReadableStream).getReader()
@@ -61,7 +65,8 @@ function iteratorOf(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
     }
     return {
       next: () => reader.read().catch(failed),
-      // A stream that has failed would reject again, with the error that its subscriber has got.
+      // Do not cancel a failed stream: it would reject again with the error that was already
+      // reported.
       return: async () => ({ done: true, value: hasFailed ? undefined : await reader.cancel() }),
     }
   }
@@ -79,7 +84,10 @@ class Pulling {
   readonly #subscriber: Subscriber<unknown>
   readonly #demand: Demand
   readonly #read: () => void
-  /** A generator resumes with the `AsyncLocalStorage` that it has had last. */
+  /**
+   * The async context at the last pause, so that a generator resumes with the same
+   * `AsyncLocalStorage`.
+   */
   #context: ReturnType<typeof currentContext> | undefined
   #isDeferred = false
 
@@ -100,7 +108,7 @@ class Pulling {
     this.#read()
   }
 
-  /** @returns whether there is time for another value */
+  /** Emits one iterator result. @returns whether the time slice allows another value */
   emit(step: IteratorResult<unknown>): boolean {
     if (step.done === true) this.#subscriber.complete()
     else this.#subscriber.next(step.value)
@@ -135,7 +143,7 @@ function pullSync(
 ): void {
   const close = (): void => {
     try {
-      // A generator cannot be closed while it runs.
+      // A running generator cannot be closed, so the read loop below closes it afterwards.
       if (!pulling.isRunning) iterator.return?.()
     } catch (error) {
       onLateError(error)

@@ -1,12 +1,12 @@
 /**
- * Starts the handlers of a node as its thread has time, and sheds the calls that wait too long.
+ * Starts a node's handlers as time allows, and sheds the calls that wait too long.
  *
  * All handlers share one thread. If each call started as it arrived, a burst would keep timers and
- * sockets waiting, and peers would take the node for dead. So calls wait here, and start a slice at
- * a time. But a single queue would let one caller delay all others, and under overload every call
- * would start just as its caller gives up. So each caller has a lane, the lanes take turns, and a
- * stale call gives way to a fresh one. `shedding.ts` decides what is stale, and `intake.ts` when
- * the sockets must be read first.
+ * sockets waiting, and peers would take the node for dead. So calls wait here, and start in time
+ * slices. But a single queue would let one caller delay all others, and under overload every call
+ * would start just as its caller gives up. So each caller has its own queue (a lane), the lanes are
+ * served round-robin, and stale calls are shed in favour of fresh ones. `shedding.ts` decides what
+ * is stale, and `intake.ts` when the sockets must be read first.
  *
  *     push ──► a lane, or the retries ──► its turn ──┬──► start ──► ended
  *                                                    ├──► shed
@@ -34,31 +34,43 @@ import { Intake } from './intake.ts'
 import type { ServedStream } from './served-stream.ts'
 
 /**
- * Replies that a `cancel` may still cross: those of a round trip of 100 ms, at 2,500 per second.
+ * The most delayed calls to remember per caller, in case a `cancel` crosses the reply. Covers a
+ * round trip of 100 ms at 2,500 calls per second.
  */
 const LATE_MAX = 256
-/** Callers of 0.5.0 give no reason for `cancel`. After this share of the budget it is a timeout. */
+/**
+ * A `cancel` after this fraction of the call's time is taken as a timeout. Version 0.5.0 sends no
+ * reason.
+ */
 const NEAR_DEADLINE = 0.9
 
-/** The time that a call has, counted from its arrival: no clocks of two hosts are compared. */
+/**
+ * The time that a call has left, measured from its arrival so that hosts need not compare clocks.
+ */
 export interface Budget {
   readonly ms: number
   readonly isRetry: boolean
   readonly service: { shedding: Shedding }
 }
 
-/** A call that has a slot. */
+/** A call that has been given a concurrency slot, and is queued to start. */
 export interface Start {
   readonly stream: ServedStream
   readonly lane: Lane
   readonly arrivedMs: number
-  /** Undefined if the call must not be shed. */
+  /** The call's time limit. Undefined if the call must not be shed. */
   readonly budget: Budget | undefined
-  /** When the handler was called, if the call has a budget. */
+  /** When the handler was called. Set only if the call has a `budget`. */
   startMs: number | undefined
-  /** The call's estimated wait in its socket. It counts only if the call runs out of time. */
+  /**
+   * The estimated time that the call waited unread in its socket. Used only if the call runs out of
+   * time.
+   */
   unreadMs: number
-  /** Returns whether the call must not start yet, because the node has stalled. */
+  /**
+   * Returns whether the call must not start yet, because the node is recovering from a stall or an
+   * outage.
+   */
   isHeld?(nowMs: number): boolean
   run(): void
   shed(waitedMs: number): void
@@ -74,50 +86,75 @@ interface LateStart {
 
 type Queue = RingQueue<Start>
 
-/** The calls of one caller. */
+/** The queue of one caller's calls. */
 export class Lane {
-  /** The calls that have not started, in their order. Retries wait in `Starts` instead. */
+  /**
+   * The calls that have not started, in arrival order. Retries have a separate queue in `Starts`.
+   */
   readonly waiting: Queue = new RingQueue()
-  /** By id, the latest calls that started after a long wait. Only their `cancel` shows a miss. */
+  /**
+   * The latest calls that started after a long wait, keyed by id. Only a later `cancel` reveals
+   * that such a call timed out.
+   */
   readonly late: Map<number, LateStart>
 
-  /** @param sibling a lane of the same caller in other `Starts`: a `cancel` names only its call */
+  /**
+   * @param sibling the same caller's lane in another `Starts`. The two share `late`, because a
+   *   `cancel` identifies only the call
+   */
   constructor(sibling?: Lane) {
     this.late = sibling?.late ?? new Map()
   }
 }
 
 /**
- * Callers take turns, so one that sends too much loses only its own calls. The invariants at the
- * fields hold between tasks.
+ * Starts calls round-robin by caller, so a caller that sends too much loses only its own calls. The
+ * invariants documented on the fields hold between tasks.
  */
 export class Starts {
   readonly #environment: Environment
   readonly #slicer: TimeSlicer
   readonly #intake: Intake
   readonly #hasRoom: (() => boolean) | undefined
-  /** The lanes' queues, in the order of their turns. Invariant: none is empty, or here twice. */
+  /** The callers' queues, in round-robin order. Invariant: none is empty or listed twice. */
   readonly #queues = new RingQueue<Queue>()
-  /** The retries of all callers. They go last, or they would keep an overload alive. */
+  /**
+   * The retried calls of all callers. They start last, because they would otherwise prolong an
+   * overload.
+   */
   readonly #retries: Queue = new RingQueue()
-  /** The calls that have left their queues because of `isHeld`, in their order. */
+  /** The calls taken out of their queues because `isHeld` returned true, in order. */
   readonly #held: Start[] = []
-  /** The starts since a retry last had its turn. Invariant: at most `OVERTAKES_MAX`. */
+  /**
+   * How many calls have started ahead of the next waiting retry. Invariant: at most
+   * `OVERTAKES_MAX`.
+   */
   #overtakes = 0
-  /** How many stale calls may still be shed in favour of newer calls. Invariant: 0 unless busy. */
+  /**
+   * How many more calls that have waited too long may be refused in favour of newer calls.
+   * Invariant: 0 unless `#isBusy`.
+   */
   #refusals = 0
-  /** Whether `#run` is running, due, or waits for `wake`. Invariant: exactly while a call waits. */
+  /**
+   * Whether `#run` is running, scheduled, or waiting for `wake`. Invariant: true exactly while
+   * calls wait.
+   */
   #isBusy = false
-  /** Whether calls wait for `hasRoom`, and so for `wake`. Invariant: only while busy. */
+  /**
+   * Whether `hasRoom` returned false, so that calls wait for `wake`. Invariant: implies `#isBusy`.
+   */
   #isFull = false
   /**
-   * When `#run` has last left calls waiting, and how many it may start beyond the slice of
-   * `TimeSlicer`.
+   * When `#run` last ended with calls still waiting. `#extra` is how many calls it may start beyond
+   * its time slice.
    */
   #deferredMs = 0
   #extra = 0
 
-  /** @param hasRoom limits the starts further; call `wake` when it may have become true */
+  /**
+   * @param hasRoom an additional condition for starting a call. Call `wake` when it may have become
+   *   true
+   */
   constructor(environment: Environment, slicer: TimeSlicer, hasRoom?: () => boolean) {
     this.#hasRoom = hasRoom
     this.#environment = environment
@@ -131,13 +168,14 @@ export class Starts {
     start.unreadMs = this.#intake.arrived(arrivedMs)
     if (!this.#isBusy) this.#run(start)
     else if (isOfOverloaded(start, arrivedMs)) {
-      // Calls of one burst never cause each other to be shed.
+      // Shed only if a queued call has waited long, so that calls of one burst never shed each
+      // other.
       const isBehind = [queue, this.#nextQueue()].some((one) =>
         hasWaitedLong(one?.at(0), arrivedMs),
       )
       if (isBehind) this.#refusals += REFUSALS_PER_ARRIVAL
     }
-    // Calls that have ended leave the queue, even while all handlers hang.
+    // Run the queue even if all handlers hang, so that ended calls are removed from it.
     this.wake()
   }
 
@@ -147,7 +185,7 @@ export class Starts {
     this.#environment.microtask(() => this.#run(undefined))
   }
 
-  /** Gives the held calls another turn, in front of those that have come since. */
+  /** Puts the held calls back in their queues, ahead of the calls that arrived later. */
   release(): void {
     if (this.#held.length === 0) return
     const later = [...this.#queues.drain(), this.#retries].flatMap((queue) => queue.drain())
@@ -157,7 +195,7 @@ export class Starts {
     this.#slicer.defer(() => this.#run(undefined))
   }
 
-  /** Notes that a handler has settled, or that its call has ended before it started. */
+  /** Records that a handler has settled, or that its call ended before it started. */
   ended({ stream, lane, arrivedMs, budget, startMs }: Start, nowMs: number): void {
     if (budget === undefined || startMs === undefined) return
     this.#intake.settled(startMs, nowMs)
@@ -168,7 +206,8 @@ export class Starts {
   }
 
   /**
-   * Notes a caller's `cancel`. Behind a blocking handler, it is read only after the reply has left.
+   * Records a caller's `cancel` as a possible timeout. After a blocking handler, the `cancel` is
+   * read only once the reply has been sent.
    */
   cancelled(lane: Lane, id: number, reason: unknown): void {
     const late = lane.late.get(id)
@@ -181,7 +220,7 @@ export class Starts {
     note(hasTimedOut ? 'timed-out' : 'left', late, nowMs)
   }
 
-  /** For tests: names each invariant of the fields that does not hold. */
+  /** For tests: describes each field invariant that is violated. */
   *violations(): Iterable<string> {
     const queues = Array.from({ length: this.#queues.length }, (_, at) => this.#queues.at(at))
     if (queues.some((queue) => queue?.length === 0)) yield 'an empty lane waits for a turn'
@@ -195,9 +234,9 @@ export class Starts {
   }
 
   /**
-   * Other work can make turns so rare that one slice in each starves cheap handlers. A backlog then
-   * gets twice as many starts in each turn, in its first slice. If a busy process gives it
-   * further slices in the same turn, those have the usual length and number of starts.
+   * Resumes starting calls in a later turn of the event loop. If other work makes turns rare, one
+   * time slice per turn would starve cheap handlers. So under a backlog, the starts allowed in the
+   * first slice double with each turn. Any further slices in the same turn have the usual limits.
    */
   readonly #resume = (): void => {
     const nowMs = this.#environment.monotonicMs()
@@ -209,7 +248,10 @@ export class Starts {
     this.#run(undefined, nowMs + sliceMsAfter(turnMs))
   }
 
-  /** @param arrived a call that has just arrived, and so has not waited */
+  /**
+   * Starts waiting calls while time allows. @param arrived a call that has just arrived, and so has
+   * not waited
+   */
   #run(arrived: Start | undefined, extraUntilMs = -Infinity): void {
     let extra = 0
     let hasStarted = false
@@ -240,8 +282,8 @@ export class Starts {
         this.#dequeue(queue)
         this.#start(start, nowMs)
         hasStarted = true
-        // Async handlers that start together would queue in microtasks, where none can be shed,
-        // and their replies would leave only after the last of them.
+        // Under overload, start blocking async handlers one at a time. Started together, they would
+        // queue as microtasks, where none can be shed and no reply is sent until the last has run.
         const isUrgent = isOfOverloaded(start, nowMs) || hasWaitedLong(start, nowMs)
         if (this.#intake.isBlocking && isUrgent) break
       }
@@ -293,7 +335,8 @@ export class Starts {
   }
 
   /**
-   * Spends a refusal on the first call of a queue, if it is stale and a fresh one waits behind it.
+   * Returns whether to shed a queue's first call, because it is stale and a fresh call waits behind
+   * it. If so, decrements `#refusals`.
    */
   #givesWay(queue: Queue, nowMs: number): boolean {
     if (this.#refusals === 0 || stateOf(queue.at(0), nowMs) !== 'stale') return false
@@ -320,7 +363,10 @@ function stateOf(start: Start | undefined, nowMs: number): 'fresh' | 'stale' | '
     : 'fresh'
 }
 
-/** A NestJS call is accepted while it waits, which stops the timer of its caller. */
+/**
+ * Returns whether a queued stream is past its deadline. The provider must check this for NestJS
+ * calls: they are accepted while still queued, which stops the caller's timer.
+ */
 function hasExpired({ stream, budget, arrivedMs }: Start, nowMs: number): boolean {
   if (budget === undefined || stream.setup.kind !== 'stream') return false
   return stream.isRunning && nowMs - arrivedMs > budget.ms

@@ -1,4 +1,4 @@
-/** The error of a handler, on its way to the caller. */
+/** Converts a handler's error for sending to the caller, and back. */
 import { messageOf, textProperty } from '../../../../common/base/thrown-text.ts'
 import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
 import { type ReplyError, isReplyError } from '../../../../common/model/envelope.ts'
@@ -10,13 +10,19 @@ import { CellCodec, type Unsendable } from '../../association/cells.ts'
 import { isLibraryCall } from '../../call-meters.ts'
 import { type ServiceId, quoteService } from './service-id.ts'
 
-/** A longer text is cut: it is for people, and travels with each failure. */
+/**
+ * Error texts are truncated to this length, because they are only for people and are sent with each
+ * failure.
+ */
 const TEXT_LENGTH_MAX = 1_000
 const DATA_LIMITS: MessageLimits = { maxMessageBytes: 32 * 1024, maxMessageValues: 4_096 }
 
 let codec: CellCodec | undefined
 
-/** Returns what travels of a thrown value: its code, text and `data`, and no stack. */
+/**
+ * Returns the parts of a thrown value that are sent to the caller: code, message and `data`, but no
+ * stack.
+ */
 export function replyErrorOf(error: unknown, limits: MessageLimits = DATA_LIMITS): ReplyError {
   const code = carried(textProperty(error, 'code') ?? 'HANDLER_FAILED')
   const message = carried(messageOf(error))
@@ -31,9 +37,10 @@ export function replyErrorOf(error: unknown, limits: MessageLimits = DATA_LIMITS
     maxMessageValues: Math.min(limits.maxMessageValues, DATA_LIMITS.maxMessageValues),
   })
   if ('reason' in cell) return withoutData(fields, cell)
-  // A copy: the original may change before it is sent.
+  // Use a copy of `data`, because the original may change before it is sent.
   const whole = { ...fields, data: codec.decode(cell) }
-  // Inside the error, the data lies one level deeper, which may be one too many.
+  // Encode again: inside the error, `data` is nested one level deeper, which may exceed the depth
+  // limit.
   const nested = codec.tryEncode(whole, DEFAULT_LIMITS)
   return 'reason' in nested ? withoutData(fields, nested) : whole
 }
@@ -43,7 +50,10 @@ function withoutData(fields: ReplyError, { reason, detail }: Unsendable): ReplyE
   return { ...fields, message: `${fields.message} (the data of this error was not sent: ${why})` }
 }
 
-/** Returns the error of a handler, as its caller gets it. A plain envelope has no service. */
+/**
+ * Returns the `REMOTE_ERROR` that a caller gets when a handler fails. A plain envelope has no
+ * `service`.
+ */
 export function remoteError(pid: Pid, cause: ReplyError, service?: ServiceId): ClusterError {
   const { code, message } = cause
   const call =
@@ -80,7 +90,7 @@ function numberedOf(error: unknown, message: string): ReplyError['cause'] {
   return typeof code === 'number' && Number.isFinite(code) ? { code, message } : undefined
 }
 
-/** Anything can be thrown, and its getters may throw. */
+/** Reads a property of a thrown value, which may be null or have getters that throw. */
 function propertyOf(value: unknown, name: string): unknown {
   try {
     return (value as Readonly<Record<string, unknown>>)[name]

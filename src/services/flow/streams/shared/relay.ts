@@ -1,33 +1,38 @@
-/** Lets a served stream slow down the remote streams that its handler has returned. */
+/** Applies a served stream's backpressure to the remote streams that its handler relays. */
 import { Observable, type Subscriber } from 'rxjs'
 import type { OpenValve } from './valve.ts'
 
 const RELAYS = new WeakMap<object, () => OpenValve | undefined>()
 const PAGE = 'docs/how-to/relay-streams.md'
 
-/** The fields by which RxJS 7 links a subscription to the next subscriber, and to its owners. */
+/**
+ * The private fields that link an RxJS 7 subscription to its downstream subscriber and its parents.
+ */
 interface Link {
   readonly destination?: unknown
   readonly _parentage?: unknown
 }
 
-/** Marks the subscriber of a handler's Observable. */
+/**
+ * Wraps a handler's Observable, and registers its subscriber so that `relayValveOf` can find it.
+ */
 export function relayed<T>(
   source: Observable<T>,
   valveOf: () => OpenValve | undefined,
 ): Observable<T> {
   return new Observable((subscriber) => {
     RELAYS.set(subscriber, valveOf)
-    // RxJS 6 wraps a subscriber of RxJS 7, and returns a subscription of its own.
+    // Return the subscription: RxJS 6 wraps an RxJS 7 subscriber, and creates a separate
+    // subscription.
     return source.subscribe(subscriber)
   })
 }
 
 /**
- * Returns the valve of the served stream that gets a subscriber's values, or owns its subscription.
- * Owners are known only after `subscribe` has returned.
+ * Returns the valve of the served stream that is downstream of a subscriber, or is a parent of its
+ * subscription. Parents are known only after `subscribe` has returned.
  *
- * No stream owns the source of `share`, which is right: one slow reader must not pause the others.
+ * The search stops at `share`, as it should: one slow reader must not pause the others.
  */
 export function relayValveOf(subscriber: Subscriber<never>): OpenValve | undefined {
   const links = new Set<unknown>([subscriber])
@@ -42,7 +47,7 @@ export function relayValveOf(subscriber: Subscriber<never>): OpenValve | undefin
   return undefined
 }
 
-/** Returns the valves that can hold a call. Ask when its first value arrives. */
+/** Returns the valves that can pause a call. Call this when the first value arrives. */
 export function valvesOf(
   subscriber: Subscriber<never>,
   own: OpenValve | undefined,
@@ -50,7 +55,10 @@ export function valvesOf(
   return [own, relayValveOf(subscriber)].filter((valve) => valve !== undefined)
 }
 
-/** Returns what to do about a full buffer. @param isRelay whether it has paused an `observe` */
+/**
+ * Returns advice for a `BUFFER_FULL` error. @param isRelay whether the stream has paused an
+ * upstream `observe`
+ */
 export function adviceForFullBuffer(isRelay: boolean): string {
   if (isRelay) {
     return (

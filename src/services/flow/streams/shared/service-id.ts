@@ -1,16 +1,19 @@
-/** What identifies a service. */
+/** The identifiers of services. */
 
-/** A stream and a request may have the same name. */
+/** Identifies a service by kind and name, because a stream and a request may share a name. */
 export interface ServiceId {
   readonly kind: 'stream' | 'request'
   readonly name: string
-  /** Its name in packets and in the directory: `stream ticks`. */
+  /** The name used in packets and in the directory, such as `stream ticks`. */
   readonly wire: string
 }
 
-/** A name may be made from data. */
+/** The limit on cached ids of each kind, because names may be generated from data. */
 const CACHED_MAX = 1_024
-/** A wire name is a key of several maps, and one that is built anew must be hashed anew. */
+/**
+ * Cached ids. The wire name is a key in several maps, and a newly built string would be hashed
+ * again.
+ */
 const CACHED = { stream: new Map<string, ServiceId>(), request: new Map<string, ServiceId>() }
 
 /** Returns the id of a stream or a request. */
@@ -24,7 +27,7 @@ export function serviceId(kind: ServiceId['kind'], name: string): ServiceId {
   return id
 }
 
-/** Names a service in a message: `stream "ticks"`. */
+/** Formats a service for an error message, such as `stream "ticks"`. */
 export function quoteService({ kind, name }: ServiceId): string {
   return `${kind} "${name}"`
 }

@@ -12,9 +12,9 @@ export interface Valve {
   pause(): Subscription & Disposable
 }
 
-/** A valve, with the streams that wait for it. */
+/** The implementation of `Valve`, which also tracks the paused streams. */
 export class OpenValve implements Valve {
-  /** Each is called once, when the valve opens. */
+  /** The callbacks of the paused streams. Each is called once, when the valve opens. */
   readonly waiting = new Set<() => void>()
   #pauses = 0
 
@@ -34,7 +34,7 @@ export class OpenValve implements Valve {
 
   release(): void {
     this.#pauses--
-    // A stream that has to wait again goes to the end, so that all take turns.
+    // A stream that pauses again moves to the end of the set, so that all streams resume in turn.
     for (const resume of this.waiting) {
       if (this.isPaused) return
       this.waiting.delete(resume)

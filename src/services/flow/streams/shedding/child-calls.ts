@@ -1,23 +1,27 @@
 /**
- * The child calls of a handler: all calls that one run of it makes to one service.
+ * Tracks child calls: all calls that one run of a handler makes to one service.
  *
- * A child call can be answered in time and still waste its slot: its wait has used up the time that
- * the handler needs for its next call, or for its own work. So once a handler has waited long, its
- * answers count only when it ends, and by its own deadline.
+ * A child call can be answered in time and still be wasted, if its wait used up the time that the
+ * handler needs to finish. So once a handler has waited long, load shedding ignores the individual
+ * answers, and checks whether the handler meets its own deadline.
  */
 import { type CallContext, contextOf } from '../../../../common/handlers/handler-context.ts'
 import type { ServiceId } from '../shared/service-id.ts'
 import { type Ending, isLongWait } from './shedding.ts'
 
-/** A child call that has inherited the deadline fails a timer's tick before that deadline. */
+/**
+ * The fraction of a timeout that counts as reaching it. A child call that inherits a deadline fails
+ * one timer tick early.
+ */
 export const AT_DEADLINE = 0.99
 
 const byHandler = new WeakMap<CallContext, Map<string, ChildCalls>>()
 
 /**
- * Returns undefined unless the signal is that of a handler with a deadline.
+ * Returns the `ChildCalls` of the handler that owns `signal`, or undefined unless it is a handler
+ * with a deadline.
  *
- * @param timeoutMs the call's own
+ * @param timeoutMs the child call's own timeout
  */
 export function childCallsOf(
   signal: AbortSignal | undefined,
@@ -32,16 +36,19 @@ export function childCallsOf(
   return childCalls
 }
 
-/** What one handler has spent on one service. */
+/** The time that one run of a handler has spent waiting for one service. */
 export class ChildCalls {
-  /** How long the handler has waited for slots. Calls that wait side by side count once. */
+  /** How long the handler has waited for slots in total. Concurrent waits count once. */
   waitedMs = 0
-  /** Whether its end will be learnt from, in place of its answers. */
+  /** Whether load shedding evaluates the handler's end instead of the answers to its calls. */
   isAwaited = false
   readonly #handler: CallContext
   /** The time that the handler had left at its first call. */
   readonly #budgetMs: number
-  /** The timeout of that call, by which the first calls of other handlers are judged. */
+  /**
+   * The timeout of the handler's first call. The first calls of other handlers are judged against
+   * it.
+   */
   readonly #timeoutMs: number
 
   constructor(handler: CallContext, timeoutMs: number) {
@@ -50,12 +57,15 @@ export class ChildCalls {
     this.#timeoutMs = Math.min(timeoutMs, this.#budgetMs)
   }
 
-  /** Whether the handler has waited long, and is still running. */
+  /** Whether the handler is still running, and has spent a significant part of its time waiting. */
   get hasBegun(): boolean {
     return !this.#handler.hasEnded && isLongWait(this.waitedMs, this.#budgetMs)
   }
 
-  /** Reports the handler's end once, as that of one call which has waited for all of its calls. */
+  /**
+   * Calls `onEnd` once when the handler ends, describing it as a single call with the combined
+   * wait.
+   */
   awaitEnd(onEnd: (ending: Ending, ageMs: number) => void): void {
     if (this.isAwaited) return
     this.isAwaited = true
@@ -67,7 +77,7 @@ export class ChildCalls {
       const type = isLate ? 'timed-out' : wasLeft ? 'left' : 'answered'
       const timeoutMs = this.#timeoutMs
       const waitedMs = Math.min(this.waitedMs, timeoutMs)
-      // That call ends with as much time to spare as the handler.
+      // Choose `ranMs` so that the reported call ends with as much time to spare as the handler.
       const ranMs = Math.max(0, timeoutMs - leftMs - waitedMs)
       onEnd({ type, timeoutMs, waitedMs, ranMs }, ageMs)
     })

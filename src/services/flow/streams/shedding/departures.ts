@@ -1,26 +1,24 @@
-/** Callers that leave before their answer. */
+/** Tracks callers that unsubscribe before their answer, which may indicate a timeout. */
 import type { Mesh } from '../../association/mesh.ts'
 import { MESSAGE } from '../../association/packet.ts'
 import type { Call } from '../calling/call.ts'
 import { isLongWait } from './shedding.ts'
 
 /**
- * Reports a departure to both queues that the call has passed. One that a new call follows at once
- * may be a change of mind, so it counts only with the evidence of `HiddenTimeout`.
+ * Reports an early unsubscription to the load shedding of both the caller and the provider. If a
+ * new call follows at once, as with `switchMap`, it counts only if `HiddenTimeout` detects a
+ * timeout.
  */
 export class Departures {
   readonly #mesh: Pick<Mesh, 'environment' | 'slicer'>
-  /**
-   * The calls that were left in this task, each with the count of `TimeSlicer.begun` at that
-   * moment.
-   */
+  /** Maps each call unsubscribed in this task to the value of `TimeSlicer.begun` at that moment. */
   readonly #left = new Map<Call, number>()
 
   constructor(mesh: Pick<Mesh, 'environment' | 'slicer'>) {
     this.#mesh = mesh
   }
 
-  /** Notes that a subscriber leaves before any answer. */
+  /** Records that a subscriber has unsubscribed before any answer. */
   left(call: Call): void {
     const { association, placement, id } = call
     if (association === undefined || placement?.waitedMs === undefined) return
@@ -34,7 +32,10 @@ export class Departures {
     })
   }
 
-  /** Notes a new call. A retry replaces nothing, and neither does the call of another handler. */
+  /**
+   * Checks whether a new call replaces a call just unsubscribed. Retries and other handlers' calls
+   * do not.
+   */
   started({ setup }: Call): void {
     if (this.#left.size === 0) return
     for (const [call, begun] of this.#left) {

@@ -1,23 +1,29 @@
 /**
- * Recognises a timeout that the library cannot see, such as that of RxJS, by the ages of the calls.
+ * Detects a timeout that the library cannot see, such as RxJS's `timeout`, from the ages of calls.
  *
- * Callers with a timeout all leave at one age, and no call is answered later. Callers that change
- * their minds may leave at one age too, as `switchMap` does behind a steady source, but the calls
- * that they keep grow older.
+ * Callers with a timeout all unsubscribe at the same age, and no call is answered later than that.
+ * `switchMap` on a steady source also unsubscribes at one age, but the calls that it keeps get
+ * older.
  */
 import { SAME_AGE } from './shedding.ts'
 
-/** With 32, one of 1,000 `switchMap` workloads of `bench -- shedding` loses a call. */
+/**
+ * The unsubscriptions at one age that prove a timeout. With 32, one of 1,000 `switchMap` workloads
+ * in `bench -- shedding` loses a call.
+ */
 const DEPARTURES = 48
 
-/** The ages at which the callers of one service have left. */
+/** Tracks the ages at which calls to one service are unsubscribed. */
 export class HiddenTimeout {
-  /** The greatest of them since a call was answered later. */
+  /**
+   * The suspected timeout: the highest age at unsubscription. Restarts when a call is answered
+   * later.
+   */
   #ageMs = 0
-  /** How many more callers have left at about that age than before it. */
+  /** The number of unsubscriptions at about `#ageMs`, minus the number at lower ages. */
   #lead = 0
 
-  /** @returns whether this is the age of a timeout */
+  /** Records an unsubscription. @returns whether its age matches a detected timeout */
   left(ageMs: number): boolean {
     if (this.#lead === 0 || this.#ageMs < (1 - SAME_AGE) * ageMs) {
       this.#lead = 0

@@ -1,65 +1,91 @@
 /**
- * The rule for shedding, which learns only from calls that have run out of time after waiting.
- * The README of this folder describes it. `bench -- shedding` compares it with no shedding, and is
- * the source of each constant that names no other.
+ * The load shedding rule. It reacts only to misses: calls that ran out of time after a long wait.
+ * See this folder's README. Unless noted otherwise, the constants come from `bench -- shedding`,
+ * which compares the rule with no shedding.
  */
 
-/** Of the default timeout, this share is 417 ms: longer than the pause between two keystrokes. */
+/**
+ * The fraction of the timeout above which a wait is long. By default that is 417 ms, longer than
+ * the pause between two keystrokes.
+ */
 const LONG_WAIT = 1 / 12
-/** How many starts count as recent. Four misses in a row then exceed `WASTE_MAX`. */
+/**
+ * The approximate number of recent calls in the moving average `waste`. With this value, four
+ * consecutive calls that time out after a long wait exceed `WASTE_MAX`.
+ */
 const MEMORY = 16
-/** The share of its starts that a service may waste: it promises four fifths of its capacity. */
+/**
+ * The fraction of started calls that may time out after a long wait before shedding begins. This
+ * keeps the promise that a service delivers 80% of its capacity.
+ */
 const WASTE_MAX = 0.2
 /**
- * The allowed wait falls to this share of a miss's wait. Two cuts fit handlers of 40% of the
- * timeout.
+ * After a call times out, the allowed wait is cut to this fraction of that call's wait. Two cuts
+ * suffice for handlers that take 40% of the timeout.
  */
 const CUT = 0.75
-/** The reserve shrinks by this share of elapsed time, which undoes a cut in about ten timeouts. */
+/**
+ * How fast the time that a call must have left (`reserveMs`) decays, as a fraction of elapsed time.
+ * This undoes one `CUT` in about ten timeouts.
+ */
 const REGAIN = 0.025
-/** A reserve that has only just sufficed would fail the next call, by jitter alone. */
+/**
+ * The safety margin on the time that a call must have left. Without it, jitter alone would make the
+ * next call time out.
+ */
 const HEADROOM = 0.1
-/** Callers with one hidden timeout leave at ages that differ by less than this share. */
+/**
+ * Calls unsubscribed at ages that differ by less than this fraction are assumed to share one
+ * timeout.
+ */
 export const SAME_AGE = 0.1
 
-/** With only one refusal for each arrival, a queue would never shrink. */
+/**
+ * How many stale calls may be shed for each new call. With only one, a queue would never shrink.
+ */
 export const REFUSALS_PER_ARRIVAL = 2
 
 /**
- * Retries of calls that were too late go last, or they would keep an overload alive after its cause
- * has gone. One of them follows this many other calls, so that they do not starve.
+ * The most calls that may overtake a waiting retry, so that retries do not starve. Retries of shed
+ * or timed-out calls otherwise go last, or they would prolong an overload.
  */
 export const OVERTAKES_MAX = 20
 
-/** The headers of an offer whose calls must not be shed. */
+/** The headers by which a provider's offer asks callers not to shed its calls. */
 export const NEVER_SHED = { shed: 'no' } as const
 
 /** A call that was started and has ended. */
 export interface Ending {
-  /** `left`: its caller has unsubscribed before the answer. */
+  /** How the call ended. `left` means that the caller unsubscribed before the answer. */
   readonly type: 'answered' | 'timed-out' | 'left'
   readonly timeoutMs: number
   readonly waitedMs: number
   readonly ranMs: number
 }
 
-/** What one caller, or one provider, knows of a service. */
+/** The load shedding state that one caller or provider keeps for a service. */
 export interface Shedding {
-  /** The share of recent starts that were misses: calls that ran out of time after a long wait. */
+  /** The fraction of recently started calls that ran out of time after a long wait. */
   readonly waste: number
   /** The callers' apparent timeout: the greatest age that a recent call has reached. */
   readonly inferredTimeoutMs: number
-  /** For how many more calls `inferredTimeoutMs` counts. */
+  /** For how many more calls `inferredTimeoutMs` remains valid. */
   readonly inferredTimeoutCalls: number
-  /** Undefined while nothing is shed. */
+  /** The current shedding thresholds. Undefined while nothing is shed. */
   readonly overload: Overload | undefined
 }
 
 interface Overload {
-  /** A call with less time left is stale. Timeouts below `scaleMs` need less, in proportion. */
+  /**
+   * A waiting call with less time left than this may be shed. Reduced in proportion for timeouts
+   * below `scaleMs`.
+   */
   readonly reserveMs: number
   readonly scaleMs: number
-  /** The age of the last miss, and how much of its timeout its caller did not wait for. */
+  /**
+   * The age of the last call that ran out of time. `unusedMs` is how long before its timeout its
+   * caller gave up.
+   */
   readonly ageMs: number
   readonly unusedMs: number
   /** When `reserveMs` was set. */
@@ -73,7 +99,10 @@ export const NO_EVIDENCE: Shedding = {
   overload: undefined,
 }
 
-/** A call that has hardly waited is slow by itself, and says nothing about the queue. */
+/**
+ * Returns whether a wait is long relative to the timeout. After a short wait, a timeout shows only
+ * that the call itself is slow.
+ */
 export function isLongWait(waitedMs: number, timeoutMs: number): boolean {
   return waitedMs > LONG_WAIT * timeoutMs
 }
@@ -82,7 +111,10 @@ export function isOverloaded({ overload }: Shedding, nowMs: number): boolean {
   return overload !== undefined && reserveAt(overload, nowMs) > overload.unusedMs
 }
 
-/** Returns whether a waiting call should give way to a later one. */
+/**
+ * Returns whether a waiting call has too little time left, and should be shed in favour of a newer
+ * call.
+ */
 export function isStale(
   state: Shedding,
   waitedMs: number,
@@ -95,12 +127,13 @@ export function isStale(
   return timeoutMs - waitedMs < share * reserveAt(overload, nowMs)
 }
 
-/** Returns the state after a call has ended. */
+/** Returns the new shedding state after a call has ended. */
 export function learn(state: Shedding, call: Ending, nowMs: number): Shedding {
   const hasWaited = isLongWait(call.waitedMs, call.timeoutMs)
   if (state === NO_EVIDENCE && !hasWaited) return state
   const ageMs = call.waitedMs + call.ranMs
-  // A caller that changes its mind leaves at any age, while others stay for longer.
+  // Treat an unsubscription as a timeout only near the inferred timeout. Ordinary cancellations
+  // occur at any age.
   const isAtInferredTimeout = Math.abs(ageMs - state.inferredTimeoutMs) <= SAME_AGE * ageMs
   const isLate = call.type === 'timed-out' || (call.type === 'left' && isAtInferredTimeout)
   const isMiss = hasWaited && isLate
@@ -135,8 +168,9 @@ function tighten(former: Overload | undefined, miss: Ending, nowMs: number): Ove
 }
 
 /**
- * Answers after a long wait keep the reserve that they have used. Quick ones show that a stall has
- * ended.
+ * Updates the time that a call must have left (`reserveMs`) after a timely answer. An answer after
+ * a long wait keeps it at least as high as that call needed. Quick answers lower it, because they
+ * show that a temporary slowdown has ended.
  */
 function adjust(overload: Overload, call: Ending, nowMs: number): Overload {
   const { unusedMs, ageMs } = overload
