@@ -1,4 +1,6 @@
-/** Turns the result of a handler into replies, whichever way its request has come. */
+/**
+ * Turns a handler's result into replies, whether the request came as an envelope or as a stream.
+ */
 import {
   Observable,
   type Subscriber,
@@ -24,43 +26,58 @@ import { isBareObservable } from '../../common/runtime/observable-fields.ts'
 
 const SENT = { toIncarnation: ALREADY_SENT }
 
-/** What `replyWith` and `handle` have in common. */
+/** The options that `replyWith` and `handle` share. */
 export interface AnswerOptions {
   /** Receives each request whose handler failed. */
   readonly failed?: Sink<FailedReply<unknown>> | undefined
-  /** Returns the buffers that a reply hands over: the `transfer` of its envelope. */
+  /** Returns the buffers to transfer with a reply, for the `transfer` field of its envelope. */
   readonly transfer?: ((reply: unknown) => readonly ArrayBufferLike[]) | undefined
 }
 
-/** One subscription of `replyWith` or `handle`. */
+/** The settings of one subscription to `replyWith` or `handle`. */
 export interface Replier extends AnswerOptions {
   readonly mailbox: Pick<Mailbox, 'outbox'>
-  /** Gets each reply after it was sent. Nothing is sent once it is closed. */
+  /**
+   * Receives each reply after it is sent. No more replies are sent once this subscriber is closed.
+   */
   readonly subscriber: Subscriber<OutgoingEnvelope>
   readonly sendsUndefined: boolean
-  /** Only `handle` has a name. */
+  /** The name of the request definition. Set only by `handle`. */
   readonly name?: string
-  /** Only `replyWith` has it: see `ReportedHandler`. */
+  /**
+   * The handler function, which identifies an unnamed handler in error reports. Set only by
+   * `replyWith`.
+   */
   readonly project?: object
   readonly meter?: CallMeter | undefined
 }
 
-/** Where the replies to one request go. There is one kind for each wire format. */
+/** The destination of the replies to one request. There is one implementation per wire format. */
 export interface ReplySink {
-  /** Whether the sink takes replies: the call has not ended, and has not been cancelled. */
+  /** Whether the sink accepts replies, because the call has neither ended nor been cancelled. */
   readonly isOpen: boolean
-  /** Whether `re` is the id of a call, which an envelope of the same caller may have too. */
+  /**
+   * Whether a reply's `re` is a stream call id. That may equal an unrelated `msgId` of the caller,
+   * so the reply must not also be sent as an envelope.
+   */
   readonly isOfCall?: true
-  /** @returns whether the sink takes a further reply */
+  /** Sends a reply. @returns whether the sink accepts another */
   send(outgoing: OutgoingEnvelope): boolean
   fail(error: unknown): void
-  /** The handler has no more replies. May follow `fail` or a cancellation. */
+  /** Called when the handler has no more replies. May follow `fail` or a cancellation. */
   end(): void
-  /** Keeps the slot of a cancelled call, until the result is called. */
+  /**
+   * Keeps the call's concurrency slot, even after a cancellation, until the returned function is
+   * called.
+   */
   hold?(): () => void
-  /** Returns the values of a result. @param onLateError gets an error of its clean-up */
+  /**
+   * Converts a handler's result to its replies. @param onLateError receives errors from its cleanup
+   */
   repliesOf(result: unknown, onLateError: (error: unknown) => void): Observable<unknown>
-  /** Takes the subscription to those values, and ends it if the call is cancelled. */
+  /**
+   * Takes ownership of the subscription to the replies, and unsubscribes if the call is cancelled.
+   */
   own(subscription: Unsubscribable): void
 }
 
@@ -77,7 +94,10 @@ export class Answer {
     this.#sink = sink
   }
 
-  /** Values, arrays and promises need no subscription, which would double the cost of a request. */
+  /**
+   * Runs the handler and sends its replies. Values, arrays and promises bypass RxJS, because a
+   * subscription would double the cost of a request.
+   */
   run(handler: () => unknown): void {
     const { mailbox, name } = this.#replier
     try {
@@ -106,7 +126,8 @@ export class Answer {
       if (!isBareObservable(value)) this.#sendAll([value])
       else if (this.#isOpen) this.#follow(defer(() => this.#repliesOf(value)))
       else {
-        // The call has ended, so a returned call is dropped on purpose.
+        // The call has ended, so drop the returned Observable, and suppress the warning that it is
+        // unused.
         excuse(value)
         this.#sink.end()
       }
@@ -124,7 +145,8 @@ export class Answer {
   }
 
   #follow(replies: Observable<unknown>): void {
-    // The subscriber also stops a source that emits before `subscribe` returns.
+    // Store the subscriber before subscribing, so that a source that emits synchronously can be
+    // stopped.
     new Observable((subscriber) => {
       this.#sink.own((this.#source = subscriber))
       return replies.subscribe(subscriber)
@@ -133,7 +155,7 @@ export class Answer {
       error: (error: unknown) => this.#fail(error),
       complete: () => this.#sink.end(),
     })
-    // The handler may have ended its own call before it returned the source.
+    // Unsubscribe if the handler ended its own call before it returned the source.
     if (!this.#isOpen) this.#end()
   }
 
@@ -146,7 +168,7 @@ export class Answer {
     this.#sink.end()
   }
 
-  /** @returns whether more replies may follow */
+  /** Sends one reply. @returns whether more replies may follow */
   #send(msg: unknown): boolean {
     const { transfer, subscriber, sendsUndefined } = this.#replier
     if (!this.#isOpen || (msg === undefined && !sendsUndefined)) return this.#isOpen

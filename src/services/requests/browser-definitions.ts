@@ -1,6 +1,6 @@
 /**
- * The `define…` functions for a browser. They import nothing at run time, and so check no arguments:
- * a server that loads the same definitions does.
+ * The `define…` functions for browsers. They have no runtime imports, and so do not validate their
+ * arguments. A server that loads the same definitions does that.
  */
 import type * as flow from '../flow/definitions.ts'
 import type { Decode } from '../../common/handlers/decode-with.ts'
@@ -39,7 +39,8 @@ function decoderOf<S extends AnySchema>(schema: S): Decode<OutputOf<S>> {
 }
 
 function decode(schema: AnySchema, value: unknown): ReturnType<Decode<unknown>> | undefined {
-  // First: zod has a method `decode` as well, and a schema of arktype is a function.
+  // Test for a Standard Schema first: zod also has a `decode` method, and an arktype schema is a
+  // function.
   if ('~standard' in schema) {
     const result = (schema as StandardSchema)['~standard'].validate(value)
     if ('then' in result) return { issues: ['msg: the schema threw, or is asynchronous'] }

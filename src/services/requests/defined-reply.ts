@@ -1,11 +1,14 @@
-/** The end of a request that has a definition: decodes its reply, and counts its outcome. */
+/** Decodes the reply to a request that has a definition, and records the outcome in the metrics. */
 import { Observable, type Observer, type Subscriber, type TeardownLogic } from 'rxjs'
 import type { CallMeter } from '../flow/call-meters.ts'
 import { ClusterError, withService } from '../../common/model/cluster-error.ts'
 import type { Envelope } from '../../common/model/envelope.ts'
 import type { RequestDefinition } from './request-definition.ts'
 
-/** A subscription is one call, however many attempts it takes. */
+/**
+ * Decodes and measures replies. Each subscription counts as one call, however many attempts it
+ * takes.
+ */
 export function definedReply(
   replies: Observable<Envelope>,
   definition: RequestDefinition,
@@ -20,14 +23,14 @@ export function definedReply(
 }
 
 /**
- * One object does the work of `map` and `tap`, which would each cost a subscription. It has the
- * members of a subscriber, so that RxJS does not wrap it in one.
+ * Does the work of `map` and `tap` in one object, saving a subscription for each. It implements the
+ * `Subscriber` methods, so that RxJS does not wrap it.
  */
 class ReplyReader implements Observer<Envelope> {
   readonly #subscriber: Subscriber<Envelope>
   readonly #definition: RequestDefinition
   readonly #startMs: number
-  /** Undefined once the call is counted. */
+  /** The call's metrics. Cleared once the outcome is recorded, so that it is counted only once. */
   #meter: CallMeter | undefined
 
   constructor(

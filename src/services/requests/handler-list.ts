@@ -1,14 +1,16 @@
-/** Notices a second handler of one name on one inbox, where both would run each request. */
+/**
+ * Warns of two handlers for the same request name on one inbox, since both would run each request.
+ */
 import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
 import { servicesBehind } from '../../common/ports/node-services.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
 
-/** The handlers that take requests, by their inbox and their name. */
+/** The active handlers, keyed by inbox and then by request name. */
 const HANDLERS = new WeakMap<object, Map<string, Set<unknown>>>()
 const OF_NO_NODE = new ErrorReports(systemEnvironment)
 
-/** @returns a function to call when the handler takes no more requests */
+/** Registers a handler, and warns if it is a duplicate. @returns a function that unregisters it */
 export function listHandler(mailbox: Pick<Mailbox, 'inbox'>, name: string): () => void {
   const byName = HANDLERS.get(mailbox.inbox) ?? new Map<string, Set<unknown>>()
   const handlers = byName.get(name) ?? new Set()

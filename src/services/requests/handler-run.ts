@@ -26,10 +26,13 @@ import type { RequestDefinition } from './request-definition.ts'
 import { listHandler } from './handler-list.ts'
 import { isRequestMessage } from './request-message.ts'
 
-/** This many sources that go on after their first reply cause a warning. */
+/**
+ * A warning is logged once more than this many handler Observables stay open after their first
+ * reply.
+ */
 const FOLLOWED_MAX = 100
 
-/** The arguments of `handle`, without their types. */
+/** The arguments of `handle`, without their generic types. */
 export interface HandlerSetup extends AnswerOptions {
   readonly mailbox: Pick<Mailbox, 'inbox' | 'outbox'> & Partial<Pick<Mailbox, 'closed'>>
   readonly definition: RequestDefinition
@@ -43,12 +46,12 @@ export interface HandlerSetup extends AnswerOptions {
   readonly until?: Observable<unknown> | undefined
 }
 
-/** Completes when no more requests are taken and none is running, or when the node has closed. */
+/** One subscription of `handle`. It completes once it has drained, or when the node has closed. */
 export class HandlerRun {
   readonly #slots: CallSlots
   readonly #setup: HandlerSetup
   readonly #subscriber: Subscriber<OutgoingEnvelope>
-  /** The running requests of the inbox. */
+  /** The running requests that came through the inbox. */
   readonly #calls = new Map<EnvelopeSink, CallContext>()
   readonly #replier: InboxReplier
   readonly #draining = new AsyncSubject<void>()
@@ -156,14 +159,14 @@ export class HandlerRun {
   #onEnvelope(envelope: Envelope): void {
     const { mailbox, definition } = this.#setup
     const { name } = definition
-    // A reply is no request, whatever it contains.
+    // Ignore replies (envelopes with `re`), even if they look like a request.
     if (envelope.re !== undefined || !isRequestMessage(envelope.msg, name)) return
     const request = this.#admit(envelope, envelope.msg.value)
     if (isRefused(request)) mailbox.outbox.next(errorReply(envelope, request))
     else this.#run(request)
   }
 
-  /** Takes a slot for a request of the inbox, or returns why it is refused. */
+  /** Takes a slot for an inbox request and decodes it, or returns the error that refuses it. */
   #admit(envelope: Envelope, value: unknown): Envelope | Error {
     const { name } = this.#setup.definition
     const slots = this.#slots
@@ -199,7 +202,8 @@ export class HandlerRun {
     this.#answer(request, call, context)
     if (call.isOpen) this.#calls.set(call, context)
     if (!this.#subscriber.closed) return
-    // The handler has ended its own `handle`, and with it a call that is not in the map.
+    // The handler unsubscribed its own `handle`. Abort this call here, since it never entered
+    // `#calls`.
     if (!call.isOpen && !call.hasReplied) context.abort()
     this.#abortAll()
   }
@@ -209,7 +213,10 @@ export class HandlerRun {
     new Answer(this.#replier, request, sink).run(() => project(request, this.#index++, context))
   }
 
-  /** Warns once that sources go on after their first reply, unless the application has chosen so. */
+  /**
+   * Warns once about handlers that stay open after their first reply, unless `endAtFirstReply` is
+   * set.
+   */
   #warnOfFollowed(): void {
     const { mailbox, definition, endAtFirstReply } = this.#setup
     if (this.#hasWarned || endAtFirstReply !== undefined || isLibraryCall(definition.name)) return

@@ -1,4 +1,6 @@
-/** Notifies watchers when a peer is removed or its link goes down, by one shared subscription. */
+/**
+ * Notifies watchers when a peer is removed or its link goes down, using one shared subscription.
+ */
 import type { Links, Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Mailbox } from '../../common/ports/mailbox.ts'
@@ -6,10 +8,10 @@ import { servicesOf } from '../../common/ports/node-services.ts'
 import { subscribeBare } from '../../common/runtime/subscriber-context.ts'
 import { Subscription } from 'rxjs'
 
-/** The streams that are watched. */
+/** The parts of a mailbox that `PeerLossMonitor` observes. */
 export type WatchedMailbox = Pick<Mailbox, 'peers' | 'links'>
 
-/** Learns that its peer is removed, or that its link was up and went down. */
+/** Is notified when a peer is removed, or when its link goes from up to down. */
 export interface PeerWatcher {
   /** @param failsDeliveries whether the mailbox is about to fail its deliveries to that peer */
   onPeerLost(message: string, failsDeliveries: boolean): void
@@ -18,8 +20,8 @@ export interface PeerWatcher {
 const instances = new WeakMap<WatchedMailbox['links'], PeerLossMonitor>()
 
 /**
- * Watches the peers of one mailbox. It subscribes to `peers` and `links` while there is a watcher, and
- * to those of a node until they complete, which saves each serial request two subscriptions.
+ * Watches the peers of one mailbox. It subscribes to `peers` and `links` while there is a watcher.
+ * For a node it stays subscribed, which saves two subscriptions per sequential request.
  */
 export class PeerLossMonitor {
   readonly #mailbox: WatchedMailbox
@@ -36,7 +38,7 @@ export class PeerLossMonitor {
     this.#links = mailbox.links.value
   }
 
-  /** Returns the monitor of a node; all its watchers share it. */
+  /** Returns the monitor that all watchers of a mailbox share. */
   static of(mailbox: WatchedMailbox): PeerLossMonitor {
     const existing = instances.get(mailbox.links)
     if (existing !== undefined && existing.#mailbox.peers === mailbox.peers) return existing
@@ -66,7 +68,7 @@ export class PeerLossMonitor {
     this.#peers = peers.value
     this.#links = links.value
     this.#subscription = new Subscription()
-    // Each watcher has its own context.
+    // Subscribe without an async context, because each watcher restores its own.
     this.#subscription.add(subscribeBare(peers, (current) => this.#onPeers(current)))
     this.#subscription.add(subscribeBare(links, (current) => this.#onLinks(current)))
   }
@@ -87,7 +89,7 @@ export class PeerLossMonitor {
     this.#links = current
     for (const pid of [...this.#watchers.keys()]) {
       const state = previous.get(pid)?.state
-      // A link that was never up can still come up within the timeout.
+      // Ignore a link that was never up: it may still connect within the timeout.
       const wasUp = state === 'up' || state === 'unresponsive'
       const hasLeft = previous.get(pid)?.occasional === true && !current.has(pid)
       if (hasLeft || (wasUp && current.get(pid)?.state === 'down'))

@@ -1,4 +1,4 @@
-/** Matches replies to pending requests by `re`. */
+/** Matches replies to pending requests by their `re` field, which holds the request's `msgId`. */
 import type { Observable, Subscription } from 'rxjs'
 import type { Envelope, MsgId } from '../../common/model/envelope.ts'
 import type { Mailbox, ReplyConsumer } from '../../common/ports/mailbox.ts'
@@ -9,34 +9,40 @@ import { hasRealTimers } from '../../common/runtime/system.ts'
 import { Deadlines } from '../../common/runtime/deadlines.ts'
 import { closedForGood } from '../../common/model/closed-error.ts'
 
-/** The observer of one request. */
+/** Receives the reply or the failure of one request. */
 export interface Requester {
   onReply(envelope: Envelope): void
-  /** Called if the inbox errors, or completes, which is `CLOSED`. */
+  /** Called if the inbox errors, or with a `CLOSED` error if it completes. */
   onError(error: unknown): void
-  /** Called when the peer has restarted. Requests that its former process had get no reply. */
+  /**
+   * Called when the peer has restarted. Requests delivered to its previous process will get no
+   * reply.
+   */
   onPeerRestarted(): void
 }
 
 /** Controls a pending request. */
 export interface RequestHandle {
-  /** Sets the `msgId` of the request; a reply that arrived earlier is matched now. */
+  /** Sets the request's `msgId`, and delivers a matching reply if it has already arrived. */
   identify(msgId: MsgId): void
-  /** Stops waiting. */
+  /** Stops waiting for the reply. */
   cancel(): void
 }
 
 /** How many replies per peer are stored while the `msgId` of a request is unknown. */
 const UNMATCHED_REPLIES_MAX = 1_024
 
-/** The part of a mailbox that gives replies. */
+/** The part of a mailbox that provides replies. */
 type ReplySource = Pick<Mailbox, 'inbox' | 'consumeReplies' | 'ignoreReplies'> &
   Partial<Pick<Mailbox, 'closed'>>
 
 const instances = new WeakMap<Observable<Envelope>, PendingRequests>()
 const nodeDeadlines = new WeakMap<Observable<unknown>, Deadlines>()
 
-/** Returns the timeouts of a node. Its mailboxes share them, because they may end long before it. */
+/**
+ * Returns the timeout queue of a node. All its mailboxes share it, because they may end long before
+ * the node.
+ */
 function deadlinesUntil(closed: Observable<unknown>): Deadlines {
   const known = nodeDeadlines.get(closed)
   if (known !== undefined) return known
@@ -47,8 +53,8 @@ function deadlinesUntil(closed: Observable<unknown>): Deadlines {
 }
 
 /**
- * The pending requests of one mailbox. Consumes the replies of the asked peers; where the mailbox
- * cannot give them, or a `msgId` is unknown, it subscribes to the inbox.
+ * The pending requests of one mailbox. Replies come from `consumeReplies`, or from the inbox if the
+ * mailbox lacks that method or the request's `msgId` is not known yet.
  */
 export class PendingRequests implements ReplyConsumer {
   readonly deadlines: Deadlines
@@ -60,12 +66,13 @@ export class PendingRequests implements ReplyConsumer {
 
   private constructor(source: ReplySource) {
     this.#source = source
-    // Only a node on real timers keeps the timer between requests, until the node has closed.
+    // Keep the timer alive between requests only for a node with real timers. It stops when the
+    // node closes.
     const closed = servicesOf(source.inbox) && hasRealTimers() ? source.closed : undefined
     this.deadlines = closed === undefined ? new Deadlines() : deadlinesUntil(closed)
   }
 
-  /** Returns the pending requests of a mailbox; all its requests share them. */
+  /** Returns the instance that all requests of a mailbox share. */
   static of(source: ReplySource): PendingRequests {
     let requests = instances.get(source.inbox)
     if (requests === undefined) {
@@ -116,7 +123,8 @@ export class PendingRequests implements ReplyConsumer {
   }
 
   #subscribe(): void {
-    // The inbox can complete, and end every request, before subscribe returns.
+    // Subscribe only once. Check again afterwards, because the inbox may complete, and end every
+    // request, before `subscribe` returns.
     if (this.#inboxCount > 1 || this.#subscription !== undefined) return
     this.#subscription = this.#source.inbox.subscribe({
       next: (envelope) => this.reply(envelope),
@@ -150,9 +158,12 @@ export class PendingRequests implements ReplyConsumer {
 class PeerRequests {
   readonly #identified = new Map<MsgId, PendingRequest>()
   readonly unidentified = new Set<PendingRequest>()
-  /** Ends what `consumeReplies` began; undefined while no request needs it. */
+  /** Cancels `consumeReplies` for this peer. Undefined while no request needs it. */
   stopConsuming: (() => void) | undefined
-  /** Possible replies to the unidentified requests, by `re`; the oldest first. */
+  /**
+   * Replies that may belong to requests whose `msgId` is not known yet, keyed by `re`, oldest
+   * first.
+   */
   readonly #unmatched = new Map<MsgId, Envelope>()
 
   get isEmpty(): boolean {
@@ -212,7 +223,9 @@ class PeerRequests {
     for (const { requester } of this.#all()) requester.onPeerRestarted()
   }
 
-  /** Returns a copy: a requester may end its request. */
+  /**
+   * Returns a copy of all requests, because a callback may remove its request during the iteration.
+   */
   #all(): readonly PendingRequest[] {
     const requests = [...this.unidentified]
     for (const first of this.#identified.values()) {
@@ -234,7 +247,10 @@ class PendingRequest implements RequestHandle {
   readonly #onDone: () => void
   #isPending = true
   msgId: MsgId | undefined = undefined
-  /** The next request with the same `msgId`: callers that set `msgId` can repeat one. */
+  /**
+   * The next request with the same `msgId`. Callers that set `msgId` themselves can create
+   * duplicates.
+   */
   next: PendingRequest | undefined = undefined
 
   constructor(requester: Requester, requests: PeerRequests, onDone: () => void) {

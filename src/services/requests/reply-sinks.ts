@@ -1,4 +1,4 @@
-/** The two ways by which replies leave: as envelopes, or as the one value of a stream. */
+/** The two ways to send replies: as envelopes, or as the single value of a stream. */
 import type { Observable, Unsubscribable } from 'rxjs'
 import type { CallMeter } from '../flow/call-meters.ts'
 import { replyErrorOf } from '../flow/streams/shared/handler-error.ts'
@@ -11,22 +11,25 @@ import { isInput, toReplies } from '../../common/handlers/to-replies.ts'
 import { Transfer } from '../../common/handlers/transfer.ts'
 import type { Replier, ReplySink } from './answer.ts'
 
-/** A replier that takes requests from an inbox. */
+/** A `Replier` for requests that arrive through an inbox. */
 export interface InboxReplier extends Replier {
   readonly endsAtFirstReply?: boolean | undefined
   onFirstReply?(): void
-  /** Not called after `cancel`. */
+  /** Called when a request has ended, unless it ended through `cancel`. */
   onEnded(sink: EnvelopeSink): void
 }
 
-/** Sends every value of a handler, because nothing tells it when the caller has had enough. */
+/**
+ * Sends each value of a handler as an envelope, because such a caller never signals that it is
+ * done.
+ */
 export class EnvelopeSink implements ReplySink {
   isOpen = true
   hasReplied = false
   readonly #replier: InboxReplier
   readonly #request: Envelope
   readonly #startMs: number
-  /** Undefined once the call is counted. */
+  /** The call's metrics. Cleared once the outcome is recorded, so that it is counted only once. */
   #meter: CallMeter | undefined
   #source: Unsubscribable | undefined
 
@@ -79,7 +82,7 @@ export class EnvelopeSink implements ReplySink {
   }
 }
 
-/** Sends the first value of a handler. The provider of the stream counts the call. */
+/** Sends a handler's first value as a stream. The stream's provider records the call's metrics. */
 export class StreamSink implements ReplySink {
   readonly isOfCall = true
   readonly #stream: ServedStream
@@ -98,9 +101,10 @@ export class StreamSink implements ReplySink {
     if (typeof transfer === 'string') stream.failToSend(transfer)
     else {
       stream.next(msg)
-      // The reply is encoded by now. One that was not sent keeps its buffers.
+      // Detach the buffers now that the reply is encoded, unless it could not be sent.
       if (stream.isRunning) transfer?.complete()
-      // Now, because the subscriber of `handle` may unsubscribe at this reply.
+      // Complete immediately, because the subscriber of `handle` may unsubscribe when it sees this
+      // reply.
       stream.complete()
     }
     return false

@@ -1,4 +1,4 @@
-/** The attempts of one request: when it is sent, sent again, and given up. */
+/** The attempts of one request: sending, resending and timing out. */
 import type { SchedulerLike, Subscriber, Subscription, Unsubscribable } from 'rxjs'
 import { timeoutWithin } from '../../common/handlers/call-signal.ts'
 import { ClusterError, isClusterError } from '../../common/model/cluster-error.ts'
@@ -25,10 +25,10 @@ type RequestMailbox = Pick<
   'inbox' | 'peers' | 'links' | 'deliver' | 'consumeReplies' | 'ignoreReplies'
 >
 
-/** Gets the error of an attempt. The reply ends the request itself. */
+/** Receives the error of one attempt. A reply goes directly to the request's subscriber instead. */
 type Attempt = Pick<Subscriber<never>, 'error' | 'closed'>
 
-/** What all attempts of a request have in common. */
+/** The options shared by all attempts of a request. */
 export interface AttemptOptions {
   /** How long one attempt waits for the reply. */
   readonly timeoutMs: number
@@ -40,20 +40,24 @@ export interface AttemptOptions {
 }
 
 /**
- * Sends a request and waits for its reply. All attempts share one delivery while the incarnation of
- * the peer that may have got it lives, so that none gets the request twice. A new incarnation is
- * asked again, by at most one delivery for each attempt.
+ * Sends a request and waits for its reply. While the peer process that may have received the
+ * request is alive, all attempts share one delivery, so no process gets it twice. After a restart,
+ * the request is resent, at most once per attempt.
  */
 export class RequestAttempts implements Requester, PeerWatcher {
   readonly #subscriber: Subscriber<Envelope>
   readonly #mailbox: RequestMailbox
   readonly #outgoing: OutgoingEnvelope
   readonly #options: AttemptOptions
-  /** The contents of the first attempt, if a later one may send them again. */
+  /**
+   * Returns a copy of the first attempt's message and headers. Set only if a retry may resend them.
+   */
   readonly #contents: (() => Pick<OutgoingEnvelope, 'msg' | 'headers'>) | undefined
   readonly #handle: RequestHandle
   readonly #deadlines: Deadlines
-  /** The subscription's async context. A request ends once, so the context needs no copies. */
+  /**
+   * The subscriber's async context. A request ends only once, so the context need not be copied.
+   */
   readonly #context = contextForOneRun()
   #timeout: Unsubscribable | undefined
   #monitor: PeerLossMonitor | undefined
@@ -61,20 +65,25 @@ export class RequestAttempts implements Requester, PeerWatcher {
   #delivery: Subscription | undefined
   #current: Attempt | undefined
   /**
-   * `in-doubt`: the peer may have it, and only another incarnation may be asked again. `lost`: the
-   * incarnation that had it, or may have had it, is gone, or has refused it.
+   * The delivery state. `in-doubt`: the peer may have the request, so resend it only after a
+   * restart. `lost`: the process that may have had the request is gone, or has refused it.
    */
   #state: 'not-sent' | 'sent' | 'delivered' | 'in-doubt' | 'lost' = 'not-sent'
-  /** The error of the delivery that is in doubt. */
+  /** The `DELIVERY_UNKNOWN` error that caused the state `in-doubt`. */
   #doubt: ClusterError | undefined
   /** Whether the current attempt has sent the request. */
   #sentByCurrent = false
-  /** How an attempt lost the peer. */
+  /** The message that describes how the peer was lost, if it was. */
   #loss: string | undefined
-  /** Whether it has waited for a connection to be confirmed, whose end is then no loss of the peer. */
+  /**
+   * Whether the request was held back after this process stalled, until the peer confirms the
+   * connection. If that connection turns out to be dead, the request does not fail.
+   */
   #isAfterStall = false
 
-  /** @param subscriber of the reply; it may be closed when this returns */
+  /**
+   * @param subscriber receives the reply, and may already be closed when the constructor returns
+   */
   constructor(
     subscriber: Subscriber<Envelope>,
     mailbox: RequestMailbox,
@@ -116,7 +125,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
   }
 
   onPeerRestarted(): void {
-    // A request that is not delivered yet goes to the new incarnation.
+    // Ignore the restart if the request is not delivered yet: it will go to the new process.
     if (this.#state !== 'delivered' && this.#state !== 'in-doubt') return
     const message = `peer ${this.#outgoing.pid} restarted before it replied`
     this.#onLost(new ClusterError('PEER_DOWN', message))
@@ -124,7 +133,8 @@ export class RequestAttempts implements Requester, PeerWatcher {
 
   onPeerLost(message: string, failsDeliveries: boolean): void {
     this.#loss = message
-    // Only its delivery knows whether a request without a receipt has left this node.
+    // Let the pending delivery report the failure. Only it knows whether the request has left this
+    // node.
     if (failsDeliveries && this.#state === 'sent') return
     const isHeld = this.#isAfterStall && this.#state === 'sent'
     if (isHeld && this.#mailbox.links.value.get(this.#outgoing.pid)?.goodbye !== true) return
@@ -149,7 +159,10 @@ export class RequestAttempts implements Requester, PeerWatcher {
           )
   }
 
-  /** A request without a timeout must not wait for a dead peer, so a loss counts again. */
+  /**
+   * Stops ignoring a lost link after a local stall, so that a request without a timeout cannot wait
+   * forever for a dead peer.
+   */
   #endDoubt(): void {
     this.#isAfterStall = false
     const state = this.#mailbox.links.value.get(this.#outgoing.pid)?.state
@@ -161,7 +174,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
     const { name } = this.#options
     const error = remoteError(pid, cause, name === undefined ? name : serviceId('request', name))
     if (cause.refused !== true) return this.onError(error)
-    // The reply may have overtaken the receipt.
+    // Cancel the delivery, which may still be pending if the reply overtook its receipt.
     this.#delivery?.unsubscribe()
     this.#state = 'lost'
     this.#fail(error)
@@ -204,7 +217,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
     })
   }
 
-  /** @returns false where the request cannot be sent again */
+  /** Prepares a new delivery of the request. @returns false if it cannot be sent again */
   #deliverAgain(): boolean {
     const { pid, transfer = [], msgId = this.#receipts.msgId } = this.#outgoing
     if (transfer.length > 0) {
@@ -217,7 +230,10 @@ export class RequestAttempts implements Requester, PeerWatcher {
     return true
   }
 
-  /** The next attempt asks the new incarnation; the current one does, if it has not sent yet. */
+  /**
+   * Handles a peer restart. Resends now if the current attempt has not sent the request itself.
+   * Otherwise fails the attempt, so that the next one resends.
+   */
   #onLost(error: ClusterError): void {
     this.#state = 'lost'
     if (this.#current?.closed !== false) return
@@ -253,7 +269,7 @@ function reasonOf(link: Link | undefined): string {
   return link?.reason === undefined ? '' : ` (${link.reason})`
 }
 
-/** Returns whether a delivery has ended in doubt, for this reason. */
+/** Returns whether an error is `DELIVERY_UNKNOWN` with the given reason. */
 function isInDoubt(error: unknown, reason: DeadLetter['reason']): error is ClusterError {
   if (!isClusterError(error, 'DELIVERY_UNKNOWN')) return false
   return (error.cause as Partial<DeadLetter> | undefined)?.reason === reason

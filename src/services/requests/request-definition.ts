@@ -17,7 +17,7 @@ export interface RequestDefinition<
   readonly decodeReply: Decode<OutputOf<Reply>>
 }
 
-/** Accepts what `defineRequest` returns. */
+/** The argument rule that accepts the result of `defineRequest`. */
 export const A_DEFINITION = withMethods(
   'a definition returned by defineRequest',
   'decodeRequest',

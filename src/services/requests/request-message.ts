@@ -1,13 +1,16 @@
-/** The message of a defined request: `{ request: name, value }`; the reply refers to it by `re`. */
+/** The wire format of a request with a definition: `{ request: name, value }`. */
 
-/** The message of a defined request. The form is part of the public protocol, and final. */
+/**
+ * The message of a request with a definition. Its reply refers to it by `re`. This format is public
+ * and must not change.
+ */
 export interface RequestMessage<Value = unknown> {
   /** The name of the definition. */
   readonly request: string
   readonly value: Value
 }
 
-/** Returns whether a message is that of a defined request, of this name where one is given. */
+/** Returns whether a message is a `RequestMessage`. If `name` is given, it must match too. */
 export function isRequestMessage(msg: unknown, name?: string): msg is RequestMessage {
   if (typeof msg !== 'object' || msg === null) return false
   const { request } = msg as Partial<RequestMessage>

@@ -254,7 +254,7 @@ function sendToInbox(
   return send(mailbox, headers === undefined ? outgoing : { headers, ...outgoing }, options, name)
 }
 
-/** Sends a request to `oneOf`, or to the own pid. */
+/** Sends a request to `oneOf`, or to this node's own pid. */
 function sendToService(
   mailbox: RequestMailbox,
   flow: Flow | undefined,
@@ -296,7 +296,8 @@ function sendToService(
     return serviceRequest(mailbox, flow, call, retryOf(options))
   }
   const isHandled = (): boolean => flow.providers.handles(service, channel as string)
-  // The outbox refuses the own pid with a dead letter, unless the mailbox is `withSelf`.
+  // Without a local handler, send the request through the outbox. That rejects this node's own pid
+  // with a dead letter, unless the mailbox is `withSelf`.
   const toInbox = (sent: unknown, inboxOptions: DefinedRequestOptions): Observable<Envelope> =>
     sendToInbox(mailbox, target, name, sent, inboxOptions).pipe(
       catchError((error: unknown) => {
@@ -332,7 +333,7 @@ function retryOf<T>(options: RequestOptions): MonoTypeOperatorFunction<T> | unde
   return retryBackoff({ random, scheduler, ...backoff })
 }
 
-/** @param name that of the definition, if the request has one */
+/** Sends a request as an envelope. @param name the name of its definition, if any */
 function send(
   mailbox: RequestMailbox,
   outgoing: OutgoingEnvelope,
@@ -386,13 +387,16 @@ function send(
     if (late?.isClosed === true) late.end(() => subscriber.closed || start(subscriber))
     else start(subscriber)
   })
-  // The caller does not know the id that replaces a forwarded one.
+  // A forwarded envelope was sent with a new `msgId` that the caller does not know, so restore its
+  // original id as the reply's `re`.
   const { msgId: re, incarnation } = outgoing as Partial<Envelope>
   if (incarnation === undefined || re === undefined) return answers
   return answers.pipe(map((answer) => ({ ...answer, re })))
 }
 
-/** The `msgId` of a received envelope is unique only among those of its first sender. */
+/**
+ * Strips the `msgId` from a forwarded envelope, because it is unique only for the original sender.
+ */
 function withoutForeignId(
   outgoing: OutgoingEnvelope & { readonly incarnation?: unknown },
 ): OutgoingEnvelope {

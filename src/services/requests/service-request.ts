@@ -1,4 +1,4 @@
-/** Requests to `oneOf`, or to the own node. They travel as streams of one value. */
+/** Requests to `oneOf`, or to this node's own pid. They are sent as streams of one value. */
 import {
   type MonoTypeOperatorFunction,
   type Observable,
@@ -29,12 +29,14 @@ export interface ServiceRequest extends FlowRequest {
   readonly signal: AbortSignal | undefined
   readonly idempotent: boolean
   readonly maxAttempts: number
-  /** For the own pid: the channel of the handler. */
+  /** The handler's channel, for a request to this node's own pid. */
   readonly channel: string | undefined
   readonly meter: CallMeter | undefined
 }
 
-/** An error that passes `retry` as a value, because another run would not be safe. */
+/**
+ * Wraps an error as a value so that it bypasses `retry`, because repeating the request is unsafe.
+ */
 interface Final {
   readonly final: Error
 }
@@ -42,8 +44,9 @@ interface Final {
 /**
  * Sends a request.
  *
- * @param retry applies only to errors after which another run is safe
- * @param unhandled for the own pid: returns the refusal of an attempt, while there is no handler
+ * @param retry applied only to errors after which repeating the request is safe
+ * @param unhandled for a request to this node's own pid: returns a replacement for the attempt if
+ *   there is no handler
  */
 export function serviceRequest(
   mailbox: object,
@@ -110,7 +113,11 @@ export function serviceRequest(
   })
 }
 
-/** @param isNewProvider whether the request has failed at this provider for the first time */
+/**
+ * Returns whether a failed request may be retried.
+ *
+ * @param isNewProvider whether this is the request's first failure at this provider
+ */
 function mayRepeat(
   error: Error,
   { target, idempotent, signal }: ServiceRequest,
@@ -121,7 +128,8 @@ function mayRepeat(
   if (isClusterError(error, 'NOT_SERVED', 'OVERLOADED')) return true
   if (isClusterError(error, 'PEER_DOWN', 'REQUEST_TIMEOUT')) return idempotent && left > 0
   if (!isClusterError(error, 'REMOTE_ERROR') || typeof target === 'number') return false
-  // During a deploy, another provider may know the new schema already.
+  // Retry an invalid request elsewhere: during a deploy, another provider may already have the new
+  // schema.
   const { code, refused = false } = error.cause as ReplyError
   return code === 'REQUEST_INVALID' && (refused || idempotent) && isNewProvider
 }

@@ -11,24 +11,27 @@ import { channelOf } from '../flow/flow.ts'
 const instances = new WeakMap<Observable<Envelope>, InboxReaders>()
 
 /**
- * The typed mailboxes that are subscribed to one inbox. Each may be a filter for its own kind of
- * message, so one rejection proves nothing. The inbox gives an envelope to one reader after another.
- * They are counted when the first one sees it, because a reader that takes it may then leave.
+ * Tracks the readers of one inbox: the typed mailboxes subscribed to it. Each may filter for its
+ * own kind of message, so a message is dropped only if all of them reject it. The readers are
+ * counted when the first one sees an envelope, because a reader may unsubscribe after accepting it.
  */
 export class InboxReaders {
-  /** The inbox. Each subscriber counts as a reader. */
+  /** The wrapped inbox, which counts each subscriber as a reader. */
   readonly inbox: Observable<Envelope>
   readonly #reports: ErrorReports
-  /** Names the inbox in the warning. */
+  /** The description of the inbox in the warning. */
   readonly #place: string
   #readers = 0
-  /** The current envelope, until all readers have seen it. */
+  /** The envelope being delivered. Cleared once all readers have seen it. */
   #envelope: Envelope | undefined
   /** How many readers have not seen the current envelope. */
   #unseen = 0
   /** How many readers have not rejected the current envelope. */
   #unrejected = 0
-  /** Why the readers without a sink have rejected the current envelope: one issue for each. */
+  /**
+   * The first schema issue from each reader that rejected the current envelope and has no
+   * `rejected` sink.
+   */
   #issues: string[] | undefined
 
   private constructor(mailbox: Mailbox) {
@@ -50,7 +53,7 @@ export class InboxReaders {
     return readers
   }
 
-  /** Notes that a reader has received an envelope. */
+  /** Records that a reader has received an envelope. */
   see(envelope: Envelope): void {
     if (envelope !== this.#envelope) {
       this.#unseen = this.#readers
@@ -60,13 +63,14 @@ export class InboxReaders {
     this.#envelope = --this.#unseen > 0 ? envelope : undefined
   }
 
-  /** Notes that a reader has rejected the current envelope, and warns if all have. */
+  /** Records that a reader has rejected the current envelope, and warns if all readers have. */
   reject({ envelope, issues }: RejectedMessage, hasSink: boolean): void {
     if (!hasSink) (this.#issues ??= []).push(issues[0] as string)
     if (--this.#unrejected > 0 || this.#issues === undefined) return
     const reasons = [...new Set(this.#issues)].join('; ')
     const what = `a typed mailbox on ${this.#place}`
-    // An error reply has a warning of its own, so that it hides no later mismatch.
+    // Use a separate warning for error replies, so that they do not suppress a later schema
+    // warning.
     const cause = envelope.error ? 'no request was waiting for' : 'does not match its schema'
     this.#reports.warnOnce(
       `${what} ${cause}`,

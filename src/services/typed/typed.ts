@@ -79,8 +79,8 @@ export function typed<S extends AnySchema>(
 ): Mailbox<
   OutputOf<S>,
   | InputOf<S>
-  // The encoded form of an `io-ts/Codec`. The test of keys and the tuple make this `never` for a
-  // generic schema, so that wrappers need only `InputOf`.
+  // Also accept the encoded type of an `io-ts/Codec`. The key test and the tuple make this `never`
+  // for a generic schema, so that wrappers need only `InputOf`.
   | (S extends unknown
       ? [Extract<keyof S, '_O' | '~standard'>, 'encode'] extends [never, keyof S]
         ? [S extends { encode(value: never): infer Encoded } ? Encoded : never]
@@ -111,7 +111,8 @@ export function typed<S extends AnySchema>(
       }),
       decode,
       share(),
-      // An application's own inbox may have entered a store for its readers.
+      // Keep the async context of a custom inbox, which may have set an `AsyncLocalStorage` for its
+      // readers.
       servicesBehind({ inbox: mailbox.inbox }) ? inSubscriberContext : inCopiedContext,
     ),
     outbox: mailbox.outbox,
