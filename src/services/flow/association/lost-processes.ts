@@ -106,7 +106,8 @@ export class LostProcesses {
   }
 
   /**
-   * Clears `wasAlone` for all lost processes, because one catch-up covers them all.
+   * Clears `wasAlone` for all lost processes, because fetching the retained topics once covers them
+   * all.
    *
    * @param ended processes that are no longer listed here, but are still rejoining
    */
