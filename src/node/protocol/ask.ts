@@ -1,6 +1,6 @@
 /**
- * The step of a node that asks a listener for the members of the cluster, on a connection of its
- * own or on that of its link. `receiver/member-requests.ts` is the other end.
+ * The state machine of a node that requests the cluster's member list from another node, on a new
+ * connection or on an existing link. `receiver/member-requests.ts` is the server side.
  */
 import type { Frame } from '../../common/ports/transport.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
@@ -14,32 +14,36 @@ import { encodeFrame } from './wire/encode-frame.ts'
 import { isKeyOfConnection, prove } from './proof.ts'
 import { randomNonce } from './link/handshake.ts'
 
-/** The members of one answer: what comes after them is not read. */
+/** The most members to read from one answer. The rest are ignored. */
 export const MEMBERS_MAX = 4_096
 
-/** A node that asks. */
+/** The state of one request for the member list. */
 export interface Asking {
   readonly cluster: string
   readonly pid: Pid
   readonly incarnation: Incarnation
-  /** Where it listens, as its peers connect. */
+  /** The address at which peers can reach the requesting node. */
   readonly endpoint: string
   readonly keys: NodeKeys | undefined
-  /** The key that the listener has proven to the transport; undefined without keys. */
+  /** The remote node's public key, as authenticated by the transport; undefined without keys. */
   readonly listenerKey: Uint8Array | undefined
   readonly profile?: string | undefined
-  /** Whether the connection carries a session of this node, which has proven its pid already. */
+  /**
+   * Whether the request uses a connection on which this node already has an authenticated session.
+   */
   readonly isOnLink?: boolean
   nonce: number
-  /** The members that have arrived. */
+  /** The members received so far. */
   readonly members: WireMember[]
 }
 
-/** The input of `stepAsking`. */
 export type AskingEvent =
   { readonly type: 'opened' } | { readonly type: 'frame'; readonly frame: WireFrame }
 
-/** What the driver must do after a step. After `answered` or `refused` the connection is closed. */
+/**
+ * The actions that the caller of `stepAsking` must perform. After `answered` or `refused`, it
+ * closes the connection.
+ */
 export type AskingEffect =
   | { readonly type: 'send'; readonly frame: Frame }
   | {
@@ -49,12 +53,11 @@ export type AskingEffect =
     }
   | { readonly type: 'refused'; readonly detail: string }
 
-/** Creates a node that has not asked yet. */
 export function createAsking(node: Omit<Asking, 'nonce' | 'members'>): Asking {
   return { ...node, nonce: 0, members: [] }
 }
 
-/** Applies one event. Ignores frames that answer no request of this node. */
+/** Applies one event. Ignores frames that do not answer this request. */
 export function stepAsking(
   asking: Asking,
   event: AskingEvent,
@@ -75,7 +78,7 @@ export function stepAsking(
       if (frame.nonce !== asking.nonce && frame.nonce !== 0) return [asking, []]
       return [asking, [{ type: 'refused', detail: `${frame.reason}: ${frame.detail}` }]]
     case 'welcome':
-      // It does not know the flag, and has taken the request for an offer.
+      // An older release ignores the `asks` flag, and answers as if to a normal handshake.
       return [
         asking,
         [{ type: 'refused', detail: 'that node runs an older release, which cannot provide it' }],
@@ -107,7 +110,7 @@ function sendRequest(asking: Asking, context: StepContext): AskingEffect {
   return { type: 'send', frame: [frame] }
 }
 
-/** Proves the key of this node to the listener. */
+/** Answers CHALLENGE with a PROOF that this node holds its key. */
 function answerChallenge(asking: Asking, frame: ChallengeFrame): AskingEffect {
   const { cluster, keys, listenerKey, nonce } = asking
   const { challenge, pid, incarnation, publicKey } = frame
@@ -125,7 +128,10 @@ function answerChallenge(asking: Asking, frame: ChallengeFrame): AskingEffect {
   return { type: 'send', frame: [encodeFrame({ type: 'proof', nonce, offers: [offer] })] }
 }
 
-/** Epoch 0 is that of no session: nothing could be sent with this offer. */
+/**
+ * Returns a session offer that only identifies this node. Real epochs start at 1, so epoch 0 cannot
+ * be used to send data.
+ */
 function identityOf({ pid, incarnation }: Asking): SessionOffer {
   return { pid, incarnation, epoch: 0, settled: 0 }
 }

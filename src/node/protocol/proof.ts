@@ -1,9 +1,9 @@
 /**
  * Proves that a node holds the key of its pid, and checks such proofs.
  *
- * A proof is the HMAC-SHA256 of `proofMessage` under the X25519 secret that both nodes share. It is
- * bound to the connection by the challenge, and to both processes by their incarnations, so that it
- * proves nothing on another connection, to another node or after a restart.
+ * A proof is the HMAC-SHA256 of `proofMessage` under the X25519 secret that both nodes share. It
+ * covers the connection's challenge and both incarnations, so it cannot be replayed on another
+ * connection, to another node or after a restart.
  */
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { NodeKeys } from '../../common/ports/keys.ts'
@@ -11,19 +11,21 @@ import type { Pid } from '../../common/model/pid.ts'
 import type { ProvenOffer, SessionOffer } from './wire/frames.ts'
 import { FrameWriter } from '../../common/codec/bytes/frame-bytes.ts'
 
-/** The first text of every proof: a MAC for another purpose is no proof. */
+/** Domain separation prefix, so that a MAC made for another purpose is never a valid proof. */
 const PURPOSE = 'rx-cluster 2 proof'
 
-/** The node that a proof is for, and its connection. */
+/** The node and connection that a proof is bound to. */
 export interface ProofRecipient {
   readonly cluster: string
-  /** The challenge of the connection. */
   readonly challenge: Uint8Array
   readonly to: Pid
   readonly toIncarnation: Incarnation
 }
 
-/** Returns an offer with its proof for the holder of `recipientKey`. */
+/**
+ * Adds this node's public key and MAC to a session offer. Only the holder of `recipientKey` can
+ * verify it.
+ */
 export function prove(
   keys: NodeKeys,
   offer: SessionOffer,
@@ -34,7 +36,7 @@ export function prove(
   return { ...offer, publicKey: keys.pair.publicKey, mac }
 }
 
-/** Returns whether the sender of an offer holds one of the keys that `keys` has for its pid. */
+/** Returns whether an offer has a valid MAC from one of the keys configured for its pid. */
 export function isProven(keys: NodeKeys, offer: ProvenOffer, recipient: ProofRecipient): boolean {
   const { pid, publicKey } = offer
   if (!keys.publicKeysOf(pid).some((key) => isEqual(key, publicKey))) return false
@@ -47,25 +49,26 @@ function hasValidMac(keys: NodeKeys, offer: ProvenOffer, recipient: ProofRecipie
 }
 
 /**
- * Returns whether the sender of an offer holds the key that it presents. A pid whose keys are known
- * must present one of them; any other may have any.
+ * Returns whether the sender of an offer owns the public key in it. If keys are configured for its
+ * pid, the key must be one of them.
  */
 export function isHolder(keys: NodeKeys, offer: ProvenOffer, recipient: ProofRecipient): boolean {
   if (keys.publicKeysOf(offer.pid).length > 0) return isProven(keys, offer, recipient)
   try {
     return hasValidMac(keys, offer, recipient)
   } catch {
-    // Not every 32 bytes are a public key.
+    // The bytes are not a valid public key.
     return false
   }
 }
 
 /**
- * Returns whether a listener names the key in CHALLENGE that it has proven to the transport. With
- * the key of a third node it could repeat the proof of the caller there.
+ * Returns whether the public key in a CHALLENGE belongs to the listener that the transport
+ * authenticated. Otherwise the listener could send a third node's key, and relay our proof to that
+ * node.
  *
- * @param connectionKey the key that the transport has checked; where keys are derived, that of all
- *   nodes, and each node names its own
+ * @param connectionKey the key that the transport authenticated. With a cluster secret, all nodes
+ *   share it, so the pid's derived key is expected instead.
  */
 export function isKeyOfConnection(
   keys: NodeKeys,
@@ -77,7 +80,7 @@ export function isKeyOfConnection(
   return expected.some((key) => isEqual(key, publicKey))
 }
 
-/** Compares in a time that does not depend on the bytes. */
+/** Compares two byte arrays in constant time. */
 export function isEqual(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.length ^ b.length
   for (let index = 0; index < a.length; index++) {

@@ -6,15 +6,14 @@ import { tableBytes, writeTable } from './separate-binaries.ts'
 import { type Acknowledgement, FRAME_TYPE } from './frames.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** The type of the frame, in front of its batches. */
+/** The size of the frame's type byte, which precedes the batches. */
 export const DATA_HEADER_BYTES = 1
-/** The header of a batch, in front of its entries. */
 export const BATCH_HEADER_BYTES = 41
-/** An acknowledgement, between the header of its batch and the entries. */
+/** The size of a piggybacked acknowledgement, which follows the batch header. */
 const ACKNOWLEDGEMENT_BYTES = 16
-/** A flag of a batch: the acknowledgement must not be delayed. */
+/** Batch flag: the receiver must acknowledge without delay. */
 export const BATCH_URGENT = 1
-/** A flag of a batch: an acknowledgement of the other direction follows the header. */
+/** Batch flag: a piggybacked acknowledgement for the reverse direction follows the header. */
 export const BATCH_ACKNOWLEDGES = 2
 const TWO_32 = 2 ** 32
 
@@ -26,19 +25,22 @@ export interface OutgoingBatch {
   readonly settled: number
   /** The sequence number of the first entry. */
   readonly first: number
-  /** At least one. */
+  /** Never empty. */
   readonly entries: readonly EncodedEntry[]
-  /** Σ inlineBytes(entry) */
+  /** The sum of `inlineBytes` over all entries. */
   readonly inlineSize: number
-  /** Σ countParts(entry) */
+  /** The sum of `countParts` over all entries. */
   readonly separateParts: number
   /** Whether the acknowledgement must not be delayed. */
   readonly urgent: boolean
-  /** Of the session of the other direction; only with the feature `acknowledgements`. */
+  /**
+   * A piggybacked acknowledgement for the reverse direction. Requires the feature
+   * `acknowledgements`.
+   */
   readonly acknowledges: Acknowledgement | undefined
 }
 
-/** Returns the bytes of an entry in the first part of its frame. */
+/** Returns how many bytes an entry takes in the first part of a multipart frame. */
 export function inlineBytes(entry: EncodedEntry): number {
   const { start, end, binaries } = entry
   const bytes = (hasSeparatePart(entry) ? bodyStart(entry) : end) - start
@@ -46,10 +48,10 @@ export function inlineBytes(entry: EncodedEntry): number {
 }
 
 /**
- * Encodes batches as one DATA frame. Small entries are copied into its first part, because a send
- * costs per part; large bodies become separate parts without copying.
+ * Encodes batches as one multipart DATA frame. Small entries are copied into the first part,
+ * because each part adds to the cost of a send. Large bodies become separate parts without copying.
  *
- * @param batches at least one; batches of the same session in order
+ * @param batches at least one; the batches of each session must be in order
  */
 export function encodeDataFrame(batches: readonly OutgoingBatch[]): Uint8Array[] {
   let size = DATA_HEADER_BYTES
@@ -86,7 +88,7 @@ function writeBatchHeader(head: Buffer, offset: number, batch: OutgoingBatch): v
   head[offset + 40] = (batch.urgent ? BATCH_URGENT : 0) | acknowledges
 }
 
-/** @returns the offset behind it */
+/** @returns the offset after the written bytes */
 function writeAcknowledgement(head: Buffer, offset: number, acknowledges: Acknowledgement): number {
   const { epoch, toEpoch, settled } = acknowledges
   writeU32(head, offset, epoch)
@@ -96,7 +98,9 @@ function writeAcknowledgement(head: Buffer, offset: number, acknowledges: Acknow
   return offset + ACKNOWLEDGEMENT_BYTES
 }
 
-/** Copies entries; consecutive entries of the same memory are copied at once. */
+/**
+ * Copies a batch's entries into `head`. Entries that are adjacent in memory are copied in one call.
+ */
 function writeEntries(
   head: Uint8Array,
   from: number,
@@ -129,7 +133,10 @@ function writeEntries(
   return offset
 }
 
-/** Writes an entry whose binaries are parts. @returns the offset behind it */
+/**
+ * Writes an entry whose large binary values travel as separate frame parts. @returns the next
+ * offset
+ */
 function writeWithBinaries(
   head: Uint8Array,
   offset: number,

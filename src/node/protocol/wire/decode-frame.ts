@@ -1,4 +1,4 @@
-/** Decodes frames; untrusted bytes give a frame or a `MalformedFrame`. */
+/** Decodes frames from untrusted bytes. Invalid input throws `MalformedFrame`. */
 import type { SessionOffer, Rejection, SessionReport, WireFrame } from './frames.ts'
 import type {
   Acknowledgement,
@@ -45,13 +45,13 @@ import { PID_MAX } from '../../../common/model/pid.ts'
 import { FrameReader, MalformedFrame } from '../../../common/codec/bytes/frame-bytes.ts'
 import { splitClusterText } from './channel-text.ts'
 
-/** What a peer may send, not what this library sends; see `LinkTuning`. */
+/** The protocol's limits for incoming DATA. This library sends less: see `LinkTuning`. */
 const BATCH_ENTRIES_MAX = 4_096
 const FRAME_BATCHES_MAX = 4_096
 
-/** Where the cluster text begins: after type, version, nonce and its own length. */
+/** The offset of HELLO's `cluster` text, after the type, version, nonce and length prefix. */
 const HELLO_TEXT_AT = 13
-/** More than the longest names of a cluster and a channel. */
+/** An upper bound for a cluster name plus a channel name. */
 const HELLO_TEXT_BYTES_MAX = 1_024
 
 const HELLO_OF_ANOTHER_VERSION = {
@@ -67,11 +67,11 @@ const HELLO_OF_ANOTHER_VERSION = {
 } as const
 
 /**
- * Decodes one frame. Of a HELLO of another version only `version` is decoded, because its other
- * fields are unknown.
+ * Decodes one frame. For a HELLO with another protocol version, only `version` is decoded, because
+ * the layout of the rest is unknown.
  *
  * @param parts one part, or several for DATA
- * @param sender of a frame of the other end, only the type is read
+ * @param sender which end sent the frame. Types that it must not send are rejected undecoded.
  * @throws MalformedFrame if the bytes are not a frame
  */
 export function decodeFrame(parts: readonly Uint8Array[], sender?: FrameSender): WireFrame {
@@ -89,16 +89,17 @@ export function decodeFrame(parts: readonly Uint8Array[], sender?: FrameSender):
   if (first.length > CONTROL_FRAME_BYTES_MAX)
     throw new MalformedFrame(`control frame of ${first.length} bytes is too large`)
   const frame = decodeControl(type, reader)
-  // A later feature adds its fields behind those of HELLO and WELCOME.
+  // Allow trailing bytes in HELLO and WELCOME, where future features may append fields.
   if (frame.type !== 'hello' && frame.type !== 'welcome') reader.expectEnd()
   return frame
 }
 
-/** Returns the channel that a HELLO names, without reading its offers; else undefined. */
+/** Returns the channel name in a HELLO frame, if any, without decoding the whole frame. */
 export function channelOfHello(parts: readonly Uint8Array[]): string | undefined {
   const first = parts[0]
   if (first?.[0] !== FRAME_TYPE.hello || first.length < HELLO_TEXT_AT) return undefined
-  // No exception for a malformed one: this runs before the budget of its connection is checked.
+  // Never throw here: exceptions are costly, and the connection's rate limit has not been checked
+  // yet.
   const reader = new FrameReader(first)
   reader.skip(HELLO_TEXT_AT - 2)
   const length = reader.u16()
@@ -221,7 +222,7 @@ function readBatch(
   const bytes = reader.u32()
   const separateParts = reader.u32()
   const flags = reader.u8()
-  // Otherwise a small frame could make the receiver store millions of rejections.
+  // Bound the count, or a small frame could make the receiver store millions of rejections.
   if (count === 0 || count > BATCH_ENTRIES_MAX || count * ENTRY_HEADER_BYTES > bytes) {
     throw new MalformedFrame(`invalid batch size (entries: ${count}, bytes: ${bytes})`)
   }
@@ -237,7 +238,7 @@ function readBatch(
   const acknowledges = (flags & BATCH_ACKNOWLEDGES) === 0 ? undefined : readAcknowledgement(reader)
   const { offset } = reader
   const end = reader.skip(bytes)
-  // Property by property: a spread would double the time of this function.
+  // Avoid object spread, which would double the time of this function.
   return {
     pid: sender,
     epoch,
@@ -268,7 +269,7 @@ function decodeRefused(reader: FrameReader): WireFrame {
   const code = reader.u8()
   if (code === REFUSED_ALL >>> 24) return decodeWrongVersion(reader)
   const reason = WIRE_REFUSALS[code]
-  // Only the layout of every version has this reason.
+  // `wrong-version` is valid only in its own fixed layout, which is handled above.
   if (reason === undefined || reason === 'wrong-version')
     throw new MalformedFrame('a refusal frame has an unknown reason code')
   const detail = reader.text()
@@ -279,7 +280,10 @@ function decodeRefused(reader: FrameReader): WireFrame {
   return { type: 'refused', nonce, pids, reason, detail, truePid, final }
 }
 
-/** Decodes the REFUSED that is the same in every version, behind its first 0xFF. */
+/**
+ * Decodes the rest of a `wrong-version` REFUSED, after its first 0xFF. Its layout is the same in
+ * every protocol version.
+ */
 function decodeWrongVersion(reader: FrameReader): WireFrame {
   const rest = [reader.u8(), reader.u8(), reader.u8()]
   const reason = WIRE_REFUSALS[reader.u8()]
@@ -323,7 +327,7 @@ function readOffer(reader: FrameReader): SessionOffer {
 }
 
 function readProvenOffers(reader: FrameReader): ProvenOffer[] {
-  // Property by property: a spread takes ten times as long.
+  // Avoid object spread, which takes ten times as long.
   return readPids(reader, () => ({
     pid: readPid(reader),
     incarnation: reader.id(),
@@ -392,12 +396,12 @@ function readRejections(reader: FrameReader, countMax: number): readonly Rejecti
   return all
 }
 
-/** Reads a u16 count, then items of a pid each: few enough that one frame is cheap to handle. */
+/** Reads a list with one item per pid. The length limit keeps a frame cheap to handle. */
 function readPids<T>(reader: FrameReader, read: () => T): T[] {
   return readList(reader, PIDS_PER_FRAME_MAX, read)
 }
 
-/** Reads a u16 count, then the items. Allocates for items that are there, not for the count. */
+/** Reads a u16 count, then the items. Does not preallocate, because the count is untrusted. */
 function readList<T>(reader: FrameReader, countMax: number, read: () => T): T[] {
   const count = reader.u16()
   if (count > countMax)

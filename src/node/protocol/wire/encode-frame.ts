@@ -5,38 +5,40 @@ import { FrameWriter } from '../../../common/codec/bytes/frame-bytes.ts'
 
 /** The detail of a refusal is truncated to this many characters. */
 const TEXT_LENGTH_MAX = 300
-/** The same for a rejection: one frame may have 8,192 of them in 1 MiB. */
+/**
+ * The detail of a rejection is truncated to this length, so that 8,192 rejections fit in a 1 MiB
+ * frame.
+ */
 const REJECTION_TEXT_LENGTH_MAX = 100
 
-/** A flag of HELLO. */
+/** HELLO flag: the sending nodes have keys. */
 export const HELLO_KEYED = 1
-/** A flag of HELLO: it asks for the members. */
+/** HELLO flag: the sender requests the member list. */
 export const HELLO_ASKS = 2
-/** A flag of HELLO: a profile follows the offers. */
+/** HELLO flag: the frame ends with `profile`. */
 export const HELLO_PROFILE = 4
-/** Flags of MEMBERS: another frame follows; a profile follows the members. */
+/** MEMBERS flags: more frames follow (1), and the frame ends with `profile` (2). */
 export const MEMBERS_MORE = 1
 export const MEMBERS_PROFILE = 2
-/** A flag of REFUSED: the final position follows. */
+/** REFUSED flag: the frame includes the session's `FinalPosition`. */
 export const REFUSED_FINAL = 1
-/** A flag of REFUSED: the pid that listens follows. */
+/** REFUSED flag: the frame includes the listener's actual pid. */
 export const REFUSED_TRUE_PID = 2
 
 /**
- * All nodes of the link, where every version reads the pid that is refused. No reason has its first
- * byte as a number.
+ * The pid that means "all nodes" in a `wrong-version` REFUSED. It sits where other refusals have
+ * their reason code, and 0xFF is not a valid code.
  */
 export const REFUSED_ALL = 0xff_ff_ff_ff
 
-/** A frame of one part: every frame but DATA. */
+/** Any frame except DATA. A control frame always has a single part. */
 export type ControlFrame = Exclude<WireFrame, DataFrame>
 
-/** Encodes one control frame as its only part. */
 export function encodeFrame(frame: ControlFrame): Uint8Array {
   const writer = new FrameWriter().u8(FRAME_TYPE[frame.type])
   switch (frame.type) {
     case 'hello':
-      // The version follows the type in every version of the protocol.
+      // Write the version right after the type, where every protocol version expects it.
       writer
         .u16(frame.version)
         .u64(frame.nonce)
@@ -117,7 +119,8 @@ function writeOffer(writer: FrameWriter, offer: SessionOffer): FrameWriter {
 function writeRefused(writer: FrameWriter, frame: RefusedFrame): FrameWriter {
   const { nonce, reason, detail, pids, truePid, final } = frame
   if (reason === 'wrong-version') {
-    // Its layout is that of version 1 for ever: it answers nodes that know no other.
+    // Always use the layout of protocol version 1, so that nodes of any version can read this
+    // refusal.
     const everyVersion = writer.u64(0).u32(REFUSED_ALL).u8(WIRE_REFUSALS.indexOf(reason))
     return everyVersion.text(detail.slice(0, TEXT_LENGTH_MAX)).u8(0)
   }

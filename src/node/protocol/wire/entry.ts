@@ -4,11 +4,11 @@
  *     body length u32 | flags u8 | msgId u64 | re u64, if flag 1 | headers, if flag 4
  *       | table of binaries, if flag 16 | body
  *
- * Flag 2: the body is a separate part of the frame, so that large bodies are never copied. Flag 8:
- * the body is the error of a handler, in reply to a request. Flag 16: so are the contents of its
- * large binaries, which the body lacks.
+ * - Flag 2: the body is a separate part of the frame, so that large bodies are never copied.
+ * - Flag 8: the body is an error reply to a request.
+ * - Flag 16: large binary values are cut out of the body, and sent as separate parts.
  *
- * Headers are a count u16 of their bytes, then for each a text for its key and one for its value.
+ * Headers are a u16 byte count, then a key text and a value text for each header.
  */
 import { SEPARATE_PART_BYTES } from '../../../common/codec/bytes/parts.ts'
 import type { EnvelopeHeaders, MsgId } from '../../../common/model/envelope.ts'
@@ -23,48 +23,51 @@ import {
   writeU32,
 } from '../../../common/codec/bytes/frame-bytes.ts'
 
-/** The size of the header of an entry without `re`. */
+/** The header size of an entry that is not a reply. */
 export const ENTRY_HEADER_BYTES = 13
-/** The size of the header of an entry with `re`. */
+/** The header size of a reply, which adds the `re` field. */
 export const ENTRY_HEADER_WITH_RE_BYTES = 21
 
 const FLAG_RE = 1
 const FLAG_SEPARATE_PART = 2
 const FLAG_HEADERS = 4
 const FLAG_ERROR = 8
-/** `encodeDataFrame` sets it: the header of an entry in memory is that of its joined form. */
+/**
+ * Entry flag: large binary values travel as separate frame parts. Only `encodeDataFrame` sets it,
+ * so the stored header never has it.
+ */
 export const FLAG_BINARIES = 16
 const TWO_32 = 2 ** 32
 
-/** The range of an encoded entry in a memory whose bytes must not change any more. */
+/** An encoded entry, as a byte range of `memory`. The bytes must not be modified. */
 export interface EncodedEntry {
   readonly memory: Uint8Array
   readonly start: number
   readonly end: number
-  /** What the body lacks; absent in nearly every entry. */
+  /** Large binary values that were cut out of the body. Rarely present. */
   readonly binaries?: SeparateBinaries
 }
 
-/** What an entry says of its message. */
+/** The metadata in an entry's header. */
 export interface EntryMeta {
   readonly msgId: MsgId
   readonly re: MsgId | undefined
-  /** The bytes of `encodeHeaders`; undefined for none. */
+  /** The output of `encodeHeaders`; undefined if there are no headers. */
   readonly headers: Uint8Array | undefined
-  /** Whether the body is the error of a handler. */
+  /** Whether the body is an error reply. */
   readonly isError: boolean
 }
 
-/** Returns the bytes that the header needs in front of the body. */
+/** Returns how many bytes to reserve for the header before the body. */
 export function headroom(re: MsgId | undefined, headers: Uint8Array | undefined): number {
   const fixed = re === undefined ? ENTRY_HEADER_BYTES : ENTRY_HEADER_WITH_RE_BYTES
   return headers === undefined ? fixed : fixed + headers.length
 }
 
 /**
- * Writes the header in front of a body.
+ * Writes an entry's header into the space reserved before its body.
  *
- * @param memory holds `headroom` free bytes from `start` on, then the body up to `end`
+ * @param memory has `headroom` free bytes at `start`, followed by the body up to `end`
  */
 export function writeEntryHeader(
   memory: Uint8Array,
@@ -105,17 +108,17 @@ export function bodyStart({ memory, start }: EncodedEntry): number {
   return (flags & FLAG_HEADERS) === 0 ? behindRe : behindRe + headersBytes(memory, behindRe)
 }
 
-/** Returns the bytes of a header in front of its headers. */
+/** Returns the size of the fixed fields that precede the envelope's `headers`. */
 function fixedBytes(flags: number): number {
   return (flags & FLAG_RE) === 0 ? ENTRY_HEADER_BYTES : ENTRY_HEADER_WITH_RE_BYTES
 }
 
-/** Returns the bytes of the headers at `at`, with their count. */
+/** Returns the size of the envelope's `headers` at offset `at`, including the length prefix. */
 function headersBytes(memory: Uint8Array, at: number): number {
   return 2 + (((memory[at] as number) << 8) | (memory[at + 1] as number))
 }
 
-/** Returns the bits of `FEATURE` that a receiver of an encoded entry needs. */
+/** Returns the `FEATURE` bits that a receiver must support to accept this entry. */
 export function neededFeatures({ memory, start }: EncodedEntry): number {
   const flags = memory[start + 4] as number
   if ((flags & (FLAG_HEADERS | FLAG_ERROR)) === 0) return 0
@@ -123,18 +126,23 @@ export function neededFeatures({ memory, start }: EncodedEntry): number {
   return headers | ((flags & FLAG_ERROR) === 0 ? 0 : FEATURE.errorReplies)
 }
 
-/** Returns whether an encoded entry has `re`. */
 export function isReply({ memory, start }: EncodedEntry): boolean {
   return ((memory[start + 4] as number) & FLAG_RE) !== 0
 }
 
-/** Returns the body of an encoded entry, with its binaries; they may share memory with it. */
+/**
+ * Returns an entry's body with any separate binary values put back in. The result may share memory
+ * with the entry.
+ */
 export function wholeBody(entry: EncodedEntry): Uint8Array {
   const body = entry.memory.subarray(bodyStart(entry), entry.end)
   return entry.binaries === undefined ? body : joined(body, entry.binaries)
 }
 
-/** Returns the entry for a receiver without `FEATURE.separateBinaries`: a copy, if it has any. */
+/**
+ * Inlines an entry's separate binary values into a copy, for a receiver without
+ * `FEATURE.separateBinaries`. Other entries are returned unchanged.
+ */
 export function withoutBinaries(entry: EncodedEntry): EncodedEntry {
   if (entry.binaries === undefined) return entry
   const header = entry.memory.subarray(entry.start, bodyStart(entry))
@@ -147,28 +155,28 @@ export function withoutBinaries(entry: EncodedEntry): EncodedEntry {
   return { memory, start: 0, end: memory.length }
 }
 
-/** Returns how many further parts of its frame an encoded entry takes. */
+/** Returns how many extra frame parts an entry needs. */
 export function countParts(entry: EncodedEntry): number {
   return (hasSeparatePart(entry) ? 1 : 0) + (entry.binaries?.parts.length ?? 0)
 }
 
-/** Returns whether the body of an encoded entry becomes a separate part. */
+/** Returns whether an entry's body is sent as a separate frame part. */
 export function hasSeparatePart({ memory, start }: EncodedEntry): boolean {
   return ((memory[start + 4] as number) & FLAG_SEPARATE_PART) !== 0
 }
 
-/** The range of a batch's entries in the parts of its frame. */
+/** The location of a batch's entries within a multipart frame. */
 export interface EntryRange {
   readonly parts: readonly Uint8Array[]
   /** The entries are in the first part, from `offset` to `end`. */
   readonly offset: number
   readonly end: number
-  /** Their bodies and binaries in parts are the `separateParts` parts from `partIndex` on. */
+  /** The index in `parts` of the batch's first separate body or binary value. */
   readonly partIndex: number
   readonly separateParts: number
 }
 
-/** Where an entry begins: its header in the first part, and the first of its own parts. */
+/** Where an entry begins: the offset of its header, and the index of its first separate part. */
 export interface CursorPosition {
   readonly offset: number
   readonly partIndex: number
@@ -184,19 +192,19 @@ export class EntryCursor {
   #partsEnd: number
   msgId: MsgId = 0
   re: MsgId | undefined = undefined
-  /** Only `next` and `readHeaders` read them. */
+  /** The envelope's headers. `next` and `readHeaders` decode them, and `skip` does not. */
   headers: EnvelopeHeaders | undefined = undefined
   #headersStart = 0
   #headersBytes = 0
-  /** Whether the body is the error of a handler. */
+  /** Whether the body is an error reply. */
   isError = false
-  /** The memory of the body, which is from `start` to `end`. */
+  /** The buffer that holds the body, from `start` to `end`. */
   body: Uint8Array
   start = 0
   end = 0
-  /** Whether the memory of the body is not shared, so that it can be kept without copying. */
+  /** Whether `body` has its own buffer, which can be kept without copying. */
   owned = false
-  /** What the body lacks; their memory can be kept. */
+  /** Large binary values that were cut out of the body. They can be kept without copying. */
   binaries: SeparateBinaries | undefined = undefined
 
   constructor({ parts, offset, end, partIndex, separateParts }: EntryRange) {
@@ -209,7 +217,7 @@ export class EntryCursor {
     this.body = this.#head
   }
 
-  /** Returns a cursor on the same next entry, which moves independently. */
+  /** Returns an independent cursor at the same position. */
   clone(): EntryCursor {
     return new EntryCursor({
       parts: [this.#head, ...this.#parts.slice(this.#partIndex, this.#partsEnd)],
@@ -226,8 +234,8 @@ export class EntryCursor {
   }
 
   /**
-   * Returns a copy of the entries from one position up to another, or up to the last one. It shares
-   * the parts that the transport has given up, and no memory with other entries.
+   * Copies the entries between two positions; `to` defaults to the end of the batch. Large parts,
+   * which we already own, are reused. The copy shares no memory with other entries.
    */
   copyRange(from: CursorPosition, to?: CursorPosition): EntryRange {
     const { offset, partIndex } = to ?? { offset: this.#limit, partIndex: this.#partsEnd }
@@ -237,23 +245,28 @@ export class EntryCursor {
     return { parts: [head, ...rest], offset: 0, end: head.length, partIndex: 1, separateParts }
   }
 
-  /** The size of the message. */
   get messageBytes(): number {
     return this.end - this.start + (this.binaries?.bytes ?? 0)
   }
 
-  /** The size of the message with the headers of its envelope. */
+  /** The size of the message plus its envelope's headers. */
   get envelopeBytes(): number {
     return this.messageBytes + this.#headersBytes
   }
 
-  /** Returns the body with its binaries; it may share memory with what arrived. */
+  /**
+   * Returns the body with any separate binary values put back in. The result may share memory with
+   * the frame.
+   */
   wholeBody(): Uint8Array {
     const body = this.body.subarray(this.start, this.end)
     return this.binaries === undefined ? body : joined(body, this.binaries)
   }
 
-  /** Copies the remaining entries out of borrowed memory, so that they outlive the callback. */
+  /**
+   * Copies the remaining entries out of the transport's buffers, which are valid only during its
+   * callback.
+   */
   copyBorrowed(): void {
     if (!isOwned(this.#head)) {
       this.#head = Uint8Array.prototype.slice.call(this.#head, this.#offset, this.#limit)
@@ -267,7 +280,7 @@ export class EntryCursor {
     this.body = this.#head
   }
 
-  /** @throws MalformedFrame if the bytes are not an entry */
+  /** Moves to the next entry. @throws MalformedFrame if it is invalid */
   next(): void {
     this.skip()
     if (this.#headersBytes > 0) this.readHeaders()
@@ -280,8 +293,8 @@ export class EntryCursor {
   }
 
   /**
-   * Does what `next` does without the headers. They may take a hundred times as long as the rest:
-   * entries that are only passed must not be read with them.
+   * Like `next`, but does not decode the envelope's headers, which can take a hundred times as long
+   * as the rest. Use it to skip entries.
    *
    * @throws MalformedFrame
    */
@@ -311,7 +324,7 @@ export class EntryCursor {
     }
   }
 
-  /** @returns the offset behind them */
+  /** Skips the envelope's headers. @returns the offset after them */
   #passHeaders(start: number): number {
     const head = this.#head
     if (start + 2 > this.#limit) throw new MalformedFrame('truncated headers')
@@ -365,12 +378,14 @@ function ownedPart(part: Uint8Array): Uint8Array {
   return isOwned(part) ? part : Uint8Array.from(part)
 }
 
-/** The transport port gives up parts of this size; it only lends smaller ones. */
+/**
+ * Returns whether a received part may be kept. Transports hand over large parts, but reuse the
+ * memory of small ones.
+ */
 function isOwned(part: Uint8Array): boolean {
   return part.length >= SEPARATE_PART_BYTES
 }
 
-/** Reads the header that `writeEntryHeader` wrote. */
 export function readEntryHeader(entry: EncodedEntry): {
   readonly msgId: MsgId
   readonly re?: MsgId
@@ -389,7 +404,6 @@ export function readEntryHeader(entry: EncodedEntry): {
   return headers === undefined ? ids : Object.assign(ids, { headers })
 }
 
-/** Returns whether the body of an encoded entry is the error of a handler. */
 export function isErrorReply({ memory, start }: EncodedEntry): boolean {
   return ((memory[start + 4] as number) & FLAG_ERROR) !== 0
 }

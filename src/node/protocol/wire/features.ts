@@ -1,24 +1,27 @@
 /** The features that two nodes negotiate in HELLO and WELCOME. */
 
-/** The features of HELLO and WELCOME, as bits: a frame uses those that both ends have. */
+/** The feature bits. A feature is used only if both ends support it. */
 export const FEATURE = {
   /** Entries may carry headers. */
   headers: 1,
   /** Entries may be error replies. */
   errorReplies: 2,
-  /** The contents of large binaries may be parts of their own. */
+  /** Large binary values may be sent as separate frame parts. */
   separateBinaries: 4,
-  /** Batches may acknowledge the session of the other direction. */
+  /** DATA may piggyback acknowledgements for the reverse direction. */
   acknowledgements: 8,
-  /** HELLO may ask for the members. */
+  /** HELLO may request the member list. */
   members: 16,
-  /** TAKEN reports entries that were delivered before those in front of them. */
+  /** TAKEN may acknowledge entries that were delivered out of order. */
   taken: 32,
-  /** HELLO may name a channel. */
+  /** HELLO may select a channel. */
   channels: 64,
-  /** A request for the members may carry a profile, and share a connection with sessions. */
+  /**
+   * A member list request may carry a `joinCluster` profile, and may share a connection with
+   * sessions.
+   */
   profiles: 128,
 } as const
 
-/** The features of this implementation. */
+/** The bitmask of all features that this implementation supports. */
 export const FEATURES = Object.values(FEATURE).reduce((all, bit) => all | bit, 0)

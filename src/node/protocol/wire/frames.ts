@@ -1,4 +1,4 @@
-/** The frames of the wire protocol as values. Their specification is `docs/appendix/wire.md`. */
+/** The types of the wire protocol's frames, as specified in `docs/appendix/wire.md`. */
 import type { EntryRange } from './entry.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { RefusalReason } from '../../../common/model/node-event.ts'
@@ -25,7 +25,7 @@ export const FRAME_TYPE = {
   taken: 14,
 } as const
 
-/** An end of a connection. */
+/** The two ends of a connection: the caller dials, and the listener accepts. */
 export type FrameSender = 'caller' | 'listener'
 
 const CALLER_TYPES: ReadonlySet<number> = new Set([
@@ -42,41 +42,40 @@ export function senderOf(type: number): FrameSender {
   return CALLER_TYPES.has(type) ? 'caller' : 'listener'
 }
 
-/** In the place of the expected pid in HELLO: whichever node listens. */
+/** The wildcard for HELLO's `to` field: the caller accepts any node at the address. */
 export const ANY_LISTENER = 0xffff_ffff
 
-/** The offers of one HELLO, JOIN or PROOF, the pairs of one LEAVE, and the pids of one REFUSED. */
+/** The most pids in one HELLO, JOIN, PROOF, LEAVE or REFUSED frame. */
 export const PIDS_PER_FRAME_MAX = 1024
 
-/** The ranges of one TAKEN. */
+/** The most ranges in one TAKEN frame. */
 export const RANGES_PER_FRAME_MAX = 1024
 
-/** The reports of one WELCOME, ACK or BYE. */
+/** The most session reports in one WELCOME, ACK or BYE frame. */
 export const REPORTS_PER_FRAME_MAX = 4096
 
-/** The rejections in all reports of one frame. */
+/** The most rejections in one frame, over all its reports. */
 export const REJECTIONS_PER_FRAME_MAX = 8192
 
-/** The bytes of one frame of any type but DATA. */
+/** The size limit of every frame except DATA. */
 export const CONTROL_FRAME_BYTES_MAX = 2 ** 20
 
-/** The members of one MEMBERS. */
+/** The most members in one MEMBERS frame. */
 export const MEMBERS_PER_FRAME_MAX = 1024
 
-/** The keys of one member: as many as a config can list for it. */
+/** The most keys per member, which is also a config's limit. */
 export const KEYS_PER_MEMBER_MAX = 8
 
-/** The characters of its endpoint: more than any host name and port have. */
+/** The length limit of a member's endpoint. Any host name and port fit. */
 export const MEMBER_ENDPOINT_MAX = 512
 
-/** The bytes of a public key, and of a MAC. */
+/** The size of a public key, and also of a MAC. */
 export const KEY_BYTES = 32
-/** The bytes of the challenge of a connection. */
 export const CHALLENGE_BYTES = 16
 
 /**
- * Why a REFUSED frame was sent. `hello-required` is answered by the link with a HELLO or JOIN, and
- * is no event of the node.
+ * Why a REFUSED frame was sent. The link handles `hello-required` itself, by sending HELLO or JOIN,
+ * so the node emits no event for it.
  */
 export type WireRefusal = RefusalReason | 'hello-required'
 
@@ -104,13 +103,13 @@ export const REJECTION_REASONS: readonly RejectionReason[] = [
   'too-complex',
 ]
 
-/** An offer in HELLO or JOIN: one local node, and its session with the receiver. */
+/** A request, in HELLO or JOIN, to open or resume one node's session with the receiver. */
 export interface SessionOffer {
   readonly pid: Pid
   readonly incarnation: Incarnation
   /** Increases with every session that the sender creates. */
   readonly epoch: number
-  /** The last sequence number that the sender knows to be settled. */
+  /** The last sequence number that the sender knows to be delivered or rejected. */
   readonly settled: number
 }
 
@@ -120,35 +119,38 @@ export interface SequenceRange {
   readonly last: number
 }
 
-/** An entry that is settled, but not delivered. */
+/** An entry that the receiver has processed but could not deliver. */
 export interface Rejection {
   readonly sequence: number
   readonly reason: RejectionReason
   readonly detail: string
 }
 
-/** The state of a session at its receiver: `settled <= received`. */
+/** The receiver's report of a session's state. Always `settled <= received`. */
 export interface SessionReport {
   /** The sender. */
   readonly pid: Pid
   readonly epoch: number
-  /** The epoch of the receiver's record. */
+  /** The receiver's own epoch, which changes whenever it recreates the session's state. */
   readonly toEpoch: number
   /** Every entry up to this sequence number is delivered or rejected. */
   readonly settled: number
   /** Every entry up to this sequence number has arrived. */
   readonly received: number
-  /** The bytes that the sender may have unacknowledged beyond `settled`. */
+  /** The flow control window: how many bytes may be unacknowledged beyond `settled`. */
   readonly credit: number
-  /** The same while the next entry is a reply: at least `credit`, so that replies pass a pause. */
+  /** The window for replies. It is at least `credit`, so that replies can reach a paused inbox. */
   readonly replyCredit: number
-  /** Whether an entry is missing: the sender must rewind to `received`. */
+  /** Whether an entry is missing, so that the sender must resend everything after `received`. */
   readonly gap: boolean
-  /** The rejections up to `settled` that the sender has not confirmed. */
+  /** The rejected entries up to `settled`. They are repeated until the sender confirms them. */
   readonly rejections: readonly Rejection[]
 }
 
-/** The first frame of a connection: offers every local node of the link. */
+/**
+ * The first frame of a connection. It requests a session for each local node that shares the
+ * connection.
+ */
 export interface HelloFrame {
   readonly type: 'hello'
   readonly version: number
@@ -157,48 +159,51 @@ export interface HelloFrame {
   /** The pid that the sender expects at this address, or `ANY_LISTENER`. */
   readonly to: number
   readonly features: number
-  /** Where the sender listens; empty if it does not say. */
+  /** The sender's listening address; may be empty. */
   readonly endpoint: string
-  /** Whether the local nodes have keys: they are offered in PROOF, after a CHALLENGE. */
+  /** Whether the sending nodes have keys. If so, their sessions are offered later, in PROOF. */
   readonly keyed: boolean
   /**
-   * Whether the sender asks for the members of the cluster, in place of a session. The only offer,
-   * here or in PROOF, names the node that asks.
+   * Whether the sender requests the member list instead of a session. A single offer, here or in
+   * PROOF, then identifies the requester.
    */
   readonly asks: boolean
   readonly offers: readonly SessionOffer[]
-  /** What a node of `joinCluster` says about itself when it asks. */
+  /** A `joinCluster` node's description of itself, as JSON. Sent only with `asks`. */
   readonly profile?: string | undefined
 }
 
-/** Answers HELLO of nodes with keys: every offer on this connection must prove its key. */
+/**
+ * The answer to HELLO in a cluster with keys. Every session offer on this connection must then
+ * prove its key.
+ */
 export interface ChallengeFrame {
   readonly type: 'challenge'
   /** The nonce of HELLO. */
   readonly nonce: number
   readonly pid: Pid
   readonly incarnation: Incarnation
-  /** The key of the receiver that the proofs are for. */
+  /** The listener's public key, which the caller needs to compute its proofs. */
   readonly publicKey: Uint8Array
-  /** Random: proofs for another connection are worth nothing here. */
+  /** Random bytes that bind each proof to this connection, to prevent replay. */
   readonly challenge: Uint8Array
 }
 
-/** An offer with the proof that its sender holds a key of the pid. */
+/** A session offer, with proof that its sender holds a key of that pid. */
 export interface ProvenOffer extends SessionOffer {
   readonly publicKey: Uint8Array
   /** HMAC-SHA256 over what `proofMessage` returns. */
   readonly mac: Uint8Array
 }
 
-/** JOIN on a connection with a CHALLENGE. */
+/** The answer to CHALLENGE. It also replaces JOIN on connections with keys. */
 export interface ProofFrame {
   readonly type: 'proof'
   readonly nonce: number
   readonly offers: readonly ProvenOffer[]
 }
 
-/** Offers further local nodes, or refused ones again, after HELLO. */
+/** Requests more sessions after HELLO: for added local nodes, or to retry refused ones. */
 export interface JoinFrame {
   readonly type: 'join'
   readonly nonce: number
@@ -211,13 +216,13 @@ export interface LeaveFrame {
   readonly ended: readonly SessionRef[]
 }
 
-/** Names a session between the two nodes of a link. */
+/** Identifies a session on a connection. */
 export interface SessionRef {
   readonly pid: Pid
   readonly epoch: number
 }
 
-/** Accepts offers, with a report of each session; offers without report get REFUSED. */
+/** Accepts offered sessions, and reports the state of each. Rejected offers get REFUSED instead. */
 export interface WelcomeFrame {
   readonly type: 'welcome'
   readonly nonce: number
@@ -225,12 +230,15 @@ export interface WelcomeFrame {
   readonly incarnation: Incarnation
   readonly features: number
   readonly maxMessageBytes: number
-  /** The most keys and values of a message that the receiver accepts. */
+  /** The most keys and values that the receiver accepts in one message. */
   readonly maxMessageValues: number
   readonly sessions: readonly SessionReport[]
 }
 
-/** The end of a session: entries beyond `settled` were not delivered and never will be. */
+/**
+ * The final state of an ended session: entries after `settled` were not delivered and never will
+ * be.
+ */
 export interface FinalPosition {
   /** The incarnation of the receiver. */
   readonly incarnation: Incarnation
@@ -239,32 +247,35 @@ export interface FinalPosition {
   readonly settled: number
 }
 
-/** Refuses offers or a whole link, or ends the session of a removed member. */
+/** Refuses some sessions or the whole connection, or ends the session of a removed member. */
 export interface RefusedFrame {
   readonly type: 'refused'
-  /** The nonce of the refused HELLO, JOIN or PROOF; 0 if the frame answers none. */
+  /** The nonce of the refused HELLO, JOIN or PROOF; 0 if the refusal is unsolicited. */
   readonly nonce: number
-  /** Local nodes of the link; empty for all of them. */
+  /** The refused nodes; empty means all nodes on the connection. */
   readonly pids: readonly Pid[]
   readonly reason: WireRefusal
   readonly detail: string
-  /** For `wrong-pid`: the pid that listens. */
+  /** For `wrong-pid`: the listener's actual pid. */
   readonly truePid?: Pid | undefined
-  /** Present if the receiver has ended an established session, of the only pid. */
+  /** Set if the receiver has ended an established session. `pids` then has a single item. */
   readonly final?: FinalPosition | undefined
 }
 
 /**
- * Acknowledges the session of the other direction in a batch, in the place of an ACK frame. It
- * states only what never decreases, since DATA and ACK have no common order: no credit, no gap, no
- * rejections.
+ * An acknowledgement for the reverse direction, piggybacked on DATA to save an ACK frame. DATA and
+ * ACK can overtake each other, so it carries only a position that never decreases: no credit, gap
+ * or rejections.
  */
 export interface Acknowledgement {
-  /** The epoch of the acknowledged session at its sender. */
+  /** The sender's epoch of the acknowledged session. */
   readonly epoch: number
-  /** The epoch of its record. */
+  /** The receiver's epoch of the same session. */
   readonly toEpoch: number
-  /** Every entry up to this sequence number is settled, and no rejection of one is unconfirmed. */
+  /**
+   * Every entry up to this sequence number is delivered or rejected, and the sender has confirmed
+   * all of those rejections.
+   */
   readonly settled: number
 }
 
@@ -272,16 +283,16 @@ export interface Acknowledgement {
 export interface DataBatch extends EntryRange {
   readonly pid: Pid
   readonly epoch: number
-  /** The epoch of the receiver's record, from WELCOME. Batches for an earlier one are dropped. */
+  /** The receiver's epoch, from WELCOME. Batches with an outdated value are dropped. */
   readonly toEpoch: number
-  /** The last sequence number that the sender knows to be settled. */
+  /** The last sequence number that the sender knows to be delivered or rejected. */
   readonly settled: number
   /** The sequence number of the first entry. */
   readonly first: number
   readonly count: number
   /** Whether the acknowledgement must not be delayed. */
   readonly urgent: boolean
-  /** Of the session from the listener to `pid`. */
+  /** A piggybacked acknowledgement for the reverse session, from the listener to `pid`. */
   readonly acknowledges: Acknowledgement | undefined
 }
 
@@ -291,15 +302,15 @@ export interface DataFrame {
   readonly batches: readonly DataBatch[]
 }
 
-/** Reports sessions: acknowledges entries and grants credit. */
+/** Acknowledges entries and grants credit, with one report per session. */
 export interface AckFrame {
   readonly type: 'ack'
   readonly sessions: readonly SessionReport[]
 }
 
 /**
- * Reports entries of a session that were delivered before those in front of them: replies that a
- * request waits for. They count as settled.
+ * Acknowledges entries that were delivered out of order: replies that a request was waiting for.
+ * The sender treats them as settled.
  */
 export interface TakenFrame {
   readonly type: 'taken'
@@ -315,7 +326,7 @@ export interface TakenFrame {
 export interface PingFrame {
   readonly type: 'ping'
   readonly token: number
-  /** Whether an ACK with all sessions of the connection must precede PONG. */
+  /** Whether the receiver must send an ACK for all the connection's sessions before its PONG. */
   readonly requestsReports: boolean
 }
 
@@ -325,21 +336,23 @@ export interface PongFrame {
   readonly token: number
 }
 
-/** The receiver closes. Entries beyond `settled` were not delivered. */
+/**
+ * Announces that the receiver is closing. Entries after each report's `settled` were not delivered.
+ */
 export interface ByeFrame {
   readonly type: 'bye'
   readonly sessions: readonly SessionReport[]
 }
 
-/** A node as others connect to it. */
+/** One entry of a member list: how to connect to a node. */
 export interface WireMember {
   readonly pid: Pid
   readonly endpoint: string
-  /** None in a cluster without keys, or where they are derived. */
+  /** Empty if the cluster has no keys, or derives them from a cluster secret. */
   readonly publicKeys: readonly Uint8Array[]
 }
 
-/** Answers a HELLO that asks: the receiver itself, then its peers. */
+/** Answers a request for the member list: the listener first, then its peers. */
 export interface MembersFrame {
   readonly type: 'members'
   /** The nonce of HELLO, or of PROOF. */
@@ -347,11 +360,13 @@ export interface MembersFrame {
   /** Whether another MEMBERS follows. */
   readonly more: boolean
   readonly members: readonly WireMember[]
-  /** Answers the profile of the member request. The connection may then carry sessions. */
+  /**
+   * The listener's `joinCluster` profile, if the request had one. The connection may then be reused
+   * for sessions.
+   */
   readonly profile?: string | undefined
 }
 
-/** A frame of the protocol, by `type`. */
 export type WireFrame =
   | HelloFrame
   | JoinFrame

@@ -1,7 +1,7 @@
 /**
- * The contents of large binaries as parts of their own, so that neither end copies them.
+ * Sends large binary values as separate frame parts, so that neither end copies them.
  *
- * The body is MessagePack without these bytes. A table in front of it says where they belong:
+ * The body is MessagePack without these bytes. An offset table before it records where they belong:
  *
  *     count u16 | for each part: offset in the body u32
  */
@@ -11,12 +11,12 @@ import { MalformedFrame, readU32 } from '../../../common/codec/bytes/frame-bytes
 const COUNT_BYTES = 2
 const OFFSET_BYTES = 4
 
-/** Returns the size of the table. */
+/** Returns the size of the offset table. */
 export function tableBytes({ offsets }: SeparateBinaries): number {
   return COUNT_BYTES + OFFSET_BYTES * offsets.length
 }
 
-/** Writes the table. @returns the offset behind it */
+/** Writes the offset table. @returns the position after it */
 export function writeTable(memory: Uint8Array, at: number, { offsets }: SeparateBinaries): number {
   memory[at] = offsets.length >>> 8
   memory[at + 1] = offsets.length
@@ -32,7 +32,7 @@ export function writeTable(memory: Uint8Array, at: number, { offsets }: Separate
 }
 
 /**
- * Reads a table that ends before `limit`, for a body of `length` bytes.
+ * Reads the offset table, which must end by `limit`, for a body of `length` bytes.
  *
  * @returns the offsets, and the end of the table
  * @throws MalformedFrame
@@ -59,7 +59,7 @@ export function readTable(
   return { offsets, end }
 }
 
-/** Returns a copy of a body that has all its bytes. */
+/** Returns a copy of `body` with the separate binary values put back in. */
 export function joined(body: Uint8Array, { parts, offsets, bytes }: SeparateBinaries): Uint8Array {
   const whole = new Uint8Array(body.length + bytes)
   let from = 0
