@@ -230,7 +230,10 @@ export class MessageEncoder {
     }
   }
 
-  /** @returns the position of the map's header */
+  /**
+   * Writes the header of a map.
+   * @returns the position of the header
+   */
   #beginMap(count: number, depth: number): number {
     const headerAt = this.#writer.length
     this.#enter(depth, count * 2)

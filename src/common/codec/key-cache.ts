@@ -62,7 +62,7 @@ export function slotIndex(source: Uint8Array, start: number, end: number): numbe
   if (start === end) return 0
   const first = source[start] as number
   const middle = source[(start + end) >>> 1] as number
-  // Include the last two bytes, where numbered names such as `item12` differ.
+  // Include the last two bytes, where numbered names such as "item12" differ.
   const tail = (source[Math.max(start, end - 2)] as number) * 10 + (source[end - 1] as number)
   return ((end - start) * 31 + first * 7 + middle * 17 + tail * 131) & (SLOT_COUNT - 1)
 }

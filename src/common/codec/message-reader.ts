@@ -78,7 +78,10 @@ export class MessageReader {
       throw new NotDecodableError('the frame has binary data that the message does not refer to')
   }
 
-  /** Skips `length` bytes. @returns the index of the first */
+  /**
+   * Skips `length` bytes.
+   * @returns the index of the first skipped byte
+   */
   skip(length: number): number {
     const start = this.offset
     if (length > this.end - start) throw endsEarly()

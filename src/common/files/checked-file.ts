@@ -1,11 +1,14 @@
-/** Small files that are replaced as a whole: one line of text, and a line with its checksum. */
+/**
+ * Reads and atomically replaces small files that hold one line of text, followed by a line with its
+ * checksum.
+ */
 import type { Checksum } from '../codec/bytes/checksum.ts'
 import type { Files, OpenFile } from '../ports/files.ts'
 import { type Steps, call } from './steps.ts'
 
 const BYTES_MAX = 1_048_576
 
-/** Returns the line of a file; undefined if its checksum is missing or wrong. */
+/** Returns the text line of a file, or undefined if its checksum is missing or wrong. */
 export function* readCheckedLine(
   files: Files,
   name: string,
@@ -21,16 +24,22 @@ export function* readCheckedLine(
   return parseCheckedLine(bytes, checksum)
 }
 
-/** Returns the line in these bytes, which may end with blanks; undefined if its checksum is wrong. */
+/**
+ * Parses a text line and its checksum line, ignoring trailing spaces. Returns the text, or
+ * undefined if the checksum is wrong.
+ */
 export function parseCheckedLine(bytes: Uint8Array, checksum: Checksum): string | undefined {
   const end = bytes.indexOf(0x0a)
-  // Git or an editor may have changed the line ends.
+  // Accept CRLF too, because Git or an editor may have changed the line endings.
   const line = bytes.subarray(0, Math.max(bytes[end - 1] === 0x0d ? end - 1 : end, 0))
   const found = new TextDecoder().decode(bytes.subarray(end + 1)).trim()
   return found === hexOf(checksum(line, 0)) ? new TextDecoder().decode(line) : undefined
 }
 
-/** Replaces a file. It is durable afterwards, as are the names of all files of the folder. */
+/**
+ * Replaces a file atomically, by renaming a temporary file. Afterwards the file and the folder's
+ * entries are durable.
+ */
 export function* replaceCheckedLine(
   files: Files,
   name: string,
@@ -50,7 +59,7 @@ export function* replaceCheckedLine(
   yield* call((done) => files.syncFolder(done))
 }
 
-/** Returns the bytes of a line, and those of its checksum. */
+/** Encodes a text line and its checksum line. */
 export function checkedLine(text: string, checksum: Checksum): readonly Uint8Array[] {
   const line = new TextEncoder().encode(text)
   return [line, new TextEncoder().encode(`\n${hexOf(checksum(line, 0))}\n`)]

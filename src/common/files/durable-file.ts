@@ -1,4 +1,7 @@
-/** What `durableState` and `durableLog` share: a reserved file, and writes that cover many changes. */
+/**
+ * The code that `durableState` and `durableLog` share: exclusive access to a file, and group commit
+ * of changes.
+ */
 import { AsyncSubject, Observable, type Subscriber, type Unsubscribable, of, takeUntil } from 'rxjs'
 import {
   AN_OBSERVABLE,
@@ -43,11 +46,11 @@ const A_NAME: Rule = {
 /** Where a state or a log is kept: the path of a folder, or `local.disk` in a simulation. */
 export type Disk = string | Files
 
-/** What a file holds. */
+/** The content of a durable file (a state or a log), which knows how to read and write itself. */
 export interface Content<Handle> {
-  /** What the subscriber gets once the file has been read. */
+  /** The object that is emitted to the subscriber once the file has been read. */
   readonly handle: Handle
-  /** Whether it has changed since the last write began. */
+  /** Whether the content has changed since the last write began. */
   readonly isChanged: boolean
   read(): Steps<void>
   /** Makes all changes so far durable. */
@@ -55,20 +58,28 @@ export interface Content<Handle> {
   close?(hasFailed: boolean): Steps<void>
 }
 
-/** How the content reports its changes. */
+/** The interface through which a state or a log requests that its changes be written. */
 export interface Changes {
-  /** @throws ClusterError `CLOSED`, or the error of a failed write */
+  /**
+   * Checks that the file can still be changed.
+   * @throws ClusterError `CLOSED`, or the error of a failed write
+   */
   assertOpen(): void
   /** Starts a write. The result emits once all changes so far are durable, in the order of the calls. */
   whenDurable<Result>(result: Result): Observable<Result>
 }
 
-/** The node of a file. A hand-made mailbox can only warn. */
+/**
+ * The services that a file uses from its node. With a user-made mailbox, only `warn` is available.
+ */
 type Owner = Pick<Environment, 'warn'> & Partial<Pick<NodeServices, 'work'>>
 
 const CALLS = { state: 'durableState', log: 'durableLog' } as const
 
-/** Checks the arguments that both functions have, and opens the file at each subscription. */
+/**
+ * Implements `durableState` and `durableLog`: checks their common arguments, and opens the file on
+ * each subscription.
+ */
 export function durableFile<Handle>(
   kind: FilePlace['kind'],
   [mailbox, disk, options]: readonly [
@@ -95,16 +106,19 @@ export function durableFile<Handle>(
   return marked(CALLS[kind], handles.pipe(inSubscriberContext, counted, takeUntil(mailbox.closed)))
 }
 
-/** One subscription of a file. A write covers all changes that were made before it began. */
+/**
+ * An open durable file, owned by one subscription. Each write covers all changes that were made
+ * before it began.
+ */
 class DurableFile<Handle> implements Changes {
   readonly #folder: StateFolder
   readonly #place: FilePlace
   readonly #content: Content<Handle>
   readonly #subscriber: Subscriber<Handle>
-  /** Reports errors that come after the end of the subscription. */
+  /** Reports errors that occur after the subscription has ended. */
   readonly #warn: Environment['warn']
   readonly #work: Owner['work']
-  /** Changes whose results have not emitted yet. */
+  /** The number of changes whose results have not emitted yet. */
   #unreported = 0
   /** The results of the changes that the next write will cover. */
   #waiting: Pick<AsyncSubject<unknown>, 'complete' | 'error'>[] = []
@@ -154,7 +168,7 @@ class DurableFile<Handle> implements Changes {
     saved.next(result)
     this.#unreported++
     if (this.#waiting.push(saved) === 1) this.#queueWrite()
-    // One write completes the changes of many callers.
+    // Restore each caller's async context, because one write completes the changes of many callers.
     return markedChange(inSubscriberContext(saved))
   }
 
@@ -195,7 +209,10 @@ class DurableFile<Handle> implements Changes {
     )
   }
 
-  /** Makes `close()` wait for a write, until the result is unsubscribed. */
+  /**
+   * Registers a write that the node's `close()` must wait for. Unsubscribe from the result when the
+   * write has ended.
+   */
   #listWrite(): Unsubscribable | undefined {
     const { path } = this.#place
     const problem = `${path} was still being written when close() timed out`
@@ -208,7 +225,8 @@ class DurableFile<Handle> implements Changes {
 
   *#write(): Steps<void> {
     this.#waiting = []
-    // After a failed sync, a later success says nothing.
+    // Refuse all writes after a failure, because a later successful fsync would not prove that the
+    // earlier data is durable.
     if (this.#failure !== undefined) throw this.#failure
     if (this.#content.isChanged) yield* this.#content.write()
   }

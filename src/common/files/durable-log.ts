@@ -12,7 +12,7 @@ import type { Steps } from './steps.ts'
 const AN_INDEX = integerFrom({ min: 0 })
 const AN_END = countFrom({ min: 0 })
 const ENTRIES: Rule = { expected: 'an array of entries', accepts: Array.isArray }
-/** A file is not compacted to win less than this. */
+/** The least space that a compaction must free to be worthwhile. */
 const COMPACTION_BYTES_MIN = 65_536
 
 /**
@@ -88,14 +88,17 @@ export function durableLog<T>(
   )
 }
 
-/** The entries of one subscription. */
+/** An open durable log, owned by one subscription. */
 class OpenLog<T> implements Content<DurableLog<T>> {
   readonly handle: DurableLog<T>
   readonly #file: JournalFile
   readonly #changes: Changes
   readonly #entries = new LogEntries()
   #unwritten: string[] = []
-  /** The length of the lines in the file, less those of checksums. Only removals leave some unused. */
+  /**
+   * The total length of the lines in the file, excluding checksum lines. It exceeds the length of
+   * the live entries only after removals.
+   */
   #writtenLength = 0
 
   constructor(place: FilePlace, changes: Changes) {
@@ -148,13 +151,15 @@ class OpenLog<T> implements Content<DurableLog<T>> {
     const lines = this.#unwritten
     this.#unwritten = []
     this.#writtenLength += lengthOf(lines)
-    // Copying the entries costs no more than writing the removed ones has.
+    // Compact once over half of the file is obsolete, so that the copy costs no more than writing
+    // the removed entries did.
     const { textLength } = this.#entries
     const isWasteful = this.#writtenLength > 2 * textLength + COMPACTION_BYTES_MIN
     const compacted = isWasteful ? this.#entries.toLines() : undefined
     yield* this.#file.append(lines)
     if (compacted === undefined) return
-    // Without room on the disk, the next attempt also waits for further removals.
+    // Reset the length even if the disk has no room to compact, so that the next attempt waits for
+    // further removals.
     this.#writtenLength = textLength
     yield* this.#file.compact(compacted)
   }

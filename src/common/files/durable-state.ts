@@ -74,13 +74,13 @@ export function durableState<T>(
   )
 }
 
-/** The value of one subscription. */
+/** An open durable state, owned by one subscription. */
 class OpenState<T> implements Content<DurableState<T>> {
   readonly handle: DurableState<T>
   readonly #place: FilePlace
   #value: T
   #json: string
-  /** The value in the file, or on its way there; undefined while there is no file. */
+  /** The JSON that is in the file, or is being written to it. Undefined while there is no file. */
   #writtenJson: string | undefined
 
   constructor(place: FilePlace, changes: Changes, initialJson: string) {

@@ -1,4 +1,7 @@
-/** The line of JSON that gives the format and the owner of a durable state or log. */
+/**
+ * Writes and parses the *head* of a durable state or log: a line of JSON with the file's format and
+ * owner.
+ */
 import type { Fields } from '../base/fields.ts'
 import { ClusterError } from '../model/cluster-error.ts'
 import type { Pid } from '../model/pid.ts'
@@ -6,31 +9,34 @@ import type { Files } from '../ports/files.ts'
 
 const FORMAT = 1
 
-/** Whose data a file holds. */
+/** Identifies the node, and the state or log, that a file belongs to. */
 export interface FileOwner {
-  /** Undefined for a hand-made mailbox. */
+  /** The cluster's name, or undefined for a user-made mailbox. */
   readonly cluster: string | undefined
   readonly pid: Pid
   readonly name: string
 }
 
-/** Where a state or a log is kept, and for whom. */
+/** The location and the owner of a state or log file. */
 export interface FilePlace {
   readonly kind: 'state' | 'log'
   readonly owner: FileOwner
   readonly files: Files
   readonly file: string
-  /** Stands in messages. */
+  /** The file's path, as shown in error messages. */
   readonly path: string
 }
 
-/** Returns the line with one further field. @param json the value of that field */
+/**
+ * Returns a head line with the format, the owner, and one additional field.
+ * @param json the value of that field, as JSON
+ */
 export function headOf({ owner }: FilePlace, field: string, json: string): string {
   return `${JSON.stringify({ format: FORMAT, ...owner }).slice(0, -1)},"${field}":${json}}`
 }
 
 /**
- * Returns the fields of a line; undefined if it is no head.
+ * Parses a head line. Returns undefined if the line is not a valid head.
  *
  * @throws ClusterError `STORAGE_VERSION`
  */
@@ -43,7 +49,10 @@ export function parseHead({ path }: FilePlace, line: string | undefined): Fields
   return head?.['format'] === FORMAT ? head : undefined
 }
 
-/** @throws ClusterError `STORAGE_FOREIGN` */
+/**
+ * Checks that a file belongs to this node.
+ * @throws ClusterError `STORAGE_FOREIGN`
+ */
 export function checkOwner({ kind, owner, path }: FilePlace, head: Fields): void {
   const found = head as unknown as FileOwner
   const isOwnCluster = (found.cluster ?? owner.cluster) === (owner.cluster ?? found.cluster)
@@ -52,7 +61,7 @@ export function checkOwner({ kind, owner, path }: FilePlace, head: Fields): void
   throw new ClusterError('STORAGE_FOREIGN', `${path} ${owners}: give each node its own folder`)
 }
 
-/** Returns the error for a file that cannot be trusted. */
+/** Returns the `STORAGE_CORRUPT` error for a damaged file. */
 export function damagedFile({ kind, path }: FilePlace, problem: string): ClusterError {
   const advice =
     `without this ${kind} the node may contradict its earlier votes or promises, so replace ` +

@@ -1,16 +1,17 @@
 /**
- * Reserves a folder for one process, on Linux and macOS, also between containers that share it.
+ * Locks a folder for one process on Linux and macOS, even across containers that share the folder.
  *
- * The process listens on a local socket in the folder. The system closes the socket when the
- * process ends, also after SIGKILL. Another process connects to it, and finds the folder in use.
+ * The lock is a Unix socket in the folder, on which the owner listens. The system closes the socket
+ * when the process ends, even by SIGKILL. If another process can connect to it, the folder is in
+ * use.
  *
  *     listen on .new-3f…                no process connects to it
  *     rename it to .lock-3f…            it accepts connections from the first moment on
  *     connect to every other .lock-…    accepted: in use; refused: of a dead process, removed
  *
  * A refused socket stays dead, because names are random and never used again. Each process connects
- * after it has renamed its own socket. So of two that start together, one at least sees the other:
- * both may be refused, and never both get the folder.
+ * after it has renamed its own socket. So if two processes start together, at least one sees the
+ * other. Both may fail to get the lock, but they can never both get it.
  *
  * Windows has a lock of its own, in `windows.ts`.
  */
@@ -24,30 +25,36 @@ import { tmpdir } from 'node:os'
 import { existsSync } from 'node:fs'
 import { IS_WINDOWS, holdLockFile, isLockFileHeld } from './windows.ts'
 
-/** Names that begin with a dot belong to the lock; the files of the log have none. */
+/**
+ * The name prefix of lock sockets. It begins with a dot, which the names of data files never do.
+ */
 const LOCK_PREFIX = '.lock-'
-/** The path of a local socket has at most 103 bytes on macOS, and 107 on Linux. */
+/** The longest path of a Unix socket: 103 bytes on macOS, and 107 on Linux. */
 const SOCKET_PATH_BYTES_MAX = 103
 const NAME_BYTES = 16
-/** Gives short paths without a writable temporary folder, which containers may lack. */
+/**
+ * Where Linux lists open descriptors. It gives a short path to any folder without a writable
+ * temporary folder, which containers may lack.
+ */
 const DESCRIPTORS = '/proc/self/fd'
-/** What `connect` reports where no process listens. */
+/** The error codes of `connect` that mean that no process is listening. */
 const DEAD_CODES = new Set(['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'])
 
-/** Ends a reservation. */
+/** Releases a folder lock. */
 export type Unlock = () => Promise<void>
 
 /**
- * Reserves a folder.
+ * Locks a folder.
  *
- * @returns undefined where another process has it, or another caller in this one
+ * @returns the function that unlocks it, or undefined if another process or another caller in this
+ *   process holds the lock
  */
 export function lockFolder(folder: string): Promise<Unlock | undefined> {
   if (IS_WINDOWS) return holdLockFile(folder)
   return withShortPath(folder, (path) => claim(folder, path))
 }
 
-/** Returns whether a process has reserved a folder, without writing to it. */
+/** Returns whether any process has locked a folder, without writing to the folder. */
 export function isFolderLocked(folder: string): Promise<boolean> {
   if (IS_WINDOWS) return isLockFileHeld(folder)
   return withShortPath(resolve(folder), async (path) => {
@@ -63,7 +70,8 @@ async function withShortPath<T>(folder: string, use: (path: string) => Promise<T
   if (Buffer.byteLength(folder) + 1 + NAME_BYTES <= SOCKET_PATH_BYTES_MAX) {
     return use(folder)
   }
-  // A short path that leads there: the sockets themselves are in the folder.
+  // The path is too long for a socket, so reach the folder through a short alias. The sockets still
+  // live in the folder.
   if (process.platform === 'linux' && existsSync(DESCRIPTORS)) {
     const handle = await open(folder, 'r')
     return use(`${DESCRIPTORS}/${handle.fd}`).finally(() => handle.close())
@@ -81,16 +89,19 @@ async function withShortPath<T>(folder: string, use: (path: string) => Promise<T
   }
 }
 
-/** @param path leads to the folder, and is short enough for sockets */
+/**
+ * Tries to take the lock, by the protocol at the top of this file.
+ * @param path a path to the folder that is short enough for sockets
+ */
 async function claim(folder: string, path: string): Promise<Unlock | undefined> {
   const id = randomUUID().slice(0, 8)
   const own = `${LOCK_PREFIX}${id}`
   const server = createServer((socket) => socket.destroy())
-  // A worker of `node:cluster` would share the socket of its siblings otherwise.
-  // Connecting needs write permission, and the next process may run as another user.
+  // Use `exclusive`, or the workers of `node:cluster` would share one socket. Use `writableAll`,
+  // because connecting needs write permission, and the next process may run as another user.
   server.listen({ path: join(path, `.new-${id}`), exclusive: true, writableAll: true })
   await once(server, 'listening').catch((error: NodeJS.ErrnoException) => {
-    // The message of Node.js speaks of `listen`, and its path may be that of a descriptor.
+    // Rewrite Node's message, which confusingly mentions `listen`, and may show a path under /proc.
     const reason =
       getSystemErrorMap()
         .get(error.errno ?? 0)
@@ -98,7 +109,7 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
     error.message = `cannot create a lock file in ${folder}: ${reason}`
     throw error
   })
-  // The reservation alone keeps no process alive.
+  // Do not let the lock keep the process alive.
   server.unref()
   const unlock = async (): Promise<void> => {
     await removeSocket(join(folder, own))
@@ -122,8 +133,9 @@ async function claim(folder: string, path: string): Promise<Unlock | undefined> 
 }
 
 /**
- * `rm` would stat the socket first. After that, `require` and `import` of Node.js leave symbolic
- * links unresolved, so a project of pnpm loads a second copy of a package, or misses one.
+ * Removes a socket file if it exists. It avoids `rm`, which would `stat` the socket first. That
+ * makes Node's `require` and `import` stop resolving symbolic links, so a pnpm project would load a
+ * package twice, or not find it.
  */
 async function removeSocket(path: string): Promise<void> {
   await unlink(path).catch((error: NodeJS.ErrnoException) => {
@@ -131,7 +143,9 @@ async function removeSocket(path: string): Promise<void> {
   })
 }
 
-/** Whether a process listens on a socket. One that cannot be asked counts as alive. */
+/**
+ * Returns whether a process is listening on a socket. If the answer is uncertain, it assumes so.
+ */
 async function accepts(path: string, shownPath: string): Promise<boolean> {
   const socket = connect(path)
   try {

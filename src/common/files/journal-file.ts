@@ -1,9 +1,11 @@
 /**
- * The file of a durable log: two heads, and then lines that are only ever appended. Each write ends
- * with a line that holds the CRC-32 of all lines so far, and begins once the last one is durable.
+ * The file of a durable log: two headers (*heads*), followed by append-only lines. Each write ends
+ * with a line that holds the CRC-32 of all lines so far, and starts only after the previous write
+ * is durable.
  *
- * Each write also notes in one of the heads, in turn, how many bytes were durable before it. That
- * tells a torn last write from a file that has lost more, and a torn head leaves the other.
+ * Each write also records how many bytes were durable before it, in the two heads alternately. That
+ * distinguishes a torn last write from the loss of older data. If one head is torn, the other is
+ * still intact.
  */
 import { crc32 } from 'node:zlib'
 import { isCount } from '../base/fields.ts'
@@ -15,15 +17,18 @@ import { isShortage } from './shortage.ts'
 import { removeIfThere } from './space.ts'
 import { type Steps, call, runSteps } from './steps.ts'
 
-/** Each head has its own page, so it shares no sector with the other head or with lines. */
+/**
+ * The size of each file header. It is a whole page, so that a header shares no disk sector with the
+ * other header or with lines.
+ */
 const HEAD_BYTES = 4_096
 const LINES_START = 2 * HEAD_BYTES
-/** Lines are read and written in pieces, between which the event loop runs. */
+/** The chunk size for reading and writing lines. The event loop runs between chunks. */
 const PIECE_BYTES = 262_144
 const CHECKSUM_SIGN = '='
 const NEWLINE = 0x0a
 
-/** The end of the lines in a file. */
+/** The offset at which the valid lines of a file end, and their checksum. */
 interface End {
   readonly bytes: number
   readonly checksum: number
@@ -31,13 +36,16 @@ interface End {
 
 const NO_LINES: End = { bytes: LINES_START, checksum: 0 }
 
-/** A file of lines. No line may start with `=`, or contain a newline. */
+/** An append-only file of lines. No line may start with `=`, or contain a newline. */
 export class JournalFile {
   readonly #place: FilePlace
-  /** Undefined until the first write has created the file. */
+  /** The open file. Undefined until the first write has created it. */
   #file: OpenFile | undefined
   #end = NO_LINES
-  /** The number of durable bytes according to each head; 0 for a damaged head. */
+  /**
+   * The durable size of the file according to each of its two headers, or 0 if that header is
+   * damaged.
+   */
   #heads: [number, number] = [0, 0]
 
   constructor(place: FilePlace) {
@@ -45,7 +53,7 @@ export class JournalFile {
   }
 
   /**
-   * Opens the file if there is one, and passes on the lines of each whole write.
+   * Opens the file if it exists, and calls `onWrite` with the lines of each complete write.
    *
    * @throws ClusterError `STORAGE_CORRUPT`, `STORAGE_VERSION`, `STORAGE_FOREIGN`
    */
@@ -63,7 +71,8 @@ export class JournalFile {
       const problem = `only ${this.#end.bytes} of its ${durableBytes} durable bytes are intact`
       throw damagedFile(this.#place, problem)
     }
-    // The last write may be in the page cache alone, where a failed sync has left it as clean.
+    // Write the last batch again. After a failed fsync it may exist only in the page cache, marked
+    // as clean, so a new fsync would skip it.
     for (let at = durableBytes; at < this.#end.bytes; at += PIECE_BYTES) {
       const piece = yield* readAt(file, at, Math.min(PIECE_BYTES, this.#end.bytes - at))
       yield* call((done) => file.write(at, [piece], done))
@@ -71,7 +80,7 @@ export class JournalFile {
     yield* call((done) => file.truncate(this.#end.bytes, done))
     yield* call((done) => file.sync(done))
     if (names.includes(`${name}.new`)) yield* removeIfThere(files, `${name}.new`)
-    // The former process may have died between its rename and its sync.
+    // Sync the folder, because the previous process may have died between its rename and its sync.
     yield* call((done) => files.syncFolder(done))
     yield* this.#seal(file)
   }
@@ -86,7 +95,10 @@ export class JournalFile {
     this.#end = end
   }
 
-  /** Replaces the file by one with fewer lines and the same meaning, if the disk has room for it. */
+  /**
+   * Replaces the file with the given equivalent but shorter lines. It does nothing if the disk has
+   * no room.
+   */
   *compact(lines: Iterable<string>): Steps<void> {
     let written: readonly [OpenFile, End]
     try {
@@ -108,7 +120,10 @@ export class JournalFile {
     }
   }
 
-  /** Notes that the last write is durable too, so that damage to it is no longer taken for a tear. */
+  /**
+   * Records in a header that the last write is durable too, so that later damage to it is not
+   * mistaken for a torn write.
+   */
   *#seal(file: OpenFile): Steps<void> {
     if (Math.max(...this.#heads) === this.#end.bytes) return
     yield* this.#writeHead(file)
@@ -142,7 +157,7 @@ export class JournalFile {
     this.#file = file
     this.#end = end
     this.#heads = [end.bytes, end.bytes]
-    // Windows cannot replace an open file.
+    // Close the old file first, because Windows cannot replace an open file.
     if (former !== undefined) yield* call((done) => former.close(done))
     yield* call((done) => files.rename(`${name}.new`, name, done))
     yield* call((done) => files.syncFolder(done))
@@ -167,7 +182,7 @@ export class JournalFile {
   }
 }
 
-/** Returns the lines of the whole writes in the bytes of a file, without checking its heads. */
+/** Returns the lines of all complete writes in a file's bytes, without checking its headers. */
 export function linesIn(bytes: Uint8Array): readonly string[] {
   const writes: (readonly string[])[] = []
   const read: OpenFile['read'] = (at, count, done) =>
@@ -185,7 +200,7 @@ function readAt(file: Pick<OpenFile, 'read'>, position: number, bytes: number): 
   return call<Uint8Array>((done) => file.read(position, bytes, done))
 }
 
-/** Reads up to the first write that is not whole. */
+/** Reads the lines of complete writes, and stops at the first torn or damaged one. */
 function* readLines(
   file: Pick<OpenFile, 'read'>,
   onWrite: (lines: readonly string[]) => void,
@@ -194,7 +209,8 @@ function* readLines(
   let { bytes: position, checksum } = end
   let lines: string[] = []
   let rest: Buffer = Buffer.alloc(0)
-  // No line is longer than a value and its sign.
+  // Stop if an unfinished line exceeds the largest valid one, which is a value plus its prefix
+  // character.
   while (rest.length <= VALUE_BYTES_MAX + 1) {
     const piece = yield* readAt(file, position + rest.length, PIECE_BYTES)
     if (piece.length === 0) break

@@ -1,19 +1,25 @@
 /** The entries of a durable log in memory, and the lines that change them. */
 
-/** Starts a line with the JSON of a new last entry. */
+/** The prefix of a line that appends an entry. The entry's JSON follows. */
 export const APPEND = '+'
-/** Starts a line with the index after which all entries are removed. */
+/** The prefix of a line that removes all entries after an index. */
 export const TRUNCATE_AFTER = '>'
-/** Starts a line with the index before which all entries are removed. */
+/** The prefix of a line that removes all entries before an index. */
 export const DROP_BEFORE = '<'
 
-/** Keeps the line of each entry, so that nothing a reader does to a value can reach the disk. */
+/**
+ * The entries of a log. They are kept as text, so that a reader who mutates a value cannot change
+ * what is written to disk.
+ */
 export class LogEntries {
   firstIndex = 1
   /** The length of the lines of all entries, with their newlines. */
   textLength = 0
   #lines: string[] = []
-  /** The dropped entries at the start of `#lines`, which are removed many at a time. */
+  /**
+   * The number of dropped entries that are still at the start of `#lines`. They are removed in
+   * bulk.
+   */
   #dropped = 0
 
   get lastIndex(): number {
@@ -25,7 +31,7 @@ export class LogEntries {
     return this.#slice(from, to).map((line) => line.slice(APPEND.length))
   }
 
-  /** Returns the fewest lines that lead to these entries. */
+  /** Returns the shortest list of lines that recreates the current entries. */
   toLines(): readonly string[] {
     return [`${DROP_BEFORE}${this.firstIndex}`].concat(this.#slice(this.firstIndex, Infinity))
   }
@@ -50,7 +56,10 @@ export class LogEntries {
     this.#dropped = 0
   }
 
-  /** @returns the number of entries in the range */
+  /**
+   * Subtracts a range of entries from `textLength`.
+   * @returns the number of entries in the range
+   */
   #forget(from: number, to: number): number {
     const lines = this.#slice(from, to)
     for (const line of lines) this.textLength -= line.length + 1

@@ -1,19 +1,31 @@
-/** The text of a value in a durable state or log. */
+/** Converts the values of a durable state or log to and from JSON. */
 import { fromJson, jsonText } from '../codec/json-message.ts'
 import { messagePack } from '../codec/message-pack.ts'
 import { invalidArgument } from '../model/check-arguments.ts'
 import { NotEncodableError } from '../ports/codec.ts'
 
-/** Leaves room for the owner in a file that `readCheckedLine` reads whole. */
+/**
+ * The maximum size of a value as JSON. It leaves room for the file's other fields within the 1 MiB
+ * that `readCheckedLine` reads.
+ */
 export const VALUE_BYTES_MAX = 1_000_000
 
-/** JSON alone would turn a `Map` into `{}`, so the codec of messages judges the value first. */
+/**
+ * The message codec, used to validate a value before it is saved. JSON alone would silently turn a
+ * `Map` into `{}`.
+ */
 let codec: ReturnType<typeof messagePack> | undefined
 
-/** MessagePack takes nine bytes for a number such as 0.5, so it is never three times as long. */
+/**
+ * A value whose MessagePack form exceeds this size must also be too large as JSON. MessagePack is
+ * at most three times as long: nine bytes for a number such as 0.5.
+ */
 const PACKED_BYTES_MAX = 3 * VALUE_BYTES_MAX
 
-/** @throws ClusterError `INVALID_ARGUMENT` for a value that cannot be saved */
+/**
+ * Validates a value, and converts it to JSON.
+ * @throws ClusterError `INVALID_ARGUMENT` for a value that cannot be saved
+ */
 export function jsonOf(call: string, name: string, value: unknown): string {
   let packedBytes: number
   try {
@@ -24,7 +36,7 @@ export function jsonOf(call: string, name: string, value: unknown): string {
     const problem = error.message.replace(/^msg/, name).replace('cannot carry', 'cannot save')
     throw invalidArgument(call, [problem])
   }
-  // A huge value is refused unconverted, because its JSON could exhaust the heap.
+  // Reject a huge value without converting it, because its JSON could exhaust the heap.
   let size = `over ${VALUE_BYTES_MAX}`
   if (packedBytes <= PACKED_BYTES_MAX) {
     const json = jsonText(value)
@@ -36,7 +48,7 @@ export function jsonOf(call: string, name: string, value: unknown): string {
   throw invalidArgument(call, [`${name}: the value is ${size} bytes as JSON, but ${limit}`])
 }
 
-/** Returns a new copy of the value. */
+/** Parses saved JSON into a new copy of the value. */
 export function valueOf<T>(json: string): T {
   return fromJson(JSON.parse(json)) as T
 }

@@ -1,7 +1,10 @@
-/** What a log waits for: space on the disk, and free file descriptors. */
+/**
+ * Recognises the temporary shortages that a log waits out: a full disk, and a lack of file
+ * descriptors.
+ */
 import type { FilesError } from '../ports/files.ts'
 
-/** After this time the log tries again. */
+/** How long a log waits before it retries after a shortage. */
 export const RETRY_MS = 1_000
 
 /** Returns whether no file descriptor is free, in this process or in the system. */
@@ -14,7 +17,9 @@ export function lacksSpace({ code }: FilesError): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT'
 }
 
-/** Returns whether a call may succeed later, and has changed nothing until then. */
+/**
+ * Returns whether an error is a temporary shortage, so that the call can safely be retried later.
+ */
 export function isShortage(error: FilesError): boolean {
   return lacksSpace(error) || lacksDescriptor(error)
 }

@@ -1,12 +1,18 @@
-/** Takes, measures and gives back space on the disk. */
+/** Reserves, measures and frees disk space. */
 import type { Files, FilesError, OpenFile } from '../ports/files.ts'
 import { type Steps, call, runSteps } from './steps.ts'
 import { lacksSpace } from './shortage.ts'
 
-/** A file of zeros. Removing it makes room for the snapshot that frees a full disk. */
+/**
+ * The name of a file of zeros that reserves disk space. On a full disk it is removed, to make room
+ * for a snapshot that lets the log be compacted.
+ */
 export const RESERVE_FILE = 'reserve'
 
-/** What is synced at once: the writes of the log wait no longer than for this. */
+/**
+ * The chunk of zeros that is written per fsync. It is small, so that the log's own writes are not
+ * delayed for long.
+ */
 const ZEROS = new Uint8Array(1_048_576)
 
 /** Opens a file, and fills it with zeros up to a size. If they do not fit, it removes the file. */
@@ -27,7 +33,10 @@ export function* allocate(files: Files, name: string, bytes: number): Steps<Open
   }
 }
 
-/** @returns whether the file was there */
+/**
+ * Removes a file if it exists.
+ * @returns whether it existed
+ */
 export function* removeIfThere(files: Files, name: string): Steps<boolean> {
   try {
     yield* call((done) => files.remove(name, done))
@@ -38,7 +47,10 @@ export function* removeIfThere(files: Files, name: string): Steps<boolean> {
   }
 }
 
-/** Runs steps that can be repeated, and again while the disk is full and `makeRoom` helps. */
+/**
+ * Runs repeatable steps, and retries them after a disk-full error for as long as `makeRoom` frees
+ * space.
+ */
 export function* withRoom<Result>(
   steps: () => Steps<Result>,
   makeRoom: () => Steps<boolean>,
@@ -52,7 +64,7 @@ export function* withRoom<Result>(
   }
 }
 
-/** Returns what the disk has free; `Infinity` if that is unknown. */
+/** Returns the free space on the disk, or `Infinity` if it is unknown. */
 export function* freeBytes(files: Files): Steps<number> {
   if (files.freeBytes === undefined) return Infinity
   return yield* call<number>((done) => files.freeBytes?.(done))
@@ -68,7 +80,10 @@ export function* fileBytes(files: Files, name: string): Steps<number> {
   }
 }
 
-/** Returns the size of all files that can be opened. Some are renamed or removed meanwhile. */
+/**
+ * Returns the total size of the files in a folder. A file that cannot be opened counts as 0,
+ * because it may have just been renamed or removed.
+ */
 export function* folderBytes(files: Files): Steps<number> {
   let sum = 0
   for (const name of yield* call<readonly string[]>((done) => files.list(done))) {

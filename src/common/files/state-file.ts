@@ -27,12 +27,15 @@ export function* readState(place: FilePlace): Steps<string | undefined> {
     throw damagedFile(place, problem)
   }
   checkOwner(place, head)
-  // The former process may have died between its rename and its sync.
+  // Sync the folder, because the previous process may have died between its rename and its sync.
   yield* call((done) => files.syncFolder(done))
   return JSON.stringify(head['value'])
 }
 
-/** Returns the value in the bytes of a file, in its JSON form; undefined if the checksum is wrong. */
+/**
+ * Extracts the JSON form of the value from a state file's bytes. Returns undefined if the checksum
+ * is wrong.
+ */
 export function stateIn(bytes: Uint8Array): unknown {
   return JSON.parse(parseCheckedLine(bytes, crc32) ?? '{}').value
 }

@@ -1,4 +1,4 @@
-/** The folder of the durable states of a process, which share its lock. */
+/** A folder of durable states and logs. Those in one process share a single lock on the folder. */
 import { join, resolve } from 'node:path'
 import type { Files, FilesError } from '../ports/files.ts'
 import { FOLDERS_OF_NODE, standInFor } from '../ports/stand-ins.ts'
@@ -9,12 +9,15 @@ import { type Steps, call } from './steps.ts'
 const BY_PATH = new Map<string, StateFolder>()
 const BY_FILES = new WeakMap<Files, StateFolder>()
 
-/** All work waits in one queue, so a state that is opened again sees the last write of the former. */
+/**
+ * Runs all work on a folder's files in one queue, so that a reopened state sees the last write from
+ * before it was closed.
+ */
 export class StateFolder {
   readonly files: Files
   readonly queue = new StepsQueue()
   readonly #path: string
-  /** The files that are in use. The folder is locked while there is one. */
+  /** The names of the files that are in use. The folder stays locked while any file is in use. */
   readonly #reserved = new Set<string>()
 
   private constructor(files: Files, path: string) {
@@ -22,7 +25,10 @@ export class StateFolder {
     this.#path = path
   }
 
-  /** Returns the same object for the same folder. @param node the services of the node that asks */
+  /**
+   * Returns the single `StateFolder` instance for a folder.
+   * @param node the services of the calling node, which may have a simulated disk
+   */
   static of(disk: string | Files, node: object = {}): StateFolder {
     if (typeof disk !== 'string') {
       if (!BY_FILES.has(disk)) BY_FILES.set(disk, new StateFolder(disk, ''))

@@ -1,8 +1,10 @@
-/** Runs steps one after another. */
+/** A queue for file operations. */
 import { type Steps, runSteps } from './steps.ts'
 import type { FilesError } from '../ports/files.ts'
 
-/** Steps that wait for those before them. Once it is closed, nothing begins any more. */
+/**
+ * Runs `Steps` generators one at a time, in order. Once the queue is closed, no further ones start.
+ */
 export class StepsQueue {
   #waiting: (() => void)[] = []
   #isRunning = false
@@ -30,7 +32,7 @@ export class StepsQueue {
     this.#next()
   }
 
-  /** Drops what waits, and calls `done` when the present steps have ended. */
+  /** Discards the queued steps, and calls `done` when the running ones have ended. */
   close(done: () => void): void {
     this.#isClosed = true
     this.#waiting = []

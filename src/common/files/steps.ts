@@ -1,6 +1,6 @@
 /**
- * Calls of `Files` one after the other, written as a generator. A promise would run its steps in
- * microtasks, whose order a simulation does not control.
+ * Generator-based coroutines for sequences of `Files` calls. They replace `async` and `await`,
+ * whose microtasks a simulation cannot order.
  *
  *     function* sizeOf(files: Files, name: string): Steps<number> {
  *       const file = yield* call<OpenFile>((done) => files.open(name, false, done))
@@ -11,7 +11,10 @@ import type { FilesCallback, FilesError } from '../ports/files.ts'
 
 type Call = (done: FilesCallback<unknown>) => void
 
-/** Steps that wait for calls, and throw the `FilesError` of one that fails. */
+/**
+ * A generator that yields `Files` calls. If a call fails, its `FilesError` is thrown inside the
+ * generator.
+ */
 export type Steps<Result> = Generator<Call, Result, unknown>
 
 /** Performs one call, and returns its value. */
@@ -19,7 +22,10 @@ export function* call<Value = void>(start: (done: FilesCallback<Value>) => void)
   return (yield start as Call) as Value
 }
 
-/** Runs all steps, and calls `done` with the result, or `failed` with an error that they throw. */
+/**
+ * Drives a `Steps` generator to its end. Calls `done` with its result, or `failed` with the
+ * `FilesError` that it throws.
+ */
 export function runSteps<Result>(
   steps: Steps<Result>,
   done: (result: Result) => void,
@@ -40,7 +46,7 @@ export function runSteps<Result>(
   advance(undefined)
 }
 
-/** Returns whether a value is the error of a call, and not that of a bug. */
+/** Returns whether a thrown value is an error from a file call, as opposed to a bug. */
 function isFilesError(error: unknown): error is FilesError {
   return typeof error === 'object' && error !== null && 'code' in error && 'message' in error
 }

@@ -1,10 +1,11 @@
 /**
- * All that differs for durable data on Windows. On other systems, the calls go straight to Node.js.
+ * The Windows workarounds for durable storage. On other systems, the calls go straight to Node.js.
  *
  * - A virus scanner or an indexer may hold any file for a moment, and calls fail meanwhile.
  * - A socket cannot be in a folder, so the lock is a file that no other process can open.
- * - An open file cannot be replaced, so a reader that must go on gets a copy.
- * - A folder is synced through a handle that may write, and some file systems cannot sync one.
+ * - An open file cannot be replaced, so a long-running reader gets a copy.
+ * - A folder is synced through a writable handle, and some file systems cannot sync a folder at
+ *   all.
  */
 import { firstValueFrom, timer } from 'rxjs'
 import { dirname, join, toNamespacedPath } from 'node:path'
@@ -14,61 +15,83 @@ import { randomUUID } from 'node:crypto'
 import { systemEnvironment } from '../runtime/system.ts'
 
 export const IS_WINDOWS = process.platform === 'win32'
-/** How to open a folder for a sync. */
+/** The flags for opening a folder in order to sync it. */
 export const FOLDER_FLAGS = IS_WINDOWS ? 'r+' : 'r'
 
 /** libuv's `UV_FS_O_EXLOCK`, which Node.js passes on: nobody else can open the file. */
 const EXCLUSIVE = 0x1000_0000
 /** libuv's `UV_FS_O_TEMPORARY`: Windows deletes the file when it is closed or the process ends. */
 const TEMPORARY = 0x40
-/** Names that begin with a dot are not listed as files of the folder. */
+/** The name of the lock file. It begins with a dot, so that `Files.list` omits it. */
 const LOCK_FILE = '.lock'
 const COPY_PREFIX = '.copy-'
 
-/** What a call reports while another program holds its file. */
+/** The error codes of a call on a file that another program, such as a virus scanner, has open. */
 const HELD_CODES = new Set(['EBUSY', 'EPERM', 'EACCES'])
-/** What a folder reports that the user may not write to, or that is on a network drive. */
+/**
+ * The error codes from syncing a folder that the user may not write to, or that is on a network
+ * drive.
+ */
 const UNSYNCABLE_CODES = new Set(['EPERM', 'EISDIR', 'EINVAL', 'ENOTSUP'])
-/** PostgreSQL waits as long for a held file, and pauses as long between its attempts. */
+/**
+ * How long to retry a call on a file that another program has open, and the longest pause between
+ * attempts. Both values are PostgreSQL's.
+ */
 const HELD_MS_MAX = 10_000
 const PAUSE_MS_MAX = 100
-/** Windows closes the files of a killed process a moment after it has reported its end. */
+/**
+ * How long to wait for the lock file of a dead process. Windows closes a killed process's files
+ * shortly after reporting its exit.
+ */
 const EXIT_MS_MAX = 1_000
 
-/** `node:fs`. On Windows, its calls with a callback wait for a held file. */
+/**
+ * `node:fs`, except that on Windows its callback functions retry while another program has the file
+ * open.
+ */
 export const fs: typeof nodeFs = IS_WINDOWS
   ? waitingCalls(['open', 'rename', 'unlink', 'read', 'writev', 'ftruncate'])
   : nodeFs
 
-/** Runs a call of the file system. On Windows, repeats it while another program holds its file. */
+/** Runs a file system call. On Windows, retries it while another program has the file open. */
 export function whenReleased<T>(work: () => Promise<T>): Promise<T> {
   return IS_WINDOWS ? repeatWhileHeld(work) : work()
 }
 
-/** Returns whether an error only says that a folder cannot be synced. NTFS journals names anyway. */
+/**
+ * Returns whether an error only means that Windows cannot sync the folder. That is harmless,
+ * because NTFS journals directory entries anyway.
+ */
 export function isUnsyncable(error: unknown): boolean {
   return IS_WINDOWS && UNSYNCABLE_CODES.has(codeOf(error))
 }
 
-/** Creates a folder and those above it. Returns the first that was new, as a start of `folder`. */
+/**
+ * Creates a folder and any missing parents. Returns the path of the first folder created, as a
+ * prefix of `folder`.
+ */
 export async function makeFolders(folder: string, mode?: number): Promise<string | undefined> {
   const make = (): Promise<string | undefined> =>
     nodeFs.promises.mkdir(folder, { recursive: true, mode })
   if (!IS_WINDOWS) return make()
-  // Windows refuses to create the root of a drive, although it exists.
+  // Skip the root of a drive, for which `mkdir` fails on Windows even though it exists.
   if (folder === dirname(folder)) return undefined
   const first = await make().catch((error: Error) => {
-    // If the drive is missing, Node.js names only what precedes its letter.
+    // Put the full path into the message. For a missing drive, Node.js shows only the prefix before
+    // the drive letter.
     error.message = error.message.replace("'\\\\?'", () => `'${folder}'`)
     throw error
   })
   if (first === undefined) return undefined
-  // Node.js may put `\\?\` in front of the result.
+  // Cut the result out of `folder`, because Node.js may have prefixed it with `\\?\`.
   const restLength = toNamespacedPath(folder).length - toNamespacedPath(first).length
   return folder.slice(0, folder.length - restLength)
 }
 
-/** Reserves a folder, and returns what ends the reservation; undefined if it is in use. */
+/**
+ * Locks a folder on Windows. Returns the function that unlocks it, or undefined if the folder is in
+ * use.
+ */
 export async function holdLockFile(folder: string): Promise<(() => Promise<void>) | undefined> {
   const flags = nodeFs.constants.O_CREAT | EXCLUSIVE | TEMPORARY
   const descriptor = await repeatWhileHeld((waitedMs) =>
@@ -82,7 +105,10 @@ export async function holdLockFile(folder: string): Promise<(() => Promise<void>
   return () => promisify(nodeFs.close)(descriptor)
 }
 
-/** Returns whether a folder is reserved. Unlike its owner, a scanner lets others read the file. */
+/**
+ * Returns whether a folder is locked, by trying to read its lock file. The lock's owner prevents
+ * that, whereas a virus scanner does not.
+ */
 export async function isLockFileHeld(folder: string): Promise<boolean> {
   try {
     nodeFs.closeSync(await promisify(nodeFs.open)(join(folder, LOCK_FILE), 'r'))
@@ -92,7 +118,7 @@ export async function isLockFileHeld(folder: string): Promise<boolean> {
   }
 }
 
-/** Opens a copy of a file, which lasts as long as it is open. Returns its descriptor. */
+/** Opens a temporary copy of a file, which is deleted when it is closed. Returns its descriptor. */
 export async function openCopy(folder: string, name: string): Promise<number> {
   const copy = join(folder, `${COPY_PREFIX}${randomUUID()}`)
   try {
@@ -104,7 +130,10 @@ export async function openCopy(folder: string, name: string): Promise<number> {
   }
 }
 
-/** Removes the copies that a crash has left. One that stays only takes space until the next start. */
+/**
+ * Removes temporary copies that were left by a crash. Failures are ignored, because a leftover copy
+ * only takes space until the next start.
+ */
 async function removeCopies(folder: string): Promise<void> {
   for (const name of await nodeFs.promises.readdir(folder).catch(() => [])) {
     if (name.startsWith(COPY_PREFIX))
@@ -112,14 +141,18 @@ async function removeCopies(folder: string): Promise<void> {
   }
 }
 
-/** Each of these calls can be repeated: reads and writes name their position. */
+/**
+ * Returns `node:fs` with the named functions wrapped to retry on a held file. Retrying is safe,
+ * because reads and writes give an explicit position.
+ */
 function waitingCalls(names: readonly string[]): typeof nodeFs {
   const calls = Object.create(nodeFs)
   for (const name of names) {
     const value = (...args: unknown[]): void => {
       const done = args.pop() as (error: unknown, result?: unknown) => void
       const attempt = promisify((end: typeof done) => Reflect.get(nodeFs, name)(...args, end))
-      // An exception in `done` must not become the rejection of a promise.
+      // Call `done` through `nextTick`, so that an exception in it does not become a promise
+      // rejection.
       repeatWhileHeld(() => attempt()).then(
         (result) => process.nextTick(done, null, result),
         (error) => process.nextTick(done, error),
@@ -150,7 +183,8 @@ async function repeatWhileHeld<T>(work: (waitedMs: number) => Promise<T>): Promi
 
 function isHeld(error: unknown): boolean {
   const { syscall } = error as NodeJS.ErrnoException
-  // libuv has no name for the refusal to truncate a file that a program has mapped into memory.
+  // libuv reports `UNKNOWN` when Windows refuses to truncate a file that another program has
+  // memory-mapped.
   return HELD_CODES.has(codeOf(error)) || (syscall === 'ftruncate' && codeOf(error) === 'UNKNOWN')
 }
 

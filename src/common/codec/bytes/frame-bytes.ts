@@ -162,7 +162,10 @@ export class FrameReader {
     return Uint8Array.prototype.slice.call(this.#bytes, start, start + count)
   }
 
-  /** Skips `length` bytes. @returns the offset behind them */
+  /**
+   * Skips `length` bytes.
+   * @returns the new offset
+   */
   skip(length: number): number {
     this.#advance(length)
     return this.offset
