@@ -1,16 +1,24 @@
-/** The epochs of ended sessions: a later session with the same peer needs a larger one. */
+/**
+ * Remembers the epochs (session counters) of ended sessions, because a later session with the same
+ * peer needs a larger epoch.
+ */
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** Pids that follow from addresses never come back, and a node may run for years. */
+/**
+ * The most peers to remember. Pids derived from addresses never return, and a node may run for
+ * years.
+ */
 const PEERS_MAX = 4_096
 
-/** The last epoch with each peer that was removed lately, and one bound for all others. */
+/**
+ * The last epoch used with each recently removed peer, plus one upper bound for all evicted peers.
+ */
 export class EndedEpochs {
-  /** The oldest first. */
+  /** In insertion order, oldest first. */
   readonly #epochs = new Map<Pid, number>()
   #forgottenMax = 0
 
-  /** Returns an epoch that is larger than those of all ended sessions with a peer. */
+  /** Returns an epoch larger than any that was used with this peer. */
   next(to: Pid): number {
     return (this.#epochs.get(to) ?? this.#forgottenMax) + 1
   }

@@ -1,29 +1,38 @@
-/** The entries of an outbound session, and how they end: delivered, or dead. */
+/**
+ * The types for the entries of an outbound session, and for their results: delivered or
+ * dead-lettered.
+ */
 import type { DeadReason, Outcome } from '../../../common/model/dead-letter.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { EncodedEntry } from '../wire/entry.ts'
 
-/** A receiver with a smaller limit than this rejects what exceeds it; the sender does not know. */
+/**
+ * An entry stores its `values` count only from this number on. The sender cannot check smaller
+ * messages against `maxMessageValues`, so the receiver rejects them instead.
+ */
 export const COUNTED_VALUES_MIN = 1_024
 
 /**
- * One encoded envelope in a session: header and body as they are sent. The entries of a broadcast
- * share one memory.
+ * One encoded envelope in a session, with its header and body as sent. The entries of a broadcast
+ * share one buffer.
  */
 export interface Entry extends EncodedEntry {
-  /** An entry that is still queued then is dead with reason `expired`. */
+  /** When the entry becomes an `expired` dead letter, if it is still queued. */
   readonly expiresAtMs: number
-  /** Whether the envelope has a short `ttlMs` of its own, so that its expiry deserves no warning. */
+  /**
+   * Whether the envelope was sent with its own short `ttlMs`, so that its expiry is expected and
+   * causes no warning.
+   */
   readonly expectsExpiry?: boolean
-  /** The delivery that waits for the receipt, or undefined; opaque here. */
+  /** The `Delivery` that waits for this entry's receipt, if any. Opaque to the protocol. */
   readonly waiter: unknown
-  /** The keys and values of its message, where there are at least `COUNTED_VALUES_MIN`. */
+  /** The number of keys and values in the message. Usually omitted below `COUNTED_VALUES_MIN`. */
   readonly values?: number
-  /** Where it is set, no other incarnation of the receiver may get the entry. */
+  /** If set, only this incarnation of the receiver may get the entry. */
   readonly toIncarnation?: Incarnation
 }
 
-/** An entry that will not be delivered, or whose delivery is in doubt. */
+/** An entry that the sender has given up on. `outcome` says whether it may have arrived. */
 export interface DeadEntry {
   readonly entry: Entry
   readonly reason: DeadReason
@@ -31,7 +40,7 @@ export interface DeadEntry {
   readonly detail?: string
 }
 
-/** The entries of a session that one step has settled or given up. */
+/** The entries that one protocol step has finished, as delivered or dead. */
 export interface Settlement {
   /** The number of delivered entries. */
   readonly delivered: number
@@ -43,20 +52,22 @@ export interface Settlement {
 }
 
 /**
- * The entries of a session that were sent to an earlier incarnation of the receiver. Whether that
- * incarnation had delivered them cannot be known, whatever becomes of them later.
+ * The entries that were sent, but not acknowledged, before the receiver restarted. The earlier
+ * process may have delivered them, so any later failure has the outcome `unknown`.
  */
 export class InDoubt extends WeakSet<Entry> {
-  /** The processes that may have delivered them. */
+  /** The receiver's earlier processes that may have delivered these entries. */
   readonly incarnations = new Set<Incarnation>()
 }
 
-/** Returns the outcome of an entry that the present receiver has not delivered. */
+/**
+ * Returns a failed entry's outcome: `unknown` if the receiver may have delivered it before a
+ * restart.
+ */
 export function outcomeOf(inDoubt: InDoubt | undefined, entry: Entry): Outcome {
   return inDoubt?.has(entry) === true ? 'unknown' : 'not-delivered'
 }
 
-/** Creates a dead entry; `detail` is left out where it is undefined. */
 export function deadEntry(
   entry: Entry,
   reason: DeadReason,
@@ -66,7 +77,6 @@ export function deadEntry(
   return detail === undefined ? { entry, reason, outcome } : { entry, reason, outcome, detail }
 }
 
-/** A settlement in which nothing was delivered. */
 export const NOTHING_DELIVERED: Settlement = {
   delivered: 0,
   receipts: [],

@@ -1,4 +1,7 @@
-/** The receiver's end of a session: what has arrived and what is settled. */
+/**
+ * The receiver's end of a session: tracks which entries have arrived, and which are settled
+ * (delivered or rejected).
+ */
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type { EntryRange } from '../wire/entry.ts'
@@ -15,9 +18,9 @@ import {
 import { SequenceSet } from './sequence-set.ts'
 
 /**
- * A session at its receiver.
+ * The receiver's state for one sender's session.
  *
- * Between steps:
+ * Invariants between steps:
  *
  *     0 <= settled <= received
  *     bufferedBytes = Σ bytes of the batches that the inbox has not finished
@@ -29,65 +32,70 @@ import { SequenceSet } from './sequence-set.ts'
 export interface InboundSession {
   readonly pid: Pid
   readonly incarnation: Incarnation
-  /** The sender's epoch. */
+  /** The sender's epoch: a counter that increases with each new session that it opens. */
   readonly epoch: number
-  /** The receiver's epoch: a new one whenever this record is created. */
+  /** The receiver's own session counter, which gets a new value for each `InboundSession`. */
   readonly toEpoch: number
   /** The connection of the sender; undefined while it is disconnected. */
   connection: ConnectionId | undefined
-  /** The connection of the process that its sender has superseded, while both are there. */
+  /** The connection of an older process with the same pid, while both processes are connected. */
   formerConnection: ConnectionId | undefined
-  /** The older processes of the pid, oldest first. */
+  /** The earlier incarnations of this pid, oldest first. */
   predecessors: readonly Incarnation[]
-  /** The connections of other processes that have offered the pid once, and were asked again. */
+  /**
+   * The connections of other processes that have claimed this pid once. They must repeat the claim
+   * to take over.
+   */
   claimants: readonly ConnectionId[]
-  /** The public key that its sender has proven on the connection; undefined without keys. */
+  /** The public key that the sender authenticated with; undefined without keys. */
   provenKey: Uint8Array | undefined
   /** Every entry up to this sequence number is delivered or rejected. */
   settled: number
   /** Every entry up to this sequence number has arrived. */
   received: number
-  /** The bytes that unfinished batches hold of the window. */
+  /** The bytes of the flow control window that unfinished batches occupy. */
   bufferedBytes: number
-  /** The number of unfinished batches. */
+  /** The number of batches that the inbox has not finished processing. */
   bufferedBatches: number
-  /**
-   * The entries behind `settled` that were delivered before those in front of them. Undefined for
-   * none.
-   */
+  /** The entries after `settled` that were delivered out of order; undefined if there are none. */
   takenEarly: SequenceSet | undefined
-  /** The entries of `takenEarly` that the next report adds; undefined for none. */
+  /**
+   * The part of `takenEarly` that must still be reported to the sender; undefined if there is none.
+   */
   takenUnreported: SequenceSet | undefined
-  /** The bytes that all sessions of the pid hold, even replaced ones: the limit is per pid. */
+  /**
+   * The buffered bytes of all sessions of this pid, including replaced ones, because the limit
+   * applies per pid.
+   */
   readonly ofPid: PidBuffer
-  /** The rejections that the sender has not confirmed; repeated in every report. */
+  /** The rejections that the sender has not confirmed. Every ACK repeats them. */
   rejections: Rejection[]
   /** Whether the session is in `pendingAcks` of its receiver. */
   ackPending: boolean
   /**
-   * The position that DATA to the sender has acknowledged last, or `ACK_FRAME_ONLY`. The link to
-   * the sender writes it; everything else belongs to the receiver.
+   * The last sequence number acknowledged by piggybacking on DATA, or `ACK_FRAME_ONLY`. This is the
+   * only field that the outgoing link writes.
    */
   carried: number
-  /** The first missing entry, once an entry behind it has arrived; reported once as `gap`. */
+  /** The first missing sequence number, after a gap was detected. It is reported once, as `gap`. */
   missingFrom: number | undefined
-  /** Whether the last report has granted less than the window, for what the batches cost. */
+  /** Whether the last ACK reduced the credit because many batches were buffered. */
   isCreditReduced: boolean
 }
 
-/** The sum of the `bufferedBytes` of all sessions that a pid has opened. */
+/** The sum of `bufferedBytes` over all sessions of one pid. */
 export interface PidBuffer {
   bytes: number
 }
 
-/** The sessions from all peers of a node: its receiver, as links see it. */
+/** The view of a node's receiver state that its outgoing links use. */
 export interface InboundSessions {
   readonly sessions: ReadonlyMap<Pid, InboundSession>
-  /** When each connection brought its last frame. */
+  /** When each connection last received a frame. */
   readonly handshakes: ReadonlyMap<ConnectionId, { readonly heardMs: number }>
   /** Whether an acknowledgement is due in this task. */
   readonly ackNow: boolean
-  /** Whether an acknowledgement waits for DATA that could carry it. */
+  /** Whether a delayed acknowledgement is waiting to be piggybacked on DATA. */
   readonly hasUnhurriedAcks?: boolean
 }
 
@@ -98,20 +106,19 @@ export interface InboundBatch {
   readonly first: number
   /** The number of new entries. */
   readonly count: number
-  /** The number of entries in front of them that had arrived before. */
+  /** The number of duplicate entries to skip at the start of `entries`. */
   readonly skip: number
-  /** The bytes of the window that the batch holds until it is finished. */
+  /** The bytes of the flow control window that the batch occupies until it is finished. */
   readonly bytes: number
   readonly entries: EntryRange
 }
 
 /**
- * In the place of `carried`: DATA carries no acknowledgement, because the sender would ignore it
- * before WELCOME, or needs the whole report.
+ * The value of `carried` that disables piggybacked acknowledgements. It is used before the sender
+ * has seen WELCOME, when it would ignore them, and when it needs a full report.
  */
 const ACK_FRAME_ONLY = -1
 
-/** Creates the record of a sender from which nothing has arrived. */
 export function createInboundSession({
   pid,
   incarnation,
@@ -132,7 +139,7 @@ export function createInboundSession({
   | 'provenKey'
   | 'ofPid'
 >): InboundSession {
-  // Property by property: a spread of an unknown shape would store half of them out of line.
+  // Avoid object spread: V8 would store half of the fields outside the object.
   return {
     pid,
     incarnation,
@@ -158,50 +165,59 @@ export function createInboundSession({
   }
 }
 
-/** The most bytes of replies that may be unacknowledged beyond a full window. */
+/** The most bytes that replies may use beyond the normal window. */
 const REPLY_RESERVE_BYTES_MAX = 256 * 1024
 
 /**
- * Returns the window of a sender for replies: larger than that for other entries, so that nodes
- * that wait for each other's replies never wait for ever.
+ * Returns the flow control window for replies. It exceeds the normal window, so that nodes waiting
+ * for each other's replies cannot deadlock.
  */
 export function replyWindowBytes(windowBytes: number): number {
   return windowBytes + Math.min(windowBytes, REPLY_RESERVE_BYTES_MAX)
 }
 
-/** The limits that a receiver sets to each sender. */
+/** The limits that a receiver imposes on each sender. */
 export interface InboundLimits {
   readonly windowBytes: number
   readonly maxMessageBytes: number
 }
 
-/** Batches of a sender with more unconfirmed rejections than this are dropped. */
+/** A sender's batches are dropped while it has more unconfirmed rejections than this. */
 const UNKNOWN_REJECTIONS_MAX = 1_000
 
 /**
- * The approximate cost of a buffered batch besides its bytes; it bounds many small batches. Senders
- * do not count it: see `creditReduction`.
+ * The approximate memory overhead of a buffered batch, which limits floods of small batches.
+ * Senders do not count it: see `creditReduction`.
  */
 const BATCH_OVERHEAD_BYTES = 512
 
-/** Up to this many batches do not reduce the credit; as many may be on the way when it falls. */
+/**
+ * How many buffered batches are allowed before the credit is reduced. The same number may be in
+ * flight when that happens.
+ */
 const FREE_BATCHES = 64
 const FREE_OVERHEAD_BYTES = 2 * FREE_BATCHES * BATCH_OVERHEAD_BYTES
 
 /**
- * Returns by how much the credit of a sender is reduced, so that one within its credit never has
- * more than is accepted: by the cost of many batches.
+ * Returns how much to subtract from a sender's credit for the overhead of its buffered batches. A
+ * sender that respects its credit then never exceeds the receiver's limit.
  */
 export function creditReduction({ bufferedBatches }: InboundSession): number {
   return Math.max(0, bufferedBatches - FREE_BATCHES) * BATCH_OVERHEAD_BYTES
 }
 
-/** Returns whether the sender must confirm rejections before more of its batches are accepted. */
+/**
+ * Returns whether the sender has left too many rejections unconfirmed. Its batches are dropped
+ * until it confirms them.
+ */
 export function ignoresRejections({ rejections }: InboundSession): boolean {
   return rejections.length > UNKNOWN_REJECTIONS_MAX
 }
 
-/** Treats all entries that have arrived and are not settled as lost. */
+/**
+ * Forgets all entries that have arrived but were not processed, and marks a gap so that the sender
+ * resends them.
+ */
 export function discardUnsettled(session: InboundSession): void {
   session.received = session.settled
   release(session, session.bufferedBytes)
@@ -210,8 +226,9 @@ export function discardUnsettled(session: InboundSession): void {
 }
 
 /**
- * Returns the new entries of a batch, if any. Treats the batch as lost when the sender far exceeds
- * its credit or ignores rejections. An ACK is due in any case.
+ * Accepts a batch and returns its new entries, if any. Drops the batch after a gap, or if the
+ * sender far exceeds its credit or leaves too many rejections unconfirmed. The caller must always
+ * schedule an ACK.
  */
 export function acceptBatch(
   session: InboundSession,
@@ -221,7 +238,8 @@ export function acceptBatch(
   pruneRejections(session, batch.settled)
   const expected = session.received + 1
   const bufferedMax = replyWindowBytes(windowBytes) + maxMessageBytes + FREE_OVERHEAD_BYTES
-  // The limit is per pid, because a sender could evade it by opening a new session.
+  // Check the limit per pid, because a sender could evade a per-session limit by opening a new
+  // session.
   const exceedsCredit = session.ofPid.bytes > bufferedMax
   if (batch.first > expected || exceedsCredit || ignoresRejections(session)) {
     session.missingFrom = expected
@@ -240,7 +258,7 @@ export function acceptBatch(
   return { session, first: expected, count, skip, bytes, entries: batch }
 }
 
-/** Returns what a batch holds of the window, of which these entries are left. */
+/** Returns how many bytes of the window a batch occupies when only `ranges` are left of it. */
 export function bufferedBytes(ranges: readonly EntryRange[]): number {
   return ranges.reduce((sum, range) => sum + entryBytes(range), BATCH_OVERHEAD_BYTES)
 }
@@ -252,8 +270,8 @@ function entryBytes({ parts, offset, end, partIndex, separateParts }: EntryRange
 }
 
 /**
- * Settles the next `count` entries that were not taken early. Where `bytes` is not 0, a batch that
- * held them is finished.
+ * Advances `settled` by `count` entries, skipping any that were delivered out of order. A nonzero
+ * `bytes` means that their batch is finished, and frees its window space.
  */
 export function settleEntries(session: InboundSession, count: number, bytes: number): void {
   if (bytes > 0) session.bufferedBatches--
@@ -276,8 +294,7 @@ function settleAmongTaken(session: InboundSession, takenEarly: SequenceSet, coun
 }
 
 /**
- * Settles entries that the inbox has delivered before those in front of them, and releases `bytes`
- * of the window.
+ * Records entries that the inbox has delivered out of order, and frees `bytes` of the window.
  *
  * @param isFinished whether their batch has no other entries left
  */
@@ -296,7 +313,10 @@ export function settleEarly(
   settleAmongTaken(session, takenEarly, 0)
 }
 
-/** Passes entries that were taken early: the sender does not send them again after a loss. */
+/**
+ * Advances `received` past entries that were delivered out of order, because the sender does not
+ * resend them.
+ */
 function receiveTaken(session: InboundSession, takenEarly: SequenceSet): void {
   const { settled, received } = session
   const others = received - settled - takenEarly.countUpTo(received)
@@ -304,14 +324,14 @@ function receiveTaken(session: InboundSession, takenEarly: SequenceSet): void {
 }
 
 /**
- * Returns whether entries from `first` on may have been taken early: the sender has sent again what
- * was discarded, before it knew.
+ * Returns whether any entry from `first` on was already delivered out of order. The sender may
+ * resend such entries before the TAKEN frame reaches it.
  */
 export function mayRepeatTaken({ takenEarly }: InboundSession, first: number): boolean {
   return takenEarly !== undefined && takenEarly.countUpTo(first - 1) < takenEarly.size
 }
 
-/** Returns whether an entry that has arrived again was taken early. */
+/** Returns whether a resent entry was already processed, in or out of order. */
 export function wasTaken({ settled, takenEarly }: InboundSession, sequence: number): boolean {
   return sequence <= settled || takenEarly?.has(sequence) === true
 }
@@ -322,8 +342,8 @@ export function addRejections(session: InboundSession, rejections: readonly Reje
 }
 
 /**
- * Drops the rejections that the sender confirms: those up to `settled`. Neither reads nor copies
- * the others: a frame may have thousands of batches that confirm one or none.
+ * Removes the rejections up to `settled`, which the sender has confirmed. The rest are neither
+ * scanned nor copied, because this may run thousands of times per frame.
  */
 export function pruneRejections(session: InboundSession, settled: number): void {
   const { rejections } = session
@@ -332,12 +352,15 @@ export function pruneRejections(session: InboundSession, settled: number): void 
   if (confirmed > 0) rejections.splice(0, confirmed)
 }
 
-/** Makes the next acknowledgement an ACK frame, with the whole report. */
+/** Forces the next acknowledgement to be a full ACK frame, not a piggybacked one. */
 export function requireReport(session: InboundSession): void {
   session.carried = ACK_FRAME_ONLY
 }
 
-/** Adds the latest entries that were taken early to the next report: the last one may be lost. */
+/**
+ * Queues the latest out-of-order deliveries to be reported again, in case the last TAKEN frame was
+ * lost.
+ */
 export function repeatTaken(session: InboundSession): void {
   if (session.takenEarly === undefined) return
   session.takenUnreported ??= new SequenceSet()
@@ -345,21 +368,21 @@ export function repeatTaken(session: InboundSession): void {
 }
 
 /**
- * Lets DATA acknowledge the session again: the sender has sent entries, so WELCOME has reached it.
- * Not while a report is due.
+ * Re-enables piggybacked acknowledgements, unless a full ACK is pending. Called when DATA arrives,
+ * which proves that the sender has received WELCOME.
  */
 export function allowCarried(session: InboundSession): void {
   if (session.carried === ACK_FRAME_ONLY && !session.ackPending) session.carried = 0
 }
 
 /**
- * Returns what a batch to the sender of `session` acknowledges; undefined where there is nothing to
- * acknowledge, or an ACK frame must do it.
+ * Returns the acknowledgement to piggyback on outgoing DATA; undefined if there is nothing to
+ * acknowledge, or a full ACK frame is required.
  *
- * It is cumulative, so it may arrive before or after any ACK. Unconfirmed rejections keep it back:
- * their entries would count as delivered where it arrives first.
+ * It is cumulative, so it may arrive before or after any ACK. It is withheld while rejections are
+ * unconfirmed, or the sender could count rejected entries as delivered.
  *
- * @param isPrompt whether the batch will arrive as soon as an ACK frame, which is then left out
+ * @param isPrompt whether the DATA will arrive as fast as an ACK frame, which can then be skipped
  */
 export function carryAcknowledgement(
   session: InboundSession,
@@ -371,7 +394,7 @@ export function carryAcknowledgement(
   return { epoch, toEpoch, settled }
 }
 
-/** Returns whether DATA has carried all that an ACK frame would report. */
+/** Returns whether piggybacked acknowledgements have made an ACK frame unnecessary. */
 export function isCarried(session: InboundSession): boolean {
   const { carried, received, rejections, missingFrom, isCreditReduced } = session
   if (carried !== received || isCreditReduced) return false
@@ -382,7 +405,7 @@ export function isCarried(session: InboundSession): boolean {
  * Returns the report of a session, and clears `missingFrom`: a gap is reported once.
  *
  * @param credit the bytes that the sender may have unacknowledged beyond `settled`
- * @param replyCredit the same for replies
+ * @param replyCredit the corresponding limit for replies
  */
 export function sessionReport(
   session: InboundSession,

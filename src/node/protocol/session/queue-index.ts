@@ -1,36 +1,36 @@
 /**
- * Finds an item of a long queue, or those that have expired, without a scan. The index reads new items
- * only when it is asked, so a queue that keeps moving pays almost nothing for it.
+ * An index that finds a given item, or the expired items, in a long queue without a scan. New items
+ * are indexed lazily, so a queue that keeps moving pays almost nothing.
  *
- * An item's *offset* counts from the front of the queue. Its *position* stays while the front moves.
+ * An item's *offset* is relative to the front of the queue. Its *position* is absolute, and does
+ * not change when the front moves.
  */
 
-/** An item with the time at which it expires. */
 export interface Expiring {
   readonly expiresAtMs: number
 }
 
-/** What the index reads of its queue. */
+/** The view of the queue that the index needs. */
 export interface IndexedQueue {
-  /** The offset behind the last item. */
+  /** The offset just past the last item. */
   readonly queueEnd: number
   queuedAt(offset: number): Expiring | undefined
 }
 
-/** The positions and the expiry times of a queue's items. */
+/** Indexes a queue's items by identity and by expiry time. */
 export class QueueIndex {
   readonly #queue: IndexedQueue
   readonly #capacity: number
-  /** Weak, because it is not told which items have left. */
+  /** The position of each item. The map is weak, because items are never deleted from it. */
   readonly #positions = new WeakMap<Expiring, number>()
   /**
-   * A tournament tree: node `n` has the earlier time of the nodes `2n` and `2n + 1`. Its leaves are a
-   * ring of positions, and have `Infinity` where no item was read.
+   * A tournament tree of expiry times: node `n` holds the minimum of nodes `2n` and `2n + 1`. The
+   * leaves form a ring indexed by position, with `Infinity` in unused slots.
    */
   readonly #times: Float64Array
   /** The position of offset 0. */
   #front = 0
-  /** The positions up to which `#positions` and `#times` have read the queue. */
+  /** The positions up to which the queue has been indexed in `#positions` and `#times`. */
   #positionsEnd = 0
   #timesEnd = 0
 
@@ -40,7 +40,7 @@ export class QueueIndex {
     this.#times = new Float64Array(2 * this.#capacity).fill(Infinity)
   }
 
-  /** Whether the queue has become too long for the tree. The index must not be asked then. */
+  /** Whether the queue has outgrown the tree. If so, the index must not be queried. */
   get isOutgrown(): boolean {
     return this.#queue.queueEnd > this.#capacity
   }
@@ -54,7 +54,7 @@ export class QueueIndex {
     return this.#timeOf(1)
   }
 
-  /** Forgets an item. @returns a list with its offset, which is empty if it is not in the queue */
+  /** Removes an item from the index. @returns `[offset]`, or `[]` if the item is not queued */
   take(item: Expiring): number[] {
     let offset = (this.#positions.get(item) ?? -Infinity) - this.#front
     while (offset < 0 || this.#queue.queuedAt(offset) !== item) {
@@ -68,7 +68,7 @@ export class QueueIndex {
     return [offset]
   }
 
-  /** Forgets the items that have expired. @returns their offsets, ascending */
+  /** Removes the expired items from the index. @returns their offsets, ascending */
   takeExpired(nowMs: number): number[] {
     const offsets: number[] = []
     for (let timeMs = this.earliestMs; timeMs <= nowMs; timeMs = this.#timeOf(1)) {
@@ -81,7 +81,10 @@ export class QueueIndex {
     return offsets.sort((one, other) => one - other)
   }
 
-  /** Notes that the slot at an offset is gone, so that the offsets behind it are lower by one. */
+  /**
+   * Updates the index after the slot at `offset` was removed, which lowers all later offsets by
+   * one.
+   */
   closeUp(offset: number): void {
     if (offset === 0) return this.#setTime(this.#front++, Infinity)
     const position = this.#front + offset

@@ -1,6 +1,5 @@
 /**
- * A send buffer as in TCP: unacknowledged items, and behind them queued items, in one circular
- * array.
+ * A send buffer as in TCP: unacknowledged items, followed by queued items, in one circular array.
  *
  *     head
  *      ▼
@@ -10,45 +9,53 @@
  *      └ unacked
  *
  * Sending an item moves it across the gap. `retain`, `findQueued`, `removeSent`, `requeueSent`, the
- * drains and sending out of turn take linear time. Removing or expiring a queued item takes
- * logarithmic time on average, and every other operation constant time.
+ * `drain` methods and sending out of order take linear time. Removing or expiring a queued item
+ * takes logarithmic time on average, and every other operation constant time.
  */
 import { type Expiring, QueueIndex } from './queue-index.ts'
 
-/** Shared by all empty buffers: a large process has half a million of them. */
+/** Shared by all empty buffers to save memory: a large process has half a million buffers. */
 const NO_SLOTS: never[] = []
-/** A power of two, as every later size: slots are chosen with a bit mask. */
+/** The initial capacity. Capacities must be powers of two, because indices wrap with a bit mask. */
 const SLOTS_MIN = 4
 /** A buffer that has more slots than this releases them when it becomes empty. */
 const SLOTS_KEPT_MAX = 16_384
-/** A queue up to this length is scanned, which takes about as long as creating a `QueueIndex`. */
+/**
+ * The longest queue that is scanned instead of indexed. Such a scan takes about as long as creating
+ * a `QueueIndex`.
+ */
 const SCANNED_MAX = 64
 
-/** The indices from `from` up to `to`, not included. */
+/** A range of indices, from `from` (inclusive) to `to` (exclusive). */
 export interface IndexRange {
   readonly from: number
   readonly to: number
 }
 
-/** Unacknowledged items in front of queued items, each in order. */
+/** A circular buffer of unacknowledged items followed by queued items. */
 export class SendBuffer<T> {
   #slots: (T | undefined)[] = NO_SLOTS
   #head = 0
   #gap = 0
-  /** The number of holes. Only a queue with a `QueueIndex` has any, and never at its front. */
+  /**
+   * The number of empty slots within the queue. They occur only while `#index` is set, and never at
+   * the front.
+   */
   #holes = 0
-  /** Lasts from the first search of a long queue until its items are rearranged, or gone. */
+  /**
+   * Built at the first search of a long queue, and dropped when the queue is compacted or empty.
+   */
   #index: QueueIndex | undefined
   /** The number of items that are sent and not acknowledged. */
   unacked = 0
-  /** The number of items that are not sent. */
+  /** The number of items that are not sent yet. */
   queued = 0
 
   get length(): number {
     return this.unacked + this.queued
   }
 
-  /** The index behind the last queued item. Holes have indices, too. */
+  /** The index just past the last queued item, counting holes. */
   get queueEnd(): number {
     return this.queued + this.#holes
   }
@@ -64,7 +71,6 @@ export class SendBuffer<T> {
     return this.#slots[this.#slot(this.unacked + this.#gap + index)]
   }
 
-  /** Appends an item to the queued ones. */
   push(item: T): void {
     if (this.unacked + this.#gap + this.queueEnd === this.#slots.length) this.#grow()
     this.#slots[this.#slot(this.unacked + this.#gap + this.queueEnd)] = item
@@ -80,7 +86,7 @@ export class SendBuffer<T> {
     return this.queueEnd
   }
 
-  /** Makes a queued item the last unacked one. */
+  /** Moves the queued item at `index` to the end of the unacked items. */
   markSent(index = 0): void {
     if (index > 0) this.#promote(index)
     if (this.#gap > 0) this.#put(this.unacked, this.#remove(this.unacked + this.#gap))
@@ -99,7 +105,7 @@ export class SendBuffer<T> {
     return item
   }
 
-  /** Removes and returns the unacked items of ranges, which must be ascending and not overlap. */
+  /** Removes and returns the unacked items in `ranges`, which must be ascending and disjoint. */
   removeSent(ranges: readonly IndexRange[]): T[] {
     const removed: T[] = []
     let kept = ranges[0]?.from ?? this.unacked
@@ -126,7 +132,7 @@ export class SendBuffer<T> {
 
   /** Removes a queued item. @returns false if it is not queued */
   removeQueued(this: SendBuffer<T & Expiring>, item: T & Expiring): boolean {
-    // Requests time out oldest first, by the thousand.
+    // Fast path: requests time out oldest first, often by the thousand.
     if (this.queuedAt(0) === item) return this.dropOldestQueued() === item
     const indices = this.#indexIfLong()?.take(item)
     const removed = indices ? this.#leaveHoles(indices) : this.retain((other) => other !== item)
@@ -163,7 +169,7 @@ export class SendBuffer<T> {
     return dropped
   }
 
-  /** Makes the unacked items queued again, in front of the others. */
+  /** Moves the unacked items back to the front of the queue. */
   requeueSent(): void {
     if (this.#gap > 0 || this.#index !== undefined) this.#resize(this.#slots.length)
     this.queued += this.unacked
@@ -196,7 +202,7 @@ export class SendBuffer<T> {
     return items
   }
 
-  /** Adds the holes at the front to the gap. */
+  /** Advances the front of the queue past any holes. */
   #skipHoles(): void {
     while (this.#holes > 0 && this.queuedAt(0) === undefined) {
       this.#holes--
@@ -239,7 +245,7 @@ export class SendBuffer<T> {
   }
 
   #grow(): void {
-    // If at least half the slots are free, closing the gap and the holes is enough.
+    // If at least half the slots are free, compact the buffer instead of growing it.
     const { length } = this.#slots
     this.#resize(this.length * 2 <= length && length > 0 ? length : Math.max(SLOTS_MIN, length * 2))
   }

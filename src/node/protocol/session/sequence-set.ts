@@ -1,26 +1,30 @@
-/** A set of sequence numbers, as ranges: its memory does not grow with the length of a range. */
+/** A set of sequence numbers, stored as ranges so that long runs take constant memory. */
 import type { SequenceRange } from '../wire/frames.ts'
 
-/** Passed ranges are removed together, so that passing one takes constant time on average. */
+/**
+ * The fewest removed ranges to compact at once, so that a removal takes amortized constant time.
+ */
 const PASSED_MIN = 32
 
 interface CountedRange {
   readonly first: number
   last: number
-  /** The numbers in all ranges in front of it, and a constant of the set. */
+  /**
+   * A prefix sum: how many numbers the earlier ranges contain, plus an offset that is the same for
+   * all ranges.
+   */
   readonly before: number
 }
 
 /**
- * Sequence numbers in ascending ranges that neither overlap nor touch. Searches take logarithmic
- * time: a peer decides how many ranges there are.
+ * Sequence numbers in ascending ranges that neither overlap nor touch. Lookups use binary search,
+ * because a peer controls how many ranges there are.
  */
 export class SequenceSet {
   #ranges: CountedRange[] = []
-  /** The index of the first range; those in front of it are passed. */
+  /** The index of the first live range. Earlier ranges are removed, but not yet compacted. */
   #head = 0
 
-  /** How many numbers are in the set. */
   get size(): number {
     return this.#countBefore(this.#ranges.length)
   }
@@ -36,8 +40,8 @@ export class SequenceSet {
   }
 
   /**
-   * Adds ascending ranges, of which some numbers may be in the set: together in the time that the
-   * ranges behind the first of them take.
+   * Merges in ascending ranges, which may overlap the set. Only the existing ranges from the first
+   * added number on are rewritten.
    */
   add(added: readonly SequenceRange[]): void {
     const [start] = added
@@ -64,8 +68,8 @@ export class SequenceSet {
   }
 
   /**
-   * Returns the number behind `start` that is not in the set, and has `others` such numbers between
-   * them. The set must have none up to `start`.
+   * Returns the `others + 1`-th number after `start` that is not in the set. All numbers in the set
+   * must be greater than `start`.
    */
   nextOther(start: number, others: number): number {
     const end = start + others + 1
@@ -76,9 +80,9 @@ export class SequenceSet {
   }
 
   /**
-   * Removes the numbers up to `sequence`, and those that follow it without a gap.
+   * Removes all numbers up to `sequence`, and any that follow it consecutively.
    *
-   * @returns the last of them, or `sequence`
+   * @returns the last number removed, or `sequence` if that is larger
    */
   pass(sequence: number): number {
     let passed = sequence
@@ -94,7 +98,7 @@ export class SequenceSet {
     return passed
   }
 
-  /** Adds a range that begins behind the first number of the last one. */
+  /** Appends a range, or merges it into the last range. It must not start before that range. */
   #append({ first, last }: SequenceRange): void {
     const { length } = this.#ranges
     const end = length > this.#head ? this.#ranges[length - 1] : undefined
@@ -102,7 +106,9 @@ export class SequenceSet {
     else this.#ranges.push({ first, last, before: end === undefined ? 0 : countUpToEnd(end) })
   }
 
-  /** Returns the index of the first range that matches; all behind it must match, too. */
+  /**
+   * Finds the index of the first matching range by binary search. All later ranges must match too.
+   */
   #indexOf(matches: (range: CountedRange) => boolean): number {
     let low = this.#head
     let high = this.#ranges.length
@@ -114,7 +120,7 @@ export class SequenceSet {
     return low
   }
 
-  /** Returns how many numbers are in the ranges in front of an index. */
+  /** Returns how many numbers the ranges before `index` contain. */
   #countBefore(index: number): number {
     if (index <= this.#head) return 0
     const { before } = this.#ranges[this.#head] as CountedRange

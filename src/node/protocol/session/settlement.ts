@@ -1,6 +1,6 @@
 /**
- * Settles, requeues or fails the entries of an outbound session; `link/answers.ts` and
- * `link/timers.ts` decide which.
+ * Completes, requeues or fails the entries of an outbound session, as directed by `link/answers.ts`
+ * and `link/timers.ts`.
  */
 import { SEPARATE_PART_BYTES } from '../../../common/codec/bytes/parts.ts'
 import type { DeadReason } from '../../../common/model/dead-letter.ts'
@@ -13,7 +13,10 @@ import { InDoubt, NOTHING_DELIVERED, deadEntry, outcomeOf } from './entries.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { isReply, sizeOf } from '../wire/entry.ts'
 
-/** Applies a report of the receiver: removes the settled entries from the session. */
+/**
+ * Applies the receiver's acknowledgement: removes the delivered and rejected entries from the
+ * session, and returns them.
+ */
 export function applyReport(
   session: OutboundSession,
   report: Pick<SessionReport, 'settled' | 'received' | 'rejections'>,
@@ -54,7 +57,7 @@ function lastSent({ settled, buffer, takenEarly }: OutboundSession): number {
   return settled + buffer.unacked + (takenEarly?.size ?? 0)
 }
 
-/** @returns whether the next entries were taken early: they are settled now */
+/** Advances `settled` past entries that were delivered out of order. @returns whether it moved */
 function passTaken(session: OutboundSession, takenEarly: SequenceSet): boolean {
   const { settled } = session
   session.settled = takenEarly.pass(settled)
@@ -63,8 +66,8 @@ function passTaken(session: OutboundSession, takenEarly: SequenceSet): boolean {
 }
 
 /**
- * Settles entries that were delivered before those in front of them. They leave the session, and
- * what it counts, so that others may be sent in their place.
+ * Settles entries that the receiver delivered out of order. Removing them from the buffer frees
+ * window space for other entries.
  */
 export function settleTaken(
   session: OutboundSession,
@@ -83,7 +86,7 @@ export function settleTaken(
     passed = last
     const from = indexOf(session, first)
     const to = indexOf(session, last + 1)
-    // It was reported before.
+    // Skip a range that was already reported.
     if (from === to) continue
     sequences.push({ first, last })
     indices.push({ from, to })
@@ -103,7 +106,7 @@ export function settleTaken(
   return { delivered: entries.length, receipts, large, dead: EMPTY_LIST }
 }
 
-/** Returns how many entries of the buffer are in front of a sequence number. */
+/** Returns how many buffered entries precede `sequence`. */
 function indexOf({ settled, takenEarly }: OutboundSession, sequence: number): number {
   return sequence - settled - 1 - (takenEarly?.countUpTo(sequence - 1) ?? 0)
 }
@@ -113,7 +116,7 @@ function indexBySequence(rejections: readonly Rejection[]): Map<number, Rejectio
   return new Map(rejections.map((rejection) => [rejection.sequence, rejection]))
 }
 
-/** Rewinds (go-back-N): the first missing entry and all behind it will be written again. */
+/** Rewinds (go-back-N), so that the first missing entry and all later ones are sent again. */
 export function rewind(session: OutboundSession): void {
   const arrived = indexOf(session, session.received + 1)
   const written = Math.max(0, Math.min(arrived, session.buffer.unacked))
@@ -127,8 +130,8 @@ export function rewind(session: OutboundSession): void {
 }
 
 /**
- * Restarts numbering at 1, for a new receiver or, where it is undefined, with a new epoch. The
- * caller has removed or requeued the unacked entries.
+ * Restarts the sequence numbers at 1 for a new receiver. If `receiver` is undefined, also starts a
+ * new epoch. The caller must first remove or requeue the unacked entries.
  */
 export function resetSequence(
   session: OutboundSession,
@@ -142,7 +145,8 @@ export function resetSequence(
   session.writtenBytes = 0
   session.sentBeforePing = 0
   beginGeneration(session)
-  // Counted per peer: one that makes this node count must not reach the epochs of others.
+  // Each peer has its own epoch counter, so a peer that forces many resets cannot affect sessions
+  // with other peers.
   if (receiver === undefined) session.epoch++
 }
 
@@ -151,7 +155,7 @@ function beginGeneration(session: OutboundSession): void {
   session.rttSequence = 0
 }
 
-/** Queues the unacked entries again, in front of the others; they have not arrived. */
+/** Moves the unacked entries back to the front of the queue, to be sent as new. */
 export function requeue(session: OutboundSession): void {
   for (let index = 0; index < session.buffer.unacked; index++) {
     const entry = session.buffer.at(index) as Entry
@@ -163,7 +167,10 @@ export function requeue(session: OutboundSession): void {
   session.unackedBytes = 0
 }
 
-/** Queues the unacked entries again, and marks them as in doubt. */
+/**
+ * Requeues the unacked entries, and records that the previous receiver may already have delivered
+ * them.
+ */
 export function requeueInDoubt(session: OutboundSession): void {
   const inDoubt = (session.inDoubt ??= new InDoubt())
   const { receiver, buffer } = session
@@ -174,13 +181,16 @@ export function requeueInDoubt(session: OutboundSession): void {
   requeue(session)
 }
 
-/** Removes the unacked entries as dead with outcome `unknown`. */
+/** Fails the unacked entries with the outcome `unknown`. */
 export function failUnacked(session: OutboundSession, reason: DeadReason): DeadEntry[] {
   session.unackedBytes = 0
   return session.buffer.drainUnacked().map((entry) => deadEntry(entry, reason, 'unknown'))
 }
 
-/** Removes the unacked entries as dead: the receiver states that it will not deliver them. */
+/**
+ * Fails the unacked entries as `rejected`, after the receiver has reported that it will not deliver
+ * them.
+ */
 export function failRejected(session: OutboundSession, detail: string): DeadEntry[] {
   session.unackedBytes = 0
   const unacked = session.buffer.drainUnacked()
@@ -189,7 +199,7 @@ export function failRejected(session: OutboundSession, detail: string): DeadEntr
   )
 }
 
-/** Removes all entries as dead: the unacked ones with outcome `unknown`. */
+/** Ends the session and fails all its entries. Unacked entries get the outcome `unknown`. */
 export function failAll(session: OutboundSession, reason: DeadReason): DeadEntry[] {
   session.localNode.endedEpochs.add(session.to, session.epoch)
   const unacked = failUnacked(session, reason)

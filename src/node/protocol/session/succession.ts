@@ -1,18 +1,23 @@
 /**
- * Decides between processes that run the same pid. Incarnations are random, so the newer process is
- * the one that made its first contact later.
+ * Decides which of several processes with the same pid is the newest. Incarnation ids are random,
+ * so the order of first contact is used.
  */
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { InboundSession, InboundSessions } from './inbound-session.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 
-/** After this silence a process loses its claim: its host may be gone. */
+/**
+ * How long a process may be silent before an older one can reclaim its pid. Its host may be gone.
+ */
 export const CLAIM_MS = 9_000
-/** More incarnations than can answer late, or run at the same time. */
+/**
+ * The most earlier incarnations to remember per pid. This exceeds the number that could answer late
+ * or run concurrently.
+ */
 export const FORMER_INCARNATIONS_MAX = 8
 
-/** Returns for how long the sender of a session has sent nothing; Infinity without a connection. */
+/** Returns how long a session's sender has been silent; Infinity if it is disconnected. */
 export function silenceMsOf(
   { handshakes }: Pick<InboundSessions, 'handshakes'>,
   { connection }: InboundSession,
@@ -22,7 +27,7 @@ export function silenceMsOf(
   return nowMs - (heardMs ?? -Infinity)
 }
 
-/** Returns whether a newer process of the pid is connected. */
+/** Returns whether a newer process with this pid is connected and has sent a frame recently. */
 export function isSuperseded(
   senders: InboundSessions | undefined,
   pid: Pid,
@@ -34,7 +39,10 @@ export function isSuperseded(
   return silenceMsOf(senders, session, nowMs) < CLAIM_MS
 }
 
-/** Returns the processes that are older than one which replaces the sender of a session. */
+/**
+ * Returns the incarnations that are older than `incarnation`, for a session that replaces
+ * `replaced`.
+ */
 export function predecessorsOf(
   incarnation: Incarnation,
   replaced: InboundSession | undefined,
@@ -45,7 +53,10 @@ export function predecessorsOf(
   return rank < 0 ? all.slice(-FORMER_INCARNATIONS_MAX) : all.slice(0, rank)
 }
 
-/** Adds an older process that this node has called, but that may never have called back. */
+/**
+ * Records an older incarnation that this node has connected to, but that may never have connected
+ * back.
+ */
 export function addPredecessor(session: InboundSession, incarnation: Incarnation): void {
   const { predecessors } = session
   if (incarnation === session.incarnation || predecessors.includes(incarnation)) return
