@@ -10,7 +10,10 @@ const DEFAULT_IDENTITY = 'urn:rx-cluster:{cluster}:{pid}'
 const NUMBER = /\{pid\}|\{ordinal\}/
 const NAMES_LISTED_MAX = 4
 
-/** Returns the pids that the names stand for, or why the application's function has failed. */
+/**
+ * Maps a certificate's names to pids. Returns an error text instead if the application's `identity`
+ * function fails.
+ */
 export type Identify = (names: readonly string[]) => readonly Pid[] | string
 
 /** Returns whether a text has exactly one `{pid}` or `{ordinal}`. */
@@ -23,18 +26,19 @@ export function withPid(pattern: string, pid: Pid): string {
   return pattern.replaceAll('{pid}', String(pid)).replaceAll('{ordinal}', String(pid - 1))
 }
 
-/** Returns the name that a pattern gives a node. */
+/** Returns the certificate name that an identity pattern expects for a node. */
 export function nameOfNode(cluster: string, pid: Pid, pattern = DEFAULT_IDENTITY): string {
   return withPid(withCluster(pattern, cluster), pid)
 }
 
-/** Creates the mapping that the setting `identity` describes. */
+/** Creates the function that maps certificate names to pids, from the `tls.identity` setting. */
 export function identifier(cluster: string, identity: TlsOptions['identity']): Identify {
   const pidOf = ruleOf(cluster, identity ?? DEFAULT_IDENTITY)
   return (names) => {
     try {
       const pids = names.map((name) => pidOf(name)).filter((pid) => pid !== undefined)
-      // The rejection of an async function would end the process.
+      // If the user's function is async by mistake, catch its rejection, which would crash the
+      // process.
       for (const pid of pids) if (isPromise(pid)) pid.catch(() => undefined)
       if (pids.every(isPid)) return [...new Set(pids)]
       const found = describeValue(pids.find((pid) => !isPid(pid)))
@@ -52,12 +56,12 @@ export function namesOf(subjectAltName = ''): readonly string[] {
     if (text === undefined) return []
     const name = text.startsWith('"') ? (JSON.parse(text) as string) : text
     if (kind === 'URI') return [name]
-    // A CA that restricts URIs must not be bypassed by a DNS name that looks like one.
+    // Ignore a DNS name that looks like a URI, because it could bypass a CA's constraints on URIs.
     return name.includes(':') ? [] : [name.toLowerCase()]
   })
 }
 
-/** Lists names in a message. */
+/** Formats a certificate's names for an error message. */
 export function describeNames(names: readonly string[]): string {
   if (names.length === 0) return 'a subject without a URI or DNS name'
   const more = names.length > NAMES_LISTED_MAX ? ' and more' : ''

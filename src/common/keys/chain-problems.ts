@@ -1,18 +1,27 @@
-/** Finds the certificate for which OpenSSL has refused a chain. It explains, and decides nothing. */
+/**
+ * Finds out why OpenSSL refused a certificate chain. It only produces error messages: OpenSSL alone
+ * decides what is trusted.
+ */
 import type { X509Certificate } from 'node:crypto'
 import { describeText } from '../base/describe-value.ts'
 
 const SERVER_AND_CLIENT_AUTH = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
-/** The DER of the OID 2.5.29.30, which `X509Certificate` does not decode. */
+/**
+ * The DER encoding of the name constraints OID (2.5.29.30), an extension that `X509Certificate`
+ * does not decode.
+ */
 const NAME_CONSTRAINTS = Buffer.from([0x06, 0x03, 0x55, 0x1d, 0x1e])
 const NAME_SHOWN_MAX = 100
-/** Bounds the search among CAs that sign each other. */
+/** The most chains to try, which bounds the search if CAs cross-sign each other. */
 const CHAINS_MAX = 64
 
-/** A certificate, and then the CAs above it. */
+/** A leaf certificate, followed by its issuing CAs in order. */
 export type Chain = readonly [X509Certificate, ...X509Certificate[]]
 
-/** Returns the chain that is most likely the intended one: trusted, valid now, and for longest. */
+/**
+ * Returns the chain that was most likely intended. It prefers a trusted chain, then one that is
+ * valid now, and then the latest expiry.
+ */
 export function bestChain(
   leaf: X509Certificate,
   intermediates: readonly X509Certificate[],
@@ -42,7 +51,7 @@ export function topOf(chain: Chain): X509Certificate {
   return chain.at(-1) ?? chain[0]
 }
 
-/** Returns whether a certificate signs itself. */
+/** Returns whether a certificate is self-signed. */
 export function isRoot(certificate: X509Certificate): boolean {
   return isIssuer(certificate, certificate)
 }
@@ -52,12 +61,12 @@ export function isIssuer(ca: X509Certificate, certificate: X509Certificate): boo
   return certificate.issuer === ca.subject && certificate.verify(ca.publicKey)
 }
 
-/** Returns when the first CA of a chain expires; without a CA, when its certificate does. */
+/** Returns the earliest expiry time of a chain's CAs, or the leaf's if the chain has no CA. */
 export function caExpiryOf([leaf, ...cas]: Chain): number {
   return Math.min(...(cas.length > 0 ? cas : [leaf]).map(({ validTo }) => Date.parse(validTo)))
 }
 
-/** Returns a subject or an issuer for a message. A peer may have chosen it. */
+/** Quotes a subject or issuer safely for an error message, because a peer may have chosen it. */
 export function quoteName(name: string | undefined): string {
   return describeText(name?.replaceAll('\n', ', ') ?? '', NAME_SHOWN_MAX)
 }
@@ -77,9 +86,10 @@ export function usageProblem({ keyUsage }: X509Certificate): string | undefined 
 }
 
 /**
- * Returns the first CA of a chain that has a problem, and the problem.
+ * Finds the first CA in a chain that has a problem, and describes that problem.
  *
- * @param code that of OpenSSL's error. Node.js has none for a name constraint.
+ * @param code the code of OpenSSL's error. Node.js reports a violated name constraint as
+ *   `UNSPECIFIED`.
  */
 export function caProblem(
   [, ...cas]: Chain,

@@ -1,21 +1,24 @@
-/** The secret of a whole cluster, from which the pair of every pid is derived. */
+/** The cluster secret, from which the key pair of every pid is derived. */
 import { createHash, hkdfSync, randomBytes } from 'node:crypto'
 import type { KeyPair } from '../ports/keys.ts'
 import { KEY_BYTES, clamp, keyPairOf } from './x25519.ts'
 import type { Pid } from '../model/pid.ts'
 import { remember } from '../base/remember.ts'
 
-/** Every secret begins with it, so that no other text is taken for one. */
+/** The prefix of every cluster secret, so that no other text is mistaken for one. */
 const PREFIX = 'rxcs1_'
 const SECRET_TEXT = /^rxcs1_([\w-]{43})$/
 const CLUSTERS_MAX = 16
-/** More than the members of a cluster. A member can name any pid. */
+/**
+ * The most derived key pairs to cache. It exceeds any cluster's size, but a limit is needed because
+ * a member can claim any pid.
+ */
 const PAIRS_MAX = 4_096
 
-/** The secret in use, and those that are only accepted. */
+/** The secret that a node uses, followed by any that it only accepts during a rotation. */
 export type ClusterSecrets = readonly [Uint8Array, ...Uint8Array[]]
 
-/** What messages say where they expect the secret of a cluster. */
+/** The description of a valid cluster secret that follows "expected" in error messages. */
 export const EXPECTED_CLUSTER_SECRET =
   '"rxcs1_" followed by 43 base64url characters, as written by rx-cluster keygen --shared'
 
@@ -24,15 +27,15 @@ export function generateClusterSecret(): string {
   return `${PREFIX}${randomBytes(KEY_BYTES).toString('base64url')}`
 }
 
-/** Returns the 32 bytes of a secret; undefined where the text is none. */
+/** Parses a cluster secret into its 32 bytes. Returns undefined if the text is invalid. */
 export function parseClusterSecret(text: string): Uint8Array | undefined {
   const [, encoded = ''] = SECRET_TEXT.exec(text) ?? []
   const bytes = Buffer.from(encoded, 'base64url')
-  // The last of the 43 characters has two bits to spare: only one spelling is accepted.
+  // Accept only the canonical encoding, because the last of the 43 characters has two unused bits.
   return encoded !== '' && bytes.toString('base64url') === encoded ? bytes : undefined
 }
 
-/** A rotation needs two. */
+/** The most cluster secrets that a node may have: the old and the new one during a rotation. */
 export const SECRETS_MAX = 2
 
 /** Splits a list of secrets at white space and commas. */
@@ -41,8 +44,8 @@ export function splitSecrets(text: string): readonly string[] {
 }
 
 /**
- * Returns the secret that a node uses, and then the one that it only accepts, if any. Undefined
- * unless the text has one secret, or two different ones.
+ * Parses one secret, or two different ones: the secret that a node uses, and one that it only
+ * accepts. Returns undefined for anything else.
  */
 export function parseClusterSecrets(text: string): ClusterSecrets | undefined {
   const parts = splitSecrets(text)
@@ -51,24 +54,27 @@ export function parseClusterSecrets(text: string): ClusterSecrets | undefined {
   return isValid && parts.length <= SECRETS_MAX ? [used, ...accepted] : undefined
 }
 
-/** Returns eight hexadecimal digits that tell secrets apart, and may be published. */
+/** Returns a fingerprint of eight hex digits, which identifies a secret and is safe to publish. */
 export function fingerprintOfSecret(secret: Uint8Array): string {
   return Buffer.from(hkdfSync('sha256', secret, '', 'rx-cluster/1/fingerprint', 4)).toString('hex')
 }
 
-/** In the place of a pid: the pair that all nodes of the cluster have besides their own. */
+/** Used instead of a pid to derive the key pair that all nodes share, in addition to their own. */
 export const ANY_PID = 'any'
 
-/** Derives the pair of a pid, or that of all nodes. */
+/** Derives the key pair of a pid or, for `ANY_PID`, the pair that all nodes share. */
 export interface PairOf {
   (pid: Pid | typeof ANY_PID): KeyPair
-  /** Removes the pair of a pid from the cache. @returns the pair, if it was there */
+  /**
+   * Removes a pid's key pair from the cache.
+   * @returns the pair, if it was cached
+   */
   forget(pid: Pid): KeyPair | undefined
 }
 
 /**
- * Returns a function that derives the pair of a pid from the secret of its cluster, once per pid:
- * HKDF-SHA256 (RFC 5869) without salt, `info` = `rx-cluster/1 <cluster> <pid>`.
+ * Returns a function that derives and caches the key pair of each pid. It applies HKDF-SHA256 (RFC
+ * 5869) to the cluster secret, with no salt, and with `rx-cluster/1 <cluster> <pid>` as `info`.
  */
 export function derivation(secret: Uint8Array, cluster: string): PairOf {
   const id = createHash('sha256').update(secret).update(cluster).digest('hex')
@@ -94,5 +100,8 @@ export function derivation(secret: Uint8Array, cluster: string): PairOf {
   return pairOf
 }
 
-/** All nodes of one cluster in a process share the pairs: 700 nodes would derive 490,000. */
+/**
+ * A process-wide cache of each cluster's derivation. Without it, 700 nodes in one process would
+ * derive 490,000 key pairs.
+ */
 const derivations = new Map<string, PairOf>()

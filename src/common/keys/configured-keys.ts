@@ -9,7 +9,7 @@ import { publicKeysOf } from './peer-keys.ts'
 const NO_KEYS: readonly Uint8Array[] = Object.freeze([])
 
 /**
- * Returns the keys of a node with a pair of its own, and of peers whose public keys are listed.
+ * Creates a key ring from a node's own key pair, and the configured public keys of its peers.
  *
  * @param self the node, with its listed public keys
  */

@@ -1,4 +1,4 @@
-/** The keys of a node whose cluster has one secret. */
+/** The key ring of a node whose keys are derived from a cluster secret. */
 import type { KeyPair } from '../ports/keys.ts'
 import type { KeyRing } from './key-ring.ts'
 import { OwnPair } from './own-pair.ts'
@@ -6,7 +6,7 @@ import { ANY_PID, type PairOf } from './cluster-secret.ts'
 import type { Pid } from '../model/pid.ts'
 
 /**
- * Returns the keys of a node whose cluster has one secret.
+ * Creates a key ring in which all keys are derived from the cluster secret.
  *
  * @param accepted the derivations of other secrets, while the secret is rotated
  */
@@ -38,11 +38,11 @@ class DerivedKeys extends OwnPair implements KeyRing {
   }
 
   setPeers(): void {
-    // The keys of a pid never change.
+    // Nothing to update: derived keys depend only on the pid.
   }
 
   setPeer(): void {
-    // The keys of a pid never change.
+    // Nothing to update: derived keys depend only on the pid.
   }
 
   removePeer(pid: Pid): void {

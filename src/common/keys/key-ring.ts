@@ -3,7 +3,7 @@ import type { Peer, Peers } from '../model/peer.ts'
 import type { NodeKeys } from '../ports/keys.ts'
 import type { Pid } from '../model/pid.ts'
 
-/** The keys of one node, which follow its peers. */
+/** A node's keys, with methods to keep the peers' public keys up to date. */
 export interface KeyRing extends NodeKeys {
   /** Replaces the keys of all peers. */
   setPeers(peers: Peers): void

@@ -1,4 +1,4 @@
-/** Keys as text: 40 characters of Z85, as ZeroMQ has them. */
+/** Parses and formats keys as 40 characters of Z85, the format that ZeroMQ uses. */
 import { decodeZ85, encodeZ85 } from '../base/z85.ts'
 import { KEY_BYTES, isPublicKey } from './x25519.ts'
 import { createHash } from 'node:crypto'
@@ -6,23 +6,24 @@ import { createHash } from 'node:crypto'
 /** The length of a key as text. */
 export const KEY_CHARACTERS = 40
 
-/** What messages say where they expect a public key. */
+/** The description of a valid public key that follows "expected" in error messages. */
 export const EXPECTED_PUBLIC_KEY = `a public key (${KEY_CHARACTERS} characters of Z85)`
 
 const FINGERPRINT_GROUPS = 5
 
-/** Returns the 32 bytes of a key; undefined where the text is none. */
+/** Parses a Z85 key into its 32 bytes. Returns undefined if the text is invalid. */
 export function parseKey(text: string): Uint8Array | undefined {
   return text.length === KEY_CHARACTERS ? decodeZ85(text) : undefined
 }
 
-/** More than the members of a cluster. */
+/** The most parsed public keys to cache, which is more than a cluster has members. */
 const PARSED_KEYS_MAX = 4_096
 const parsedKeys = new Map<string, Uint8Array>()
 
 /**
- * Returns the 32 bytes of a public key, which must not be changed; undefined where the text is
- * none. It remembers them: all nodes of a process have the same peers, and a check takes 50 µs.
+ * Parses and validates a public key. Returns its 32 bytes, which must not be modified, or undefined
+ * if it is invalid. Results are cached, because all nodes of a process have the same peers, and
+ * validation takes 50 µs.
  */
 export function parsePublicKey(text: string): Uint8Array | undefined {
   const known = parsedKeys.get(text)
@@ -41,8 +42,8 @@ export function formatKey(key: Uint8Array): string {
 }
 
 /**
- * Returns a text by which people compare public keys: the first 80 bits of SHA-256, as
- * `3f2a:99c1:5b77:0e12:d4a8`.
+ * Returns a fingerprint for people to compare public keys by: the first 80 bits of the key's
+ * SHA-256, as in `3f2a:99c1:5b77:0e12:d4a8`.
  */
 export function fingerprint(publicKey: Uint8Array): string {
   const digits = createHash('sha256').update(publicKey).digest('hex')

@@ -1,12 +1,12 @@
-/** What a node computes with its own key pair: shared secrets, and authentication codes. */
+/** The cryptographic operations that use a node's own key pair: shared secrets and MACs. */
 import { type KeyObject, createHmac } from 'node:crypto'
 import { privateKeyObject, x25519 } from './x25519.ts'
 import type { KeyPair } from '../ports/keys.ts'
 
-/** Keys that are asked for and not of a peer must not fill the memory. */
+/** The most shared secrets to cache, so that the keys of non-peers cannot fill the memory. */
 const SHARED_SECRETS_MAX = 4_096
 
-/** The pair of a node. A node that is printed by mistake does not show it. */
+/** Holds a node's key pair in private fields, so that logging the node does not reveal it. */
 export abstract class OwnPair {
   readonly #pair: KeyPair
   readonly #privateKey: KeyObject

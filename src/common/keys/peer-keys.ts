@@ -1,20 +1,23 @@
-/** The public keys of a peer, which are one text or a list of them. */
+/** Validates and parses a peer's `publicKey`, which is one string or a list of strings. */
 import type { Peer } from '../model/peer.ts'
 import { describeValue } from '../base/describe-value.ts'
 import { EXPECTED_PUBLIC_KEY, KEY_CHARACTERS, parsePublicKey } from './key-text.ts'
 
-/** A rotation needs two. */
+/** The most public keys that one peer may have. A key rotation needs two. */
 const KEYS_MAX = 8
 const EXPECTED_KEYS = `${EXPECTED_PUBLIC_KEY}, or a list of 1 to ${KEYS_MAX} keys`
 
-/** A problem of `publicKey`, or of an item of it. */
+/** A validation error in `publicKey`, or in its item at `index`. */
 export interface PublicKeyProblem {
   readonly index?: number | undefined
-  /** `expected …, got …`, without the text: it may be a secret key by mistake. */
+  /** The error text. It never quotes the value, which may be a secret key passed by mistake. */
   readonly problem: string
 }
 
-/** Returns every problem of the `publicKey` of a peer, from a file or from the application. */
+/**
+ * Validates a peer's `publicKey`, whether it comes from a file or from the application. Returns all
+ * problems.
+ */
 export function publicKeyProblems(publicKey: unknown): readonly PublicKeyProblem[] {
   if (typeof publicKey === 'string') return problemsOf(publicKey)
   if (!Array.isArray(publicKey) || publicKey.length === 0 || publicKey.length > KEYS_MAX) {
@@ -43,15 +46,19 @@ function describeNoKey(text: unknown): string {
     : `a string of length ${text.length}`
 }
 
-/** All nodes of a process share the peers of their config. */
+/**
+ * Caches the parsed keys of each frozen `Peer`, because all nodes of a process share those objects.
+ */
 const cache = new WeakMap<Pick<Peer, 'publicKey'>, readonly Uint8Array[]>()
 
-/** Returns the texts of the public keys of a peer; none if it has no key. */
+/** Returns a peer's public keys as a list of strings, which is empty if it has no key. */
 export function publicKeyTexts({ publicKey = [] }: Pick<Peer, 'publicKey'>): readonly string[] {
   return typeof publicKey === 'string' ? [publicKey] : publicKey
 }
 
-/** Returns the public keys of a peer, which were checked before; none if it has no key. */
+/**
+ * Parses a peer's public keys, which must already be validated. The list is empty if it has no key.
+ */
 export function publicKeysOf(peer: Pick<Peer, 'publicKey'>): readonly Uint8Array[] {
   const cached = cache.get(peer)
   if (cached !== undefined) return cached

@@ -1,4 +1,4 @@
-/** The TLS pre-shared keys that follow from the secret of a cluster. */
+/** Derives TLS pre-shared keys (PSKs) from the cluster secret. */
 import { hkdfSync } from 'node:crypto'
 import { type Pid, isPid } from '../model/pid.ts'
 import { ANY_PID } from './cluster-secret.ts'
@@ -6,20 +6,32 @@ import { ANY_PID } from './cluster-secret.ts'
 const KEY_BYTES = 32
 const IDENTITY = /^rx-cluster\/1\/psk (0|[1-9]\d*) (0|[1-9]\d*|any)$/
 
-/** The two ends that a key is for. `to` is undefined for a seed, which may be any node. */
+/**
+ * The caller and the listener that a key is for. `to` is undefined when dialling a seed, whose pid
+ * is unknown.
+ */
 export interface Direction {
   readonly from: Pid
   readonly to: Pid | undefined
 }
 
-/** Returns the key of one direction. A function, so that printing a config shows no secret. */
+/**
+ * Returns the pre-shared key for one direction. It is a function, so that logging a config reveals
+ * no secret.
+ */
 export interface PreSharedKeyOf {
   (direction: Direction): Uint8Array
-  /** The keys from another secret, with which a node also calls while the secret is rotated. */
+  /**
+   * The keys derived from the other accepted secret, which a node also dials with during a
+   * rotation.
+   */
   readonly accepted?: readonly PreSharedKeyOf[]
 }
 
-/** A key per direction keeps a handshake from being reflected or rerouted (RFC 9257, section 4.1). */
+/**
+ * Derives a separate key for each direction, so that a handshake cannot be reflected or rerouted
+ * (RFC 9257, section 4.1).
+ */
 export function preSharedKeys(secret: Uint8Array, cluster: string): PreSharedKeyOf {
   return (direction) =>
     new Uint8Array(hkdfSync('sha256', secret, '', `${identityOf(direction)} ${cluster}`, KEY_BYTES))

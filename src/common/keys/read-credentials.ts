@@ -13,24 +13,26 @@ import { type Pems, trialHandshake } from './trial-handshake.ts'
 const FILE_BYTES_MAX = 2 ** 20
 const PEM_BLOCK = /-{5}BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-{5}[^-]+-{5}END \1-{5}/g
 
-/** The files of one node, and how certificates name pids. */
+/** The TLS files of one node, and the mapping from certificate names to pids. */
 export interface CredentialSource {
   readonly pid: Pid
   readonly caFile: string
   readonly certFile: string
   readonly keyFile: string
   readonly identify: Identify
-  /** The name that the node's certificate needs, where a pattern gives one. */
+  /** The name that the node's certificate must have, if `tls.identity` is a pattern. */
   readonly expectedName?: string | undefined
 }
 
-/** Checked PEM texts, and when they expire. */
+/** Validated PEM texts, with their expiry times. */
 export type Credentials = Pems & Omit<CertificateStats, 'reloadError'>
 
 /**
- * Reads the files. OpenSSL decides about the chain, and the checks here only explain a refusal.
+ * Reads and validates a node's TLS files. OpenSSL decides whether the chain is valid, and the
+ * checks here only explain why it is not.
  *
- * @param known is returned if the files still hold it, and it has not expired
+ * @param known the credentials in use, which are returned if the files are unchanged and nothing
+ *   has expired
  * @returns rejects with `KEY_FILE_UNREADABLE`, `KEY_FILE_EXPOSED`, `KEY_INVALID`, `KEY_MISMATCH` or
  *   `CERTIFICATE_INVALID`
  */
@@ -40,7 +42,8 @@ export async function readCredentials(
   known?: Credentials,
 ): Promise<Credentials> {
   const { caFile, certFile, keyFile } = source
-  // Like node:tls, a start uses the intact CAs. A reload would distrust those still being written.
+  // At startup, skip damaged CA certificates, as `node:tls` does. On a reload, do not: the file may
+  // be half-written, and the missing CAs would lose their trust.
   const ca = await readCertificates(caFile, known === undefined)
   const own = await readCertificates(certFile)
   const key = await readKeyFile(keyFile, 'KEY_INVALID', { bytesMax: FILE_BYTES_MAX })
@@ -105,7 +108,7 @@ function explain(
 /**
  * Returns the PEM blocks of a file.
  *
- * @param skipsDamaged leaves out incomplete and damaged blocks, if there are others
+ * @param skipsDamaged whether to skip incomplete and damaged blocks, provided that some are intact
  */
 export async function readCertificates(
   path: string,

@@ -10,7 +10,10 @@ import { clusterSecretProblem, secretKeyProblem } from './secret-problems.ts'
 import { parseKey } from './key-text.ts'
 import { decodeUtf8 } from '../base/decode-utf8.ts'
 
-/** Where the secrets of a node are: of each kind a text or a file. */
+/**
+ * The options that can supply a node's secret key or the cluster secret, each as a string or a
+ * file.
+ */
 export interface SecretSources {
   readonly secretKey?: string | undefined
   readonly secretKeyFile?: string | URL | undefined
@@ -18,32 +21,36 @@ export interface SecretSources {
   readonly clusterSecretFile?: string | URL | undefined
 }
 
-/** The secret of a node: at most one of both kinds. */
+/** The secret that was loaded. At most one of the two fields is set. */
 export interface Secrets {
   readonly secretKey?: string | undefined
   readonly clusterSecret?: string | undefined
 }
 
-/** The variables of the environment for a node which is given no secret. */
+/** The environment variables that supply a secret if no option does. */
 export const SECRET_VARIABLES = {
   clusterSecret: 'RX_CLUSTER_SECRET',
   secretKeyFile: 'RX_CLUSTER_KEY_FILE',
   clusterSecretFile: 'RX_CLUSTER_SECRET_FILE',
 } as const
 
-/** What is longer than this is no secret, and is not read. */
+/** The most bytes to read from a secret file. Every valid secret is shorter. */
 const FILE_BYTES_MAX = 1_024
-/** Bits of a mode: others may read or write, the group may write. */
+/**
+ * The permission bits that make a secret file unsafe: readable or writable by others, or writable
+ * by the group.
+ */
 const EXPOSED_MODE = 0o026
 
 /**
- * Returns the secrets that options name, and reads their files. Without options, a variable counts.
+ * Loads the secret from the options or their files. If no option is set, it uses the environment
+ * variables.
  *
  * @param variables the environment of the process
- * @param takesText whether RX_CLUSTER_SECRET counts, in the place of RX_CLUSTER_KEY_FILE
+ * @param takesText whether to read `RX_CLUSTER_SECRET` instead of `RX_CLUSTER_KEY_FILE`
  * @returns rejects with a ClusterError: `KEYS_CONFLICT` for more than one source,
- *   `KEY_FILE_UNREADABLE`, `KEY_FILE_EXPOSED` where others may read or write the file or the group
- *   may write it, `KEY_INVALID`, `CLUSTER_SECRET_INVALID`
+ *   `KEY_FILE_UNREADABLE`, `KEY_FILE_EXPOSED` if others may read or write the file or the group may
+ *   write it, `KEY_INVALID`, `CLUSTER_SECRET_INVALID`
  */
 export async function readSecrets(
   sources: SecretSources,
@@ -71,12 +78,15 @@ export async function readSecrets(
   throw new ClusterError('CLUSTER_SECRET_INVALID', `${problem}. ${causes}`)
 }
 
-/** Returns the names of the sources that are given. */
+/** Returns the names of the secret options that are set. */
 export function givenSources(sources: SecretSources): readonly string[] {
   return Object.entries(sources).flatMap(([name, value]) => (value === undefined ? [] : [name]))
 }
 
-/** @throws ClusterError `KEYS_CONFLICT` for more than one name */
+/**
+ * Checks that at most one source of a secret is given.
+ * @throws ClusterError `KEYS_CONFLICT` otherwise
+ */
 export function requireOne(names: readonly string[]): void {
   if (names.length <= 1) return
   const message = `a node can have only one secret, but got ${names.join(' and ')}: keep only one`
@@ -105,9 +115,11 @@ export async function readKeyFile(
 ): Promise<string> {
   let file: FileHandle | undefined
   try {
-    // A pipe without a writer must not block the start. Symbolic links are followed.
+    // Open without blocking, so that a FIFO with no writer cannot hang the startup. Symbolic links
+    // are followed.
     file = await open(path, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0))
-    // The mode is that of the file which is read, even if the path changes meanwhile.
+    // Stat the open file, not the path, so that the permissions checked are those of the file that
+    // is read.
     const stats = await file.stat()
     if (!stats.isFile()) throw unreadable(path, 'it is not a regular file', isPublic)
     if (process.platform !== 'win32' && !isPublic) checkMode(path, stats.mode)
@@ -116,14 +128,14 @@ export async function readKeyFile(
     const { text, problem } = decodeUtf8(buffer.subarray(0, bytesRead))
     if (text !== undefined) return text.trim()
     if (isPublic) {
-      // OpenSSL ignores the text between the blocks, whatever its encoding.
+      // Accept a PEM file that is not UTF-8, because OpenSSL ignores the text between the blocks.
       const pem = Buffer.from(buffer.subarray(0, bytesRead)).toString('latin1')
       if (pem.includes('-----BEGIN ')) return pem.trim()
       const advice = 'if it is DER or PKCS #12, convert it to PEM with openssl'
       const message = `the file ${nameOf(path)} is not PEM text in UTF-8: ${advice}`
       throw new ClusterError(invalid, message)
     }
-    // The byte may be part of a binary secret.
+    // Remove the invalid byte's value from the message, because it may be part of a binary secret.
     const reason = problem.replace(/byte 0x\w+/, 'this')
     throw new ClusterError(invalid, `cannot read a secret from the file ${nameOf(path)}: ${reason}`)
   } catch (error) {
@@ -146,7 +158,10 @@ function checkMode(path: string | URL, mode: number): void {
   throw new ClusterError('KEY_FILE_EXPOSED', message)
 }
 
-/** The error of the file system repeats the path, which may be a secret by mistake. */
+/**
+ * Creates the error for an unreadable file. It hides a path that looks like a secret, and also the
+ * file system's error, which repeats the path.
+ */
 function unreadable(path: string | URL, problem: unknown, isPublic: boolean): ClusterError {
   const isHidden = looksSecret(String(path))
   const reason = isHidden ? hiddenReasonOf(problem) : messageOf(problem)
@@ -159,7 +174,7 @@ function unreadable(path: string | URL, problem: unknown, isPublic: boolean): Cl
   return new ClusterError('KEY_FILE_UNREADABLE', message, details)
 }
 
-/** Returns the reason without the path. */
+/** Describes why a file could not be read, without mentioning its path. */
 function hiddenReasonOf(problem: unknown): string {
   if (!isError(problem)) return String(problem)
   return `it cannot be opened (${(problem as NodeJS.ErrnoException).code})`

@@ -1,11 +1,11 @@
-/** Describes texts that are no secret, without any part of them. */
+/** Error messages for invalid secrets. They never quote any part of the text. */
 import { EXPECTED_CLUSTER_SECRET, SECRETS_MAX } from './cluster-secret.ts'
 import { parseClusterSecret, parseClusterSecrets, splitSecrets } from './cluster-secret.ts'
 import { KEY_CHARACTERS, parseKey } from './key-text.ts'
 
 const EXPECTED_SECRET_KEY = `${KEY_CHARACTERS} characters of Z85, as written by rx-cluster keygen`
 
-/** Describes a text that is no secret key. */
+/** Returns the error message for an invalid secret key. */
 export function secretKeyProblem(source: string, text: string): string {
   const advice =
     parseClusterSecrets(text) === undefined
@@ -15,7 +15,7 @@ export function secretKeyProblem(source: string, text: string): string {
   return `${problem}: expected ${EXPECTED_SECRET_KEY}; got ${size(text)}${advice}`
 }
 
-/** Describes a text that is no secret of a cluster. */
+/** Returns the error message for an invalid cluster secret. */
 export function clusterSecretProblem(source: string, text: string): string {
   const parts = splitSecrets(text)
   const invalid = parts.findIndex((part) => parseClusterSecret(part) === undefined)

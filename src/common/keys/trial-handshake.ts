@@ -1,17 +1,22 @@
-/** Lets OpenSSL judge the certificates of a node, in a handshake of the node with itself. */
+/**
+ * Has OpenSSL validate a node's certificates, by running a TLS handshake of the node with itself.
+ */
 import { constants } from 'node:crypto'
 import { duplexPair } from 'node:stream'
 import { type SecureContextOptions, connect, createServer } from 'node:tls'
 import { ClusterError } from '../model/cluster-error.ts'
 
-/** PEM texts. */
+/** A node's CA certificates, own certificate and private key, in PEM format. */
 export interface Pems {
   readonly ca: readonly string[]
   readonly cert: string
   readonly key: string
 }
 
-/** Sessions are never resumed, so that each connection presents a certificate that is valid now. */
+/**
+ * Returns the TLS context options. Session resumption is disabled, so that every connection must
+ * present a currently valid certificate.
+ */
 export function contextOptionsOf({ ca, cert, key }: Pems): SecureContextOptions {
   return {
     ca: [...ca],
@@ -24,9 +29,10 @@ export function contextOptionsOf({ ca, cert, key }: Pems): SecureContextOptions 
 }
 
 /**
- * Opens no socket.
+ * Runs a handshake in memory, without opening a socket.
  *
- * @returns why OpenSSL refuses the certificate as a server's or a client's; undefined if it does not
+ * @returns the error if OpenSSL refuses the certificate for a server or a client, and otherwise
+ *   undefined
  * @throws ClusterError `TRANSPORT_UNAVAILABLE` on Bun, which would crash
  */
 export async function trialHandshake(pems: Pems): Promise<Error | undefined> {
