@@ -1,4 +1,7 @@
-/** Applies the frames of a listener: CHALLENGE, WELCOME, REFUSED, ACK, TAKEN, PONG and BYE. */
+/**
+ * Handles the frames that a link receives from its peer: CHALLENGE, WELCOME, REFUSED, ACK, TAKEN,
+ * PONG and BYE.
+ */
 import type {
   AckFrame,
   ByeFrame,
@@ -28,10 +31,10 @@ import { sendPing } from './timers.ts'
 import { backOffDelayMs } from '../../../common/base/back-off.ts'
 import { awaitsMainLink, describeRestart } from './handshake.ts'
 
-/** A REFUSED frame that ends a session, unlike `hello-required`. */
+/** A REFUSED frame with any reason except `hello-required`. */
 type Refusal = RefusedFrame & { readonly reason: RefusalReason }
 
-/** Applies one frame of the receiver to the link and its sessions. */
+/** Applies one frame from the receiver to the link and its sessions. */
 export function onAnswer(
   link: Link,
   frame: WireFrame,
@@ -80,16 +83,16 @@ function onChallenge(
 }
 
 /**
- * Returns whether the listener has to name its key before it can speak of sessions. A node without
- * keys would take them unproven, and the holder of a removed key would keep them.
+ * Returns whether CHALLENGE is still awaited. Frames about sessions must be ignored until then, or
+ * a peer with no key, or a revoked one, could accept the sessions.
  */
 function awaitsChallenge({ keyed, recipient }: Link): boolean {
   return keyed && recipient === undefined
 }
 
 /**
- * Frames of a connection arrive in order: every DATA, HELLO or JOIN that was sent before the PING
- * has been handled by now, or is lost. Sends the lost ones again.
+ * Handles PONG, and resends lost frames. Frames arrive in order, so any DATA, HELLO or JOIN sent
+ * before the PING has been processed by now, or is lost.
  */
 function onPong(link: Link, context: StepContext, effects: LinkEffect[]): void {
   const sentMs = link.pingSentMs ?? context.nowMs
@@ -105,7 +108,8 @@ function onPong(link: Link, context: StepContext, effects: LinkEffect[]): void {
     if (status === 'established') session.roundTripMs = roundTripMs
     if (session.gapRewinds > 0 && session.gapRewoundMs > sentMs) rewoundSincePing = true
     else session.gapRewinds = 0
-    // Two processes run with this pid: the receiver is not replaced by the other one.
+    // The receiver is still alive, although another process with its pid has connected to us. Drop
+    // the entries addressed to that process.
     if (session.successor !== undefined && session.successor.sinceMs <= sentMs) {
       const dead = dropForOthers(session)
       effects.push({ type: 'settled', session, settlement: { ...NOTHING_DELIVERED, dead } })
@@ -146,13 +150,14 @@ function onWelcome(
   let joining: OutboundSession[] = EMPTY_LIST
   for (const report of frame.sessions) {
     const session = link.sessions.get(report.pid)
-    // A late or repeated WELCOME states a former position.
+    // Ignore a late or duplicate WELCOME, whose position is out of date.
     if (session?.status !== 'requested' || session.nonce !== frame.nonce) continue
     if (session.epoch !== report.epoch) continue
     markOpen(link)
     const { receiver } = session
     if (awaitsMainLink(link, session) && receiver?.incarnation !== frame.incarnation) {
-      // Requests learn of a restart from the main link, and must do so before they are delivered.
+      // Hold back the channel's session until the main link is up. Pending requests learn of a
+      // peer's restart from the main link, and must not be delivered before that.
       session.status = 'refused'
       session.retryAtMs = Infinity
       continue
@@ -161,7 +166,7 @@ function onWelcome(
     const sameRecord =
       receiver?.incarnation === frame.incarnation &&
       receiver.toEpoch === toEpoch &&
-      // A receiver that has settled less than it reported before has lost its record.
+      // If `settled` went backwards, the receiver has lost its session state.
       report.settled >= session.settled
     if (!sameRecord && report.received > 0) {
       onFormerReceiver(session, effects)
@@ -177,7 +182,8 @@ function onWelcome(
     session.refusalCount = 0
     session.lastRefusal = undefined
     session.disconnectedSinceMs = undefined
-    // Restart the stall timer: nothing could be settled while the session was disconnected.
+    // Restart the no-progress timer, because nothing could be acknowledged while the session was
+    // disconnected.
     session.stalledSinceMs = context.nowMs
     session.accepts = accepts
     const dead = dropForOthers(session).concat(dropUnacceptable(session))
@@ -206,7 +212,9 @@ function isOfSuperseded({ sessions }: Link, frame: WelcomeFrame, nowMs: number):
   })
 }
 
-/** The receiver answered the handshake: the connection works, even if a session was refused. */
+/**
+ * Marks the connection as working once the handshake is answered, even if a session was refused.
+ */
 function markOpen(link: Link): void {
   if (link.phase !== 'open' || link.failedSinceOpen) link.allDirty = true
   if (link.phase !== 'open') link.pingsAtStall = undefined
@@ -224,10 +232,12 @@ function onReceiverRestarted(
   receiver: NonNullable<OutboundSession['receiver']>,
   effects: LinkEffect[],
 ): void {
-  // Not if the same incarnation has lost its record: it may have delivered the entries before.
+  // Resend only to a new process. If the same process merely lost its session state, it may have
+  // delivered the entries already.
   const newIncarnation = receiver.incarnation !== session.receiver?.incarnation
   if (session.localNode.limits.resendOnRestart && newIncarnation) requeueInDoubt(session)
-  // An earlier process is back, for a session with a new epoch: it may have delivered them.
+  // If an earlier process of the peer has returned, drop the requeued entries that it may already
+  // have delivered.
   const isBack = session.inDoubt?.incarnations.has(receiver.incarnation) === true
   const unacked = failUnacked(session, 'peer-restarted')
   const dead = isBack ? unacked.concat(dropInDoubt(session)) : unacked
@@ -238,9 +248,9 @@ function onReceiverRestarted(
 }
 
 /**
- * An earlier process of the peer is back, and has its record: it would take the next entries, which
- * are numbered from 1 again, for received ones. It has a new record for a new epoch. What is in
- * doubt may be what it has received, and must not be delivered to it twice.
+ * Handles the return of an earlier process of the peer that still has its old session state. It
+ * would discard our renumbered entries as duplicates, so start a new epoch. Entries that it may
+ * have received are failed, to avoid delivering them twice.
  */
 function onFormerReceiver(session: OutboundSession, effects: LinkEffect[]): void {
   const dead = failUnacked(session, 'peer-restarted').concat(dropInDoubt(session))
@@ -271,9 +281,9 @@ function onTaken(link: Link, frame: TakenFrame, context: StepContext, effects: L
 }
 
 /**
- * Settles what DATA of the other direction acknowledges. It may be older than the last ACK, which
- * comes over another connection: then it changes nothing. It is no answer of this connection, and
- * does not count as one.
+ * Applies an acknowledgement that was piggybacked on incoming DATA. It is ignored if a newer ACK
+ * has overtaken it. It arrives on another connection, so it does not prove that this connection is
+ * alive.
  */
 export function onAcknowledged(
   link: Link,
@@ -291,9 +301,9 @@ export function onAcknowledged(
 }
 
 /**
- * Rewinds at most once per round trip, which a PING measures: a rewind writes up to a window again,
- * and what was written before is then still on the wire. Where PING or PONG may be lost, it rewinds
- * a few times more; a receiver that reads nothing cannot make it write without end.
+ * Retransmits after the receiver reports a gap, normally once per PING round trip, because each
+ * retransmission adds up to a window of data. A few more are allowed in case the PING or PONG is
+ * lost, but a receiver that never reads cannot trigger them endlessly.
  */
 function rewindForGap(
   link: Link,
@@ -311,7 +321,7 @@ function rewindForGap(
   if (link.pingSentMs === undefined) sendPing(link, context, effects)
 }
 
-/** Returns the session of a report; undefined if the report is of an earlier session. */
+/** Returns the established session that a report refers to; undefined if the report is stale. */
 function sessionOf(
   link: Link,
   { pid, epoch, toEpoch }: Pick<SessionReport, 'pid' | 'epoch' | 'toEpoch'>,
@@ -369,7 +379,7 @@ function onRefused(
     }
     sendJoin(link, joining, context, effects)
   } else if (frame.nonce !== link.nonce && frame.nonce !== 0) {
-    // It answers an earlier HELLO.
+    // Ignore a refusal of an earlier HELLO.
   } else if (reason === 'hello-required') {
     suspendAll(link, context.nowMs)
     sendHello(link, context, effects)
@@ -378,14 +388,17 @@ function onRefused(
     for (const session of link.sessions.values())
       onSessionRefused(link, session, refusal, context, effects)
     disconnect(link, undefined, context, effects)
-    // Do not redial at once: the same process will still be listening.
+    // Delay the redial until the sessions may retry, because the process that refused them is still
+    // listening.
     for (const { retryAtMs } of link.sessions.values()) {
       link.redialAtMs = Math.max(link.redialAtMs, retryAtMs)
     }
   }
 }
 
-/** Returns whether a REFUSED answers an earlier offer, or ends an earlier session. */
+/**
+ * Returns whether a REFUSED is outdated: it answers an earlier request, or ends an earlier session.
+ */
 function isStale(session: OutboundSession, { nonce, final }: RefusedFrame): boolean {
   if (nonce !== 0) return session.status !== 'requested' || nonce !== session.nonce
   return final !== undefined && !matchesSession(session, final)
@@ -404,9 +417,10 @@ function onSessionRefused(
   effects: LinkEffect[],
 ): void {
   const { final, reason, detail, truePid } = refusal
-  // While the session is requested, rejections may be unknown: do not settle entries as delivered.
+  // Apply `final` only to an established session. Before that, some rejections may be unknown, and
+  // their entries would be counted as delivered.
   if (final !== undefined && session.status === 'established' && matchesSession(session, final)) {
-    // Entries behind the final position were not delivered.
+    // Entries after the final position were not delivered.
     const settlement = applyReport(session, { ...final, received: final.settled, rejections: [] })
     const dead = failRejected(session, reason)
     resetSequence(session, undefined)
@@ -420,7 +434,8 @@ function onSessionRefused(
     notMemberRetryMaxMs,
     supersededRetryMs,
   } = link.tuning
-  // The receiver sends `hello-required` to a node that becomes a member; retries are a fallback.
+  // Retry non-members slowly. This is only a fallback, because the receiver sends `hello-required`
+  // once it adds the node.
   const notMember = reason === 'not-a-member'
   const baseMs = notMember ? notMemberRetryBaseMs : backOffBaseMs * 10
   const maxMs = notMember ? notMemberRetryMaxMs : backOffMaxMs
@@ -434,8 +449,8 @@ function onSessionRefused(
 }
 
 /**
- * The receiver closes. BYE reports every session, because earlier ACKs may be lost. The entries
- * behind `settled` were not delivered: they are queued for the next incarnation.
+ * Handles the receiver's shutdown. BYE reports every session, because earlier ACKs may be lost.
+ * Entries after `settled` were not delivered, so they are requeued for the peer's next process.
  */
 function onBye(link: Link, frame: ByeFrame, context: StepContext, effects: LinkEffect[]): void {
   for (const report of frame.sessions) {

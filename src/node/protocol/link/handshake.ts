@@ -16,20 +16,25 @@ import { backOffDelayMs } from '../../../common/base/back-off.ts'
 import { rewind } from '../session/settlement.ts'
 import { clusterText } from '../wire/channel-text.ts'
 
-/** Nonces start at 1: in REFUSED, 0 means that the frame answers no HELLO or JOIN. */
+/** The number of possible nonces. They start at 1, because 0 marks an unsolicited REFUSED. */
 const NONCE_RANGE = 2 ** 30
 
-/** Returns whether a session may be offered to the receiver now. */
+/** Returns whether a session may be requested now: false during the back-off after a refusal. */
 export function mayJoin(session: OutboundSession, nowMs: number): boolean {
   return session.status !== 'refused' || session.retryAtMs <= nowMs
 }
 
-/** Returns whether the session of a channel must not dial, because its main link is not up. */
+/**
+ * Returns whether this is a channel's link that must wait for the peer's main link before it dials.
+ */
 export function awaitsMainLink(link: Link, session: OutboundSession): boolean {
   return link.channel !== undefined && session.mainReceiver === undefined
 }
 
-/** Connects a channel to the process that the main link has reached, without a back-off. */
+/**
+ * Makes a channel's link connect, without a back-off, to the peer process that the main link has
+ * reached.
+ */
 export function followMainLink(
   link: Link,
   session: OutboundSession,
@@ -46,12 +51,12 @@ export function followMainLink(
   if (link.phase === 'disconnected') dial(link, context, effects)
 }
 
-/** Returns the reason of a link that leaves a process for a newer one. */
+/** Returns the reason to report when the link disconnects because the peer has a newer process. */
 export function describeRestart({ to }: Link): string {
   return `a newer process is running as node ${to}`
 }
 
-/** Returns whether the link has a session that may be offered now. */
+/** Returns whether any of the link's sessions may be requested now. */
 export function anyMayJoin(link: Link, nowMs: number): boolean {
   for (const session of link.sessions.values()) {
     if (mayJoin(session, nowMs) && !awaitsMainLink(link, session)) return true
@@ -60,12 +65,12 @@ export function anyMayJoin(link: Link, nowMs: number): boolean {
 }
 
 /**
- * Sends HELLO with an offer for each session that may join. Nodes with keys offer their sessions in
- * PROOF instead, once CHALLENGE has arrived.
+ * Starts the handshake by sending HELLO, which requests the link's sessions. Nodes with keys
+ * request their sessions in PROOF instead, once CHALLENGE has arrived.
  */
 export function sendHello(link: Link, context: StepContext, effects: LinkEffect[]): void {
   sendLeave(link, effects)
-  // A listener that requires HELLO again and again does not extend the time limit.
+  // Start the timeout only once, so that a listener cannot extend it by demanding HELLO repeatedly.
   if (link.phase !== 'handshake') {
     link.connectDeadlineMs = context.nowMs + link.tuning.connectTimeoutMs
   }
@@ -100,19 +105,20 @@ export function sendHello(link: Link, context: StepContext, effects: LinkEffect[
   link.allDirty = true
 }
 
-/** Answers CHALLENGE: offers each session that may join, with its proof. */
+/** Answers CHALLENGE with PROOF frames, which authenticate and request the link's sessions. */
 export function sendProofs(link: Link, context: StepContext, effects: LinkEffect[]): void {
   link.pendingJoins = EMPTY_LIST
   const joining = joinable(link, context.nowMs)
-  // Without offers, too: WELCOME confirms that the connection works.
+  // Send PROOF even without sessions, because the WELCOME confirms that the connection works.
   const offered = joining.slice(0, PIDS_PER_FRAME_MAX)
   sendOffers(link, offered, link.nonce, context, effects)
   sendJoin(link, joining.slice(PIDS_PER_FRAME_MAX), context, effects)
 }
 
 /**
- * Returns the sessions to offer on a new connection. Also those whose nodes were no members, before
- * their retry: the receiver says that they are members now on the connection of their last offer.
+ * Returns the sessions to request on a new connection. Sessions refused with `not-a-member` or
+ * `no-channel` skip their back-off, because the receiver later invites them on the connection where
+ * they last tried.
  */
 function joinable(link: Link, nowMs: number): OutboundSession[] {
   let joining: OutboundSession[] = EMPTY_LIST
@@ -126,8 +132,9 @@ function joinable(link: Link, nowMs: number): OutboundSession[] {
 }
 
 /**
- * Sends JOIN, or PROOF, with an offer for each of `sessions` that knows the listener; HELLO was
- * sent before. Before CHALLENGE it sends nothing, since the answer to that offers every session.
+ * Requests `sessions` after HELLO, with JOIN or, with keys, PROOF. Skips nodes that do not trust
+ * the listener's key. Does nothing while CHALLENGE is awaited, because its answer requests every
+ * session.
  */
 export function sendJoin(
   link: Link,
@@ -200,7 +207,6 @@ export function sendLeave(link: Link, effects: LinkEffect[]): void {
   }
 }
 
-/** Starts a connection. */
 export function dial(link: Link, context: StepContext, effects: LinkEffect[]): void {
   if (link.isPeerWaiting) link.earlyDialAtMs = context.nowMs + link.tuning.restartMs
   link.isPeerWaiting = false
@@ -210,7 +216,7 @@ export function dial(link: Link, context: StepContext, effects: LinkEffect[]): v
   effects.push({ type: 'dial' })
 }
 
-/** Replaces an attempt with a new one. That is no failure: the state stays as it is. */
+/** Abandons the current connection attempt and dials again, without reporting a failure. */
 export function dialAgain(link: Link, context: StepContext, effects: LinkEffect[]): void {
   const { failedSinceOpen, failure } = link
   disconnect(link, failure, context, effects)
@@ -218,16 +224,16 @@ export function dialAgain(link: Link, context: StepContext, effects: LinkEffect[
   dial(link, context, effects)
 }
 
-/** Stops the time limit of a connection that is queued, and starts it again when it is not. */
+/** Suspends the connect timeout while the transport queues the dial, and otherwise restarts it. */
 export function restartTimeout(link: Link, isQueued: boolean, context: StepContext): void {
   link.connectDeadlineMs = isQueued ? Infinity : context.nowMs + link.tuning.connectTimeoutMs
-  // The next tick follows from all sessions.
+  // Force the next deadline to be recomputed from all sessions.
   link.allDirty = true
 }
 
 /**
- * Applies new keys of the peer to one session: the local node may know the key of the listener from
- * now on, or no more. The sessions of other local nodes go on.
+ * Handles a change in one local node's keys for the peer. Requests its session if the listener's
+ * key is now trusted, and suspends it if not. Other local nodes are unaffected.
  */
 export function onKeysChanged(
   link: Link,
@@ -249,7 +255,9 @@ export function onKeysChanged(
   disconnectUnknown(link, context, effects)
 }
 
-/** Closes the connection if no local node knows the key of its listener. @returns whether it did */
+/**
+ * Closes the connection if no local node trusts the listener's key. @returns whether it was closed
+ */
 export function disconnectUnknown(
   link: Link,
   context: StepContext,
@@ -260,7 +268,10 @@ export function disconnectUnknown(
   return true
 }
 
-/** Closes the connection for the longest back-off, which the peer cannot shorten. */
+/**
+ * Disconnects from a misbehaving peer, and waits the maximum back-off, even if the peer connects to
+ * us meanwhile.
+ */
 export function disconnectFlooder(link: Link, context: StepContext, effects: LinkEffect[]): void {
   const failure = 'the peer sent too many malformed, oversized or repeated frames'
   disconnect(link, failure, context, effects)
@@ -282,7 +293,7 @@ export function disconnect(
 /**
  * Schedules the next dial, and suspends every session until then.
  *
- * @param failure why the connection ended; undefined where every session has a refusal
+ * @param failure why the connection ended; undefined if every session was refused
  */
 export function onDisconnected(
   link: Link,
@@ -308,7 +319,7 @@ export function onDisconnected(
   suspendAll(link, context.nowMs)
 }
 
-/** Ends the transmission of all sessions until they are offered again, and accepted. */
+/** Stops all sessions from sending until a new handshake accepts them. */
 export function suspendAll(link: Link, nowMs: number): void {
   for (const session of link.sessions.values()) {
     suspend(session, nowMs)
@@ -316,14 +327,14 @@ export function suspendAll(link: Link, nowMs: number): void {
   }
 }
 
-/** Ends the transmission of a session until it is established again. */
+/** Stops a session from sending until it is established again. */
 export function suspend(session: OutboundSession, nowMs: number): void {
   rewind(session)
   session.gapRewinds = 0
   session.disconnectedSinceMs ??= session.failingSinceMs ?? nowMs
 }
 
-/** Returns a number that a peer cannot predict, from 1 on. */
+/** Returns an unpredictable positive integer. */
 export function randomNonce(context: StepContext): number {
   return 1 + Math.floor(context.random() * NONCE_RANGE)
 }
@@ -332,7 +343,7 @@ function markRequested(session: OutboundSession, nonce: number, nowMs: number): 
   session.status = 'requested'
   session.disconnectedSinceMs ??= session.failingSinceMs ?? nowMs
   session.nonce = nonce
-  // A lost offer is repeated by onPong or on the next connection, not by a timer of the session.
+  // Set no retry timer: `onPong` or the next connection repeats a lost request.
   session.retryAtMs = Infinity
 }
 

@@ -1,5 +1,6 @@
 /**
- * The step of a link: connects, offers sessions, sends their entries and applies reports.
+ * The state machine of a link: connects, opens sessions, sends their entries and applies
+ * acknowledgements.
  *
  *     disconnected ── dial ──► dialing ── opened, HELLO ──► handshake ── WELCOME, REFUSED ──► open
  *          ▲                      │                             │                              │
@@ -40,8 +41,8 @@ export const stepLink: Step<Link, LinkEvent, LinkEffect> = (link, event, context
   const effects: LinkEffect[] = []
   if (hasWoken(link, context.nowMs)) link.pingsAtStall ??= link.pingCount
   applyEvent(link, event, context, effects)
-  // A link may carry hundreds of sessions: check all of them only if all may have changed, or after
-  // PONG, so that an idle link sleeps until its next PING.
+  // A link may carry hundreds of sessions, so scan them all only if all may have changed. Also scan
+  // after a PONG, so that an idle link can sleep until its next PING.
   const isPong = event.type === 'frame' && event.frame.type === 'pong'
   const checkAll = link.allDirty || event.type === 'tick' || isPong
   const changed = event.type === 'flush' ? event.sessions : link.dirty
@@ -155,7 +156,7 @@ function addSession(
 ): void {
   link.sessions.set(session.localNode.pid, session)
   session.status = 'new'
-  // Before HELLO nothing is pending, because HELLO offers every session.
+  // Queue a JOIN only if HELLO was already sent. Otherwise HELLO will include this session.
   if (helloSent(link)) link.pendingJoins = append(link.pendingJoins, session)
   link.dirty = append(link.dirty, session)
   const isDue = link.phase === 'disconnected' && link.redialAtMs <= context.nowMs
@@ -187,12 +188,13 @@ function linkStateOf(link: Link, session: OutboundSession): LinkState {
   if (session.status === 'established' && link.phase === 'open')
     return link.unresponsive ? 'unresponsive' : 'up'
   if (!knowsListener(link, session)) return 'down'
-  // Not a failure: requests keep waiting for a peer that opens the channel a little later.
+  // Do not report `no-channel` as a failure, so that requests keep waiting for a peer that opens
+  // the channel a little later.
   if (!link.failedSinceOpen && session.lastRefusal?.reason === 'no-channel') return 'connecting'
   return link.failedSinceOpen || session.refusalCount > 0 ? 'down' : 'connecting'
 }
 
-/** Returns why a link is in this state: the same text for the same cause, at every attempt. */
+/** Returns why a link is in this state. The same cause gives the same text at every attempt. */
 function reasonOf(link: Link, session: OutboundSession, state: LinkState): string | undefined {
   if (state === 'unresponsive') {
     return `no reply to a ping within ${link.tuning.pongTimeoutMs / 1_000} s`

@@ -1,6 +1,6 @@
 /**
- * The key of the listener of a link. Each local node has its own list of keys for the peer: while a
- * key is replaced, some of them may know it, and others not yet, or not any more.
+ * Checks the public key of the peer that a link connects to. Each local node has its own keys for
+ * that peer, so during a key rotation only some nodes may trust the key.
  */
 import type { NodeKeys } from '../../../common/ports/keys.ts'
 import type { Link } from './link-state.ts'
@@ -8,7 +8,10 @@ import type { OutboundSession } from '../session/outbound-session.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import { isEqual, isKeyOfConnection } from '../proof.ts'
 
-/** Returns the keys by which a local node may connect to its peer: the transport checks them. */
+/**
+ * Returns the peer's public keys that a session's local node accepts. The transport verifies them
+ * on connecting.
+ */
 export function connectionKeysOf({
   localNode: { keys },
   to,
@@ -18,15 +21,18 @@ export function connectionKeysOf({
   return [keys, ...(keys.accepted ?? EMPTY_LIST)].map(({ listenerPair }) => listenerPair.publicKey)
 }
 
-/** Returns the keys from the secret that a listener uses, which its connection key tells. */
+/**
+ * During a rotation of the cluster secret, returns the keys derived from the secret that the
+ * listener uses. `connectionKey` identifies that secret.
+ */
 export function keysFor(keys: NodeKeys, connectionKey: Uint8Array | undefined): NodeKeys {
   if (connectionKey === undefined) return keys
   return keys.accepted?.find((one) => isEqual(one.listenerPair.publicKey, connectionKey)) ?? keys
 }
 
 /**
- * Returns whether the listener has proven a key that the local node of a session has for its peer.
- * True without keys, and until the listener has named its key.
+ * Returns whether a session's local node trusts the key that the listener authenticated with. Also
+ * true without keys, and before CHALLENGE has arrived.
  */
 export function knowsListener(
   { recipient, connectionKey }: Link,
@@ -40,7 +46,7 @@ export function knowsListener(
   return keys.publicKeysOf(to).some((key) => isEqual(key, publicKey))
 }
 
-/** Returns why a session is down whose local node does not know the key of the listener. */
+/** Returns the reason to report when a local node does not trust the listener's key. */
 export function describeUnknownKey({ recipient, to, sessions }: Link): string {
   const [session] = sessions.values()
   if (session?.localNode.keys?.isDerived) {

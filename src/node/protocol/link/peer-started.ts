@@ -1,4 +1,7 @@
-/** Finds a peer that has just called this node: its link may wait for a process that is gone. */
+/**
+ * Reconnects promptly to a peer that has just connected to this node, since the outgoing link may
+ * still be waiting for its previous process.
+ */
 import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { OutboundSession } from '../session/outbound-session.ts'
 import type { StepContext } from '../../../common/model/step.ts'
@@ -7,7 +10,10 @@ import { isSuperseded } from '../session/succession.ts'
 import { describeRestart, dial, disconnect, restartTimeout } from './handshake.ts'
 import { sendPing } from './timers.ts'
 
-/** Returns whether a newer process of the peer is connected to the local node of a session. */
+/**
+ * Returns whether a newer process of the peer than `incarnation` is connected to the session's
+ * local node.
+ */
 export function hasSuccessor(
   { localNode, to }: OutboundSession,
   incarnation: Incarnation | undefined,
@@ -17,8 +23,8 @@ export function hasSuccessor(
 }
 
 /**
- * Ends the back-off, or limits an attempt that may have begun before the peer listened. A peer can
- * cause one attempt per `restartMs`.
+ * Reacts to an incoming connection from the peer: ends the back-off, or shortens a dial that may
+ * have begun before the peer was listening. A peer can trigger one dial per `restartMs`.
  */
 export function onPeerStarted(link: Link, context: StepContext, effects: LinkEffect[]): void {
   const { nowMs } = context
@@ -26,7 +32,7 @@ export function onPeerStarted(link: Link, context: StepContext, effects: LinkEff
   if (link.sessions.size === 0) return
   link.allDirty = true
   link.isPeerWaiting = true
-  // The restarted peer has refused none of them.
+  // End the back-off of refused sessions too: the refusals came from before the peer's restart.
   for (const session of link.sessions.values()) {
     session.retryAtMs = Math.min(session.retryAtMs, nowMs)
   }
@@ -38,7 +44,7 @@ export function onPeerStarted(link: Link, context: StepContext, effects: LinkEff
   }
 }
 
-/** Gives an attempt its whole time limit once a listener has accepted it. */
+/** Restores a shortened connect timeout once the remote end has accepted the connection. */
 export function onAccepted(link: Link, context: StepContext): void {
   if (link.isAccepted) return
   link.isAccepted = true
@@ -46,8 +52,8 @@ export function onAccepted(link: Link, context: StepContext): void {
 }
 
 /**
- * Returns whether the attempt may wait for a lost host or an earlier process. Otherwise the peer is
- * only slow, as when a large cluster starts, and another attempt would add to its load.
+ * Returns whether the current dial may be stuck on a dead host or the peer's previous process. If
+ * not, the peer is only slow, as when a large cluster starts, and redialing would add to its load.
  */
 function mayMissPeer({ isAccepted, sessions }: Link): boolean {
   if (!isAccepted) return true
@@ -56,8 +62,9 @@ function mayMissPeer({ isAccepted, sessions }: Link): boolean {
 }
 
 /**
- * Stops sending to a superseded process, and disconnects. If entries are unacknowledged, it first
- * waits for PONG or `restartMs`: their ACK, or BYE, may be on the way.
+ * Disconnects from a peer process that a newer one has replaced. If entries are unacknowledged,
+ * stops sending and first waits for a PONG, up to `restartMs`, because their ACK or BYE may be on
+ * the way.
  */
 export function leaveSuperseded(link: Link, context: StepContext, effects: LinkEffect[]): void {
   if (link.phase !== 'open' || link.isLeaving) return

@@ -18,15 +18,15 @@ import { carryAcknowledgement } from '../session/inbound-session.ts'
 import { isGroupChannel } from '../../../common/model/channel.ts'
 
 /**
- * Behind more bytes than this an acknowledgement would come later than an ACK frame: they take 5 ms
- * at 100 Mbit/s.
+ * The most in-flight bytes at which a piggybacked acknowledgement still replaces the ACK frame.
+ * More data would delay it too long: 64 KiB take 5 ms at 100 Mbit/s.
  */
 const CARRIED_BEHIND_BYTES_MAX = 64 * 1024
 
 /**
- * A frame arrives whole or not at all, so on a slow path that keeps breaking, a full frame may never
- * arrive although each of its entries would. Until a reconnected session makes progress, it resends
- * in frames of this size, or of one entry.
+ * The frame size limit for retransmissions after a reconnect, until the session makes progress. A
+ * larger entry is sent alone. Frames arrive whole or not at all, so a full frame may never cross a
+ * slow path that keeps breaking.
  */
 const RESENT_FRAME_BYTES_MAX = 4 * 1024
 
@@ -42,7 +42,7 @@ export function markReady(link: Link, session: OutboundSession): void {
   link.readyQueue.set(session, session)
 }
 
-/** Returns the number of DATA frames on the wire, after removing those that have arrived. */
+/** Returns the number of DATA frames in flight, after removing the frames that have arrived. */
 export function countFramesOnWire({ framesOnWire }: Link): number {
   for (;;) {
     const frame = framesOnWire.at(0)
@@ -54,14 +54,17 @@ export function countFramesOnWire({ framesOnWire }: Link): number {
 }
 
 /**
- * Sends the entries of the ready sessions, until window, credit or `framesOnWireMax` stops it.
+ * Sends the entries of the ready sessions, up to the limits of window, credit and
+ * `framesOnWireMax`.
  *
- * This is all the batching: while it is stopped, the queues grow, and so do the next frames.
+ * There is no other batching: while sending is blocked, the queues grow, so the next frames are
+ * larger.
  */
 export function flush(link: Link, context: StepContext, effects: LinkEffect[]): void {
-  // The peer may have crashed unnoticed: an entry that is sent now would have an unknown outcome.
+  // After skipped PINGs, wait for a PONG. The peer may have crashed unnoticed, and an entry sent
+  // now would have an unknown outcome.
   if (link.phase !== 'open' || link.skippedProbes > 0 || link.isLeaving) return
-  // In this order, so that frames that have arrived are removed even if no session is ready.
+  // Call `countFramesOnWire` first, so that it removes arrived frames even if no session is ready.
   const { framesOnWireMax, unreadBytesMax } = link.tuning
   while (countFramesOnWire(link) < framesOnWireMax && link.readyQueue.size > 0) {
     if (link.unreadBytes >= unreadBytesMax) return
@@ -124,10 +127,12 @@ function nextBatch(
   let inlineSize = 0
   let separateParts = 0
   let urgent = false
-  // Raft and the store wait for answers, not for receipts: their answers acknowledge.
+  // On the Raft and store channels, a waiting sender does not make a batch urgent: it waits for the
+  // response, which piggybacks the acknowledgement.
   const isOfGroup = isGroupChannel(link.channel)
   while (budget.firstPartBytes > 0 && budget.frameBytes > 0 && entries.length < batchEntriesMax) {
-    // A batch has consecutive entries: it ends in front of those that were taken early.
+    // End the batch before entries that were already delivered out of order, because its sequence
+    // numbers must be consecutive.
     if (session.takenEarly !== undefined && nextSequence(session) !== first + entries.length) break
     const next = sendNext(session)
     if (next === undefined) break
@@ -143,7 +148,7 @@ function nextBatch(
       budget.firstPartBytes = 0
   }
   if (entries.length === 0) return undefined
-  // Entries are left over: an acknowledgement may free window or credit for them.
+  // Request an immediate ACK if entries are still queued, since it may free window space for them.
   if (session.buffer.queued > 0) urgent = true
   if (session.wantsRoundTrip) urgent = true
   session.wantsRoundTrip = false
@@ -175,8 +180,9 @@ function endsResentFrame(session: OutboundSession, frameBytes: number): boolean 
 }
 
 /**
- * Returns the acknowledgement of the session of the other direction, where one is due or waits for a
- * batch. With one in every batch a ping-pong would take longer: the peer settles entries before it replies.
+ * Returns the acknowledgement to piggyback for the reverse direction. Unless `always` is set, it is
+ * added only if an ACK is due or waiting for DATA. Adding it to every batch would slow down
+ * request-reply traffic, because the peer processes it before replying.
  */
 function acknowledgementFor(
   outbound: OutboundSession,

@@ -1,50 +1,69 @@
 /** The timeouts and limits of a link. */
 
-/** The timeouts and limits of a link; times in milliseconds. */
+/** The settings of a link. Times are in milliseconds. */
 export interface LinkTuning {
-  /** The first retry comes within this time; the bound doubles up to `backOffMaxMs`. */
+  /**
+   * The maximum delay before the first redial. It doubles with each failure, up to `backOffMaxMs`.
+   */
   readonly backOffBaseMs: number
   readonly backOffMaxMs: number
-  /** A connection that does not open, or a HELLO that is not answered, fails after this. */
+  /** The timeout for opening a connection, and again for the answer to HELLO. */
   readonly connectTimeoutMs: number
-  /** An idle link sends PING when nothing was received for this long. */
+  /** The silence after which an idle link sends PING. */
   readonly idlePingMs: number
-  /** Whether idle links send PING at multiples of `idlePingMs`, and so share one wake-up. */
+  /**
+   * Whether idle links send PING at multiples of `idlePingMs`, so that the process wakes only once
+   * for all of them.
+   */
   readonly alignsPings: boolean
-  /** Replaces `idlePingMs` while frames are on the wire, or entries or sessions wait. */
+  /**
+   * The silence after which a PING is sent while anything waits for the receiver. It replaces
+   * `idlePingMs` then.
+   */
   readonly probeTimeoutMs: number
   /**
-   * When idle, every `reportEvery`-th PING asks for session reports, to detect a receiver that lost
-   * its records.
+   * An idle link requests session reports with every n-th PING, to detect a receiver that has lost
+   * its session state.
    */
   readonly reportEvery: number
-  /** A link is `unresponsive` when PONG does not come within this time. */
+  /** How long to wait for PONG before the link becomes `unresponsive`. */
   readonly pongTimeoutMs: number
-  /** A connection is closed when nothing was received, and no bytes have left, for this long. */
+  /**
+   * How long a connection may go without receiving anything or making send progress before it is
+   * closed.
+   */
   readonly unresponsiveMaxMs: number
-  /** How long an earlier attempt or process may still answer after the peer has called. */
+  /**
+   * After the peer connects to us, how long to keep waiting for an earlier dial or for its previous
+   * process.
+   */
   readonly restartMs: number
-  /** As `backOff…`, for a local node that is not a member at the receiver. */
+  /**
+   * The initial back-off after a `not-a-member` refusal. It doubles up to `notMemberRetryMaxMs`.
+   */
   readonly notMemberRetryBaseMs: number
   readonly notMemberRetryMaxMs: number
-  /** A local node that was superseded by a newer process joins again after this. */
+  /** The retry delay after a `superseded` refusal, which means that a newer process has our pid. */
   readonly supersededRetryMs: number
-  /** Until PONG, a gap rewinds a session not sooner than this after the last time. */
+  /** The minimum interval between retransmissions for reported gaps, until a PONG arrives. */
   readonly gapRewindMs: number
-  /** Until PONG, a gap rewinds a session at most this often. */
+  /** The most retransmissions for reported gaps until a PONG arrives. */
   readonly gapRewindsMax: number
-  /** A timer this late means that this process stalled: extend deadlines, do not blame peers. */
+  /**
+   * The timer delay from which this process counts as stalled. Deadlines are then extended, so that
+   * peers do not time out wrongly.
+   */
   readonly lagMinMs: number
   /** The maximum number of DATA frames on the wire. */
   readonly framesOnWireMax: number
   /**
-   * Bytes of DATA that the peer has not proven to have read, by a PONG. A peer that acknowledges
-   * what it does not read cannot fill the memory of this process.
+   * The most DATA bytes to send before a PONG proves that the peer has read them. Otherwise a peer
+   * that acknowledges without reading could exhaust our memory.
    */
   readonly unreadBytesMax: number
-  /** A DATA frame takes no further entry once its first part has this many bytes. */
+  /** The soft size limit of a DATA frame's first part. No entry is added once it is reached. */
   readonly firstPartBytesMax: number
-  /** The same limit for all parts of a frame together. */
+  /** The soft size limit of a whole DATA frame. No entry is added once it is reached. */
   readonly frameBytesMax: number
   /** The maximum number of entries in one batch. */
   readonly batchEntriesMax: number
@@ -52,7 +71,7 @@ export interface LinkTuning {
   readonly frameBatchesMax: number
 }
 
-/** The tuning of a link, unless its transport or environment changes it. */
+/** The default settings. A transport or environment may override some. */
 export const LINK_TUNING: LinkTuning = {
   backOffBaseMs: 10,
   backOffMaxMs: 2_000,
