@@ -99,11 +99,13 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
   const { bufSize, concurrency = 1, overflow = 'error', dropped } = options
   return (source) =>
     defer(() => {
-      // A value starts in the async context in which it arrived, not in that of the previous value.
+      // Queue each value with the async context in which it arrived, so that it does not start in
+      // the previous value's context.
       const queue = new RingQueue<readonly [T, Context]>()
       const started = new Subject<T>()
       let active = 0
-      // The active jobs that are being torn down. They take no place, but hold back the next start.
+      // The number of active jobs that are being torn down. They no longer count towards the
+      // buffer's limit, but the next job waits for them.
       let ending = 0
       let sourceCompleted = false
       let starting = false
@@ -120,7 +122,8 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
         if (freeSlots() <= 0) pause ??= overflow.pause.pause()
         else if (freeSlots() >= bufSize / 2) resumeSource()
       }
-      // An inner Observable that completes synchronously calls this again: loop, do not recurse.
+      // Start jobs in a loop with a re-entrancy guard, because a job that completes synchronously
+      // calls this function again.
       const startQueued = (): void => {
         if (starting) return
         starting = true
@@ -152,9 +155,9 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       const onInnerEnding = (): void => {
         ending += 1
       }
-      // As in `mergeMap`, the next value starts after the teardown of the one that has completed.
+      // Start the next value only after the finished job's teardown has run, as `mergeMap` does.
       const onInnerEnded = (): void => {
-        // After an error or an unsubscription, `started` has lost its subscriber.
+        // Start nothing more after an error or an unsubscription, when `started` has no subscriber.
         if (!started.observed) return
         ending -= 1
         active -= 1
@@ -162,13 +165,15 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       }
       const run = (value: T, index: number): Observable<ObservedValueOf<O>> => {
         const job = from(project(value, index))
-        // Teardowns run in the order in which they were added, so these two enclose the job's own.
+        // Add one teardown before the job's own and one after it. Teardowns run in the order in
+        // which they were added.
         return new Observable((subscriber) => {
           subscriber.add(onInnerEnding)
           try {
             job.subscribe(subscriber)
           } finally {
-            // The teardown of a synchronous job runs inside `subscribe`, and may throw.
+            // Use `finally`, because a synchronous job's teardown runs inside `subscribe`, and may
+            // throw.
             subscriber.add(onInnerEnded)
           }
         })
@@ -180,7 +185,8 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       const queueing = source.pipe(
         tap({ next: enqueue, complete: onSourceComplete }),
         ignoreElements(),
-        // The source is resumed after the unsubscription, or its backlog would flow to nobody.
+        // Resume the source only after unsubscribing from it, or its backlog would be delivered
+        // here and lost.
         finalize(resumeSource),
       )
       return merge(started.pipe(mergeMap(run)), queueing)

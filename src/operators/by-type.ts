@@ -5,7 +5,10 @@ import { warnOnce } from './internal/warn-once.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** The other usual names for the tag of a union. */
+/**
+ * Other common names for a union's discriminant field. A message that uses one of them instead of
+ * `type` causes a warning.
+ */
 const OTHER_TAGS = ['kind', 'tag', '_tag']
 
 /**
@@ -60,7 +63,7 @@ export function byType<
 }
 
 function warnOfOtherTag(fields: Fields, kept: ReadonlySet<unknown>): void {
-  // A getter could throw, and so end the stream.
+  // Read the property descriptor, because a getter could throw and end the stream.
   const valueOf = (tag: string): unknown => Object.getOwnPropertyDescriptor(fields, tag)?.value
   const tag = OTHER_TAGS.find((one) => kept.has(valueOf(one)))
   if (tag === undefined) return

@@ -70,20 +70,26 @@ export interface Suspicion {
 interface PeerHistory {
   readonly heartbeats: HeartbeatHistory
   lastHeartbeatMs: number
-  /** The total time for which this process had stalled, as of the last heartbeat. */
+  /** This process's total stall time at the peer's last heartbeat. */
   stalledMs: number
   /** Whether the last interval was over the threshold, and therefore not recorded. */
   wasOutage: boolean
-  /** How many more heartbeats may still arrive late because of the last gap. */
+  /** How many more heartbeats may arrive in a burst because the last gap delayed them. */
   delayedCount: number
   suspected: boolean
 }
 
-/** After a gap, an interval below this share of the mean marks a delayed heartbeat. */
+/**
+ * After a gap, a heartbeat counts as part of a delayed burst if its interval is below this fraction
+ * of the mean.
+ */
 const BURST_PART = 0.5
-/** After a stall, sockets are read within this time, in milliseconds. */
+/**
+ * How long to postpone an assessment after a stall, so that waiting heartbeats are read from the
+ * sockets first.
+ */
 const READ_SOCKETS_MS = 50
-/** Up to this many stalls in a row postpone an assessment. */
+/** The most times in a row that a stall may postpone an assessment. */
 const POSTPONED_MAX = 3
 /** How many turns of the event loop pass before a new suspicion, so that sockets are read first. */
 const TURNS_BEFORE_SUSPICION = 4
@@ -211,7 +217,8 @@ export function detectFailures(
             postponedCount++
             return lookAgain(Math.min(everyMs, READ_SOCKETS_MS))
           }
-          // Timers may run before sockets are read, so the suspect's heartbeat may have arrived.
+          // Wait a few event-loop turns before suspecting a peer, because timers can run before its
+          // heartbeat is read from the socket.
           if (hasNewSuspect() && turnCount < TURNS_BEFORE_SUSPICION) {
             turnCount++
             return lookAgain(0)

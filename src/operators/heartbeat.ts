@@ -42,7 +42,7 @@ export function heartbeat<T extends { readonly type: K }, K extends string>(
   project: (index: number) => T,
   scheduler?: SchedulerLike,
 ): Observable<T>
-/** Emits messages that have no `type` to keep as a literal. */
+/** The overload for messages without a `type` field whose literal type must be preserved. */
 export function heartbeat<T>(
   everyMs: number,
   project: (index: number) => T,

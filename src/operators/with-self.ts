@@ -15,7 +15,7 @@ import { markedReceipts } from '../common/runtime/awaited-calls.ts'
 
 const UP: Link = Object.freeze({ state: 'up', sinceMs: 0 })
 const RESULTS = new WeakMap<object, Mailbox>()
-/** The outboxes that already send to their own node too. */
+/** The outboxes that `withSelf` has created, so that a mailbox is not wrapped twice. */
 const OUTBOXES = new WeakSet<object>()
 
 /**
@@ -107,7 +107,8 @@ function send({ pid, outbox }: Mailbox, loopback: Loopback, envelope: OutgoingEn
   const own = ownCopy(pid, envelope)
   const msgId = own && loopback.send(own)
   if (own === undefined) return outbox.next(envelope)
-  // The outbox reports an invalid envelope, once for each receiver.
+  // If the loopback rejected the envelope as invalid, pass it to the outbox, which reports a dead
+  // letter for each receiver.
   if (msgId === undefined) outbox.next({ ...own, pid })
   if (envelope.pid === BROADCAST)
     outbox.next(msgId === undefined ? envelope : { ...envelope, msgId })
@@ -120,7 +121,8 @@ function deliver(mailbox: Mailbox, loopback: Loopback, envelope: OutgoingEnvelop
   if (envelope.pid !== BROADCAST) return ofSelf
   const { msgId } = ofSelf
   const ofPeers = mailbox.deliver({ ...envelope, msgId })
-  // As among peers, a receiver that fails must not cancel the others.
+  // Postpone errors until all receipts have settled, so that one failed receiver does not cancel
+  // the others.
   const all = defer(() => {
     const errors: Observable<never>[] = []
     const postponeError = catchError((error) => (errors.push(throwError(() => error)), EMPTY))
@@ -133,11 +135,12 @@ function deliver(mailbox: Mailbox, loopback: Loopback, envelope: OutgoingEnvelop
   return Object.assign(all, { msgId })
 }
 
-/** Returns what this node gets of an envelope, if anything. */
+/** Returns the envelope to deliver to this node itself, or undefined if it is not a receiver. */
 function ownCopy(pid: Pid, envelope: OutgoingEnvelope): OutgoingEnvelope | undefined {
-  // The outbox reports a value that is not an envelope.
+  // Use `?.`, because the value may not be an envelope at all. The outbox reports that.
   if (envelope?.pid === pid) return envelope
-  // Only the peers can be handed the buffers.
+  // Drop `transfer` from this node's copy, because the buffers can be handed over only once, to the
+  // peers.
   return envelope?.pid === BROADCAST ? { ...envelope, transfer: undefined } : undefined
 }
 
@@ -151,7 +154,10 @@ function mergeInto(inbox: Observable<Envelope>, own: Observable<Envelope>): Obse
 
 type Current<T> = Observable<ReadonlyMap<Pid, T>> & { readonly value: ReadonlyMap<Pid, T> }
 
-/** Adds an entry to each map. The same map gives the same result, so identity still means no change. */
+/**
+ * Adds an entry to each emitted map. Results are memoized, so that an unchanged map keeps its
+ * identity.
+ */
 function withEntry<T>(source: Current<T>, pid: Pid, entry: T): Current<T> {
   const results = new WeakMap<object, ReadonlyMap<Pid, T>>()
   const extend = (others: ReadonlyMap<Pid, T>): ReadonlyMap<Pid, T> => {

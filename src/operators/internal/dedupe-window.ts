@@ -4,7 +4,10 @@
 export class DedupeWindow {
   readonly #size: number
   readonly #keys = new Set<string>()
-  /** The keys by age. `#oldest` is the next index to overwrite, once the ring is full. */
+  /**
+   * A ring buffer of the keys in insertion order. Once it is full, `#oldest` is the next index to
+   * overwrite.
+   */
   readonly #ring: string[] = []
   #oldest = 0
 
@@ -16,7 +19,7 @@ export class DedupeWindow {
   /**
    * Adds a key and returns whether it was new.
    *
-   * A repeated key keeps its age: it is forgotten after `size` new keys.
+   * Repeating a key does not refresh it, so it is still forgotten after `size` new keys.
    */
   add(key: string): boolean {
     if (this.#keys.has(key)) return false

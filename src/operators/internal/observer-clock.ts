@@ -1,11 +1,15 @@
-/** Measures how long this process stalled, so that a stall does not count as silence of a peer. */
+/**
+ * Measures how long this process has stalled, so that its own stall is not mistaken for a peer's
+ * silence.
+ */
 import type { SchedulerLike } from 'rxjs'
 
 /**
- * Knows how long this process did not run, by timers of its own that were due meanwhile.
+ * Detects stalls of this process by how late its own timer fires.
  *
- * After a stall a due timer or a message may come first, so both call `check`. A silence counts
- * without the stall, and is judged once the sockets are read.
+ * After a stall, either the overdue timer or a message may be handled first, so both call `check`.
+ * The caller subtracts the stall from a peer's silence, and judges the peer only after the sockets
+ * have been read.
  */
 export class ObserverClock {
   readonly #scheduler: SchedulerLike
@@ -13,7 +17,7 @@ export class ObserverClock {
   #dueMs = Infinity
   #stalledMs = 0
 
-  /** @param toleranceMs a timer that is later than this was held up */
+  /** @param toleranceMs how late a timer may fire before the delay counts as a stall */
   constructor(scheduler: SchedulerLike, toleranceMs: number) {
     this.#scheduler = scheduler
     this.#toleranceMs = toleranceMs
@@ -23,7 +27,7 @@ export class ObserverClock {
     return this.#scheduler.now()
   }
 
-  /** How long this process did not run, in all. */
+  /** The total time for which this process has stalled. */
   get stalledMs(): number {
     return this.#stalledMs
   }
@@ -33,7 +37,10 @@ export class ObserverClock {
     this.#dueMs = this.nowMs() + delayMs
   }
 
-  /** Returns whether this process did not run for a while; the same stall is found once. */
+  /**
+   * Returns whether this process has stalled since `expect` was called. Each stall is reported only
+   * once.
+   */
   check(): boolean {
     const nowMs = this.nowMs()
     const lateMs = nowMs - this.#dueMs

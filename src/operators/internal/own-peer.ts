@@ -1,11 +1,14 @@
-/** The entry by which a node is one of its own peers. */
+/** The `Peer` entry that `withSelf` adds for the node itself. */
 import type { Peer, Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
-/** Marks the entry and not the map, so that the mark survives a filter of the peers. */
+/**
+ * The entries created by `ownPeer`. The entry is marked instead of the map, so that the mark
+ * survives filtering the peers.
+ */
 const OWN_PEERS = new WeakSet<Peer>()
 
-/** Creates the entry of a node in its own peers. */
+/** Creates the `Peer` entry that represents the node itself. */
 export function ownPeer(pid: Pid): Peer {
   const peer = Object.freeze({ pid, endpoint: 'inproc://self' })
   OWN_PEERS.add(peer)

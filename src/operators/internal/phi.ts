@@ -13,12 +13,15 @@ export interface IntervalStats {
 }
 
 const LN_SQRT_2PI = Math.log(2 * Math.PI) / 2
-/** The series converges fast up to here, the continued fraction beyond. */
+/**
+ * The value of `y` up to which the power series is used. Beyond it, the continued fraction
+ * converges faster.
+ */
 const SERIES_MAX = 2.5
 const TERM_COUNT = 60
 
 /**
- * Returns φ of a silence: it grows from 0 without limit.
+ * Returns the suspicion level φ after a period of silence. It grows from 0 without limit.
  *
  * @param silenceMs the time since the last heartbeat, in milliseconds
  * @param stats the expected intervals; if `stdDevMs` is 0, φ is Infinity beyond the mean
@@ -39,7 +42,7 @@ export class HeartbeatHistory {
     this.#size = size
   }
 
-  /** Adds an interval; a negative one, of a clock that went back, counts as 0. */
+  /** Adds an interval. A negative one, from a clock that went backwards, counts as 0. */
   add(intervalMs: number): void {
     this.#intervalsMs[this.#next] = Math.max(0, intervalMs)
     this.#next = (this.#next + 1) % this.#size
@@ -63,7 +66,10 @@ function log10UpperTail(y: number): number {
   return (lnDensity - Math.log(continuedFraction(y))) / Math.LN10
 }
 
-/** (Φ(y) − 1/2) / φ(y) = y + y³/3 + y⁵/15 + … (Abramowitz and Stegun, 26.2.11). */
+/**
+ * Evaluates the series (Φ(y) − 1/2) / φ(y) = y + y³/3 + y⁵/15 + …, where Φ and φ are the normal
+ * distribution and density (Abramowitz and Stegun, 26.2.11).
+ */
 function series(y: number): number {
   let term = y
   let total = y
@@ -74,7 +80,10 @@ function series(y: number): number {
   return total
 }
 
-/** φ(y) / (1 − Φ(y)) = y + 1/(y + 2/(y + 3/(y + …))) (Abramowitz and Stegun, 26.2.14). */
+/**
+ * Evaluates φ(y) / (1 − Φ(y)) = y + 1/(y + 2/(y + 3/(y + …))), where Φ and φ are the normal
+ * distribution and density (Abramowitz and Stegun, 26.2.14).
+ */
 function continuedFraction(y: number): number {
   let tail = y
   for (let k = TERM_COUNT; k >= 1; k--) tail = y + k / tail

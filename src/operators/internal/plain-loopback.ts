@@ -1,4 +1,7 @@
-/** The loopback of a hand-made mailbox, which has no node to carry its envelopes. */
+/**
+ * The loopback that `withSelf` uses for a user-made mailbox, which has no node to deliver envelopes
+ * to itself.
+ */
 import { Observable, Subject, asapScheduler, shareReplay } from 'rxjs'
 import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../common/model/envelope.ts'
 import { type Receipt, optionalFields } from '../../common/model/envelope.ts'
@@ -6,7 +9,10 @@ import type { Loopback } from '../../common/ports/loopback.ts'
 import type { Mailbox, Receipts } from '../../common/ports/mailbox.ts'
 
 const INCARNATION = '1'.padStart(16, '0') as Incarnation
-/** Far above the ids that the mailbox itself is likely to assign. */
+/**
+ * The first `msgId` for loopback envelopes. It is far above the ids that the mailbox is likely to
+ * assign, so that they do not collide.
+ */
 const FIRST_MSG_ID = 2 ** 52
 
 /** Emits a structured clone of each envelope, in a microtask. */
@@ -47,7 +53,10 @@ export class PlainLoopback implements Loopback {
   }
 }
 
-/** Returns undefined if the message cannot be copied: the mailbox then reports the envelope. */
+/**
+ * Clones an envelope, or returns undefined if that fails. The underlying mailbox then reports the
+ * envelope as invalid.
+ */
 function cloneOf(envelope: Envelope): Envelope | undefined {
   try {
     return structuredClone(envelope)

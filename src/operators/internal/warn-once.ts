@@ -1,4 +1,4 @@
-/** The warnings of operators, which know no node. */
+/** The warning reporter for operators, which have no access to a node's own. */
 import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 import { systemEnvironment } from '../../common/runtime/system.ts'
 
