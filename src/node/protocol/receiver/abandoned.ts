@@ -1,8 +1,14 @@
-/** Finds the connections that callers have left behind. ZeroMQ does not report that one has closed. */
+/**
+ * Finds incoming connections that their callers have abandoned, because ZeroMQ does not report
+ * closed connections.
+ */
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type { Receiver } from './receiver-state.ts'
 
-/** Longer than a caller waits for a handshake. One that is still there is asked for HELLO again. */
+/**
+ * The silence after which a connection without sessions is forgotten. It exceeds the handshake
+ * timeout. A caller that is still connected is asked for HELLO again.
+ */
 const ABANDONED_MS = 10_000
 
 /** Returns the connections that carry no session, and have been silent for `ABANDONED_MS`. */

@@ -23,22 +23,25 @@ import {
   sessionReport,
 } from '../session/inbound-session.ts'
 
-/** After this many unacknowledged batches an ACK is not delayed any more. */
+/** The number of unacknowledged batches at which the ACK is sent without further delay. */
 const UNACKED_BATCHES_MAX = 16
 
-/** Counts a batch that came in, and decides whether its ACK may be delayed. */
+/** Counts a received batch, and decides whether its ACK may be delayed. */
 export function countBatch(receiver: Receiver, urgent: boolean): void {
   if (urgent || ++receiver.unackedBatches >= UNACKED_BATCHES_MAX) receiver.ackNow = true
 }
 
-/** Adds a session to the next ACK, unless DATA acknowledges all its entries before. */
+/**
+ * Adds a session to the next ACK frame. It is skipped if piggybacked acknowledgements cover it
+ * first.
+ */
 export function scheduleAck(receiver: Receiver, session: InboundSession): void {
   if (session.ackPending) return
   session.ackPending = true
   receiver.pendingAcks = append(receiver.pendingAcks, session)
 }
 
-/** Adds a session to the next ACK in any case: its sender needs more than the position. */
+/** Forces a session into the next ACK frame, because its sender needs the full report. */
 export function scheduleReport(receiver: Receiver, session: InboundSession): void {
   requireReport(session)
   scheduleAck(receiver, session)
@@ -47,8 +50,9 @@ export function scheduleReport(receiver: Receiver, session: InboundSession): voi
 /**
  * Sends one ACK per connection, with the reports of all its pending sessions.
  *
- * @param mustWait whether sessions of a connection stay pending if they have rejections: every
- *   report repeats them, and a small frame of a sender that confirms none would cause a large one
+ * @param mustWait returns whether a connection's reports with rejections must be postponed. Every
+ *   report repeats the unconfirmed rejections, so small frames could otherwise trigger large
+ *   answers.
  */
 export function flushAcks(
   receiver: Receiver,
@@ -91,8 +95,8 @@ export function flushAcks(
 }
 
 /**
- * Reports what the inbox has taken early since the last report: TAKEN, behind the frame with the
- * position. A sender without the feature counts these entries until they are settled.
+ * Sends TAKEN for the entries delivered out of order since the last report. It normally follows an
+ * ACK or WELCOME. A sender without that feature keeps those entries until `settled` passes them.
  */
 export function sendTaken(
   { handshakes }: Receiver,
@@ -113,8 +117,8 @@ export function sendTaken(
 }
 
 /**
- * Returns undefined if nothing is left to report, or the session has ended or is disconnected; then
- * WELCOME will report it.
+ * Returns the connection for a session's ACK. Returns undefined if no ACK is needed, or the session
+ * has ended or is disconnected. After a reconnect, WELCOME reports it.
  */
 function connectionOf(receiver: Receiver, session: InboundSession): ConnectionId | undefined {
   if (isCarried(session)) return undefined
@@ -126,8 +130,8 @@ function hasRejections({ rejections }: Pick<SessionReport, 'rejections'>): boole
 }
 
 /**
- * Splits reports into those of one frame each. Counts reports and rejections together, so that a
- * frame has at most 1 MiB. There is one frame without reports if there are none.
+ * Splits reports into groups that each fit a 1 MiB frame, counting both reports and rejections.
+ * Returns one empty group if there are no reports.
  */
 export function splitReports(
   reports: readonly SessionReport[],
@@ -165,7 +169,8 @@ export function sendBye(receiver: Receiver, effects: ReceiverEffect[]): void {
   for (const session of receiver.sessions.values()) {
     const { connection } = session
     if (connection === undefined) continue
-    // After BYE, the sender queues again whatever it does not know to be delivered.
+    // Report out-of-order deliveries first, because BYE makes the sender requeue every
+    // unacknowledged entry.
     repeatTaken(session)
     sendTaken(receiver, session, effects)
     const reports = byConnection.get(connection) ?? EMPTY_LIST
@@ -176,7 +181,7 @@ export function sendBye(receiver: Receiver, effects: ReceiverEffect[]): void {
   }
 }
 
-/** Returns the present report of a session, with the credit of its sender. */
+/** Returns a session's current report, including the credit for its sender. */
 export function reportOf(receiver: Receiver, session: InboundSession): SessionReport {
   const { paused, windowBytes } = receiver
   const reduction = creditReduction(session)

@@ -1,4 +1,6 @@
-/** Applies the frames of callers: HELLO, PROOF, JOIN, LEAVE, DATA and PING. */
+/**
+ * Handles the frames that arrive on incoming connections: HELLO, PROOF, JOIN, LEAVE, DATA and PING.
+ */
 import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type {
@@ -42,20 +44,21 @@ import { askAgain, checkClaims, refuseOlder, reportClaim } from './claims.ts'
 import { predecessorsOf } from '../session/succession.ts'
 import { splitClusterText } from '../wire/channel-text.ts'
 
-/** The oldest connection beyond this is forgotten, and has to send HELLO again. */
+/**
+ * The most connections to track. Beyond this, the oldest is forgotten, and must send HELLO again.
+ */
 export const HANDSHAKES_MAX = 65_536
 /**
- * A process counts one epoch for each session that it opens. A larger step was not counted: it
- * would keep out the honest process of the pid for ever.
+ * The largest accepted jump in a sender's epoch (its session counter). A real process adds only one
+ * per session, and a forged huge epoch would lock it out forever.
  */
 const EPOCH_LEAP_MAX = 2 ** 20
-/** Replaces the receiver's incarnation in a WELCOME without sessions. */
+/** The placeholder that hides the receiver's incarnation in a WELCOME without sessions. */
 const UNKNOWN_INCARNATION = '0000000000000000' as Incarnation
 
 /**
- * Returns whether a caller that follows the protocol can send a frame of this type now: HELLO comes
- * first, and DATA only while a pid that was accepted has a session. Any other frame need not be
- * decoded.
+ * Returns whether the protocol allows this frame type on the connection now. HELLO must come first,
+ * and DATA requires an accepted session. Other frames can be dropped undecoded.
  */
 export function isExpected(
   { requesting, handshakes, sessions }: Receiver,
@@ -67,18 +70,18 @@ export function isExpected(
   return type === FRAME_TYPE.hello || pids !== undefined || requesting.has(connection)
 }
 
-/** Requires a HELLO in answer to a frame that is not `isExpected`. */
+/** Answers a frame that failed `isExpected` by asking the caller for HELLO. */
 export function onUnexpectedFrame(
   { requesting, handshakes }: Receiver,
   connection: ConnectionId,
   effects: ReceiverEffect[],
 ): void {
-  // A sender whose sessions have ended knows it from an earlier REFUSED, or has left.
+  // Do not answer a sender whose sessions have ended: it has already received REFUSED, or sent
+  // LEAVE.
   const hadSessions = (handshakes.get(connection)?.pids.length ?? 0) > 0
   if (!requesting.has(connection) && !hadSessions) requireHello(connection, effects)
 }
 
-/** Applies one frame of a sender. */
 export function onCallerFrame(
   receiver: Receiver,
   connection: ConnectionId,
@@ -103,7 +106,7 @@ export function onCallerFrame(
       onHello(receiver, connection, frame, context, effects)
       return
     case 'join':
-      // On a connection with a challenge, sessions are offered in PROOF.
+      // Refuse JOIN before HELLO, and on connections with keys, which must use PROOF.
       if (handshake === undefined || handshake.challenge !== undefined) {
         requireHello(connection, effects)
       } else onOffers(receiver, connection, frame.nonce, frame.offers, context, effects)
@@ -130,7 +133,7 @@ export function onCallerFrame(
         repeatTaken(session)
         scheduleReport(receiver, session)
       }
-      // ACK before PONG: on PONG the sender treats unconfirmed entries as lost.
+      // Send the ACK first, because on PONG the sender treats unacknowledged entries as lost.
       flushAcks(receiver, (other) => other !== connection && context.mustWait(other), effects)
       send(connection, { type: 'pong', token: frame.token }, effects)
       return
@@ -139,7 +142,10 @@ export function onCallerFrame(
   }
 }
 
-/** Refuses offers of pids that the transport has not proven. Undefined if that leaves none. */
+/**
+ * Refuses the session offers whose pid the transport has not authenticated. Returns the frame
+ * without them, or undefined if all were refused.
+ */
 function withoutUnproven(
   receiver: Receiver,
   connection: ConnectionId,
@@ -169,7 +175,8 @@ function onData(
   for (const batch of batches) {
     const session = receiver.sessions.get(batch.pid)
     if (session === undefined || session.connection !== connection) {
-      // The sender was refused on this connection, and sent the frame before it knew.
+      // Ignore DATA from a node that was refused on this connection: it was sent before the refusal
+      // arrived.
       const refusedOn = receiver.refusedPeers.get(batch.pid)
       if (refusedOn?.includes(connection) !== true) unknownSession = true
     } else if (session.epoch === batch.epoch && session.toEpoch === batch.toEpoch) {
@@ -179,14 +186,15 @@ function onData(
         effects.push({ type: 'acknowledged', pid, incarnation, acknowledgement })
       const accepted = acceptBatch(session, batch, receiver)
       allowCarried(session)
-      // The sender has sent again what has arrived: it has missed an acknowledgement.
+      // Answer a duplicate or dropped batch with a full report, because the sender may have missed
+      // an ACK.
       if (accepted === undefined) scheduleReport(receiver, session)
       else scheduleAck(receiver, session)
       countBatch(receiver, batch.urgent || session.missingFrom !== undefined)
       if (accepted !== undefined) effects.push({ type: 'deliver', batch: accepted })
     }
   }
-  // Once per frame, so that a frame cannot be amplified.
+  // Answer only once per frame, to prevent traffic amplification.
   if (unknownSession) requireHello(connection, effects)
 }
 
@@ -200,7 +208,8 @@ function onHello(
   const { nonce, version, to, offers, keyed } = frame
   const [cluster, channel] = splitClusterText(frame.cluster)
   const linkRefusal = { nonce, pids: [] }
-  // With keys, HELLO proves no pid: a member could have refusals of others reported.
+  // With keys, do not report refusals for the pids in HELLO. They are not authenticated yet, so a
+  // member could forge them.
   const claimed = receiver.keys === undefined ? offers : EMPTY_LIST
   if (version !== PROTOCOL_VERSION) {
     const detail = `node ${receiver.pid} has protocol version ${PROTOCOL_VERSION}, not ${version}`
@@ -242,7 +251,7 @@ function onHello(
   }
 }
 
-/** Accepts the proven offers, as JOIN does, and refuses the others. */
+/** Handles PROOF: refuses the offers with an invalid proof, and processes the rest like JOIN. */
 function onProof(
   receiver: Receiver,
   connection: ConnectionId,
@@ -326,15 +335,18 @@ function onOffers(
     }
   }
   if (nonMembers.length > 0) {
-    // A member that was asked calls at once, and its offer may overtake its answer.
+    // Defer the refusal if the caller is about to become a member. A node that we asked for the
+    // member list connects back at once, possibly before its answer arrives.
     if (context.isExpected?.(handshake?.endpoint ?? ''))
       inviteLater(receiver, connection, nonMembers)
     else refuseNonMembers(receiver, connection, nonce, nonMembers, effects)
   }
-  // A HELLO without offers is welcome: all local nodes of that link wait for a retry.
+  // Skip WELCOME if no offer was accepted. A HELLO without offers still gets one: its nodes are all
+  // waiting to retry.
   if (reports.length === 0 && offers.length > 0) return
   const { pid, maxMessageBytes, maxMessageValues } = receiver
-  // A process that proves nothing must not learn what it could pretend to continue.
+  // Hide our incarnation from a caller without an accepted session, which could use it to
+  // impersonate this process.
   const incarnation = reports.length === 0 ? UNKNOWN_INCARNATION : receiver.incarnation
   const limits = { features: FEATURES, maxMessageBytes, maxMessageValues }
   for (const sessions of splitReports(reports)) {
@@ -346,14 +358,14 @@ function onOffers(
   }
 }
 
-/** One answer per pid and frame. */
+/** Deduplicates offers by pid, so that each pid gets one answer per frame. */
 function firstOfEachPid<T extends SessionOffer>(offers: readonly T[]): readonly T[] {
   if (offers.length < 2) return offers
   const seen = new Set<Pid>()
   return offers.filter(({ pid }) => !seen.has(pid) && seen.add(pid))
 }
 
-/** Refuses all non-members with one frame, so that a small frame causes no large answer. */
+/** Refuses all non-members in one frame, so that a small request cannot trigger many answers. */
 function refuseNonMembers(
   receiver: Receiver,
   connection: ConnectionId,
@@ -371,14 +383,17 @@ function refuseNonMembers(
 }
 
 /**
- * Returns whether two offers of a pid may be of one process, which has one key. A thief of a former
- * key, who knows the incarnation, must not continue the session of the process with the next one.
+ * Returns whether two offers used the same key, as offers from one process do. This stops someone
+ * with a stolen old key and the incarnation id from resuming a session opened with the new key.
  */
 function isSameKey(one: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
   return one === undefined || other === undefined ? one === other : isEqual(one, other)
 }
 
-/** Accepts or refuses the offer of a member. The latest process and epoch of a pid wins. */
+/**
+ * Opens or resumes a member's session, and returns false if it is refused. The newest process and
+ * epoch of a pid win.
+ */
 function admit(
   receiver: Receiver,
   connection: ConnectionId,
@@ -412,14 +427,16 @@ function admit(
     }
   } else if (session?.connection !== undefined && session.connection !== connection) {
     formerConnection = session.connection
-    // A newer process that was only silent takes the pid back with its next offer.
+    // Notify the displaced process. If it is the newer one and was only silent, invite it to
+    // reclaim the pid.
     const refusal = session.predecessors.includes(incarnation)
       ? ({ reason: 'hello-required', detail: `an older process runs node ${pid}` } as const)
       : ({ reason: 'superseded', detail: describeSuperseded(pid) } as const)
     refuseSessions(receiver, formerConnection, { nonce: 0, pids: [pid], ...refusal }, effects)
     reportClaim(receiver, pid, [formerConnection, connection], effects)
   }
-  // A new record needs a new epoch, even for the same process: its numbering restarts.
+  // New session state needs a new `toEpoch`, even for the same process, because sequence numbers
+  // restart.
   const toEpoch = ++receiver.lastEpoch
   const ofPid = session?.ofPid ?? receiver.leftBuffers.get(pid) ?? { bytes: 0 }
   receiver.leftBuffers.delete(pid)

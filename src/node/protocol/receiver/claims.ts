@@ -1,4 +1,4 @@
-/** Answers the processes that claim one pid: the latest that is alive gets it. */
+/** Resolves conflicts between processes that use the same pid. The newest live process wins. */
 import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -15,7 +15,9 @@ import {
   silenceMsOf,
 } from '../session/succession.ts'
 
-/** Refuses a process while a newer one of its pid is connected. @returns whether it did */
+/**
+ * Refuses a process while a newer one with its pid is connected. @returns whether it was refused
+ */
 export function refuseOlder(
   receiver: Receiver,
   connection: ConnectionId,
@@ -40,8 +42,9 @@ export function refuseOlder(
 }
 
 /**
- * Makes a process offer twice before it takes a pid from a connected one. The first offer may have
- * arrived after its sender's death, and would lock out the successor. @returns whether it asked
+ * Asks a process to repeat its session offer before it may displace a connected process with the
+ * same pid. A delayed offer from a dead process could otherwise lock out its successor. @returns
+ * whether it asked
  */
 export function askAgain(
   { sessions }: Receiver,
@@ -60,8 +63,9 @@ export function askAgain(
 }
 
 /**
- * A superseded process still sends PING. Recalls it if the newer one is silent, and otherwise asks
- * that one for a sign of life: a caller answers a gap with PING, and a send reveals a closed socket.
+ * Handles a PING from a process that has lost its pid to a newer one. Invites it back if the newer
+ * process has been silent for `CLAIM_MS`. After a shorter silence, probes the newer process by
+ * reporting a gap: it answers with PING, or the send reveals a closed socket.
  */
 export function checkClaims(
   receiver: Receiver,
@@ -81,7 +85,7 @@ export function checkClaims(
   }
 }
 
-/** Reports a pid that two processes have at different endpoints. */
+/** Emits `pid-taken` if two processes with the same pid listen at different endpoints. */
 export function reportClaim(
   { handshakes }: Receiver,
   pid: Pid,

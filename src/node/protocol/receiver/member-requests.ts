@@ -1,12 +1,12 @@
 /**
- * Answers nodes that ask for the members of the cluster.
+ * Answers requests for the cluster's member list.
  *
  *     HELLO that asks ── keys ──► CHALLENGE ── PROOF ──► asked ── answer ──► MEMBERS, REFUSED
  *            └───────────────── no keys ────────────────►
  *
- * A connection may ask once, and carries no sessions, unless both ends give a profile. A node that
- * is no member gets the same short REFUSED for whatever it says, until it is proven and the
- * application has decided.
+ * A connection may make one request, and carries no sessions, unless both ends send a `joinCluster`
+ * profile. A non-member always gets the same short REFUSED, unless it is authenticated and the
+ * application admits it.
  */
 import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
@@ -20,20 +20,23 @@ import { isSuperseded } from '../session/succession.ts'
 import { remember } from '../../../common/base/remember.ts'
 import { refuse, reportRefusal } from './refuse.ts'
 
-/** No endpoint is longer: a host has at most 253 characters. */
+/** The longest valid endpoint. A host name has at most 253 characters. */
 const ENDPOINT_LENGTH_MAX = 300
 
-/** Returns the endpoint that a caller names, or '' if it cannot be an endpoint. */
+/** Returns a caller's claimed endpoint, or '' if it is too long to be valid. */
 export function possibleEndpoint(endpoint: string): string {
   return endpoint.length <= ENDPOINT_LENGTH_MAX ? endpoint : ''
 }
 
-/** The oldest connection beyond this is forgotten: its proof is answered with `hello-required`. */
+/**
+ * The most requesting connections to track. Beyond this, the oldest is forgotten, and its PROOF
+ * gets `hello-required`.
+ */
 const REQUESTING_CONNECTIONS_MAX = 1_024
-/** A frame then has at most 140 KB, even while every key is rotated. */
+/** Keeps a MEMBERS frame within 140 KB, even while every key is being rotated. */
 const MEMBERS_PER_FRAME = 256
 
-/** Applies a HELLO that asks for the members, after the checks that every HELLO passes. */
+/** Handles a HELLO that requests the member list, after the common HELLO checks. */
 export function onMemberRequest(
   receiver: Receiver,
   connection: ConnectionId,
@@ -68,8 +71,8 @@ export function onMemberRequest(
 }
 
 /**
- * Applies a frame of a connection that has asked: its first PROOF. Ignores every other one, and
- * computes nothing for a node that is refused in any case.
+ * Handles the first PROOF on a connection that has requested the member list, and ignores all other
+ * frames. The proof is not verified if the node would be refused anyway.
  */
 export function onRequesterFrame(
   receiver: Receiver,
@@ -98,8 +101,8 @@ export function onRequesterFrame(
 }
 
 /**
- * Refuses the request of a superseded process, and returns whether it did. A request moves the peer
- * to the requester's address, which such a process must not do.
+ * Refuses a request from a process that a newer one has replaced, and returns whether it did.
+ * Accepting it would change the peer's address back to the old process.
  */
 function refuseOlder(
   receiver: Receiver,
@@ -144,7 +147,7 @@ function mayAsk({ members, admitsOthers }: Receiver, pid: Pid): boolean {
 /**
  * Sends MEMBERS, or REFUSED.
  *
- * @param answer the members, or why the node is refused
+ * @param answer the member list, or the reason for refusing
  */
 export function answerMemberRequest(
   receiver: Receiver,
@@ -154,7 +157,8 @@ export function answerMemberRequest(
   profile?: string,
 ): void {
   if (typeof answer === 'string') {
-    // The reason is for this node only: it may name a peer.
+    // Send a generic refusal, and report the real reason only locally, because it may mention
+    // another peer.
     const refusal = `node ${receiver.pid} does not admit node ${pid}`
     refuse(connection, { nonce, pids: [pid], reason: 'not-a-member', detail: refusal }, effects)
     const requester = `node ${pid} at ${JSON.stringify(endpoint)}`

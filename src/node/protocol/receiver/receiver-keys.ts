@@ -1,12 +1,15 @@
-/** The keys of the senders of a receiver: who may connect, and who must prove a key again. */
+/**
+ * Decides which public keys may connect to a receiver, and which senders must authenticate again
+ * after a key change.
+ */
 import type { Receiver, ReceiverEffect } from './receiver-state.ts'
 import { isEqual } from '../proof.ts'
 import { recallFormer, refuseSessions } from './refuse.ts'
 
 /**
- * Returns whether the holder of a public key may connect: a member, and while others may ask for
- * the members, they too. Those have the key of all nodes where keys are derived, and any key where
- * they are not: only the proof says whose it is.
+ * Returns whether the holder of a public key may connect. Members always may. With `admitsOthers`,
+ * so may non-members: with the shared key if there is a cluster secret, and otherwise with any key.
+ * Their PROOF identifies them later.
  */
 export function admitsKey(
   { keys, members, admitsOthers }: Receiver,
@@ -23,8 +26,8 @@ export function admitsKey(
 }
 
 /**
- * Disconnects the sessions whose sender has proven a key that its pid has no more. They stay: the
- * sender continues once it has proven a present key.
+ * Disconnects the sessions whose sender authenticated with a key that has since been removed. The
+ * session state is kept, so the sender can resume with a current key.
  */
 export function disconnectFormerKeys(receiver: Receiver, effects: ReceiverEffect[]): void {
   const { keys, sessions } = receiver

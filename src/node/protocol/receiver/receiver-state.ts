@@ -1,4 +1,4 @@
-/** The state of a receiver, its events and its effects. */
+/** The types of the receiver state machine: its state, events and effects. */
 import type { ConnectionId, Frame } from '../../../common/ports/transport.ts'
 import type { InboundBatch, InboundSession, PidBuffer } from '../session/inbound-session.ts'
 import type { Incarnation } from '../../../common/model/envelope.ts'
@@ -14,14 +14,17 @@ import type {
 } from '../wire/frames.ts'
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 
-/** Stands for every channel that a node has not opened. */
+/**
+ * The `channel` of the catch-all receiver, which refuses sessions on channels that the node has not
+ * opened.
+ */
 export const UNOPENED = Symbol('unopened')
 
 /**
- * The receiving end of a node: the connections of all its senders, and an inbound session per
- * member that has joined.
+ * The receiving end of a node: the connections of all its senders, and one inbound session for each
+ * member that has connected.
  *
- * Between steps:
+ * Invariants between steps:
  *
  *     every session's pid ∈ members
  *     session ∈ pendingAcks ⟺ session.ackPending
@@ -31,91 +34,104 @@ export interface Receiver {
   readonly pid: Pid
   readonly incarnation: Incarnation
   readonly cluster: string
-  /** Undefined for the main inbox; `UNOPENED` for the receiver that refuses all other channels. */
+  /**
+   * The channel's name; undefined for the main inbox. `UNOPENED` marks the receiver that refuses
+   * unopened channels.
+   */
   readonly channel?: string | typeof UNOPENED | undefined
   readonly windowBytes: number
   readonly maxMessageBytes: number
   readonly maxMessageValues: number
-  /** The keys by which senders prove their pids; undefined in a cluster without keys. */
+  /** The keys that authenticate senders; undefined in a cluster without keys. */
   readonly keys: NodeKeys | undefined
-  /** Whether the application decides about nodes that ask for the members and are none. */
+  /** Whether non-members may request the member list, subject to the application's approval. */
   readonly admitsOthers: boolean
-  /** The pids whose offers are accepted. */
+  /** The pids that may open a session. */
   readonly members: Set<Pid>
-  /** The epoch of the latest inbound session. */
+  /** The `toEpoch` assigned to the most recently created session. */
   lastEpoch: number
   /** The connections that have sent a valid HELLO, oldest first. */
   readonly handshakes: Map<ConnectionId, Handshake>
   readonly sessions: Map<Pid, InboundSession>
   /**
-   * What members that have left have in the inbox. It is also their identity there: with another
-   * one, a sender that has used up its time would be served at once.
+   * The buffered byte counters of members that have sent LEAVE. The inbox's fair queue also
+   * identifies a sender by this object, so a sender cannot skip its wait by rejoining.
    */
   readonly leftBuffers: Map<Pid, PidBuffer>
-  /** The connections that have asked for the members, oldest first. They carry no sessions. */
+  /** The connections that have requested the member list, oldest first. They carry no sessions. */
   readonly requesting: Map<ConnectionId, RequestingConnection>
-  /** Where pids were refused: there they get `hello-required` once they are members. */
+  /**
+   * The connections on which each pid was refused. They get `hello-required` once the pid becomes a
+   * member.
+   */
   readonly refusedPeers: Map<Pid, readonly ConnectionId[]>
-  /** The last reported refusal of each pid: a refused node offers again and again. */
+  /** The last reported refusal of each pid, to avoid reporting every retry. */
   readonly reportedRefusals: Map<Pid, RefusalReason>
-  /** While the inbox is paused, only replies have credit. */
+  /** Whether the inbox is paused. Senders then get credit only for replies. */
   paused: boolean
-  /** The sessions of the next ACK. */
+  /** The sessions to include in the next ACK. */
   pendingAcks: InboundSession[]
   /** Whether the ACK must not be delayed. */
   ackNow: boolean
-  /** Whether an ACK waits for DATA that could carry it. The driver sets it, and a flush clears it. */
+  /**
+   * Whether a delayed ACK is waiting to be piggybacked on DATA. The driver sets it, and a flush
+   * clears it.
+   */
   hasUnhurriedAcks: boolean
-  /** Batches that came in since the last ACK. */
+  /** The number of batches received since the last ACK. */
   unackedBatches: number
-  /** Whether it has sent BYE, and ignores what senders have sent before they knew. */
+  /** Whether BYE was sent. All later frames are ignored. */
   saidBye: boolean
 }
 
 /** A connection that has sent a valid HELLO. */
 export interface Handshake {
-  /** Where the caller says that it listens; empty where it does not say so. */
+  /** The listening address that the caller claims; may be empty. */
   readonly endpoint: string
-  /** The bits of `FEATURE` that the caller has. */
+  /** The `FEATURE` bits that the caller supports. */
   readonly features: number
-  /** The pids that were accepted on it. */
+  /** The pids that were accepted on this connection. */
   pids: Pid[]
-  /** When its last frame arrived. */
+  /** When the last frame arrived on this connection. */
   heardMs: number
-  /** What every offer on it must prove; undefined without keys. */
+  /** The random bytes that every proof on this connection must cover; undefined without keys. */
   readonly challenge: Uint8Array | undefined
 }
 
-/** A connection that has asked for the members. */
+/** A connection that has requested the member list. */
 export interface RequestingConnection {
-  /** Where the node that asks listens. */
+  /** The requester's listening address. */
   readonly endpoint: string
   readonly askedMs: number
   readonly profile?: string | undefined
-  /** What it must prove; undefined without keys, and once it has answered. */
+  /**
+   * The random bytes that the requester's proof must cover; undefined without keys, and once PROOF
+   * has arrived.
+   */
   challenge: Uint8Array | undefined
 }
 
-/** What a step needs from outside. */
+/** The callbacks that `stepReceiver` needs from its driver. */
 export interface ReceiverContext {
-  /** The clock by which senders are silent. Without one, they never are. */
+  /**
+   * The clock that measures a sender's silence. If it is omitted, senders never count as silent.
+   */
   monotonicMs?(): number
-  /** Returns whether the link to a peer has reached a newer process than this one. */
+  /** Returns whether the outgoing link to `pid` has reached a newer process than `incarnation`. */
   isReplaced?(pid: Pid, incarnation: Incarnation): boolean
-  /** Returns whether the process at an endpoint is likely to become a member in a moment. */
+  /** Returns whether the process at `endpoint` is expected to become a member shortly. */
   isExpected?(endpoint: string): boolean
-  /** Returns `CHALLENGE_BYTES` bytes that cannot be predicted. */
+  /** Returns `CHALLENGE_BYTES` unpredictable bytes. */
   challenge(): Uint8Array
-  /** Returns whether a connection has used up its budget of rejections: the next must wait. */
+  /** Returns whether a connection has exceeded its rate limit for ACKs that carry rejections. */
   mustWait(connection: ConnectionId): boolean
-  /** Returns false for a pid that the transport knows not to be the caller's. */
+  /** Returns false if the transport has authenticated the caller, but not as `pid`. */
   mayClaim?(connection: ConnectionId, pid: Pid): boolean
 }
 
-/** The input of `stepReceiver`. */
 export type ReceiverEvent =
   | { readonly type: 'frame'; readonly connection: ConnectionId; readonly frame: WireFrame }
-  /** A frame was dropped, because it was not `isExpected`. */
+  /** A frame was dropped because it failed `isExpected`. */
   | { readonly type: 'unexpected'; readonly connection: ConnectionId }
   | { readonly type: 'disconnected'; readonly connection: ConnectionId }
   /** Replaces the set of members. */
@@ -124,17 +140,17 @@ export type ReceiverEvent =
   /** The public keys of members have changed. */
   | { readonly type: 'keys' }
   | { readonly type: 'remove-member'; readonly pid: Pid }
-  /** Answers an `asked`: with the members, or with a refusal, which says why. */
+  /** Answers an `asked` effect, with the member list or the reason for refusing. */
   | {
       readonly type: 'answer'
       readonly request: MemberRequest
       readonly answer: readonly WireMember[] | string
-      /** Answers the profile of the request. */
+      /** This node's `joinCluster` profile, if the request had one. */
       readonly profile?: string | undefined
     }
   /**
-   * The inbox has settled the next `count` entries of a session, `rejections` among them. Where
-   * `bytes` is not 0, it has finished a batch that held them.
+   * The inbox has delivered or rejected the next `count` entries of a session. A nonzero `bytes`
+   * means that their batch is finished, and frees its window space.
    */
   | {
       readonly type: 'settled'
@@ -144,8 +160,8 @@ export type ReceiverEvent =
       readonly rejections: readonly Rejection[]
     }
   /**
-   * The inbox has delivered entries before those in front of them, which releases `bytes`.
-   * `isFinished`: no other entry of their batch is left.
+   * The inbox has delivered entries out of order, which frees `bytes` of the window. `isFinished`
+   * is true if their batch is now empty.
    */
   | {
       readonly type: 'taken-early'
@@ -160,39 +176,42 @@ export type ReceiverEvent =
   | { readonly type: 'pause'; readonly paused: boolean }
   /** Sends the pending acknowledgements. */
   | { readonly type: 'flush' }
-  /** The node closes. */
+  /** The node is closing. */
   | { readonly type: 'bye' }
 
-/** A proven node asks for the members. */
+/** An authenticated request for the member list. */
 export interface MemberRequest {
   readonly connection: ConnectionId
   readonly nonce: number
-  /** The node that asks, with the key that it has proven. */
+  /** The requesting node, with the key that it authenticated with. */
   readonly requester: WireMember
   readonly profile?: string | undefined
 }
 
-/** What the driver must do after a step, in order. */
+/** The actions that the receiver's driver must perform after a step, in order. */
 export type ReceiverEffect =
   | {
       readonly type: 'send'
       readonly connection: ConnectionId
       readonly frame: Frame
-      /** Whether it is an ACK that repeats rejections: `mustWait` bounds them. */
+      /** Whether the frame is an ACK with rejections, which `mustWait` rate-limits. */
       readonly hasRejections?: boolean
     }
-  /** New entries for the inbox. Their bytes are borrowed until the frame callback returns. */
+  /**
+   * New entries for the inbox. Their bytes are valid only until the transport's frame callback
+   * returns.
+   */
   | { readonly type: 'deliver'; readonly batch: InboundBatch }
-  /** A peer has acknowledged the session to it, in a batch of this incarnation. */
+  /** A peer's DATA has piggybacked an acknowledgement for our outgoing session to it. */
   | {
       readonly type: 'acknowledged'
       readonly pid: Pid
       readonly incarnation: Incarnation
       readonly acknowledgement: Acknowledgement
     }
-  /** A sender has opened a session: it is the present incarnation of its pid. */
+  /** A sender has opened a session, and is now the current incarnation of its pid. */
   | { readonly type: 'accepted-sender'; readonly pid: Pid; readonly incarnation: Incarnation }
-  /** An `answer` may follow. */
+  /** A node requests the member list. The driver may respond with an `answer` event. */
   | { readonly type: 'asked'; readonly request: MemberRequest }
   | {
       readonly type: 'refused-peer'
@@ -200,11 +219,11 @@ export type ReceiverEffect =
       readonly reason: RefusalReason
       readonly detail: string
     }
-  /** A newer process has the pid of a session whose connection is open, and another endpoint. */
+  /** A process at another endpoint has taken over the pid of a connected sender. */
   | Extract<NodeEvent, { readonly type: 'pid-taken' }>
   | { readonly type: 'bad-frame'; readonly detail: string }
 
-/** Creates a receiver without members: it refuses every offer. */
+/** Creates a receiver without members, which refuses every session until members are added. */
 export function createReceiver(
   options: Pick<
     Receiver,
@@ -234,7 +253,7 @@ export function createReceiver(
     hasUnhurriedAcks: false,
     unackedBatches: 0,
     saidBye: false,
-    // Last: after a leading spread, V8 gives each receiver a hidden class of its own.
+    // Spread last: with a leading spread, V8 gives each receiver its own hidden class.
     ...options,
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The step of a receiver: accepts the sessions of members, turns DATA into batches for the inbox,
- * and acknowledges the entries that the inbox has settled.
+ * The state machine of a receiver: accepts the sessions of members, turns DATA into batches for the
+ * inbox, and acknowledges the entries that the inbox has settled.
  */
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'
@@ -22,17 +22,18 @@ import { disconnectFormerKeys } from './receiver-keys.ts'
 import { recallFormer, refuse, refuseSessions } from './refuse.ts'
 
 /**
- * Applies one event to a receiver: called once per frame, flush or batch, never per envelope. Needs
- * no timer, and of randomness only the challenges of connections.
+ * Applies one event to a receiver: called once per frame, flush or batch, never per envelope. It
+ * needs no timer, and uses randomness only for challenges.
  *
  * The caller must
  *
  * - perform the effects in order, and all of them before the next step;
- * - report every entry of a `deliver` effect once: in order by `settled`, before its turn by
- *   `taken-early`, or by `discarded` for the rest of its session, which the sender sends again;
- * - step `flush` if `pendingAcks` is not empty after a step: in the next microtask if `ackNow` is
+ * - report every entry of a `deliver` effect exactly once: with `settled` (in order), `taken-early`
+ *   (out of order), or `discarded` (all unsettled entries of the session, which the sender
+ *   resends);
+ * - apply `flush` if `pendingAcks` is not empty after a step: in the next microtask if `ackNow` is
  *   set, else within a few milliseconds;
- * - step `bye` once, when it closes.
+ * - apply `bye` once, when it closes.
  */
 export function stepReceiver(
   receiver: Receiver,
@@ -42,7 +43,8 @@ export function stepReceiver(
   const effects: ReceiverEffect[] = []
   switch (event.type) {
     case 'frame':
-      // A session that begins after BYE would end with the process, its entries unknown.
+      // Ignore frames after BYE. A session opened now would end with the process, leaving its
+      // entries' outcome unknown.
       if (receiver.saidBye) break
       onCallerFrame(receiver, event.connection, event.frame, context, effects)
       break
@@ -102,21 +104,22 @@ export function stepReceiver(
   return [receiver, effects]
 }
 
-/** Keeps the sessions of the connection until their senders connect again. */
+/** Forgets a closed connection, but keeps its sessions so that their senders can resume them. */
 function onDisconnected(
   { requesting, handshakes, sessions }: Receiver,
   connection: ConnectionId,
   effects: ReceiverEffect[],
 ): void {
   if (requesting.delete(connection) && !handshakes.has(connection)) return
-  // The sessions of a forgotten connection are unknown: check all.
+  // If the connection's handshake was evicted, its pids are unknown, so check all sessions.
   for (const pid of handshakes.get(connection)?.pids ?? sessions.keys()) {
     const session = sessions.get(pid)
     if (session === undefined) continue
     if (session.formerConnection === connection) session.formerConnection = undefined
     if (session.connection !== connection) continue
     session.connection = undefined
-    // The offer of a process that had ended may have arrived late, behind that of the next one.
+    // Invite the displaced process back: it may have lost the pid to a delayed offer from a dead
+    // process.
     recallFormer(session, effects)
   }
   handshakes.delete(connection)
@@ -140,19 +143,21 @@ function addMembers(receiver: Receiver, pids: Iterable<Pid>, effects: ReceiverEf
   }
 }
 
-/** Ends the session of a former member. REFUSED states its final position. */
+/** Ends a removed member's session, and sends it REFUSED with the final settled position. */
 function removeMember(receiver: Receiver, pid: Pid, effects: ReceiverEffect[]): void {
   receiver.members.delete(pid)
-  // The inbox has dropped all of it, and reports none.
+  // Forget the pid's byte count: the inbox drops its entries without reporting them.
   receiver.leftBuffers.delete(pid)
-  // Processes that this one has superseded must not come back when the pid is added again.
+  // Forget the pid's refusals, so that superseded processes are not invited back if it is added
+  // again.
   receiver.refusedPeers.delete(pid)
   const session = receiver.sessions.get(pid)
   if (session === undefined) return
   receiver.sessions.delete(pid)
   const { connection, epoch, toEpoch, settled } = session
   if (connection === undefined) return
-  // REFUSED carries no rejections: report them first, or they would count as delivered.
+  // Send an ACK first. REFUSED cannot list rejections, so the sender would count rejected entries
+  // as delivered.
   effects.push({
     type: 'send',
     connection,

@@ -1,4 +1,4 @@
-/** Sends REFUSED, and reports refusals. */
+/** Sends REFUSED frames to callers, and reports each refusal as a local event. */
 import type { ConnectionId } from '../../../common/ports/transport.ts'
 import type { InboundSession } from '../session/inbound-session.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -9,12 +9,15 @@ import { PIDS_PER_FRAME_MAX, type RefusedFrame } from '../wire/frames.ts'
 import { encodeFrame } from '../wire/encode-frame.ts'
 import { remember } from '../../../common/base/remember.ts'
 
-/** The oldest refused pid beyond this is forgotten: a caller can name any number. */
+/** The most refused pids to remember, because a caller can make up any number of pids. */
 const REFUSED_PEERS_MAX = 4096
-/** Any process can claim a pid that is no member yet: its true holder must learn that it is one. */
+/**
+ * The most connections to remember per refused pid. Anyone can claim a non-member's pid, so one is
+ * not enough to reach its real owner.
+ */
 const CONNECTIONS_PER_PID_MAX = 16
 
-/** Sends REFUSED, and further frames for what one cannot list. */
+/** Sends REFUSED, split into several frames if there are too many pids. */
 export function refuse(
   connection: ConnectionId,
   frame: Omit<RefusedFrame, 'type'>,
@@ -29,8 +32,8 @@ export function refuse(
 }
 
 /**
- * Refuses sessions by their pids. Their DATA on the way needs no answer: that would end all
- * sessions of the connection.
+ * Refuses the sessions of `frame.pids`, and remembers them so that their in-flight DATA is ignored.
+ * Answering that DATA would reset every session on the connection.
  */
 export function refuseSessions(
   receiver: Receiver,
@@ -42,7 +45,10 @@ export function refuseSessions(
   refuse(connection, frame, effects)
 }
 
-/** Notes the connection on which these pids are asked to offer again, once they are members. */
+/**
+ * Remembers `connection` for these pids, so that they can be invited to retry on it once they
+ * become members.
+ */
 export function inviteLater(
   { refusedPeers }: Receiver,
   connection: ConnectionId,
@@ -55,7 +61,10 @@ export function inviteLater(
   }
 }
 
-/** Invites back the process that the session's sender has superseded, if it is still connected. */
+/**
+ * Invites back the process that this session's sender displaced from its pid, if it is still
+ * connected.
+ */
 export function recallFormer(session: InboundSession, effects: ReceiverEffect[]): void {
   const { pid, formerConnection } = session
   if (formerConnection === undefined) return
@@ -65,8 +74,8 @@ export function recallFormer(session: InboundSession, effects: ReceiverEffect[])
 }
 
 /**
- * Reports a refusal once, until the pid is accepted, refused for another reason, or forgotten. The
- * node bounds the events that follow from made-up pids.
+ * Emits `refused-peer`, unless it would repeat the last refusal reported for this pid. The node
+ * separately limits the events that made-up pids can cause.
  */
 export function reportRefusal(
   { reportedRefusals }: Receiver,
