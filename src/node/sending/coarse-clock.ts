@@ -1,13 +1,16 @@
 /**
- * Reads the system clock once per task, and again after 16 calls, because a reading costs as much
- * as a send.
+ * A clock that caches its reading until the next microtask, for at most 16 calls, because reading
+ * the system clock costs as much as a send.
  */
 import type { Environment } from '../../common/ports/environment.ts'
 
-/** Bounds the error of a task that sends in an endless loop. */
+/**
+ * How many calls may reuse one reading. This bounds the clock's error while a task sends in a long
+ * loop.
+ */
 const READINGS_MAX = 16
 
-/** Returns a time of the current task, from at most 16 calls ago. */
+/** A cached monotonic clock, whose time is at most 16 calls old. */
 export class CoarseClock {
   readonly #environment: Environment
   #nowMs = 0

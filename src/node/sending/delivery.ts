@@ -1,4 +1,7 @@
-/** A delivery: an envelope to one receiver, and the subscribers that wait for its receipt. */
+/**
+ * Tracks one `deliver` call to one receiver: the envelope, and the subscribers that wait for its
+ * receipt.
+ */
 import type { DeadEntry, Entry } from '../protocol/session/entries.ts'
 import {
   EMPTY,
@@ -19,17 +22,20 @@ import { EMPTY_LIST, append } from '../../common/base/list.ts'
 import type { LateEnds } from '../../common/ports/late-ends.ts'
 import { type Context, contextForOneRun } from '../../common/runtime/subscriber-context.ts'
 
-/** Puts the entries of deliveries into the queues of their receivers. */
+/** The send queue that a `Delivery` puts its envelope into. */
 export interface DeliveryQueue {
-  /** Present once the queue refuses everything, because its node closes. */
+  /**
+   * Set once the node is closing and the queue refuses all envelopes. It then ends new
+   * subscriptions in a way that keeps `repeat` from spinning.
+   */
   readonly late: LateEnds | undefined
   /**
-   * Sends the envelope of a delivery; may call `failed` before it returns.
+   * Queues a delivery's envelope. May call `delivery.failed` synchronously.
    *
-   * @returns its entry; undefined where it was not queued
+   * @returns the queue entry; undefined if the envelope was not queued
    */
   sendDelivery(delivery: Delivery): Entry | undefined
-  /** Cancels an entry. @returns false where it has been sent */
+  /** Cancels a queued entry. @returns false if it was already sent */
   cancelDelivery(delivery: Delivery, entry: Entry): boolean
 }
 
@@ -42,8 +48,8 @@ type Result =
   { readonly type: 'delivered' } | { readonly type: 'unknown'; readonly error: ClusterError }
 
 /**
- * Sends its envelope at the first subscription. A later subscriber joins it, and one that comes
- * after a final result gets that result: nothing is sent again.
+ * Sends an envelope at the first subscription to `receipts`. Later subscribers share that attempt,
+ * or get its final result without another send.
  */
 export class Delivery {
   readonly pid: Pid
@@ -71,7 +77,7 @@ export class Delivery {
     return { pid: this.pid, msgId: this.encoded.msgId }
   }
 
-  /** The inbox of the receiver has taken the envelope. */
+  /** Emits the receipt to all subscribers, once the receiver's inbox has taken the envelope. */
   delivered(): void {
     this.#result = { type: 'delivered' }
     this.#entry = undefined
@@ -83,12 +89,13 @@ export class Delivery {
     }
   }
 
-  /** The envelope is dead: it did not arrive, or its outcome is unknown. */
+  /** Fails all subscribers, because the envelope did not arrive or its outcome is unknown. */
   failed({ reason, outcome, detail }: Pick<DeadEntry, 'reason' | 'outcome' | 'detail'>): void {
     this.#entry = undefined
     this.#failures++
     const error = deliveryError(this.#receipt, { reason, outcome, detail })
-    // An envelope that did not arrive may be sent again. One that may have arrived must not.
+    // Make the failure final if the envelope may have arrived. Otherwise a new subscription may
+    // send it again.
     if (outcome === 'unknown') this.#result = { type: 'unknown', error }
     for (const { subscriber, context } of this.#takeSubscribers()) {
       context.runInAsyncScope(() => subscriber.error(error))
@@ -109,7 +116,10 @@ export class Delivery {
     return () => this.#unsubscribe(subscriber)
   }
 
-  /** It may fail, and a subscriber may send it again, before `sendDelivery` returns. */
+  /**
+   * Queues the envelope, unless it is already in flight. The send can fail, and a subscriber can
+   * retry it, before `sendDelivery` returns, so the entry is kept only if no failure occurred.
+   */
   #send(): void {
     if (this.#entry !== undefined) return
     const failures = this.#failures
@@ -125,7 +135,8 @@ export class Delivery {
     if (this.#subscribers.length > 0) return
     const entry = this.#entry
     if (entry === undefined) return
-    // A subscriber of its dead letter may subscribe again at once: that must send a new entry.
+    // Clear the entry before cancelling: a dead letter handler may resubscribe synchronously, and
+    // that must send a new entry.
     this.#entry = undefined
     if (!this.#queue.cancelDelivery(this, entry)) this.#entry = entry
   }
@@ -137,7 +148,10 @@ export class Delivery {
   }
 }
 
-/** Emits all receipts, then the first error: a receiver that fails must not cancel the others. */
+/**
+ * Merges the receipts of a broadcast, and delays the first error until all have ended, so that one
+ * failed receiver does not cancel the others.
+ */
 export function mergeReceipts(receipts: readonly Observable<Receipt>[]): Observable<Receipt> {
   return defer(() => {
     const errors: unknown[] = []

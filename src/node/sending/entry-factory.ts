@@ -5,16 +5,19 @@ import type { CoarseClock } from './coarse-clock.ts'
 import type { Delivery } from './delivery.ts'
 import type { EncodedEnvelope } from './envelope-encoder.ts'
 
-/** Envelopes with a smaller `ttlMs` expire by the exact time instead of the coarse clock. */
+/**
+ * Envelopes with a `ttlMs` below this use the exact clock for their expiry, instead of the cached
+ * one.
+ */
 const EXACT_CLOCK_BELOW_MS = 10_000
 
-/** Gives each entry the time at which it expires. */
+/** Creates queue entries, and computes their expiry times. */
 export class EntryFactory {
   readonly #environment: Environment
   readonly #clock: CoarseClock
   readonly #ttlMs: number
 
-  /** @param ttlMs the node's default */
+  /** @param ttlMs the node's default time to live */
   constructor(environment: Environment, clock: CoarseClock, ttlMs: number) {
     this.#environment = environment
     this.#clock = clock
@@ -29,10 +32,10 @@ export class EntryFactory {
     const isLongLived = ttlMs >= EXACT_CLOCK_BELOW_MS
     const nowMs = isLongLived ? this.#clock.nowMs() : this.#environment.monotonicMs()
     const expectsExpiry = !isLongLived && ttlMs < this.#ttlMs
-    // V8 stores a small integer in the entry itself, and a fraction in an object of its own.
+    // Round to an integer, which V8 stores inline. A fraction would need a separate heap object.
     const expiresAtMs = Math.ceil(nowMs + ttlMs)
-    // Few entries have further fields, each of which would cost every queued envelope 8 bytes. No
-    // spread: it takes longer than all the rest.
+    // Add optional fields only when needed, because each costs 8 bytes per queued envelope. Avoid
+    // object spread, which takes longer than the rest of this function.
     if (values >= COUNTED_VALUES_MIN || binaries !== undefined) {
       const entry = { memory, start, end, expiresAtMs, waiter, values, expectsExpiry }
       const counted = binaries === undefined ? entry : Object.assign(entry, { binaries })

@@ -32,34 +32,36 @@ import {
 import type { DeadReason } from '../../common/model/dead-letter.ts'
 import { Transfer } from '../../common/handlers/transfer.ts'
 
-/** Advice for an application that feeds the outbox with bare messages. */
+/** The hint added to the error when an application sends a bare message instead of an envelope. */
 const ADVICE = ': use toPeer(pid) or broadcast() to wrap messages in envelopes'
 
-/** An envelope that can be sent. */
+/** A valid envelope, encoded and ready to be queued. */
 export interface EncodedEnvelope {
   /** The receiver, or `BROADCAST`. */
   readonly pid: Pid
   readonly msgId: MsgId
   readonly entry: EncodedMessage
-  /** Memory that was handed over, and that `entry` lacks. */
+  /** The transferred binary values, which are sent separately from `entry`. */
   readonly binaries: SeparateBinaries | undefined
   readonly ttlMs: number
   readonly toIncarnation: Incarnation | undefined
-  /** The first sender of a received envelope that keeps its `msgId`. */
+  /** The original sender, if this is a received envelope that is forwarded with its `msgId`. */
   readonly origin: Incarnation | undefined
 }
 
 /** An envelope that cannot be sent. */
 export interface InvalidEnvelope {
-  /** The receiver; undefined where it has no valid one. */
+  /** The receiver; undefined if the envelope has no valid pid. */
   readonly pid: Pid | undefined
   readonly reason: DeadReason
   readonly detail: string
-  /** Whether its receiver and `re` are valid, although the reason is `invalid`. */
+  /**
+   * Whether `pid` and `re` are valid even though the reason is `invalid`, so that an error reply
+   * can be sent instead.
+   */
   readonly isAddressed?: boolean
 }
 
-/** The limits of outgoing envelopes. */
 export interface EncoderLimits {
   readonly startMsgId: number
   readonly maxMessageBytes: number
@@ -71,7 +73,7 @@ export class EnvelopeEncoder {
   readonly #codec: Codec
   readonly #limits: EncoderLimits
   #nextMsgId: MsgId
-  /** The buffers that could not be handed over. */
+  /** The number of `transfer` buffers that had to be copied instead of transferred. */
   copied = 0
 
   constructor(codec: Codec, limits: EncoderLimits) {
@@ -81,14 +83,14 @@ export class EnvelopeEncoder {
   }
 
   /**
-   * Encodes an envelope, and detaches what it hands over if it is valid. Never throws, and keeps no
-   * reference to it.
+   * Encodes an envelope and, if it is valid, detaches its `transfer` buffers. Never throws, and
+   * keeps no reference to the envelope.
    */
   encode(value: unknown, defaultTtlMs = this.#limits.ttlMs): EncodedEnvelope | InvalidEnvelope {
     try {
       return this.#encodeEnvelope(value, defaultTtlMs)
     } catch (error) {
-      // A getter or a proxy of the application threw.
+      // A getter or proxy in the application's value has thrown.
       return {
         pid: undefined,
         reason: 'invalid',
@@ -97,7 +99,7 @@ export class EnvelopeEncoder {
     }
   }
 
-  /** Decodes an entry: the envelope as it was when it was encoded. */
+  /** Decodes an entry back into the envelope that was sent. */
   decode(
     pid: Pid,
     entry: EncodedEntry & { readonly toIncarnation?: Incarnation },
@@ -163,7 +165,7 @@ export class EnvelopeEncoder {
       return { pid, reason: 'too-large', detail }
     }
     const origin = msgId === undefined ? undefined : (value as Partial<Envelope>).incarnation
-    // Assign the id last: a getter may have sent another envelope meanwhile.
+    // Assign the id last, because a getter in the message may have sent another envelope meanwhile.
     const assignedId = msgId ?? this.#nextMsgId++
     writeEntryHeader(memory, start, end, { msgId: assignedId, re, headers: texts, isError })
     const binaries = transfer === undefined ? undefined : this.#complete(transfer)
@@ -195,7 +197,10 @@ function invalidTransfer(pid: Pid, detail: string): InvalidEnvelope {
   return { pid, reason: 'invalid', detail, isAddressed: true }
 }
 
-/** Returns the envelope of a dead letter that could not be encoded, with `pid` as its receiver. */
+/**
+ * Returns the envelope to show in the dead letter of an unencodable value, with `pid` as its
+ * receiver.
+ */
 export function withReceiver(value: unknown, pid: Pid | undefined): OutgoingEnvelope {
   if (pid === undefined) return value as OutgoingEnvelope
   try {

@@ -1,10 +1,13 @@
-/** Notices when a node sends the envelopes of several senders on under their own `msgId`s. */
+/**
+ * Warns when a node forwards envelopes from several senders with their original `msgId`s, which may
+ * collide.
+ */
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { Environment } from '../../common/ports/environment.ts'
 import { ErrorReports } from '../../common/ports/facilities/error-reports.ts'
 
-/** @returns a function to call with the first sender of each forwarded envelope */
+/** @returns a function to call with the original sender of each forwarded envelope */
 export function watchForwardedIds(
   pid: Pid,
   environment: Environment,

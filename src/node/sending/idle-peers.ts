@@ -1,20 +1,20 @@
-/** What the sending side knows of the peers of a lazy node. */
+/** The sending side's view of the peers of a node with `connect: 'lazy'`. */
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { Peers } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
-/** The peers of a lazy node, of which only those in use have an outbox. */
+/** The peers of a lazy node. Only the peers in use have an outbox. */
 export interface IdlePeers {
   readonly members: Peers
-  /** Gives a member its outboxes, unless it has them. */
+  /** Creates a member's outboxes, unless they exist already. */
   wake(pid: Pid): void
-  /** Returns whether anything waits for a peer, or holds its connection. */
+  /** Returns whether anything is waiting for a peer, or needs its connection to stay open. */
   isInUse(pid: Pid): boolean
 }
 
-/** The last incarnation of each idle peer, by which its restart is noticed. */
+/** The last known incarnation of each idle peer, kept to detect restarts. */
 export class IdleIncarnations extends Map<Pid, Incarnation | undefined> {
-  /** Notes the process that has connected. @returns whether the peer was another one before */
+  /** Records the incarnation that has connected. @returns whether it differs from the known one */
   hasRestarted(pid: Pid, incarnation: Incarnation): boolean {
     const known = this.get(pid) ?? incarnation
     this.set(pid, incarnation)

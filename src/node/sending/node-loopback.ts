@@ -1,4 +1,7 @@
-/** Carries the envelopes of `withSelf` from an outbox to the inbox beside it. */
+/**
+ * Carries the envelopes that a node sends to itself, through `withSelf`, from its outbox to its
+ * inbox.
+ */
 import type { DeadReason } from '../../common/model/dead-letter.ts'
 import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../common/model/envelope.ts'
 import { optionalFields } from '../../common/model/envelope.ts'
@@ -21,11 +24,14 @@ interface LoopbackParts {
   readonly inbox: Inbox
 }
 
-/** Encodes and decodes each envelope as if it went to a peer, and hands it over in a later task. */
+/**
+ * Encodes and decodes each envelope as if it went to a peer, and passes it to the inbox in a later
+ * task.
+ */
 export class NodeLoopback implements Loopback, DeliveryQueue {
   readonly #parts: LoopbackParts
   #batch: LocalEnvelope[] = []
-  /** What the inbox has not taken yet. */
+  /** The number of envelopes that the inbox has not taken yet. */
   #count = 0
   #bytes = 0
 
@@ -37,12 +43,15 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
     return this.#parts.dispatcher.late
   }
 
-  /** For tests: the bytes that count towards `bufBytes` although no envelope waits. */
+  /**
+   * For tests: the bytes still counted against `bufBytes` while the queue is empty. Anything but 0
+   * is a leak.
+   */
   get idleBytes(): number {
     return this.#count === 0 ? this.#bytes : 0
   }
 
-  /** For tests: the two ends of the channel, whose invariants simulations check. */
+  /** For tests: the dispatcher and inbox, so that simulations can check their invariants. */
   get ends(): Pick<LoopbackParts, 'dispatcher' | 'inbox'> {
     return this.#parts
   }
@@ -87,13 +96,14 @@ export class NodeLoopback implements Loopback, DeliveryQueue {
     }
     const abandon = (): void => dispatcher.giveUpOwn(entry, 'closed')
     if (this.#batch.push({ envelope, bytes, take, abandon }) === 1) {
-      // Not a microtask: a node that keeps answering itself would never read its sockets.
+      // Use a task, not a microtask, or a node that keeps answering itself would never read its
+      // sockets.
       runTask(environment, () => this.flush())
     }
     return entry
   }
 
-  /** Hands the waiting envelopes to the inbox. */
+  /** Passes the queued envelopes to the inbox. */
   flush(): void {
     const batch = this.#batch
     this.#batch = []

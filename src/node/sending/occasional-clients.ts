@@ -1,4 +1,7 @@
-/** Occasional clients get broadcasts only while they are connected, and nothing waits for them. */
+/**
+ * The rules for occasional clients: peers that are usually absent, such as a CLI command. They get
+ * broadcasts only while connected, and nothing waits for them.
+ */
 import type { Pid } from '../../common/model/pid.ts'
 import type { Watchers } from '../../common/ports/node-services.ts'
 import type { Entry } from '../protocol/session/entries.ts'
@@ -7,22 +10,24 @@ import type { PeerOutbox } from './peer-outbox.ts'
 
 /** How long a broadcast waits for a client that has stopped reading. */
 const OFFER_MS = 10_000
-/** Entries whose loss is no dead letter. */
+/** The entries that may be lost without a dead letter. */
 const OFFERED = new WeakSet<Entry>()
 
 type Outboxes = ReadonlyMap<Pid, PeerOutbox>
 
-/** What the clients of a channel are found in. */
+/** The dependencies of `OccasionalClients` for one channel. */
 export interface ClientParts {
   readonly outboxes: Outboxes
-  /** Those of the main outbox, which may be the same. */
+  /**
+   * The outboxes of the main dispatcher. On the main channel, this is the same map as `outboxes`.
+   */
   readonly mainOutboxes: Outboxes
   readonly isOfLibrary: boolean
   readonly watchers: Watchers | undefined
   readonly clock: CoarseClock
 }
 
-/** The occasional clients among the peers of one channel. */
+/** Applies the rules for occasional clients (peers that are usually absent) on one channel. */
 export class OccasionalClients {
   readonly #parts: ClientParts
 
@@ -34,12 +39,15 @@ export class OccasionalClients {
     return this.#parts.outboxes.get(pid)?.peer.occasional === true
   }
 
-  /** Returns the pids that are not those of clients. */
+  /** Filters out the pids of occasional clients. */
   others(pids: Iterable<Pid>): Pid[] {
     return [...pids].filter((pid) => !this.has(pid))
   }
 
-  /** Returns a copy of a broadcast for the process of a client, if one is connected. */
+  /**
+   * Returns a copy of a broadcast entry, addressed to the client's current process. Returns
+   * undefined if the client should not get it, for example because it is not connected.
+   */
   offer(pid: Pid, entry: Entry): Entry | undefined {
     const { outboxes, mainOutboxes, watchers, clock } = this.#parts
     const main = mainOutboxes.get(pid)
@@ -52,18 +60,21 @@ export class OccasionalClients {
     return copy
   }
 
-  /** Dials a client for an envelope of the application. */
+  /**
+   * Dials a client that the application is sending to. The library's own channels never trigger a
+   * dial.
+   */
   dial(pid: Pid): void {
     if (!this.#parts.isOfLibrary) this.#parts.mainOutboxes.get(pid)?.attach()
   }
 
-  /** Returns whether `close` need not wait for the entries of a client. */
+  /** Returns whether a client is unreachable, so that `close` need not wait for its entries. */
   isGone({ pid, isUnopened }: PeerOutbox): boolean {
     const state = this.#parts.mainOutboxes.get(pid)?.link.state
     return state === 'down' || state === 'unresponsive' || isUnopened
   }
 
-  /** Call it with the entries that a removed client leaves. */
+  /** Suppresses the dead letters for a removed client's entries, on the library's own channels. */
   onRemoved(dead: readonly { readonly entry: Entry }[]): void {
     if (this.#parts.isOfLibrary) for (const { entry } of dead) OFFERED.add(entry)
   }

@@ -1,4 +1,4 @@
-/** The outbox of a node: a Subject that only the node can end. */
+/** The outbox of a node: a Subject that only the node can complete. */
 import { type Observer, Subject, Subscription } from 'rxjs'
 import type { Dispatcher } from './dispatcher.ts'
 import type { NodeEvents } from '../node-events.ts'
@@ -7,17 +7,16 @@ import { CHANNELS, publishSend } from '../../common/runtime/diagnostics.ts'
 import { SerialQueue } from '../../common/base/serial-queue.ts'
 import { hasObserver } from '../subjects/has-observer.ts'
 
-/** Marks the end of the outbox in its queue. */
+/** The sentinel that is queued to complete the outbox. */
 const END = Symbol('end')
 
 /**
  * Passes envelopes to the dispatcher, and then to its own subscribers.
  *
- * `of(1, 2).pipe(toPeer(2)).subscribe(node.outbox)` completes, and the node must still send after
- * that. So `complete()` and `unsubscribe()` change nothing, and `error(e)` becomes an event; where
- * nothing subscribes to `events`, it throws `e`.
+ * The node must keep sending after a source such as `of(1,
+ * 2).pipe(toPeer(2)).subscribe(node.outbox)` completes. So `complete()` and `unsubscribe()` do nothing, and `error(e)` becomes an event. If nothing subscribes to `events`, it throws `e`.
  *
- * A `next` from within a `next` waits in a queue, so that all subscribers see the same order.
+ * A re-entrant `next` call is queued, so that all subscribers see the same order.
  */
 export class Outbox extends Subject<OutgoingEnvelope> {
   readonly #node: object
@@ -70,24 +69,28 @@ export class Outbox extends Subject<OutgoingEnvelope> {
   }
 
   override next(envelope: OutgoingEnvelope): void {
-    // The send is published before it is queued, while the async context is still its caller's.
+    // Publish to the diagnostics channel before queueing, while the caller's async context is still
+    // active.
     this.#queue.run(CHANNELS.send.hasSubscribers ? publishSend(this.#node, envelope) : envelope)
   }
 
   override complete(): void {
-    // The stream that was subscribed has completed, not the node.
+    // Ignore this: the source stream has completed, but the outbox must stay open.
   }
 
   override error(error: unknown): void {
     this.#events.report({ type: 'outbox-error', error })
   }
 
-  /** RxJS calls this when a stream with `tap(node.outbox)` ends, mistaking it for a `tap` hook. */
+  /**
+   * Does nothing. RxJS calls this when a stream with `tap(node.outbox)` ends, mistaking it for a
+   * `tap` hook.
+   */
   override unsubscribe(): void {
-    // The stream has ended, not the node.
+    // The outbox must stay open after a source stream ends.
   }
 
-  /** Completes the subscribers: the node has closed. */
+  /** Completes the subscribers, once the node has closed. */
   end(): void {
     this.#queue.run(END)
   }

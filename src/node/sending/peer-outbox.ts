@@ -1,4 +1,4 @@
-/** Sends to one peer: holds the outbound session to it, and puts the session on a link. */
+/** Sends to one peer: owns the outbound session, and attaches it to a link. */
 import type { DeadEntry, Entry, Settlement } from '../protocol/session/entries.ts'
 import {
   type LocalNode,
@@ -29,18 +29,18 @@ import { failAll } from '../protocol/session/settlement.ts'
 import { FEATURE } from '../protocol/wire/features.ts'
 import { FORMER_INCARNATIONS_MAX, addPredecessor } from '../protocol/session/succession.ts'
 
-/** Handles what becomes of the entries of any peer. */
+/** Receives the delivered and failed entries of every peer. */
 export interface SettlementHandler {
   settled(pid: Pid, settlement: Settlement): void
 }
 
-/** What all peers of a node share. */
+/** The dependencies that all outboxes of one channel share. */
 export interface PeerOutboxParts {
   readonly environment: Environment
   readonly cluster: string
   /** The name of the channel; undefined for the main outbox. */
   readonly channel: string | undefined
-  /** Where the node listens, as its peers know it. */
+  /** The address at which peers reach this node. */
   readonly ownEndpoint: string
   readonly localNode: LocalNode
   readonly pool: LinkPool
@@ -50,7 +50,7 @@ export interface PeerOutboxParts {
   readonly events: Pick<Subject<NodeEvent>, 'next'>
   readonly settlements: SettlementHandler
   /**
-   * The requests that wait for replies. A channel has none here, because the main link tells
+   * The requests that wait for replies. Undefined on a channel, because only the main link notifies
    * requests that a peer is gone.
    */
   readonly replyConsumers: ReplyConsumers | undefined
@@ -66,19 +66,19 @@ export class PeerOutbox implements SessionObserver {
   #peer: Peer
   #link: LinkDriver | undefined
   readonly #counters: PeerCounters
-  /** The peer's latest incarnation, learned from a connection in either direction. */
+  /** The peer's latest incarnation, as seen on a connection in either direction. */
   #incarnation: Incarnation | undefined
   #formerIncarnations: Incarnation[] = EMPTY_LIST
-  /** The incarnation that has accepted the session last. */
+  /** The peer's incarnation that last accepted our session. */
   #receiver: Incarnation | undefined
-  /** Whether an occasional client has not come yet, or has said goodbye. */
+  /** For an occasional client: whether it has not connected yet, or has shut down. */
   #isAbsent = true
-  /** Whether the peer has connected to this node. */
+  /** Whether the peer has ever connected to this node. */
   hasCalled = false
-  /** When the peer has last connected to this node. */
+  /** When the peer last connected to this node. */
   #calledMs = -Infinity
 
-  /** @param known the peer's incarnation when its last session ended, on a lazy node */
+  /** @param known on a lazy node, the peer's incarnation when its previous session ended */
   constructor(parts: PeerOutboxParts, peer: Peer, known?: Incarnation) {
     this.#incarnation = known
     const { localNode, environment } = parts
@@ -95,13 +95,13 @@ export class PeerOutbox implements SessionObserver {
 
   /**
    * Whether this is the main link to an occasional client. Such a link dials only while the client
-   * runs, or envelopes wait for it.
+   * is running, or envelopes are queued for it.
    */
   get #isOnDemand(): boolean {
     return this.#peer.occasional === true && this.#parts.channel === undefined
   }
 
-  /** Puts the session on a link to the peer, unless it is on one. */
+  /** Attaches the session to a link to the peer, unless it is attached already. */
   attach(): void {
     if (this.#link !== undefined) return
     const { environment, cluster, channel, ownEndpoint, localNode, pool, options } = this.#parts
@@ -119,13 +119,13 @@ export class PeerOutbox implements SessionObserver {
     return this.#peer
   }
 
-  /** The incarnation that has the session now. */
+  /** The peer's incarnation that the session is established with; undefined while disconnected. */
   get connectedTo(): Incarnation | undefined {
     const { status, receiver, reportedState } = this.#session
     return status === 'established' && reportedState !== 'down' ? receiver?.incarnation : undefined
   }
 
-  /** Returns whether the link is up to a process that has replaced the given incarnation. */
+  /** Returns whether the link is connected to a newer process of the peer than `incarnation`. */
   isReplaced(incarnation: Incarnation): boolean {
     const isLatest = this.link.state === 'up' && this.connectedTo === this.#incarnation
     return isLatest && this.#formerIncarnations.includes(incarnation)
@@ -137,28 +137,33 @@ export class PeerOutbox implements SessionObserver {
     return status === 'established' && (accepts.features & FEATURE.channels) === 0
   }
 
-  /** The link, if its peer is connected and accepts requests for the members on it. */
+  /** The link, if the peer is connected and accepts member list requests on it. */
   get linkForMemberRequests(): LinkDriver | undefined {
     const answers = (this.accepts.features & FEATURE.profiles) !== 0
     return answers && this.connectedTo !== undefined ? this.#link : undefined
   }
 
-  /** Whether the peer has refused the session, because it has not opened the channel. */
+  /** Whether the peer has refused the session because it has not opened the channel. */
   get isUnopened(): boolean {
     return this.#session.status === 'refused' && this.#session.lastRefusal?.reason === 'no-channel'
   }
 
-  /** Whether the peer is absent or refuses the session. An occasional client may have no link. */
+  /**
+   * Whether the peer is not listening or refuses the session. Also true if there is no link, as for
+   * an absent occasional client.
+   */
   get isRefused(): boolean {
     return this.#link === undefined || this.#link.wasRefused || this.#session.status === 'refused'
   }
 
-  /** Whether the last dial has found nobody. That may be long ago, unless `redial` has preceded it. */
+  /**
+   * Whether the last dial was refused. The result may be stale unless `redial` was called first.
+   */
   get wasDialRefused(): boolean {
     return this.#link?.wasRefused === true
   }
 
-  /** When the peer has last answered on this outbox's link, or connected to this node. */
+  /** When the peer last answered on this outbox's link, or connected to this node. */
   get heardMs(): number {
     return Math.max(this.#link?.heardMs ?? -Infinity, this.#calledMs)
   }
@@ -167,18 +172,21 @@ export class PeerOutbox implements SessionObserver {
     return this.#session.accepts
   }
 
-  /** The state of this outbox's link, whatever that of the main link is. */
+  /** The state of this outbox's own link, regardless of the main link. */
   get link(): Pick<Link, 'state' | 'reason'> {
     return { state: this.#session.reportedState, reason: this.#session.reportedReason }
   }
 
-  /** Whether the latest process of the peer has closed its node. */
+  /** Whether the peer's latest process has shut down gracefully. */
   get saidGoodbye(): boolean {
     const isOfLatest = this.#receiver !== undefined && this.#receiver === this.#incarnation
     return this.#link?.saidBye === true && isOfLatest
   }
 
-  /** Lets the link of a channel connect to the process that the main link has reached. */
+  /**
+   * Points a channel's link at the peer process that the main link has reached, so that both
+   * connect to the same process.
+   */
   follow(main: PeerOutbox | undefined): void {
     const incarnation = main?.lacksChannels === false ? main.connectedTo : undefined
     if (incarnation === this.#session.mainReceiver) return
@@ -194,7 +202,10 @@ export class PeerOutbox implements SessionObserver {
     return this.#peer.pid
   }
 
-  /** For tests, which check the session's equations. Its status holds only while it has a link. */
+  /**
+   * For tests that check the session's invariants. Its `status` is meaningful only while it has a
+   * link.
+   */
   inspect(): { session: Readonly<OutboundSession>; hasLink: boolean } {
     return { session: this.#session, hasLink: this.#link !== undefined }
   }
@@ -218,14 +229,17 @@ export class PeerOutbox implements SessionObserver {
     }
   }
 
-  /** Notes which incarnation of the peer has connected to this node. */
+  /**
+   * Handles a new incoming session from the peer: detects a restart, and prompts the outgoing link
+   * to reconnect.
+   */
   senderAccepted(incarnation: Incarnation): void {
     const isNew = incarnation !== this.#incarnation
     this.hasCalled = true
     this.#calledMs = this.#parts.environment.monotonicMs()
     this.#isAbsent = false
-    // A client that has started gets a new link. The old one may be backing off, or be stuck in an
-    // attempt that began while the client's host was off.
+    // Give a newly started client a new link. The old link may be backing off, or be stuck in a
+    // dial that began while the client's host was down.
     if (this.#isOnDemand && isNew) this.#detach(true)
     this.#detectRestart(incarnation)
     noteIncarnation(this.#session, incarnation, this.#calledMs)
@@ -234,13 +248,16 @@ export class PeerOutbox implements SessionObserver {
       const inbound = this.#parts.localNode.inbound?.sessions.get(this.pid)
       for (const former of this.#formerIncarnations) if (inbound) addPredecessor(inbound, former)
     }
-    // A link that is attached now dials after the peer has started, so it needs no `peerStarted`.
+    // A newly attached link dials after the peer has started, so only an existing link needs
+    // `peerStarted`.
     if (this.#isOnDemand && this.#link === undefined) this.attach()
     else if (isMain && this.connectedTo !== incarnation)
       this.#link?.peerStarted(this.connectedTo !== undefined)
   }
 
-  /** Notes that the peer has connected to this node, so that a waiting link dials at once. */
+  /**
+   * Records that the peer has connected to this node, so that a link in back-off redials at once.
+   */
   senderConnected(): void {
     this.#calledMs = this.#parts.environment.monotonicMs()
     this.#link?.peerStarted()
@@ -250,7 +267,7 @@ export class PeerOutbox implements SessionObserver {
     this.#link?.redial()
   }
 
-  /** Applies the present keys and kind of the peer to its link. */
+  /** Applies changes to the peer's keys and its `occasional` flag. */
   update(peer: Peer): void {
     const wasOnDemand = this.#isOnDemand
     if (peer.endpoint === this.endpoint) this.#peer = peer
@@ -258,7 +275,7 @@ export class PeerOutbox implements SessionObserver {
     if (this.#parts.localNode.keys !== undefined) this.#link?.keysChanged(this.#session)
   }
 
-  /** Settles what this incarnation of the peer acknowledges. */
+  /** Applies an acknowledgement that this incarnation of the peer has piggybacked on its DATA. */
   acknowledged(incarnation: Incarnation, acknowledgement: Acknowledgement): void {
     if (acknowledgement.settled <= this.#session.settled) return
     this.#link?.acknowledged(this.#session, incarnation, acknowledgement)
@@ -295,12 +312,12 @@ export class PeerOutbox implements SessionObserver {
     const dead = cancel(this.#session, entry)
     if (dead === undefined) return undefined
     this.#counters.dead++
-    // The next entry may be smaller than the cancelled one, and fit the window.
+    // Flush, because the next entry may be smaller than the cancelled one, and fit the window.
     this.#link?.flush(this.#session, false)
     return dead
   }
 
-  /** Moves the session to a link to another address, with all its entries. */
+  /** Moves the session, with all its entries, to a link to the peer's new address. */
   migrate(peer: Peer): void {
     const connects =
       this.#link !== undefined || (this.#parts.channel === undefined && !peer.occasional)
@@ -311,9 +328,9 @@ export class PeerOutbox implements SessionObserver {
   }
 
   /**
-   * Leaves the link and fails all entries.
+   * Detaches the session from its link, and fails all entries.
    *
-   * @returns those entries, which are counted as dead but not yet reported
+   * @returns the failed entries, which are counted as dead but not yet reported
    */
   close(reason: 'closed' | 'peer-removed'): DeadEntry[] {
     this.#detach(false)
@@ -362,7 +379,8 @@ export class PeerOutbox implements SessionObserver {
     const former = this.#receiver
     this.#receiver = incarnation
     this.#parts.events.next({ type: 'accepted-by-peer', pid: this.pid, incarnation })
-    // If an older process with this pid has returned, it still has the requests that it took.
+    // Notify pending requests of a restart only for the peer's newest process. An older process
+    // that has returned still has the requests that it received.
     const isNew =
       former !== undefined && former !== incarnation && incarnation === this.#incarnation
     if (isNew) this.#parts.replyConsumers?.peerRestarted(this.pid)
@@ -382,8 +400,9 @@ export class PeerOutbox implements SessionObserver {
   }
 
   /**
-   * Reports a restart if the incarnation is new. A connection in either direction may be the first
-   * to see it. A former incarnation is no restart: it may answer late, or run beside the new one.
+   * Emits `peer-restarted` if the incarnation is new. A connection in either direction may see it
+   * first. An earlier incarnation is not a restart: it may be answering late, or still running
+   * beside the new one.
    */
   #detectRestart(incarnation: Incarnation): void {
     const known = this.#incarnation

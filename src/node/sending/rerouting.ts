@@ -1,4 +1,4 @@
-/** The messages of a group take the main link to a peer whose implementation has no channels. */
+/** Reroutes Raft and store messages over the main link, for peers that do not support channels. */
 import { GROUP_CHANNELS } from '../../common/model/channel.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import type { DeadEntry, Entry } from '../protocol/session/entries.ts'
@@ -6,10 +6,10 @@ import { readEntryHeader } from '../protocol/wire/entry.ts'
 import type { NodeCounters } from '../counters.ts'
 import type { ReplyConsumers } from '../receiving/reply-consumers.ts'
 
-/** The entries on the main link, with the channel that their dead letters name. */
+/** Maps each rerouted entry to its original channel, for its dead letter. */
 const REROUTED = new WeakMap<Entry, string>()
 
-/** The channel that an entry leaves. */
+/** The channel that an entry is rerouted from. */
 export interface ReroutingChannel {
   readonly name: string
   readonly counters: NodeCounters
@@ -17,9 +17,9 @@ export interface ReroutingChannel {
 }
 
 /**
- * Takes an entry, counted as dead, off the books of its channel.
+ * Prepares a dead entry to move to the main link, and removes it from its channel's counters.
  *
- * @returns false if it must stay dead
+ * @returns false if the entry cannot be rerouted
  */
 export function reroute(from: ReroutingChannel, pid: Pid, { entry, outcome }: DeadEntry): boolean {
   if (!GROUP_CHANNELS.includes(from.name) || outcome === 'unknown') return false
@@ -27,17 +27,18 @@ export function reroute(from: ReroutingChannel, pid: Pid, { entry, outcome }: De
   counters.sent--
   counters.dead--
   REROUTED.set(entry, from.name)
-  // The peer's application sees the entry, and what it answers must not reach this inbox.
+  // Drop any reply to this entry: on the main link, the peer's application sees it and might
+  // answer.
   from.replyConsumers.ended.add(readEntryHeader(entry).msgId)
   return true
 }
 
-/** Returns the channel that an entry was sent on, if it was rerouted. */
+/** Returns the original channel of a rerouted entry; undefined for other entries. */
 export function reroutedFrom(entry: Entry): string | undefined {
   return REROUTED.get(entry)
 }
 
-/** Says why a peer gets nothing on a channel. */
+/** Returns the reason to report for a peer that does not support channels. */
 export function describeLackOfChannels(pid: Pid): string {
   return `peer ${pid} runs an implementation that does not support channels`
 }

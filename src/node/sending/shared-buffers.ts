@@ -1,21 +1,24 @@
-/** Reference counts of the memory of large messages, so that the codec can reuse it. */
+/** Counts references to the buffers of large messages, so that the codec can reuse them. */
 import { SEPARATE_PART_BYTES } from '../../common/codec/bytes/parts.ts'
 import type { Codec } from '../../common/ports/codec.ts'
 import type { Entry } from '../protocol/session/entries.ts'
 
 interface RefCount {
   entries: number
-  /** An entry is dead: its delivery may send the same bytes again. */
+  /**
+   * Whether an entry has failed. The buffer is then not reused, because a retry may send the same
+   * bytes.
+   */
   abandoned: boolean
 }
 
 /**
- * Counts the entries that share the memory of a large message, and returns it to the codec once all
- * receivers have taken them. Fresh memory for each message costs more than sending it, since it
- * survives two garbage collections before its receipt arrives.
+ * Counts the entries that share a large message's buffer, and returns the buffer to the codec once
+ * all receivers have taken the message. Allocating a buffer per message costs more than sending it,
+ * because it survives two garbage collections before its receipt arrives.
  *
- * The transport may still send a copy, written after a gap, when the memory is reused. It is safe:
- * the receiver has taken the entry, and skips the bytes.
+ * The transport may still be sending a retransmission when the buffer is reused. That is safe,
+ * because the receiver already has the entry and skips those bytes.
  */
 export class SharedBuffers {
   readonly #codec: Codec
@@ -25,21 +28,22 @@ export class SharedBuffers {
     this.#codec = codec
   }
 
-  /** Counts an entry that is about to be queued. */
+  /** Adds a reference for an entry that is about to be queued. */
   retain(entry: Entry): void {
-    // Not `sizeOf`: memory that was handed over is not reused, and what is small has a shared slab.
+    // Skip small entries, which share a slab. Do not use `sizeOf`: it includes transferred buffers,
+    // which are never reused.
     if (entry.end - entry.start < SEPARATE_PART_BYTES) return
     const refCount = this.#refCounts.get(entry.memory)
     if (refCount === undefined) this.#refCounts.set(entry.memory, { entries: 1, abandoned: false })
     else refCount.entries++
   }
 
-  /** Discounts an entry that was delivered. */
+  /** Drops the reference of a delivered entry. */
   release(entry: Entry): void {
     this.#decrement(entry, false)
   }
 
-  /** Discounts a dead entry; its memory is not reused. */
+  /** Drops the reference of a failed entry, and prevents the reuse of its buffer. */
   abandon(entry: Entry): void {
     this.#decrement(entry, true)
   }

@@ -1,4 +1,4 @@
-/** Says what a closing node waits for. */
+/** Warns when a node is slow to close, and lists what it is waiting for. */
 import type { Unsubscribable } from 'rxjs'
 import { describeLink } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -8,13 +8,16 @@ import type { Dispatcher } from './dispatcher.ts'
 const SLOW_MS = 1_000
 const NAMED_MAX = 5
 
-/** The pipelines of a node. */
+/** A node's main pipeline, and the pipelines of its open channels. */
 interface Pipelines {
   readonly main: { readonly dispatcher: Dispatcher }
   readonly open: ReadonlyMap<string, { readonly dispatcher: Dispatcher }>
 }
 
-/** Warns after a second, unless it is unsubscribed or `timeoutMs` has passed by then. */
+/**
+ * Schedules the warning for one second from now, unless `timeoutMs` ends by then. Unsubscribe to
+ * cancel it.
+ */
 export function warnOfSlowClose(
   environment: Environment,
   timeoutMs: number,

@@ -1,11 +1,17 @@
-/** Error replies in place of replies that cannot be sent, so that the requester need not time out. */
+/**
+ * Creates error replies to replace replies that cannot be sent, so that the requester need not wait
+ * for its timeout.
+ */
 import type { OutgoingEnvelope } from '../../common/model/envelope.ts'
 import { BROADCAST, type Pid } from '../../common/model/pid.ts'
 import type { DeadEntry } from '../protocol/session/entries.ts'
 import { isErrorReply, readEntryHeader } from '../protocol/wire/entry.ts'
 import type { InvalidEnvelope } from './envelope-encoder.ts'
 
-/** Returns the error reply for a value that cannot be encoded, if that was a reply. */
+/**
+ * Returns an error reply to send instead of an unencodable reply; undefined if `value` is not a
+ * reply.
+ */
 export function replaceInvalidReply(
   value: unknown,
   invalid: InvalidEnvelope,
@@ -17,7 +23,10 @@ export function replaceInvalidReply(
   return replyNotSent({ pid, re, toIncarnation }, `${reason}: ${detail}`)
 }
 
-/** Returns the error reply for a dead entry, if that was a reply beyond the requester's limits. */
+/**
+ * Returns an error reply to send instead of a reply that exceeds the requester's limits; undefined
+ * for other dead entries.
+ */
 export function replaceOversizedReply(
   pid: Pid,
   { entry, reason, detail }: DeadEntry,
