@@ -1,23 +1,26 @@
 /**
- * Several bindings of one node, used as one.
+ * Combines several bindings (listening sockets) of one node into one.
  *
- * Each binding numbers its connections by itself, so two may give out the same id. The ids of all
- * but the first therefore begin with the endpoint of their binding.
+ * Each binding assigns connection ids independently, so ids could collide. The ids of all bindings
+ * but the first are therefore prefixed with the binding's endpoint.
  */
 import type { Pid } from '../../common/model/pid.ts'
 import type { Binding, ConnectionId, Frame } from '../../common/ports/transport.ts'
 
-/** A caller may choose its id on ZeroMQ, but only from Latin-1, which lacks this character. */
+/**
+ * Separates the endpoint from the connection id. ZeroMQ callers choose their own ids, but those are
+ * Latin-1, so they cannot contain this character.
+ */
 const SEPARATOR = '→'
 
-/** Returns what the ids of a further binding begin with. */
+/** Returns the prefix for the connection ids of an additional binding. */
 export function prefixOf(endpoint: string): string {
   return endpoint + SEPARATOR
 }
 
-/** A first binding, and those that were added to it. */
+/** A node's original binding plus any that were added later. */
 export class BindingGroup implements Binding {
-  /** The bindings that have yet to report their close, by their endpoints. */
+  /** The bindings that have not closed yet, keyed by endpoint. */
   readonly bindings: Map<string, Binding>
   readonly #first: string
 
@@ -26,7 +29,7 @@ export class BindingGroup implements Binding {
     this.bindings = new Map([[endpoint, first]])
   }
 
-  /** Returns the endpoint that a connection has called. */
+  /** Returns the local endpoint that accepted a connection. */
   endpointOf(connection: ConnectionId): string {
     const end = connection.indexOf(SEPARATOR)
     return end < 0 ? this.#first : connection.slice(0, end)
@@ -52,7 +55,7 @@ export class BindingGroup implements Binding {
     for (const binding of this.bindings.values()) binding.close(lingerMs)
   }
 
-  /** Notes that a binding has closed. Returns whether it was the last one of this group. */
+  /** Removes a closed binding. Returns whether it was the last one in the group. */
   onClosed(endpoint: string, binding: Binding): boolean {
     if (this.bindings.get(endpoint) !== binding) return false
     this.bindings.delete(endpoint)

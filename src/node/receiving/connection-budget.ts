@@ -1,19 +1,21 @@
-/** Bounds what each connection may use of something, per second and at once. */
+/** A rate limiter with one token bucket per connection. */
 import type { ConnectionId } from '../../common/ports/transport.ts'
 import { TokenBucket } from '../../common/base/token-bucket.ts'
 import { remember } from '../../common/base/remember.ts'
 
-/** The oldest connection beyond this begins again. */
+/**
+ * The most connections to track. Beyond this, the oldest bucket is dropped, which resets its limit.
+ */
 const CONNECTIONS_MAX = 4_096
 
-/** A rate, and how much of it may be used at once. */
+/** A rate limit with a burst allowance. */
 export interface Rate {
   readonly perSecond: number
-  /** What the rate gives in this time may be used at once. */
+  /** The burst size, as the time that the rate takes to accumulate it. */
   readonly burstMs: number
 }
 
-/** What connections have used of a rate. */
+/** Tracks each connection's usage against one rate limit. */
 export class ConnectionBudget {
   readonly #rate: Rate
   readonly #buckets = new Map<ConnectionId, TokenBucket>()
@@ -22,14 +24,17 @@ export class ConnectionBudget {
     this.#rate = rate
   }
 
-  /** Returns whether a connection has to wait. Reads the clock only if it has used anything. */
+  /**
+   * Returns whether a connection is over its limit. Reads the clock only if the connection has a
+   * bucket.
+   */
   isExceeded(connection: ConnectionId, monotonicMs: () => number): boolean {
     if (this.#buckets.size === 0) return false
     const bucket = this.#buckets.get(connection)
     return bucket !== undefined && bucket.readyMs > monotonicMs()
   }
 
-  /** Counts what a connection has used; the last amount may exceed the rate. */
+  /** Charges `amount` to a connection. It always succeeds, even if it exceeds the limit. */
   spend(connection: ConnectionId, amount: number, nowMs: number): void {
     let bucket = this.#buckets.get(connection)
     if (bucket === undefined) {

@@ -1,4 +1,4 @@
-/** The envelopes that an inbox has taken before anything subscribed to it. */
+/** Buffers the envelopes that an inbox receives before its first subscriber. */
 import type { Envelope } from '../../common/model/envelope.ts'
 import type { Limits } from '../../common/model/limits.ts'
 import { RingQueue } from '../../common/base/ring-queue.ts'
@@ -8,12 +8,11 @@ interface EarlyEnvelope {
   readonly bytes: number
 }
 
-/** The bounds of what an inbox buffers. */
 export type EarlyLimits = Pick<Limits, 'bufSize' | 'windowBytes'>
 
 /**
- * A queue that is full at `bufSize` envelopes or at `windowBytes`. So all senders together may fill
- * it with as many bytes as one sender's window holds.
+ * A queue that is full at `bufSize` envelopes or `windowBytes` bytes. The byte limit equals one
+ * sender's window, but is shared by all senders.
  */
 export class EarlyEnvelopes {
   readonly #limits: EarlyLimits
@@ -28,12 +27,15 @@ export class EarlyEnvelopes {
     return this.#queue.length
   }
 
-  /** Whether the queue takes no more envelopes. The last one may have exceeded `windowBytes`. */
+  /**
+   * Whether the queue accepts no more envelopes. The last envelope may have pushed it beyond
+   * `windowBytes`.
+   */
   get isFull(): boolean {
     return this.length >= this.#limits.bufSize || this.#bytes >= this.#limits.windowBytes
   }
 
-  /** @param bytes the encoded size */
+  /** @param bytes the envelope's encoded size */
   push(envelope: Envelope, bytes: number): void {
     this.#queue.push({ envelope, bytes })
     this.#bytes += bytes

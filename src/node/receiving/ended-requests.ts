@@ -1,21 +1,26 @@
-/** Remembers which requests have ended, and drops the replies that still come to them. */
+/** Remembers which requests have ended, so that late replies to them can be dropped. */
 import type { Envelope, MsgId } from '../../common/model/envelope.ts'
 import { CHANNELS } from '../../common/runtime/diagnostics.ts'
 
-/** One number has a bit for each of them. */
+/** The ids per block. Each block is a 32-bit mask. */
 const BLOCK_IDS = 32
-/** Half a million ids that follow one another: of requests, and of what was sent between them. */
+/**
+ * The most blocks to keep. They cover half a million consecutive `msgId`s, including those of other
+ * envelopes.
+ */
 const BLOCKS_MAX = 2 ** 14
 
-/** The `msgId`s of requests that nothing waits for any more. The oldest ones are forgotten. */
+/**
+ * A bitset of the `msgId`s of requests that no longer wait for a reply. The oldest ids are evicted.
+ */
 export class EndedRequests {
-  /** How many replies came to them. */
+  /** The number of replies that arrived after their request had ended. */
   lateReplies = 0
   readonly #node: object
   readonly #blocks = new Map<number, number>()
   #highest = -1
 
-  /** @param node stands in the messages of `rx-cluster:late-reply` */
+  /** @param node identifies the node on the diagnostics channel `rx-cluster:late-reply` */
   constructor(node: object) {
     this.#node = node
   }
@@ -40,22 +45,27 @@ export class EndedRequests {
     }
   }
 
-  /** Forgets an id that is sent again: an application may choose its own. */
+  /**
+   * Forgets an id that is being reused, which can happen if the application chooses its own ids.
+   */
   delete(msgId: MsgId): void {
-    // Every id that the node assigns is new, and costs no more than this.
+    // Fast path: an id that the node assigns itself is always above `#highest`.
     if (msgId > this.#highest || !this.has(msgId)) return
     const block = blockOf(msgId)
     this.#blocks.set(block, (this.#blocks.get(block) as number) & ~bitOf(msgId))
   }
 
-  /** Counts a reply to one of them, unless something must get it. @returns whether it did */
+  /**
+   * Counts a late reply without decoding it, unless the diagnostics channel has subscribers. @returns
+   * whether the reply can be dropped
+   */
   dropUnread(): boolean {
     if (CHANNELS.lateReply.hasSubscribers) return false
     this.lateReplies++
     return true
   }
 
-  /** Counts and publishes a reply to one of them. */
+  /** Counts a late reply, and publishes it on the diagnostics channel. */
   reply(envelope: Envelope): void {
     this.lateReplies++
     const { lateReply } = CHANNELS

@@ -1,4 +1,4 @@
-/** The batches that an inbox has to take, and whose turn it is. */
+/** Schedules an inbox's received batches fairly among their senders. */
 import {
   type ThreadEnvironment,
   type ThreadShare,
@@ -11,21 +11,29 @@ import { RingQueue } from '../../common/base/ring-queue.ts'
 import { TimeSlice } from './time-slice.ts'
 import { type WaitingSender, WaitingSenders } from './waiting-senders.ts'
 
-/** Waiting senders are served at once after this long without any other. */
+/**
+ * If no other sender has been served for this long, deferred senders are served at once, without
+ * waiting for their turn.
+ */
 const ALONE_MS = 1_000
 
-/** Shared by the inboxes of a node: a sender is not alone while another channel has traffic. */
+/**
+ * Tracks the sender that was served last. A node's inboxes share it, so that a sender does not
+ * count as the only one while another channel has traffic.
+ */
 export class LastServed {
   session: InboundSession | undefined
-  /** When another session than this one was served last. */
+  /** When the inbox last switched from one sender's session to another. */
   othersSeenMs = -Infinity
 }
 
 /**
- * Gives the batches in the order of their arrival, for up to `TASK_MS_MAX` per task. A sender that
- * has used this time waits for a turn, so that the frames of all others are still read and taken
- * at once. While there are no others, it is served at once, too. A sender that has used up its rate
- * waits until the rate allows more.
+ * Returns batches in arrival order, for up to `TASK_MS_MAX` per task. A sender that uses up this
+ * time is deferred to later turns of the event loop, so that other senders' frames are still read
+ * and processed at once. It is not deferred while it is the only sender. A sender that exceeds its
+ * rate limit waits until the limit allows more.
+ *
+ * The calls in each task are:
  *
  *     start  (next  taken)…  finish
  */
@@ -33,26 +41,26 @@ export class FairQueue {
   readonly #environment: ThreadEnvironment
   readonly #thread: ThreadShare
   readonly #onTurn: () => void
-  /** The time that is left in the present task. */
+  /** The time budget of the current task. */
   readonly slice: TimeSlice
-  /** In the order of their arrival, without those of waiting senders. */
+  /** The batches in arrival order, except those of the senders in `#waiting`. */
   readonly #arrived = new RingQueue<PendingBatch>()
   readonly #waiting = new WaitingSenders()
   #turnScheduled = false
   #turnAskedMs = Infinity
-  /** The turn of senders that all wait for their rates. */
+  /** The timer for the next turn, used when all waiting senders are rate-limited. */
   #timer: Subscription | undefined
   #timerMs = Infinity
   #isTurnDue = false
-  /** Whether waiting senders may be served in the present task. */
+  /** Whether the senders in `#waiting` may be served in the current task. */
   #mayServeWaiting = false
   #served: WaitingSender | undefined
   #servedFromMs = 0
-  /** What senders that do not wait have used since the last turn of those that do. */
+  /** The processing time used by other senders since the last turn of the waiting senders. */
   #othersMs = 0
   readonly #last: LastServed
 
-  /** @param onTurn called in a later task: it must take what may be taken then */
+  /** @param onTurn called in a later task, to continue taking batches */
   constructor(environment: ThreadEnvironment, onTurn: () => void, last = new LastServed()) {
     this.#last = last
     this.#environment = environment
@@ -61,12 +69,12 @@ export class FairQueue {
     this.slice = new TimeSlice(environment)
   }
 
-  /** Whether no batch is left, not even an empty one. */
+  /** Whether no batch is queued. A batch without remaining entries still counts. */
   get isEmpty(): boolean {
     return this.#arrived.length === 0 && this.#waiting.isEmpty
   }
 
-  /** Whether `onTurn` will be called. */
+  /** Whether a call to `onTurn` is scheduled. */
   get hasTurnAhead(): boolean {
     return this.#turnScheduled || this.#timerMs < Infinity
   }
@@ -77,7 +85,7 @@ export class FairQueue {
     batches.push(batch)
   }
 
-  /** Starts the time of a task. */
+  /** Starts the time slice of the current task. */
   start(): void {
     const { slice } = this
     this.#thread.enter()
@@ -92,7 +100,7 @@ export class FairQueue {
     if (isTurnDue) this.#othersMs = 0
   }
 
-  /** Returns the batch to take from; undefined if the present task must take no more. */
+  /** Returns the next batch to process; undefined if the current task must stop. */
   next(): PendingBatch | undefined {
     const batch = this.slice.isOver ? undefined : (this.#arrived.at(0) ?? this.#nextWaiting())
     if (batch !== undefined && batch.session !== this.#last.session) {
@@ -114,9 +122,10 @@ export class FairQueue {
   }
 
   /**
-   * Removes a batch of `next` if all of it was taken.
+   * Updates the queue after a batch from `next` was processed. Removes the batch if it is empty,
+   * and defers its sender if the time slice or its rate limit is used up.
    *
-   * @param readyMs from when on the rate of its sender allows more
+   * @param readyMs when the sender's rate limit next allows a message
    */
   taken(batch: PendingBatch, readyMs: number): void {
     const isArrived = this.#arrived.at(0) === batch
@@ -130,10 +139,14 @@ export class FairQueue {
     if (sender !== undefined) sender.readyMs = readyMs
   }
 
-  /** Ends the time of a task. @param isPaused whether nothing may be taken until further notice */
+  /**
+   * Ends the time slice, and schedules another turn if work may remain.
+   *
+   * @param isPaused whether the inbox is paused, in which case nothing is scheduled
+   */
   finish(isPaused: boolean): void {
     if (this.#mayServeWaiting) this.#chargeServed()
-    // Who has used up the time was charged for it.
+    // Skip an exhausted slice, because `#letWait` has already charged it to its sender.
     else if (!this.slice.isOver) this.#othersMs += this.slice.usedMs
     this.#mayServeWaiting = false
     this.#servedFromMs = 0
@@ -144,7 +157,7 @@ export class FairQueue {
     else this.#delayTurn(nowMs, delayMs)
   }
 
-  /** Returns the queues: all batches of a session are in the same one, in order. */
+  /** Returns all batch queues. A session's batches are all in one queue, in order. */
   queues(): readonly RingQueue<PendingBatch>[] {
     return [this.#arrived, ...this.#waiting.queues()]
   }
@@ -156,7 +169,10 @@ export class FairQueue {
     this.#waiting.clear()
   }
 
-  /** Lets the sender of a batch wait, and all others whose batches have arrived. */
+  /**
+   * Charges a batch's sender for the time slice, and moves it to `#waiting`, along with all other
+   * senders that have queued batches.
+   */
   #letWait({ session }: PendingBatch): void {
     this.#waiting.charge(this.#waiting.add(session), this.slice.usedMs)
     for (const batch of this.#arrived.drain()) this.#waiting.add(batch.session).batches.push(batch)

@@ -1,13 +1,16 @@
 /**
  * The inbox of a node: decodes the entries of received batches, and emits their envelopes.
  *
- * An Observable pushes, and its subscribers cannot slow it down. Yet an inbox must lose nothing
- * before its first subscriber or during a pause, and must not grow without a bound. So it pulls:
- * batches stay encoded and unacknowledged until it takes them, and the window of each sender bounds
- * them. Three things follow. A reply must overtake what is pending, or a subscriber that pauses for
- * a request would wait for itself. Taking must stop after a slice of time, or one sender's flood
- * would starve the others. And a subscriber may pause, leave or remove a peer in the middle of a
- * batch, so each loop checks again after every envelope.
+ * Observables have no backpressure, yet an inbox must lose nothing before its first subscriber or
+ * during a pause, and must not grow without bound. So the inbox pulls: batches stay encoded and
+ * unacknowledged until it takes them, and each sender's flow control window limits them. This has
+ * three consequences:
+ *
+ * - Replies must overtake pending entries, or a subscriber that pauses during a request would
+ *   deadlock.
+ * - Taking must stop after a time slice, or one sender's flood would starve the others.
+ * - A subscriber may pause, unsubscribe or remove a peer in the middle of a batch, so each loop
+ *   rechecks its conditions after every envelope.
  *
  *     batches of peers ──┐         ┌──► the request that a reply belongs to
  *                        ├─ take ──┼──► the buffer, until the first subscriber ──┐
@@ -41,7 +44,6 @@ import { ignoresRejections, wasTaken } from '../protocol/session/inbound-session
 import { takeReplies } from './overtaking-replies.ts'
 import { inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 
-/** The limits of an inbox. */
 export interface InboxLimits extends SenderRateLimits, EarlyLimits {
   readonly maxMessageBytes: number
 }
@@ -61,23 +63,23 @@ export interface InboxParts {
   /** The senders' rate limits, if other inboxes share them. By default they come from `limits`. */
   readonly rates?: SenderRates | undefined
   readonly lastServed?: LastServed
-  /** Takes the envelopes that belong to the library, and returns true for them. */
+  /** Intercepts the library's own envelopes. Returns true if it has consumed the envelope. */
   readonly divert?: ((envelope: Envelope) => boolean) | undefined
-  /** Called once, if the buffer for the first subscriber fills up. */
+  /** Called once, if the buffer fills up before anything has subscribed. */
   readonly onFull?: () => void
 }
 
 /**
- * Buffers envelopes before the first subscription, up to `bufSize` of them or `windowBytes`, and is
- * hot after it.
+ * Buffers envelopes until the first subscription, up to `bufSize` envelopes or `windowBytes` bytes.
+ * After that, the inbox is a hot observable.
  *
- * What is buffered is emitted in the microtask after the first subscription, so that everything
- * that subscribes in the same turn gets it. If the subscribers leave before all of it is emitted,
- * the rest waits for the next one.
+ * The buffer is emitted in the microtask after the first subscription, so that all subscribers from
+ * the same turn receive it. If they all unsubscribe before it is empty, the rest waits for the next
+ * subscriber.
  *
- * Batches are taken as soon as their frame is read, for up to `TASK_MS_MAX` per task, unless the
- * inbox is paused or that buffer is full. The invariants at the fields hold between tasks, until
- * `complete`.
+ * Batches are processed as soon as their frame is read, for up to `TASK_MS_MAX` per task, unless
+ * the inbox is paused or the buffer is full. The invariants documented on the fields hold between
+ * tasks, until `complete`.
  */
 export class Inbox implements BatchConsumer {
   readonly envelopes: Observable<Envelope>
@@ -91,45 +93,46 @@ export class Inbox implements BatchConsumer {
   readonly #counters: NodeCounters
   readonly #events: Pick<Subject<NodeEvent>, 'next'>
   probe: Probe | undefined
-  /** In a simulation, the gate through which faults hold back or drop envelopes. */
+  /** In a simulation, the fault injection hook that delays or drops envelopes. */
   gate: InboxGate | undefined
   /**
-   * The batches that wait to be taken. Invariant: while anything is left to take or to emit, the
-   * inbox is paused or a turn is due.
+   * The batches that wait to be processed. Invariant: while any work is left, the inbox is paused
+   * or a turn is scheduled.
    */
   readonly #pending: FairQueue
-  /** The envelopes that no session carries. They take turns with the batches of peers. */
+  /**
+   * The envelopes that bypass sessions, such as those that a node sends to itself. They are
+   * processed alternately with the batches from peers.
+   */
   #local: RingQueue<LocalEnvelope> | undefined
   #takesLocal = false
   readonly #divert: InboxParts['divert']
   readonly #rates: SenderRates
   /**
-   * The batches whose bytes still lie in the transport's memory. Invariant: the list is empty at
-   * the end of each task.
+   * The batches that still point into the transport's buffers. Invariant: the list is empty at the
+   * end of each task.
    */
   #borrowed: PendingBatch[] = EMPTY_LIST
-  /** The batch that is being taken. */
+  /** The batch that is being processed. */
   #taking: PendingBatch | undefined
   readonly #replyConsumers: ReplyConsumers
-  /** Envelopes that were taken before the first subscriber. Invariant: at most `bufSize`. */
+  /** The envelopes received before the first subscriber. Invariant: at most `bufSize`. */
   readonly #buffered: EarlyEnvelopes
   /**
-   * Whether envelopes go into `#buffered`. Invariant: if the inbox has a subscriber, this is true
-   * only while `#emitScheduled` is.
+   * Whether envelopes go into `#buffered`. Invariant: with a subscriber, this is true only while
+   * `#emitScheduled` is true.
    */
   #isBuffering = true
   #isComplete = false
   #emitScheduled = false
   #pauses = 0
   /**
-   * Whether the last subscriber has left during a pause. The inbox then stays paused for a moment,
-   * so that it does not emit its backlog to nobody.
+   * Whether the last subscriber has unsubscribed during a pause. The inbox then stays paused
+   * briefly, so that its backlog is not lost before a `retry` resubscribes.
    */
   #isHeld = false
   #isClosing = false
-  /**
-   * Whether the receiver was last told that the inbox is paused. Invariant: equals `#isPaused()`.
-   */
+  /** The pause state that was last passed to the receiver. Invariant: equals `#isPaused()`. */
   #reportedPause = false
   #unobservedReported = false
   #onFull: (() => void) | undefined
@@ -221,7 +224,8 @@ export class Inbox implements BatchConsumer {
 
   discardNonMembers(members: Pick<ReadonlySet<Pid>, 'has'>): InboxReport | undefined {
     this.#discardIf(({ pid }) => !members.has(pid))
-    // A subscriber may remove a peer in the middle of a batch, whose taken part must be reported.
+    // Report the entries already taken from the current batch, since a subscriber may remove its
+    // sender in the middle of it.
     const taking = this.#taking
     if (taking === undefined || members.has(taking.session.pid)) return undefined
     return this.#reportOf(taking)
@@ -232,7 +236,10 @@ export class Inbox implements BatchConsumer {
     if (!this.#isBuffering && !this.#isPaused()) this.#emit(envelope)
   }
 
-  /** Takes envelopes that no session carries, as soon as the inbox is not paused. */
+  /**
+   * Queues envelopes that bypass sessions, such as those that a node sends to itself. They are
+   * emitted as soon as the inbox is not paused.
+   */
   add(envelopes: readonly LocalEnvelope[]): void {
     for (const local of envelopes) (this.#local ??= new RingQueue()).push(local)
     this.#receiver.takePending()
@@ -241,7 +248,7 @@ export class Inbox implements BatchConsumer {
   /**
    * Pauses the inbox.
    *
-   * @returns a function that ends this pause; further calls of it do nothing
+   * @returns a function that ends this pause; calling it again does nothing
    */
   pause(): () => void {
     this.#pauses++
@@ -257,9 +264,9 @@ export class Inbox implements BatchConsumer {
   }
 
   /**
-   * Passes to `consumer` the replies that it expects from a peer.
+   * Registers `consumer` for the replies that it expects from a peer.
    *
-   * @returns a function that removes the consumer; further calls of it do nothing
+   * @returns a function that removes the consumer; calling it again does nothing
    */
   consumeReplies(pid: Pid, consumer: ReplyConsumer): () => void {
     this.#replyConsumers.add(pid, consumer)
@@ -272,14 +279,14 @@ export class Inbox implements BatchConsumer {
   }
 
   /**
-   * Notes that the node is closing. If the last subscriber leaves during a pause from now on, the
-   * backlog stays unacknowledged, so that its senders keep it for the node's next incarnation.
+   * Marks the node as closing. From now on, if the last subscriber unsubscribes during a pause, the
+   * backlog stays unacknowledged, so that its senders keep it for the node's next process.
    */
   beginClose(): void {
     this.#isClosing = true
   }
 
-  /** Drops the replies to a request from now on, and counts them. */
+  /** Drops and counts all further replies to a request. */
   ignoreReplies(re: MsgId): void {
     this.#replyConsumers.ended.add(re)
   }
@@ -297,7 +304,7 @@ export class Inbox implements BatchConsumer {
     this.#subject.complete()
   }
 
-  /** For tests: names each invariant of the fields that does not hold. */
+  /** For tests: yields a description of each broken invariant. */
   *violations(): Iterable<string> {
     if (this.#isComplete) return
     const isPaused = this.#isPaused()
@@ -324,7 +331,7 @@ export class Inbox implements BatchConsumer {
     }
   }
 
-  /** Clears `#isHeld` after a microtask, by which time a `retry` has subscribed again. */
+  /** Clears `#isHeld` after a microtask, which gives a `retry` time to resubscribe. */
   #scheduleRelease(): void {
     this.#environment.microtask(() => {
       if (!this.#isHeld || this.#isComplete) return
@@ -361,9 +368,9 @@ export class Inbox implements BatchConsumer {
   }
 
   /**
-   * Takes replies to requests from the pending batches, past the entries in front of them.
+   * Delivers awaited replies from the pending batches, ahead of the entries before them.
    *
-   * @returns a report of what can be settled now
+   * @returns a report of the delivered entries, if any
    */
   #takeReplies(): InboxReport | undefined {
     if (this.#pending.isEmpty || this.#replyConsumers.isEmpty) return undefined
@@ -376,14 +383,18 @@ export class Inbox implements BatchConsumer {
     return undefined
   }
 
-  /** @returns whether the entry is the reply to a request, and can be decoded */
+  /**
+   * Delivers the entry at `cursor` if it is a decodable reply to a request. @returns whether the
+   * entry was consumed
+   */
   #takeReply(session: InboundSession, cursor: EntryCursor): boolean {
     const { re } = cursor
     if (re === undefined || cursor.messageBytes > this.#limits.maxMessageBytes) return false
     const consumers = this.#replyConsumers.find(session.pid, re)
     if (consumers.length === 0) return false
     const { ended } = this.#replyConsumers
-    // Late replies are dropped undecoded, because decoding a frame full of them would take seconds.
+    // Drop late replies without decoding them, because decoding a frame full of them could take
+    // seconds.
     if (consumers[0] === ended && this.probe === undefined && ended.dropUnread()) {
       this.received++
       return true
@@ -396,7 +407,7 @@ export class Inbox implements BatchConsumer {
     return true
   }
 
-  /** Builds the envelope of a decoded entry, counts it, and shows it to the probe. */
+  /** Builds the envelope of a decoded entry, counts it, and passes it to the monitoring probe. */
   #envelopeOf({ pid, incarnation }: InboundSession, cursor: EntryCursor, msg: unknown): Envelope {
     const { msgId, re, headers, isError } = cursor
     this.received++
@@ -425,8 +436,8 @@ export class Inbox implements BatchConsumer {
   }
 
   /**
-   * Takes entries of a batch until it ends, the inbox is paused, its sender is discarded, or the
-   * time or the rate is used up.
+   * Delivers a batch's entries until the batch ends, the inbox is paused, the sender is removed, or
+   * the time slice or rate limit is used up.
    */
   #takeFrom(pending: PendingBatch, rate: SenderRate | undefined): void {
     const { slice } = this.#pending
@@ -463,7 +474,10 @@ export class Inbox implements BatchConsumer {
     }
   }
 
-  /** Reports the entries of a batch that were settled since its last report, and counts them. */
+  /**
+   * Returns a report of the batch's entries settled since its last report, and updates the peer's
+   * counters.
+   */
   #reportOf(pending: PendingBatch): InboxReport | undefined {
     const { session, unreported: count } = pending
     const bytes = pending.remaining === 0 ? pending.bytes : 0
@@ -490,8 +504,8 @@ export class Inbox implements BatchConsumer {
   }
 
   /**
-   * Decodes the entry at a cursor. An invalid entry gives undefined, and is added to the rejections
-   * of `batch`, if that is given.
+   * Decodes the entry at `cursor`. For an invalid entry, returns undefined, and adds a rejection to
+   * `batch` if given.
    */
   #decode(
     session: InboundSession,
@@ -546,7 +560,7 @@ export class Inbox implements BatchConsumer {
   }
 }
 
-/** Creates an envelope that has headers, or that carries the error of a handler. */
+/** Creates an envelope that has headers or is an error reply. */
 function withExtras(
   { pid, incarnation, msgId, re }: Pick<Envelope, 'pid' | 'incarnation' | 'msgId' | 're'>,
   headers: EnvelopeHeaders | undefined,
@@ -567,8 +581,8 @@ function withExtras(
 }
 
 /**
- * Calls the probe. The closure is kept out of `#envelopeOf`, where it would slow down nodes without
- * a probe.
+ * Calls the probe. This is a separate function because its closure would slow down `#envelopeOf`
+ * even without a probe.
  */
 function notifyProbe(probe: Probe, envelope: Envelope, cursor: EntryCursor): void {
   probe.received(envelope, () => cursor.wholeBody())

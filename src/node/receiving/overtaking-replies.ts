@@ -1,4 +1,6 @@
-/** Finds replies in batches that have to wait, so that they pass the entries in front of them. */
+/**
+ * Finds replies in queued batches, so that they can be delivered ahead of the entries before them.
+ */
 import type { RingQueue } from '../../common/base/ring-queue.ts'
 import { type InboundSession, wasTaken } from '../protocol/session/inbound-session.ts'
 import type { EntryCursor } from '../protocol/wire/entry.ts'
@@ -12,7 +14,10 @@ type TakenEarly = Extract<InboxReport, { readonly type: 'taken-early' }>
 /** Delivers the reply at a cursor, if a request waits for it. Returns whether it did. */
 type TakeReply = (session: InboundSession, cursor: EntryCursor) => boolean
 
-/** Takes the replies of the first batch that has any, among those not searched yet. */
+/**
+ * Searches the batches that were not searched yet, and delivers the replies of the first batch that
+ * has any.
+ */
 export function takeReplies(
   queue: RingQueue<PendingBatch>,
   take: TakeReply,
@@ -24,14 +29,14 @@ export function takeReplies(
     pending.searched = true
     const report = takeRepliesFrom(pending, take)
     if (report === undefined) continue
-    // Otherwise a long pause would leave one empty batch for each reply.
+    // Drop empty batches from the end of the queue, or a long pause would accumulate one per reply.
     while (queue.at(queue.length - 1)?.remaining === 0) queue.pop()
     return report
   }
   return undefined
 }
 
-/** @returns a report of those that were taken, if any */
+/** Delivers the awaited replies in one batch. @returns a report of them, if there were any */
 function takeRepliesFrom(pending: PendingBatch, take: TakeReply): TakenEarly | undefined {
   const { session, nextSequence, remaining } = pending
   const cursor = pending.cursor.clone()
@@ -57,7 +62,7 @@ function takeRepliesFrom(pending: PendingBatch, take: TakeReply): TakenEarly | u
       from = cursor.position
     }
   } catch (error) {
-    // What is malformed is rejected in its turn.
+    // Stop at a malformed entry. It is rejected later, when the batch is processed in order.
     if (!(error instanceof MalformedFrame)) throw error
   }
   if (ranges.length === 0) return undefined

@@ -11,32 +11,38 @@ import type { Rejection } from '../protocol/wire/frames.ts'
 
 const NO_REJECTIONS: readonly Rejection[] = []
 
-/** Consecutive entries that are left of a batch. */
+/** A run of consecutive entries that remain in a batch. */
 export interface PendingRange {
-  /** The sequence number of the first one. */
+  /** The sequence number of the first entry. */
   readonly first: number
   readonly count: number
   readonly entries: EntryRange
 }
 
-/** A batch, and a cursor on its next entry. */
+/** A received batch, with a cursor at its next entry. */
 export class PendingBatch {
   readonly session: InboundSession
   cursor: EntryCursor
-  /** Entries at the front that an earlier batch had already brought. */
+  /** The number of duplicate entries to skip at the start. */
   skip: number
   /** The sequence number of the next entry. */
   nextSequence: number
   remaining: number
-  /** Bytes of the window that are freed when `remaining` is 0. */
+  /** The bytes of the flow control window to free once `remaining` is 0. */
   bytes: number
-  /** Entries that are settled and not yet reported to the receiver. */
+  /** The number of entries that are processed but not yet reported to the receiver. */
   unreported = 0
-  /** Whether it was searched for replies that pass those in front of them. */
+  /** Whether the batch has been searched for replies to deliver out of order. */
   searched = false
-  /** Whether entries of it may have been taken early, and were sent again. */
+  /**
+   * Whether the batch may contain retransmissions of entries that were already delivered out of
+   * order.
+   */
   readonly mayRepeatTaken: boolean
-  /** What is left behind entries that were taken early, and the first of these. */
+  /**
+   * The runs of entries that follow the current run, after replies were removed from the batch. The
+   * current run ends before `#rangeEnd`.
+   */
   #ranges: PendingRange[] = EMPTY_LIST
   #rangeEnd = 0
   #rejections: Rejection[] | undefined
@@ -56,20 +62,25 @@ export class PendingBatch {
     if (this.remaining > 0) this.cursor.copyBorrowed()
   }
 
-  /** Moves the cursor past entries that were taken early, where they are next. */
+  /**
+   * Moves the cursor to the next run of entries if the current run has ended, skipping those
+   * already delivered out of order.
+   */
   passTakenEarly(): void {
     if (this.#ranges.length === 0 || this.nextSequence < this.#rangeEnd) return
     this.#begin(this.#ranges.shift() as PendingRange)
   }
 
   /**
-   * Forgets the entries that were taken early: the application owns their memory now.
+   * Drops the entries that were delivered out of order, because the application now owns their
+   * memory.
    *
-   * @param ranges the entries that are left, in order
-   * @returns how much less the batch holds of the window
+   * @param ranges the remaining entries, in order
+   * @returns the bytes of the flow control window that this frees
    */
   keepOnly(ranges: PendingRange[]): number {
-    // The application may have removed the sender when it got a reply.
+    // Keep nothing if the batch was discarded meanwhile: a reply handler may have removed the
+    // sender.
     const left = this.remaining === 0 ? EMPTY_LIST : ranges
     const { bytes } = this
     this.bytes = left.length === 0 ? 0 : bufferedBytes(left.map(({ entries }) => entries))
@@ -81,7 +92,7 @@ export class PendingBatch {
     return bytes - this.bytes
   }
 
-  /** Drops all entries that are left, and what they hold of the window. */
+  /** Drops all remaining entries, and resets the batch's share of the window to 0. */
   discard(): void {
     this.remaining = 0
     this.bytes = 0
@@ -98,7 +109,7 @@ export class PendingBatch {
     this.#rejections.push(rejection)
   }
 
-  /** Returns the rejections since the last call. */
+  /** Returns and clears the rejections collected since the last call. */
   takeRejections(): readonly Rejection[] {
     const rejections = this.#rejections ?? NO_REJECTIONS
     this.#rejections = undefined

@@ -1,4 +1,4 @@
-/** Drives the receiver of one channel: passes it frames, and performs its effects. */
+/** Runs the receiver state machine of one channel: feeds it frames, and performs its effects. */
 import { remember } from '../../common/base/remember.ts'
 import type { BindOptions, Binding, ConnectionId, Frame } from '../../common/ports/transport.ts'
 import type {
@@ -30,14 +30,17 @@ import { stepReceiver } from '../protocol/receiver/receiver.ts'
 import { LATE_ACK_DELAY_MS } from '../../common/ports/flow-port.ts'
 import { isGroupChannel } from '../../common/model/channel.ts'
 
-/** How long an acknowledgement may wait for others, unless it is urgent. */
+/** How long a non-urgent acknowledgement is delayed, so that it can be combined with others. */
 const ACK_DELAY_MS = 5
-/** Half of the envelopes and bytes that fill the smallest send window of topics. */
+/**
+ * The most unacknowledged traffic for which the longer ACK delay applies: half of the smallest send
+ * window of topics.
+ */
 const UNHURRIED_MAX = { entries: 32, bytes: 32 * 1024 }
-/** The shortest time between two searches for abandoned connections. */
+/** The minimum interval between scans for abandoned connections. */
 const SWEEP_MS = 1_000
 
-/** How many connections are remembered after their end or handover. */
+/** The most connections to keep in `#excused`. */
 const EXCUSED_MAX = 1_024
 
 const BEFORE_HANDSHAKE = 'the connection sent frames before completing the handshake'
@@ -45,58 +48,64 @@ const BEFORE_HANDSHAKE = 'the connection sent frames before completing the hands
 const NO_MEMBERS: ReadonlySet<Pid> = new Set()
 
 /**
- * What the inbox reports of a session: entries that it settled, or took before their turn, or that
- * it discarded the rest.
+ * The inbox's report on a session's entries: settled in order, delivered out of order, or
+ * discarded.
  */
 export type InboxReport = Extract<
   ReceiverEvent,
   { readonly type: 'settled' | 'taken-early' | 'discarded' }
 >
 
-/** Takes the batches that a receiver accepts: the inbox. */
+/** The consumer of the batches that a receiver accepts. `Inbox` implements it. */
 export interface BatchConsumer {
-  /** Adds a batch behind the pending ones. Its bytes are borrowed until `copyBorrowed`. */
+  /** Queues a batch. Its bytes still belong to the transport until `copyBorrowed` is called. */
   enqueue(batch: InboundBatch): void
-  /** Starts the time that the next calls of `take` may use together. */
+  /** Starts the time slice that the following `take` calls share. */
   startTaking(): void
   /**
-   * Takes the next pending batch, as far as it can. Only the driver calls it, one call at a time.
+   * Processes as much of the next pending batch as possible. Only the driver calls it, and never
+   * re-entrantly.
    *
-   * @returns a report; undefined when nothing more can be taken now
+   * @returns a report; undefined if nothing more can be processed now
    */
   take(): InboxReport | undefined
-  /** Copies what is pending from the memory of the transport, which is lent for one call. */
+  /**
+   * Copies the pending entries out of the transport's buffers, which are valid only during its
+   * callback.
+   */
   copyBorrowed(): void
   /**
-   * Drops what is pending of senders that are not members, even the rest of the batch that is being
-   * taken.
+   * Drops the pending entries of non-members, including the rest of the batch being processed.
    *
-   * @returns a report of the entries of that batch that were taken before
+   * @returns a report of the entries already taken from that batch
    */
   discardNonMembers(members: Pick<ReadonlySet<Pid>, 'has'>): InboxReport | undefined
 }
 
-/** Answers nodes that ask for the members: with them, with a refusal, or not at all. */
+/** Handles requests for the member list. It may return the list, refuse, or not answer at all. */
 export interface MemberRequestHandler {
-  /** Returns whether a pid that is no peer could be admitted. */
+  /** Returns whether a pid that is not a peer could be admitted. */
   mayAdmit(pid: Pid): boolean
   answer(
     requester: WireMember,
     profile?: string,
     connection?: ConnectionId,
   ): readonly WireMember[] | string | undefined
-  /** Returns the profile for a requester that has given its own, and has just been answered. */
+  /**
+   * Returns this node's `joinCluster` profile, for a requester that sent its own. Called after
+   * `answer`.
+   */
   profileFor?(requester: WireMember, profile: string): string | undefined
 }
 
-/** Learns which incarnations connect to this node, and what their DATA acknowledges. */
+/** Is notified when peers connect to this node, and when their DATA carries acknowledgements. */
 export interface SenderObserver {
   senderAccepted(pid: Pid, incarnation: Incarnation): void
-  /** A peer has made a new connection, so the network carries its packets again. */
+  /** Called when a peer has opened a new connection, which shows that it is reachable again. */
   senderConnected?(pid: Pid): void
-  /** Returns whether the link to a peer has reached a newer process than this one. */
+  /** Returns whether the outgoing link to `pid` has reached a newer process than `incarnation`. */
   isReplaced?(pid: Pid, incarnation: Incarnation): boolean
-  /** This incarnation of a peer acknowledges the session to it. */
+  /** Called when a peer's DATA carries an acknowledgement for our outgoing session to it. */
   acknowledged(pid: Pid, incarnation: Incarnation, acknowledgement: Acknowledgement): void
 }
 
@@ -112,12 +121,12 @@ export interface ReceiverParts {
   readonly events: Pick<Subject<NodeEvent>, 'next'>
 }
 
-/** A receiver event, or what the driver does between two of them. */
+/** An item in the driver's queue: a receiver event, or an action to run between events. */
 type Work = ReceiverEvent | 'take' | 'closed'
 
 /**
- * Runs one step of the receiver at a time. The batches of a step are taken after its effects, and
- * each report of the inbox is a step of its own.
+ * Runs the receiver's steps one at a time. After a step's effects, the inbox processes the new
+ * batches, and each of its reports becomes another step.
  */
 export class ReceiverDriver {
   readonly #environment: Environment
@@ -132,13 +141,19 @@ export class ReceiverDriver {
   #inbox: BatchConsumer | undefined
   #memberRequests: MemberRequestHandler | undefined
   #heard: Set<ConnectionId | undefined> | undefined
-  /** The connections whose frames may still be on the way without a handshake, until a new HELLO. */
+  /**
+   * The connections whose in-flight frames are dropped silently until their next HELLO, because
+   * their handshake was reset.
+   */
   #excused: Map<ConnectionId, true> | undefined
   #sweptMs = -Infinity
   #flushScheduled = false
-  /** The delays whose timers run. */
+  /** The ACK delays for which a timer is running. */
   readonly #delays = new Set<number>()
-  /** Since the last flush: the settled entries, and those of them whose sender does not wait. */
+  /**
+   * Counts since the last ACK flush: all settled entries, the entries whose sender does not wait
+   * for an ACK, and the bytes of the latter.
+   */
   #unflushed = { settled: 0, unhurried: 0, bytes: 0 }
   #onClosed: (() => void) | undefined
 
@@ -167,13 +182,13 @@ export class ReceiverDriver {
     else driver.#step(work)
   }
 
-  /** Passes the batches of all senders to the inbox. */
+  /** Sets the inbox that gets all batches, and the handler for member list requests. */
   start(inbox: BatchConsumer, memberRequests?: MemberRequestHandler): void {
     this.#inbox = inbox
     this.#memberRequests = memberRequests
   }
 
-  /** Adds the keys of the node, and the check of its callers, to the options of a binding. */
+  /** Adds the node's keys, and a check of which callers to admit, to a binding's options. */
   withSecurity(options: BindOptions): BindOptions {
     const { keys, cluster, pid } = this.#receiver
     const admitsPid = (caller: Pid): boolean =>
@@ -200,12 +215,12 @@ export class ReceiverDriver {
     this.#queue.run({ type: 'unexpected', connection })
   }
 
-  /** Drops the frames of a connection without an event, until its next HELLO. */
+  /** Suppresses `bad-frame` events for a connection's unexpected frames, until its next HELLO. */
   excuse(connection: ConnectionId): void {
     remember((this.#excused ??= new Map()), connection, true, EXCUSED_MAX)
   }
 
-  /** Returns the senders whose connection has brought a frame since the last call. */
+  /** Returns the senders whose connection has received a frame since the last call. */
   takeHeard(): ReadonlySet<Pid> {
     const sessions = [...this.#receiver.sessions.values()]
     const heard = sessions.filter(({ connection }) => this.#heard?.has(connection))
@@ -237,31 +252,30 @@ export class ReceiverDriver {
     this.#queue.run({ type: 'disconnected', connection })
   }
 
-  /** Accepts these senders from now on, and takes no more entries of others. */
+  /** Replaces the set of accepted senders, and drops the pending entries of all others. */
   setMembers(pids: ReadonlySet<Pid>): void {
     for (const pid of this.#receiver.members) if (!pids.has(pid)) this.#disconnect(pid)
     this.#discardNonMembers(pids)
     this.#queue.run({ type: 'members', pids })
   }
 
-  /** Takes no more entries of a sender that has proven a key which its pid has no more. */
+  /** Disconnects the senders that authenticated with a key that has since been removed. */
   keysChanged(): void {
     this.#queue.run({ type: 'keys' })
   }
 
-  /** Accepts one more sender. */
   addMember(pid: Pid): void {
     this.#queue.run({ type: 'add-member', pid })
   }
 
-  /** Takes no more entries of a sender. */
+  /** Stops accepting a sender, and drops its pending entries. */
   removeMember(pid: Pid): void {
     this.#disconnect(pid)
     this.#discardNonMembers({ has: (other) => other !== pid })
     this.#queue.run({ type: 'remove-member', pid })
   }
 
-  /** Takes what is pending in the inbox. */
+  /** Makes the inbox process its pending batches. */
   takePending(): void {
     this.#queue.run('take')
   }
@@ -270,7 +284,7 @@ export class ReceiverDriver {
     this.#queue.run({ type: 'pause', paused })
   }
 
-  /** Sends BYE to all senders, with what was taken of each, and then calls `onClosed`. */
+  /** Sends BYE to all senders, with each session's final position, and then calls `onClosed`. */
   close(onClosed: () => void): void {
     this.#onClosed = onClosed
     this.#discardNonMembers(NO_MEMBERS)
@@ -278,18 +292,27 @@ export class ReceiverDriver {
     this.#queue.run('closed')
   }
 
-  /** The main receiver does this for all channels. */
+  /**
+   * Closes a peer's incoming connections. Only the main receiver does so, on behalf of all
+   * channels.
+   */
   #disconnect(pid: Pid): void {
     if (this.#receiver.channel === undefined) this.#binding.disconnect?.(pid)
   }
 
-  /** Applies the inbox's report first, because BYE and a former member's last ACK contain it. */
+  /**
+   * Drops the pending entries of non-members. The inbox's report is applied first, so that BYE or a
+   * removed member's last ACK includes it.
+   */
   #discardNonMembers(members: Pick<ReadonlySet<Pid>, 'has'>): void {
     const report = this.#inbox?.discardNonMembers(members)
     if (report !== undefined) this.#queue.run(report)
   }
 
-  /** A correct caller's frames may cross the request for a new HELLO, or the end of its session. */
+  /**
+   * Returns whether an unexpected frame may be harmless: it was already in flight when its session
+   * ended, or when we asked for a new HELLO.
+   */
   #isLeftOver(connection: ConnectionId): boolean {
     const hadSessions = (this.#receiver.handshakes.get(connection)?.pids.length ?? 0) > 0
     return hadSessions || this.#excused?.has(connection) === true
@@ -301,8 +324,8 @@ export class ReceiverDriver {
   }
 
   /**
-   * Returns why a frame must not be decoded, if so. Control frames have a budget; the window of a
-   * sender bounds its DATA, once it has a session.
+   * Returns the reason to drop a frame undecoded, if any. Control frames are rate-limited here.
+   * DATA needs a session, whose flow control window limits it.
    */
   #reasonToDrop(connection: ConnectionId, { 0: first }: Frame): string | undefined {
     const { monotonicMs } = this.#environment
@@ -348,13 +371,15 @@ export class ReceiverDriver {
       }
     }
     if (event.type === 'frame' && event.frame.type !== 'data') this.#noteCallers(event)
-    // Acknowledgements go to their links before the batches, so a receipt precedes the reply.
+    // Apply acknowledgements before delivering batches, so that a request's receipt comes before
+    // its reply.
     if (hasAcknowledgements) this.#passAcknowledgements(effects)
     if (hasBatches) {
       this.#takePending()
       this.#inbox?.copyBorrowed()
     } else if (event.type === 'frame' && event.frame.type === 'data') {
-      // The frame had only duplicates, or entries beyond a gap or beyond the credit.
+      // Report the frame as useless: it had only duplicates, or entries after a gap or beyond the
+      // credit.
       this.#binding.throttle?.(event.connection, event.frame.batches[0]?.parts ?? [])
     }
     this.#scheduleAcks()
@@ -372,7 +397,10 @@ export class ReceiverDriver {
     }
   }
 
-  /** Only a HELLO adds a connection, so this needs no timer. */
+  /**
+   * Forgets abandoned connections. Running on each HELLO is enough, without a timer, because only
+   * HELLO adds connections.
+   */
   #forgetAbandoned(): void {
     const nowMs = this.#environment.monotonicMs()
     if (nowMs - this.#sweptMs < SWEEP_MS) return
@@ -442,7 +470,10 @@ export class ReceiverDriver {
     else this.#delayFlush()
   }
 
-  /** One ACK frame acknowledges all entries that are taken in the same task. */
+  /**
+   * Flushes the ACKs in a microtask, so that one frame acknowledges all entries processed in this
+   * task.
+   */
   scheduleFlush(): void {
     if (this.#flushScheduled) return
     this.#flushScheduled = true
@@ -452,7 +483,10 @@ export class ReceiverDriver {
     })
   }
 
-  /** Notes that the sender of the entry that is being taken does not wait for its acknowledgement. */
+  /**
+   * Records that the current entry's sender is not waiting for its acknowledgement, so the ACK may
+   * be delayed longer.
+   */
   noteUnhurried(bytes: number): void {
     this.#unflushed.unhurried++
     this.#unflushed.bytes += bytes

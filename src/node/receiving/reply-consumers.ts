@@ -1,4 +1,4 @@
-/** The consumers of replies of a node, by the peer whose replies they expect. */
+/** Routes incoming replies to the consumers that wait for them. */
 import { EndedRequests } from './ended-requests.ts'
 import type { Incarnation, MsgId } from '../../common/model/envelope.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -6,27 +6,30 @@ import type { ReplyConsumer } from '../../common/ports/mailbox.ts'
 
 const NO_CONSUMERS: readonly ReplyConsumer[] = []
 
-/** The consumers of replies, by peer, and the requests that have ended. */
+/** The reply consumers of each peer, and the ids of requests that have ended. */
 export class ReplyConsumers {
   readonly ended: EndedRequests
   readonly #consumers = new Map<Pid, readonly ReplyConsumer[]>()
   readonly #onlyEnded: readonly [EndedRequests]
-  /** Which incarnation of a removed peer has what was asked. Only of peers with consumers. */
+  /**
+   * The last incarnation of each removed peer that consumers still wait for. That process has
+   * received their requests.
+   */
   readonly #removed = new Map<Pid, Incarnation>()
   #isClosed = false
 
-  /** @param node stands in the messages of `rx-cluster:late-reply` */
+  /** @param node identifies the node on the diagnostics channel `rx-cluster:late-reply` */
   constructor(node: object) {
     this.ended = new EndedRequests(node)
     this.#onlyEnded = [this.ended]
   }
 
-  /** Whether no reply is for a request. */
+  /** Whether there are no consumers and no ended requests, so that no reply can match. */
   get isEmpty(): boolean {
     return this.#consumers.size === 0 && this.ended.isEmpty
   }
 
-  /** Returns whether a request waits for a reply of a peer. */
+  /** Returns whether any request is waiting for a reply from `pid`. */
   awaits(pid: Pid): boolean {
     return this.#consumers.has(pid)
   }
@@ -49,28 +52,34 @@ export class ReplyConsumers {
     }
   }
 
-  /** Remembers the incarnation of a removed peer that accepted the session to it, if any. */
+  /** Remembers which incarnation a removed peer had, if consumers still wait for its replies. */
   peerRemoved(pid: Pid, receiver: Incarnation | undefined): void {
     if (receiver !== undefined && this.#consumers.has(pid)) this.#removed.set(pid, receiver)
   }
 
-  /** Returns that incarnation for a peer that is added again: it may have restarted meanwhile. */
+  /**
+   * Returns the incarnation that a peer had when it was removed, to detect a restart when it is
+   * added again.
+   */
   formerReceiver(pid: Pid): Incarnation | undefined {
     return this.#removed.get(pid)
   }
 
-  /** Returns what takes this reply: those that wait for it, or else the requests that ended. */
+  /**
+   * Returns the consumers that wait for this reply. If its request has ended, returns the handler
+   * for late replies instead.
+   */
   find(pid: Pid, re: MsgId): readonly Pick<ReplyConsumer, 'reply'>[] {
     const waiting = this.#findWaiting(pid, re)
     return waiting.length === 0 && this.ended.has(re) ? this.#onlyEnded : waiting
   }
 
-  /** Notifies those that expect replies of a peer: it has restarted. */
+  /** Notifies a peer's consumers that the peer has restarted. */
   peerRestarted(pid: Pid): void {
     for (const consumer of this.#consumers.get(pid) ?? NO_CONSUMERS) consumer.peerRestarted(pid)
   }
 
-  /** Ends all of them: no reply will come. */
+  /** Notifies all consumers that no more replies will come. */
   close(): void {
     this.#isClosed = true
     const all = new Set([...this.#consumers.values()].flat())
@@ -81,7 +90,7 @@ export class ReplyConsumers {
   #findWaiting(pid: Pid, re: MsgId): readonly ReplyConsumer[] {
     const consumers = this.#consumers.get(pid) ?? NO_CONSUMERS
     const [only] = consumers
-    // Almost always one: all requests of a mailbox share it.
+    // Fast path: there is almost always one consumer, shared by all requests of a mailbox.
     if (consumers.length === 1) return only?.expects(pid, re) === true ? consumers : NO_CONSUMERS
     return consumers.filter((consumer) => consumer.expects(pid, re))
   }

@@ -1,16 +1,16 @@
-/** The rates at which an inbox takes messages of each sender. */
+/** The per-sender rate limits of an inbox. */
 import { type Limits, UNLIMITED_PER_SECOND } from '../../common/model/limits.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { TokenBucket } from '../../common/base/token-bucket.ts'
 
-/** What a second allows may be taken at once, but no message more. */
+/** The burst size: one second's allowance may be used at once, but not one message more. */
 const BURST_MS = 1_000
 
-/** What one sender has used of its rates, as one inbox sees it. */
+/** One sender's rate limit state in one inbox. */
 export class SenderRate {
   /**
-   * From when on the next message may be taken. Only this inbox's own messages move it, so that
-   * inboxes with a shared rate take turns.
+   * When the next message may be taken. Only this inbox's messages update it, so that inboxes that
+   * share a limit take turns.
    */
   readyMs = -Infinity
   readonly #messages: TokenBucket
@@ -29,17 +29,16 @@ export class SenderRate {
   }
 }
 
-/** The limits of every sender. */
 export type SenderRateLimits = Pick<Limits, 'maxMessagesPerSecond' | 'maxBytesPerSecond'>
 
-/** The rates of all senders, by pid: a sender that connects again has the same. */
+/** The rate limit state of all senders, keyed by pid, so that reconnecting does not reset it. */
 export class SenderRates {
   readonly #limits: SenderRateLimits
   readonly #isLimited: boolean
   readonly #rates = new Map<Pid, SenderRate>()
   readonly #shared: SenderRates | undefined
 
-  /** @param shared the rates that this inbox uses together with others */
+  /** @param shared the rate limits to share with other inboxes */
   constructor(limits: SenderRateLimits, shared?: SenderRates) {
     this.#shared = shared
     const { maxMessagesPerSecond, maxBytesPerSecond } = limits
@@ -47,7 +46,7 @@ export class SenderRates {
     this.#isLimited = Math.min(maxMessagesPerSecond, maxBytesPerSecond) < UNLIMITED_PER_SECOND
   }
 
-  /** Returns the rate of a sender; undefined where there is no limit. */
+  /** Returns a sender's rate limit state; undefined if no limit is configured. */
   of(pid: Pid): SenderRate | undefined {
     if (!this.#isLimited) return undefined
     let rate = this.#rates.get(pid)

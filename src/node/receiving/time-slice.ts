@@ -1,19 +1,24 @@
-/** Measures the time that one task uses, while it reads the clock as rarely as possible. */
+/** Tracks the time that one task has used, reading the clock as rarely as possible. */
 import { type Environment, TASK_MS_MAX } from '../../common/ports/environment.ts'
 import { sliceMsAfter } from '../../common/ports/facilities/extra-time.ts'
 
-/** The longest slice, which the inbox gets after it has waited for half a second. */
+/** The longest time slice. The inbox gets it after waiting half a second for its turn. */
 const SLICE_MS_MAX = 50
-/** Reading the clock costs 0.2 µs, half as much as a small message. */
+/**
+ * The most messages between clock readings. A reading costs 0.2 µs, half as much as a small
+ * message.
+ */
 const MESSAGES_PER_READ_MAX = 64
-/** A message of this size may be slow to decode: the clock is read after each. */
+/**
+ * The message size from which the clock is read after every message, because decoding may be slow.
+ */
 export const LARGE_BYTES = 4 * 1024
 
-/** The time that a task has used. */
+/** The time budget of one task. */
 export class TimeSlice {
   /** Whether the task has used up its time. */
   isOver = false
-  /** As of the last look at the clock. */
+  /** The time used, as of the last clock reading. */
   usedMs = 0
   startMs = 0
   readonly #environment: Pick<Environment, 'monotonicMs'>
@@ -26,12 +31,16 @@ export class TimeSlice {
     this.#environment = environment
   }
 
-  /** The time of the last look at the clock. */
+  /** The time of the last clock reading. */
   get nowMs(): number {
     return this.startMs + this.usedMs
   }
 
-  /** Starts the time of the present task. @param waitingSinceMs for a turn */
+  /**
+   * Starts a new time slice.
+   *
+   * @param waitingSinceMs when this turn was requested. A longer wait earns a longer slice.
+   */
   start(waitingSinceMs: number = Infinity): void {
     this.isOver = false
     this.usedMs = 0
@@ -41,7 +50,7 @@ export class TimeSlice {
     this.untilRead = 1
   }
 
-  /** Reads the clock: after the first message, then after two more, up to every 64th. */
+  /** Reads the clock, and doubles the number of messages until the next reading, up to 64. */
   readClock(): void {
     this.usedMs = this.#environment.monotonicMs() - this.startMs
     this.isOver = this.usedMs >= this.#limitMs

@@ -1,31 +1,43 @@
 /**
- * The senders whose batches wait, because they have used up the time of a task.
+ * Schedules the senders that were deferred because they used up a task's time slice.
  *
- * They take turns by the time that they have used (start-time fair queueing: Goyal, Vin and Cheng,
- * 1996), one turn per iteration of the event loop. All other senders are served as soon as their
- * frames are read.
+ * They take turns, least used time first, with one turn per event loop iteration (start-time fair
+ * queueing: Goyal, Vin and Cheng, 1996). All other senders are served as soon as their frames are
+ * read.
  */
 import type { InboundSession, PidBuffer } from '../protocol/session/inbound-session.ts'
 import type { PendingBatch } from './pending-batch.ts'
 import { RingQueue } from '../../common/base/ring-queue.ts'
 
-/** A sender that has used up its time or its rate, and its batches. */
+/** A sender that was deferred by the time slice or its rate limit, with its queued batches. */
 export interface WaitingSender {
   readonly batches: RingQueue<PendingBatch>
-  /** On the clock of `virtualMs`: when the sender would have finished if it shared its time. */
+  /**
+   * The sender's virtual finish time in fair queueing: `#virtualMs` when it was added, plus its
+   * processing time since.
+   */
   usedMs: number
-  /** From when on its rate allows the next message. */
+  /** When its rate limit allows the next message. */
   readyMs: number
 }
 
-/** Further turns after the last batch: until then more frames may be unread. */
+/**
+ * How many more turns to keep the senders after their last batch, because more of their frames may
+ * still be unread.
+ */
 const IDLE_TURNS = 2
 
-/** The senders that have used up their time. */
+/** A fair queue of the senders that have used up their time slice. */
 export class WaitingSenders {
-  /** By pid: a sender may open another session while entries of the former one wait. */
+  /**
+   * Keyed by the per-pid `PidBuffer`, not by session, because a sender may open a new session while
+   * its old entries are queued.
+   */
   readonly #senders = new Map<PidBuffer, WaitingSender>()
-  /** The `usedMs` of the sender that was served last. */
+  /**
+   * The virtual time of the fair queue: the `usedMs` that the last served sender had before its
+   * turn. Time used by senders outside the queue also advances it.
+   */
   #virtualMs = 0
   #idleTurns = 0
 
@@ -37,7 +49,7 @@ export class WaitingSenders {
     return this.#senders.get(session.ofPid)
   }
 
-  /** Lets a sender wait from now on. */
+  /** Adds a session's sender to the queue, unless it is there already, and returns it. */
   add(session: InboundSession): WaitingSender {
     const present = this.#senders.get(session.ofPid)
     if (present !== undefined) return present
@@ -51,10 +63,10 @@ export class WaitingSenders {
   }
 
   /**
-   * Begins a turn: forgets the senders that do not wait any more.
+   * Begins a turn, and removes the senders that no longer need to wait.
    *
-   * @param nowMs the present time
-   * @param othersMs what the other senders have used since the last turn
+   * @param nowMs the current time
+   * @param othersMs the processing time used by senders outside this queue since the last turn
    * @returns whether a waiting sender may be served
    */
   beginTurn(nowMs: number, othersMs: number): boolean {
@@ -69,12 +81,16 @@ export class WaitingSenders {
     }
     this.#idleTurns = 0
     if (othersMs === 0 || next.usedMs <= this.#virtualMs) return true
-    // The others may have more to do, and have used less.
+    // Skip this turn in favour of the senders outside this queue, which have used less time and may
+    // have more work.
     this.#virtualMs += othersMs
     return false
   }
 
-  /** Returns the sender that has used the least time, of those that may be served. */
+  /**
+   * Returns the sender with the least used time, among those that have batches and are within their
+   * rate limit.
+   */
   next(nowMs: number): WaitingSender | undefined {
     let least: WaitingSender | undefined
     for (const sender of this.#senders.values()) {
@@ -85,7 +101,10 @@ export class WaitingSenders {
     return least
   }
 
-  /** Returns how long all that wait have to wait for their rates; 0 where one need not. */
+  /**
+   * Returns how long until the rate limit lets some sender continue; 0 if one can now, or none has
+   * batches.
+   */
   delayMs(nowMs: number): number {
     let readyMs = Infinity
     for (const sender of this.#senders.values()) {
@@ -94,13 +113,12 @@ export class WaitingSenders {
     return readyMs === Infinity ? 0 : Math.max(0, Math.ceil(readyMs - nowMs))
   }
 
-  /** Charges a sender for a turn. */
+  /** Charges `ms` of processing time to a sender, and advances the virtual time. */
   charge(sender: WaitingSender, ms: number): void {
     this.#virtualMs = Math.max(this.#virtualMs, sender.usedMs)
     sender.usedMs += ms
   }
 
-  /** Returns the batches of every sender. */
   queues(): RingQueue<PendingBatch>[] {
     return Array.from(this.#senders.values(), ({ batches }) => batches)
   }
