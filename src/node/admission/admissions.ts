@@ -1,4 +1,6 @@
-/** Decides how a node that asks for the members is answered, and whether it becomes a peer. */
+/**
+ * Decides whether a node that requests the member list gets it, and whether it is added as a peer.
+ */
 import { isPromise } from '../../common/base/built-ins.ts'
 import { ADMISSIONS, type Admission, type Admit } from '../../common/model/admission.ts'
 import type { NodeConfig } from '../config/config.ts'
@@ -20,29 +22,29 @@ import type { Pid } from '../../common/model/pid.ts'
 import { currentContext } from '../../common/runtime/subscriber-context.ts'
 
 /**
- * A peer that has left, or whose link is down for longer, is not named to others: members that ask each other would
- * never forget it.
+ * How long a peer's link may be down before the peer is omitted from member lists. Otherwise
+ * members would keep passing it to each other forever. Peers that shut down gracefully are omitted
+ * at once.
  */
 const GONE_MS = 60_000
 
 const AN_ADMISSION = oneOf(...ADMISSIONS)
 
-/** Replaces `admit` in a node of `joinCluster`. */
+/** Decides on member list requests in a `joinCluster` node, in place of the `admit` option. */
 export interface Greeter {
-  /** Where the node listens now, as its peers connect. */
+  /** The current address at which peers can reach this node. */
   readonly endpoint: string
-  /** @returns why the requester is refused, if it is */
+  /** @returns the reason for refusing the requester; undefined to admit it */
   onMemberRequest(requester: Peer, profile: string | undefined): string | undefined
   profileFor(requester: Peer, profile: string): string
 }
 
-/** What the answers depend on. */
 export interface AdmissionParts {
   readonly config: NodeConfig
-  /** The option of the application; without it only peers are answered. */
+  /** The application's `admit` option. Without it, only existing peers get the member list. */
   readonly admit: Admit | undefined
   readonly greeter?: (() => Greeter) | undefined
-  /** Returns the endpoint that a connection has called, if the node has several. */
+  /** Returns the local endpoint that accepted a connection, if the node has several. */
   readonly endpointOf?: (connection: ConnectionId) => string | undefined
   readonly peers: PeersSubject
   readonly links: { readonly value: Links }
@@ -51,7 +53,7 @@ export interface AdmissionParts {
   readonly isClosing: () => boolean
 }
 
-/** Answers proven nodes. */
+/** Answers the member list requests of authenticated nodes. */
 export class Admissions {
   readonly #parts: AdmissionParts
   readonly #limit: AskLimit
@@ -68,10 +70,10 @@ export class Admissions {
   }
 
   /**
-   * Returns the members, or why the node is refused; undefined if it gets no answer.
+   * Returns the member list, the reason for refusing, or undefined to ignore the request.
    *
-   * A refusal does not count: non-members, which can claim any pid, would use up the answers to
-   * those that may join.
+   * Refusals do not count against the rate limit. Otherwise non-members, which can claim any pid,
+   * could use up the quota of legitimate nodes.
    */
   answer(
     requester: WireMember,
@@ -79,7 +81,8 @@ export class Admissions {
     connection: ConnectionId = '',
   ): readonly WireMember[] | string | undefined {
     if (!this.#limit.allows(this.#countedAs(requester))) return undefined
-    // A node that joins then waits until this one has closed, and does not overlap with its jobs.
+    // Do not answer while closing. A joining node then waits until this node has closed, so their
+    // jobs do not overlap.
     if (this.#parts.greeter !== undefined && this.#parts.isClosing()) return undefined
     const answer = this.#decide(requester, profile, connection)
     if (typeof answer !== 'string') this.#limit.count(this.#countedAs(requester))
@@ -90,15 +93,18 @@ export class Admissions {
     return this.#parts.greeter?.().profileFor({ pid, endpoint }, profile)
   }
 
-  /** An instance has the pid of the last one at its port, which must not have used up its answers. */
+  /**
+   * Returns the key for rate limiting. With `joinCluster`, a new process reuses the pid of the
+   * previous process on its port, so the `Peer` object is used to give it a fresh quota.
+   */
   #countedAs({ pid }: WireMember): Pid | Peer {
     const { greeter, peers } = this.#parts
     return (greeter && peers.current.get(pid)) ?? pid
   }
 
   /**
-   * A peer always gets the members. Where it has another address now, the application decides
-   * whether its link moves there, as about a node that is no peer.
+   * Returns the member list, or the reason for refusing. An existing peer always gets the list. If
+   * its address has changed, `admit` decides whether the link moves there.
    */
   #decide(
     requester: WireMember,
@@ -107,13 +113,14 @@ export class Admissions {
   ): readonly WireMember[] | string {
     const { pid, endpoint } = requester
     const { config, greeter, endpointOf } = this.#parts
-    // The requester may have no way to another endpoint than the one that it has called.
+    // List this node under the endpoint that the requester connected to, because the others may be
+    // unreachable for it.
     if (greeter !== undefined)
       return (
         greeter().onMemberRequest({ pid, endpoint }, profile) ??
         this.#members(endpointOf?.(connection))
       )
-    // A name of this node is in its list of seeds.
+    // The node is asking itself, because its list of seeds contains one of its own host names.
     if (pid === config.pid && endpoint === config.members.get(pid)?.endpoint) return this.#members()
     const present = this.#parts.peers.current.get(pid)
     if (present?.endpoint === endpoint) return this.#members()
@@ -128,13 +135,15 @@ export class Admissions {
     return isListed ? { pid, endpoint, publicKey: formatKey(key) } : { pid, endpoint }
   }
 
-  /** Asks the application, and adds the peer. @returns undefined where it may know the members */
+  /**
+   * Calls `admit`, and adds the peer if it returns `add`. @returns the reason for refusing, if any
+   */
   #refusalOf(peer: Peer): string | undefined {
     const { admit, peers } = this.#parts
     if (admit === undefined) return `node ${peer.pid} is not one of its peers`
     if (peers.wasRemoved(peer.pid)) return `node ${peer.pid} was removed from its peers`
     try {
-      // The application need not know what makes a peer impossible.
+      // Reject an invalid peer first, so that `admit` need not validate it.
       peers.checkPeer(peer)
       const admission = this.#ask(admit, peer)
       if (admission === 'add') {
@@ -153,7 +162,7 @@ export class Admissions {
       let admission: unknown
       this.#context.runInAsyncScope(() => (admission = admit(peer)))
       if (AN_ADMISSION.accepts(admission)) return admission as Admission
-      // If it rejects, too: an unhandled rejection would end the process.
+      // A promise is invalid here. Swallow its rejection, which would otherwise crash the process.
       if (isPromise(admission)) admission.catch(() => undefined)
       const found = isPromise(admission) ? 'a promise' : describeValue(admission)
       throw invalidArgument('admit', [`expected ${AN_ADMISSION.expected}, got ${found}`])
@@ -164,13 +173,14 @@ export class Admissions {
     }
   }
 
-  /** This node first, then its peers, but for those that are gone. */
+  /** Returns the member list: this node first, then its peers, except those that are gone. */
   #members(ownEndpoint?: string): readonly WireMember[] {
     const { config, peers, links, monotonicMs, greeter } = this.#parts
     const isGone = ({ pid }: Peer): boolean => {
       const link = links.value.get(pid)
       if (link?.state !== 'down') return false
-      // A node that joins waits for every member that is named.
+      // With `joinCluster`, omit every peer whose link is down, because a joining node waits for
+      // all listed members.
       return (
         greeter !== undefined || link.goodbye === true || monotonicMs() - link.sinceMs > GONE_MS
       )
@@ -182,7 +192,8 @@ export class Admissions {
     const members: WireMember[] = []
     for (const peer of [...(self === undefined ? [] : [self]), ...peers.current.values()]) {
       if (members.length === MEMBERS_MAX) break
-      // The answer has no field for the mark, so the requester would count an occasional client.
+      // Omit occasional clients too: the list cannot mark them, so the requester would treat them
+      // as regular members.
       if (peer.occasional || isGone(peer)) continue
       members.push({ pid: peer.pid, endpoint: peer.endpoint, publicKeys: publicKeysOf(peer) })
     }

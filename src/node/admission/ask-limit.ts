@@ -1,14 +1,17 @@
-/** Bounds how often nodes get the members that they ask for. */
+/** Rate-limits the answers to member list requests. */
 import type { Peer } from '../../common/model/peer.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
 const WINDOW_MS = 1_000
-/** One pid is answered this often in a window. */
+/** The most answers to one pid per window. */
 const ANSWERS_PER_PID_MAX = 8
-/** All pids together are answered this often in it. */
+/** The most answers to all pids together per window. */
 const ANSWERS_MAX = 256
 
-/** Counts the answers of the present window: by pid, or by peer where a pid passes between them. */
+/**
+ * Counts the answers in the current one-second window. The key is a pid, or a `Peer` object if
+ * successive processes reuse the pid.
+ */
 export class AskLimit {
   readonly #monotonicMs: () => number
   readonly #answersByPid = new Map<Pid | Peer, number>()
@@ -30,7 +33,6 @@ export class AskLimit {
     return this.#answersOf(pid) < ANSWERS_PER_PID_MAX && this.#answers < ANSWERS_MAX
   }
 
-  /** Counts an answer. */
   count(pid: Pid | Peer): void {
     this.#answersByPid.set(pid, this.#answersOf(pid) + 1)
     this.#answers++

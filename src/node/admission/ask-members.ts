@@ -1,4 +1,4 @@
-/** Asks a listener for the members of the cluster. */
+/** Requests the cluster's member list from another node. */
 import { Observable, catchError, concatMap, defer, map, of, reduce, scheduled } from 'rxjs'
 import { interval, skip, throwError } from 'rxjs'
 import type { ConnectionSecurity, KeyRefusal } from '../../common/ports/connection-security.ts'
@@ -29,58 +29,64 @@ import { systemError } from '../../common/base/system-error.ts'
 import { provesPids } from '../../common/model/endpoint.ts'
 
 /**
- * How long a request waits for its answer. Counted in ticks, so that a blocked event loop here
- * does not cause a timeout.
+ * How long a request waits for its answer. It is counted in one-second timer ticks, so that a
+ * blocked local event loop does not cause a timeout.
  */
 const TIMEOUT_SECONDS = 5
 
-/** Members that are checked at once: thousands, with several keys each, take half a second. */
+/**
+ * How many members to validate per task. Validating thousands, with several keys each, would block
+ * for half a second.
+ */
 const SLICE = 128
 
-/** A node's address, with no need to know its pid. Any `Peer` can be used as a seed. */
+/** The address of a node whose pid need not be known. Any `Peer` can be used as a seed. */
 export type Seed = Pick<Peer, 'endpoint' | 'publicKey'>
 
-/** What a listener has answered. */
+/** The answer to a member list request. */
 export interface Answer {
-  /** The listener itself, then its peers. */
+  /** The answering node first, then its peers. */
   readonly members: readonly WireMember[]
-  /** The incarnation of the listener, which only a node with keys names. */
+  /** The answering node's incarnation; undefined in a cluster without keys. */
   readonly incarnation: Incarnation | undefined
   readonly profile: string | undefined
-  /** Runs `addPeer`, whose link may take over the connection. Only while the answer is emitted. */
+  /**
+   * Runs `addPeer`, and lets the new link take over this request's connection. It must be called
+   * synchronously, while the answer is being emitted.
+   */
   withConnection<T>(addPeer: () => T): T
 }
 
-/** What a node of `joinCluster` says when it asks. */
+/** What a `joinCluster` node sends about itself with a member list request. */
 export interface Greeting {
-  /** Where it listens now. */
+  /** The node's current listening address. */
   readonly endpoint: string
   readonly profile: string
 }
 
-/** The parts of a node that its requests for the members need. */
+/** The dependencies of a member list request. */
 export interface MemberRequestParts {
   readonly config: NodeConfig
   readonly environment: Environment
   readonly transport: Transport
   readonly incarnation: Incarnation
-  /** The present peers. */
   readonly peers: () => Peers
   readonly greeting?: Greeting
-  /** The link whose connection to use. */
+  /** An existing link whose connection to use, instead of dialing. */
   readonly link?: LinkDriver | undefined
 }
 
 /**
- * Asks at each subscription. Emits the members and completes. A node that asks itself learns of
- * no member.
+ * Requests the member list from `seed` at each subscription, emits it, and completes. A node that
+ * asks itself gets an empty map.
  *
- * @returns errors with `NOT_ADMITTED` or `NO_ANSWER`
+ * @returns an observable that may fail with `NOT_ADMITTED` or `NO_ANSWER`
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function askMembers(parts: MemberRequestParts, seed: Seed): Observable<Peers> {
   const { config } = parts
-  // The same list of seeds can be given to every node, the seeds among them.
+  // Skip this node's own address, so that all nodes, including the seeds, can use the same list of
+  // seeds.
   if (typeof seed?.endpoint === 'string' && listensAt(seed.endpoint, config)) {
     return of(frozenMap<Pid, Peer>([]))
   }
@@ -92,10 +98,10 @@ export function askMembers(parts: MemberRequestParts, seed: Seed): Observable<Pe
 }
 
 /**
- * Asks a listener that admits others, with one connection: the key of all nodes suffices there.
- * The answer is not checked.
+ * Requests the member list from a node that admits non-members. The cluster's shared key pair
+ * suffices there, so one connection is enough. The answer is not validated.
  *
- * @returns errors with `NOT_ADMITTED` or `NO_ANSWER`
+ * @returns an observable that may fail with `NOT_ADMITTED` or `NO_ANSWER`
  */
 export function askAsStranger(parts: MemberRequestParts, endpoint: string): Observable<Answer> {
   if (!mayDial(endpoint, parts.config)) {
@@ -112,9 +118,9 @@ export function askAsStranger(parts: MemberRequestParts, endpoint: string): Obse
 }
 
 /**
- * Returns what to connect with, in this order. A listener with keys of their own has any of those
- * that are listed for it. Where keys are derived, this node may be a peer of the listener, and has
- * the key of all nodes otherwise.
+ * Returns the key combinations to try, in order. With a key per node, these are the keys listed for
+ * the seed. With a cluster secret, this node's own pair comes first, in case it is already a peer,
+ * and then the pair that all nodes share.
  */
 function securitiesOf(
   { keys }: NodeConfig,
@@ -125,7 +131,7 @@ function securitiesOf(
   return publicKeysOf(seed as Peer).map((serverKey) => ({ keys: keys.pair, serverKey }))
 }
 
-/** Returns one pair of this node for each secret that the listener may use. */
+/** Returns the connection keys for each cluster secret that the listener may be using. */
 function derived(keys: NodeKeys, pair: 'pair' | 'listenerPair'): readonly ConnectionSecurity[] {
   return [keys, ...(keys.accepted ?? [])].map((one) => ({
     keys: one[pair],
@@ -134,7 +140,7 @@ function derived(keys: NodeKeys, pair: 'pair' | 'listenerPair'): readonly Connec
   }))
 }
 
-/** Tries the next keys where the first are refused. */
+/** Sends the request, and retries with the next keys whenever the keys are refused. */
 function askWithEachKey(
   parts: MemberRequestParts,
   seed: Seed,
@@ -144,7 +150,8 @@ function askWithEachKey(
     catchError((error: ClusterError) => {
       const { code } = (error.cause ?? {}) as Partial<KeyRefusal>
       const isKeyRefused = code === 'EACCES' || code === 'EPIPE'
-      // A listener that refuses this node's pair has shown which key it has.
+      // With a cluster secret, `EACCES` means that the server key was right and our pair was
+      // refused, so retry only with the same server key.
       const isOfListener = (other: ConnectionSecurity | undefined): boolean =>
         other?.serverKey === security?.serverKey
       const next = code === 'EACCES' && security?.isDerived ? others.filter(isOfListener) : others
@@ -234,9 +241,9 @@ function askOnce(
 }
 
 /**
- * Emits the members that could be peers. With a key per node, the listener can neither replace the
- * key of a peer that this node has already, nor name its address or its key for another pid: that
- * would push the peer out, and the next answer could give its pid another key.
+ * Validates a member list, and emits the usable members as peers. With a key per node, the list
+ * cannot change a known peer's key, or assign its address or key to another pid. That would evict
+ * the peer, and the next answer could give its pid another key.
  */
 function peersOf(parts: MemberRequestParts, members: readonly WireMember[]): Observable<Peers> {
   const { config, environment, peers } = parts

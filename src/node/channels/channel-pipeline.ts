@@ -1,4 +1,7 @@
-/** The pipeline of a channel: connects at first use, and follows the main link of each peer. */
+/**
+ * The pipeline of a channel. It dials a peer at first use, and only while the main link to that
+ * peer is up.
+ */
 import type { NodeConfig } from '../config/config.ts'
 import { GROUP_CHANNELS } from '../../common/model/channel.ts'
 import type { Link, Peers } from '../../common/model/peer.ts'
@@ -7,14 +10,17 @@ import { describeLackOfChannels } from '../sending/rerouting.ts'
 import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import { Pipeline, type PipelineSetup, type SharedParts } from './pipeline.ts'
 
-/** A pipeline whose `linkStates` combine its own links with the main ones. */
+/**
+ * A channel's pipeline. Its `linkStates` combine the state of its own links with the state of the
+ * main links.
+ */
 export class ChannelPipeline extends Pipeline {
   readonly name: string
   readonly config: NodeConfig
   /** Called when a link may have changed, or a peer was added or removed. */
   onChanged: ((pid: Pid) => void) | undefined
   readonly #main: Pipeline
-  /** Whether it connects to every peer, without waiting for an envelope. */
+  /** Whether the channel connects to every peer in advance, instead of at the first envelope. */
   #isEager = false
 
   constructor(
@@ -30,7 +36,7 @@ export class ChannelPipeline extends Pipeline {
     this.receiver.start(this.inbox)
   }
 
-  /** Connects to all peers, present and future. */
+  /** Connects to all current and future peers. */
   connectAll(): void {
     if (this.#isEager) return
     this.#isEager = true
@@ -41,7 +47,7 @@ export class ChannelPipeline extends Pipeline {
     for (const pid of [...this.dispatcher.pids]) this.follow(pid)
   }
 
-  /** Applies the present state of the main link to a peer. */
+  /** Updates this channel's link to a peer from the current state of the main link. */
   follow(pid: Pid): void {
     this.dispatcher.mainLinkChanged(pid)
     if (this.#isEager) this.dispatcher.outboxes.get(pid)?.attach()
@@ -75,7 +81,8 @@ export class ChannelPipeline extends Pipeline {
     }
     if (connectedTo !== undefined) return link
     if (main.connectedTo === undefined) return main.link
-    // The first envelope to a healthy peer must not make its link flicker.
+    // Show the main link's state during the channel's first connect, so that the first envelope
+    // does not make a healthy link flicker to `connecting`.
     const isUntried = link.state === 'connecting' && link.reason === undefined
     return isUntried && !this.#isEager ? main.link : link
   }

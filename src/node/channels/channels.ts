@@ -13,13 +13,16 @@ import { Pipeline, type SharedParts, receiverStateOf } from './pipeline.ts'
 import { LazyPeers } from './lazy-peers.ts'
 import { Subject } from 'rxjs'
 
-/** How long BYE and LEAVE may take to leave. */
+/** How long closing waits for BYE and LEAVE frames to be sent. */
 const LINGER_MS = 200
 
-/** Takes the library's envelopes out of an inbox, and returns true for them. */
+/**
+ * Intercepts the library's own envelopes before they reach an inbox. Returns true if it has
+ * consumed the envelope.
+ */
 export type Divert = (envelope: Envelope, channel?: string) => boolean
 
-/** Opens channels, and applies changes of the peers and the phases of closing to all of them. */
+/** Opens channels, and applies peer changes and each shutdown phase to all of them. */
 export class Channels {
   readonly main: Pipeline
   readonly lazy: LazyPeers | undefined
@@ -56,7 +59,10 @@ export class Channels {
     return [...this.#open.keys()].filter((name) => !isLibraryChannel(name))
   }
 
-  /** Returns the pipeline of a channel. @param config applies if the channel is new */
+  /**
+   * Returns a channel's pipeline, and opens it if needed. @param config used only if the channel is
+   * new
+   */
   get(name: string, config: NodeConfig = this.#shared.config): ChannelPipeline {
     const known = this.#open.get(name)
     if (known !== undefined) return known
@@ -85,7 +91,10 @@ export class Channels {
     return channel
   }
 
-  /** See `NodeServices.confirmLink`. The client of a store does not wait, but asks the next member. */
+  /**
+   * Implements `NodeServices.confirmLink` for the main link and the application's channels. The
+   * library's channels are excluded: a store client asks the next member instead of waiting.
+   */
   confirmLink(links: object, pid: Pid): boolean {
     const owns = ({ linkStates }: Pipeline): boolean => linkStates.published === links
     const pipeline = owns(this.main)
@@ -94,7 +103,7 @@ export class Channels {
     return pipeline?.dispatcher.outboxes.get(pid)?.confirm() === true
   }
 
-  /** Returns the receiver for a connection whose HELLO names this channel. */
+  /** Returns the receiver for a connection whose HELLO selects this channel. */
   receiverOf(name: string | undefined): ReceiverDriver {
     if (name === undefined) return this.main.receiver
     if (this.#open.has(name) || GROUP_CHANNELS.includes(name)) return this.get(name).receiver
@@ -106,14 +115,18 @@ export class Channels {
     }))
   }
 
-  /** Returns the error for links to these endpoints, on every channel, if they do not fit. */
+  /**
+   * Returns an error if there are too few file descriptors to connect every channel to these
+   * endpoints.
+   */
   descriptorShortage(endpoints: Iterable<string>, names = this.names): ClusterError | undefined {
     return this.#shared.pool.descriptorShortage(endpoints, this.#shared.config, names)
   }
 
   setPeers(peers: Peers): void {
     const added = this.#newAmong(peers.keys())
-    // A pipeline does not know its idle peers.
+    // Remove former members explicitly, because pipelines do not track the idle peers of a lazy
+    // node.
     for (const pid of this.lazy?.setMembers(peers) ?? []) this.removePeer(pid)
     this.main.setPeers(peers)
     for (const channel of this.#open.values()) {
@@ -142,12 +155,12 @@ export class Channels {
     for (const channel of this.#open.values()) channel.removePeer(pid)
   }
 
-  /** Reports the envelopes of removed peers. Call it once `peers` no longer lists those. */
+  /** Emits the dead letters of removed peers. Call it after `peers` has stopped listing them. */
   reportRemoved(): void {
     for (const { dispatcher } of this.#all()) dispatcher.reportRemoved()
   }
 
-  /** Tells the application's inboxes that the node has begun to close. */
+  /** Notifies the application's inboxes that the node has begun to close. */
   beginClose(): void {
     this.main.inbox.beginClose()
     for (const name of this.names) this.get(name).inbox.beginClose()
@@ -167,7 +180,7 @@ export class Channels {
     this.#withAll(({ dispatcher }, done) => dispatcher.drain(done), onDrained)
   }
 
-  /** Closes all links and the binding. */
+  /** Closes all links and the listening socket. */
   close(onClosed: () => void): void {
     this.#phase = 'closed'
     for (const { loopback } of this.#all()) loopback.flush()
@@ -207,7 +220,10 @@ export class Channels {
   }
 }
 
-/** Small queues that suit an application must not starve the library's protocols. */
+/**
+ * Raises the queue limits to at least their defaults, so that small application limits cannot
+ * starve the library's protocols.
+ */
 function withLibraryLimits(config: NodeConfig): NodeConfig {
   return {
     ...config,

@@ -25,12 +25,15 @@ const A_NAME: Rule = {
       ? ': names that begin with "rx/" are reserved for the library'
       : '',
 }
-/** `limitIssues` checks the values, with the rules of a config. */
+/**
+ * Accepts any value, because `limitIssues` validates the limits later, with the same rules as a
+ * config.
+ */
 const A_LIMIT: Rule = { expected: 'a limit', accepts: () => true }
 const LIMITS = { optional: Object.fromEntries(CHANNEL_LIMIT_KEYS.map((key) => [key, A_LIMIT])) }
 
 /**
- * Returns the limits that a call sets.
+ * Validates the arguments of `node.channel`, and returns the limits that were given.
  *
  * @throws ClusterError `INVALID_ARGUMENT`, `DESCRIPTORS_EXHAUSTED`
  */

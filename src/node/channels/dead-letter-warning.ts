@@ -1,9 +1,12 @@
-/** The text of the warning for a dead letter. */
+/** Builds the text of the warning for a dead letter. */
 import { type DeadReason, MISTAKEN_REASONS } from '../../common/model/dead-letter.ts'
 import type { Pid } from '../../common/model/pid.ts'
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 
-/** The reasons of a link that waiting does not mend, and their fixes. */
+/**
+ * Patterns for link failures that will not resolve by themselves, each with advice on how to fix
+ * it.
+ */
 const REFUSALS: readonly (readonly [reason: RegExp, fix: string])[] = [
   [
     /not-a-member:|among (its|the) peers/,
@@ -19,7 +22,7 @@ const REFUSALS: readonly (readonly [reason: RegExp, fix: string])[] = [
   ],
 ]
 
-/** Returns the warning for a dead letter that nothing receives, or that no retry can repair. */
+/** Returns the warning for a dead letter that has no subscriber, or that no retry can fix. */
 export function deadLetterWarning(
   pid: Pid,
   reason: DeadReason,
@@ -36,7 +39,8 @@ export function deadLetterWarning(
   if (reason === 'self')
     return `${problem}: to reach its own pid, send and receive through withSelf(node). To handle this node's losses, ${advice}`
   if (reason === 'queue-full' && detail !== undefined && channel === FLOW_CHANNEL) {
-    // The queue of a topic with `via: 'bus'` has no such setting, and its publisher cannot wait.
+    // Suggest pacing only if the queue is limited by `bufBytes`. A topic with `via: 'bus'` has no
+    // such setting, and its publisher cannot wait.
     const pacing = /bufBytes/i.test(detail)
       ? 'To pace a publisher, await whenPublished after each batch, or whenShared if the topic has retain. '
       : ''

@@ -1,4 +1,4 @@
-/** The channel `rx/flow`, as streams, topics and presence use it. */
+/** Adapts the channel `rx/flow` for use by streams, topics and presence. */
 import { FLOW_CHANNEL } from '../../common/model/channel.ts'
 import { MISTAKEN_REASONS } from '../../common/model/dead-letter.ts'
 import type { FlowChannel, FlowHandler, FlowLink } from '../../common/ports/flow-port.ts'
@@ -7,7 +7,10 @@ import type { PeerOutbox } from '../sending/peer-outbox.ts'
 import type { Channels } from './channels.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
-/** Opens the channel. Until then, peers are refused with `no-channel`. */
+/**
+ * Opens the `rx/flow` channel. Until this is called, peers that connect to it are refused with
+ * `no-channel`.
+ */
 export function openFlowChannel(
   channels: Channels,
   events: NodeEvents,
@@ -18,7 +21,8 @@ export function openFlowChannel(
   const { outboxes } = dispatcher
   const { lazy } = channels
   const isPeer = (pid: Pid): boolean => (lazy?.members ?? outboxes).has(pid)
-  // A dashboard must not use up the application's msgIds: a replay matches replies by them.
+  // Give envelopes to occasional clients, such as dashboards, their own descending ids. They must
+  // not shift the application's `msgId`s, which replaying a recording uses to match replies.
   let clientMsgId = Number.MAX_SAFE_INTEGER
   const idle = {
     state: 'idle',
@@ -34,7 +38,7 @@ export function openFlowChannel(
   if (lazy !== undefined) lazy.isNeeded = (pid) => handler.needs(pid)
   pipeline.onChanged = (pid) => handler.changed(pid)
   dispatcher.onSettled = (pid, isLost) => handler.settled(pid, isLost)
-  // The inbox completes with the node.
+  // No need to unsubscribe: the inbox completes when the node closes.
   pipeline.inbox.envelopes.subscribe((envelope) => handler.received(envelope))
   return {
     added: channels.added,
@@ -84,7 +88,8 @@ export function openFlowChannel(
     takeHeard: () => receiver.takeHeard(),
     deadLetter: (fate, envelope, to, isKept = false) => {
       if (to !== undefined && outboxes.get(to)?.peer.occasional) return
-      // The topic has warned of a mistake itself, with its name.
+      // Suppress the generic warning for an invalid message, because the topic has already logged
+      // one with its name.
       if (deadLetters.count(fate, isKept || MISTAKEN_REASONS.has(fate.reason)) && envelope)
         deadLetters.next({ ...fate, envelope: envelope() })
     },

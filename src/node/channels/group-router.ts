@@ -1,7 +1,7 @@
 /**
- * Routes the messages of Raft groups and store clients to their groups, and keeps them from the
- * application. They arrive on the library's channels; from a peer without channels, or from a
- * hand-made mailbox, they arrive on the main link.
+ * Routes Raft and store messages to their groups, and hides them from the application. They
+ * normally arrive on the library's channels. They arrive on the main link if the peer does not
+ * support channels, or uses a custom mailbox.
  */
 import { Observable } from 'rxjs'
 import type { Fields } from '../../common/base/fields.ts'
@@ -19,10 +19,13 @@ import { OrderedSubject } from '../subjects/ordered-subject.ts'
 import type { Pipeline } from './pipeline.ts'
 
 const STORE_REQUEST = 'rx-cluster/store '
-/** The reply to an older request than these takes the channel. */
+/**
+ * The most requests to remember in `#mainRequests`. Replies to older requests are sent on the
+ * channel instead.
+ */
 const MAIN_REQUESTS_MAX = 16_384
 
-/** The inboxes of the groups of one node. */
+/** Holds one inbox for each Raft group and store of a node. */
 export class GroupRouter {
   readonly #pid: Pid
   readonly #services: NodeServices
@@ -31,7 +34,10 @@ export class GroupRouter {
     raft: new Map(),
     store: new Map(),
   }
-  /** Requests of hand-made mailboxes, as `pid msgId`: these read replies from the main inbox. */
+  /**
+   * The requests that came from custom mailboxes, keyed by `pid msgId`. Their replies must use the
+   * main link, because those mailboxes read only the main inbox.
+   */
   readonly #mainRequests = new Map<string, true>()
 
   constructor(pid: Pid, services: NodeServices, main: Pipeline) {
@@ -40,13 +46,14 @@ export class GroupRouter {
     this.#main = main
   }
 
-  /** Takes an envelope that belongs to the library. @returns whether it did */
+  /** Intercepts an envelope if it belongs to the library. @returns whether it was consumed */
   divert(envelope: Envelope, channel: string | undefined): boolean {
     const { msg } = envelope
     const isOnChannel = channel !== undefined
     if (typeof msg !== 'object' || msg === null) return isOnChannel
     const { raft, request } = msg as Fields
-    // An application may have messages with a field `raft` of its own.
+    // On the main link, check the message's shape too, because an application's messages may also
+    // have a `raft` field.
     if (typeof raft === 'string' && (isOnChannel || this.#isOfRaft(raft, msg))) {
       return this.#route('raft', raft, envelope, isOnChannel)
     }
@@ -54,7 +61,7 @@ export class GroupRouter {
     return this.#route('store', request.slice(STORE_REQUEST.length), envelope, isOnChannel)
   }
 
-  /** See `NodeServices.groupChannel`. */
+  /** Returns a mailbox for one group's Raft or store traffic. See `NodeServices.groupChannel`. */
   mailbox(traffic: GroupTraffic, group: string): Mailbox {
     const channel = this.#services.channel(`rx/${traffic}`)
     const { pid, peers, links, closed, outbox } = channel
@@ -68,7 +75,8 @@ export class GroupRouter {
         const inbox = inboxes.get(group) ?? new OrderedSubject()
         inboxes.set(group, inbox)
         inbox.subscribe(subscriber)
-        // It emits nothing, and completes with the node.
+        // Subscribe only for completion: the channel's inbox emits nothing, and completes when the
+        // node closes.
         channel.inbox.subscribe(subscriber)
         return () => void (inbox.observed || inboxes.delete(group))
       }),
@@ -96,7 +104,8 @@ export class GroupRouter {
   #route(traffic: GroupTraffic, group: string, envelope: Envelope, isOnChannel: boolean): boolean {
     const inbox = this.#inboxes[traffic].get(group)
     if (inbox === undefined) {
-      // The sender repeats what a group misses before it opens.
+      // Drop messages for a group that is not open yet, since the sender repeats them. A group on a
+      // custom mailbox gets them through the main inbox instead.
       if (!isHandMadeGroup(this.#services, this.#pid, group)) return true
       if (isOnChannel) this.#main.inbox.offer(envelope)
       return isOnChannel

@@ -1,8 +1,8 @@
 /**
- * Opens the sessions of a node with `connect: 'lazy'` at first use, and ends those that are idle.
+ * For a node with `connect: 'lazy'`, opens sessions at first use, and closes them when idle.
  *
- * A peer has an outbox in every pipeline or in none. A session ends only when all of its envelopes
- * are settled, and the next one has a higher epoch, so no envelope can fall between the two.
+ * A peer has an outbox in every pipeline or in none. A session ends only when all its envelopes are
+ * settled, and the next session has a higher epoch, so no envelope is lost in between.
  */
 import type { Unsubscribable } from 'rxjs'
 import { IDLE_MS } from '../../common/model/limits.ts'
@@ -12,7 +12,10 @@ import type { IdlePeers } from '../sending/idle-peers.ts'
 import type { ChannelPipeline } from './channel-pipeline.ts'
 import type { Pipeline, SharedParts } from './pipeline.ts'
 
-/** A session ends after this many sweeps without traffic, which together take `idleMs`. */
+/**
+ * The number of consecutive checks without traffic after which a session is closed. Together they
+ * take `idleMs`.
+ */
 const QUIET_SWEEPS = 4
 
 interface Pipelines {
@@ -20,10 +23,10 @@ interface Pipelines {
   readonly open: ReadonlyMap<string, ChannelPipeline>
 }
 
-/** Has one timer while any session is open, and none otherwise. */
+/** Opens and closes a lazy node's sessions. Its single timer runs only while a session is open. */
 export class LazyPeers implements IdlePeers {
   members = new Map<Pid, Peer>()
-  /** Whether streams or the directory need a peer. */
+  /** Returns whether streams or the service directory still need a peer. */
   isNeeded: ((pid: Pid) => boolean) | undefined
   readonly #shared: SharedParts
   readonly #pipelines: Pipelines
@@ -37,7 +40,7 @@ export class LazyPeers implements IdlePeers {
     this.#pipelines = pipelines
   }
 
-  /** @returns the pids that are members no longer */
+  /** Replaces the members. @returns the pids that were removed */
   setMembers(peers: Peers): readonly Pid[] {
     const former = [...this.members.keys()].filter((pid) => !peers.has(pid))
     this.members = new Map(peers)
@@ -49,12 +52,12 @@ export class LazyPeers implements IdlePeers {
     const peer = main.dispatcher.outboxes.has(pid) ? undefined : this.members.get(pid)
     if (peer === undefined || this.#isClosed) return
     this.#schedule()
-    // The main link last: its events may call the application.
+    // Open the main link last, because its events may run application code.
     for (const { dispatcher } of [...open.values(), main]) dispatcher.open(peer)
     for (const channel of open.values()) channel.follow(pid)
   }
 
-  /** Keeps these peers connected, instead of those of the owner's last call. */
+  /** Keeps these peers connected for `owner`, replacing the list from its previous call. */
   hold(owner: object, pids: readonly Pid[]): void {
     if (pids.length === 0) this.#held.delete(owner)
     else this.#held.set(owner, pids)
@@ -93,7 +96,8 @@ export class LazyPeers implements IdlePeers {
       const quietSweeps = !this.isInUse(pid) && last?.traffic === traffic ? last.quietSweeps + 1 : 0
       if (quietSweeps < QUIET_SWEEPS) this.#seen.set(pid, { traffic, quietSweeps })
       else {
-        // The application may send again at the event, which is a new start.
+        // Reset the idle count first, because the application may send again in response to the
+        // `idle` event.
         before.delete(pid)
         this.#retire(pid)
       }

@@ -1,17 +1,20 @@
-/** Lets a request for the members share the connection of a link, which saves a handshake. */
+/** Lets a member list request and a link share one connection, which saves a handshake. */
 import type { Connection, ConnectionHandler, Frame } from '../../common/ports/transport.ts'
 import type { LinkConnection } from './link-connection.ts'
 
-/** The open connection of an answered member request, which a new link may take over. */
+/** The connection left open by a finished member list request. A new link may take it over. */
 export interface SpareConnection {
   readonly endpoint: string
   readonly connection: LinkConnection
-  /** The key that the listener has proven; undefined without keys. */
+  /** The peer's authenticated public key; undefined without keys. */
   readonly serverKey: Uint8Array | undefined
   isTaken: boolean
 }
 
-/** The member requests on the connection of one link. Each picks its answer by the nonce. */
+/**
+ * The member list requests that are using one link's connection. Each recognizes its answer by the
+ * nonce.
+ */
 export class Borrowers {
   readonly #handlers = new Set<Pick<ConnectionHandler, 'frame'>>()
 
@@ -20,7 +23,10 @@ export class Borrowers {
     return { send, close: () => void this.#handlers.delete(handler) }
   }
 
-  /** An answer that comes too late is dropped. */
+  /**
+   * Passes a frame to all pending requests. An answer that arrives after its request has ended is
+   * dropped.
+   */
   frame(parts: Frame): void {
     for (const handler of [...this.#handlers]) handler.frame(parts)
   }

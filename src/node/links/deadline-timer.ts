@@ -1,8 +1,10 @@
-/** A timer for one deadline that moves often. */
+/** A timer for a deadline that changes often. */
 import type { Environment } from '../../common/ports/environment.ts'
 import type { Subscription } from 'rxjs'
 
-/** A nearer deadline is kept exactly. */
+/**
+ * Deadlines at least this far away may be rounded up to `timerSlackMs`. Nearer deadlines are exact.
+ */
 const SLACK_FROM_MS = 2_000
 
 /** Calls `onDue` once the deadline has passed. */
@@ -15,7 +17,7 @@ export class DeadlineTimer<Context> {
   #deadlineMs = Infinity
 
   /**
-   * @param onDue called with the lag behind the deadline
+   * @param onDue called with how late the timer has fired
    * @param context passed to `onDue`, so that half a million timers share one function
    */
   constructor(
@@ -31,13 +33,14 @@ export class DeadlineTimer<Context> {
   /**
    * Replaces the deadline.
    *
-   * A later deadline costs nothing: the running timer fires too early, and starts again. So frames,
-   * each of which moves the deadline of its link, start no timers.
+   * Postponing is free: the running timer fires early, and then restarts itself. This matters
+   * because every frame postpones its link's deadline.
    */
   set(deadlineMs: number): void {
     this.#deadlineMs = deadlineMs
     if (deadlineMs >= this.#timerDueMs) return
-    // A deadline that had passed before it was set shows no stall. An overdue timer does.
+    // Move a deadline in the past up to now, so that it is not mistaken for an event loop stall.
+    // The lag of an overdue timer is real, and is kept.
     const nowMs = this.#environment.monotonicMs()
     this.#deadlineMs = Math.max(deadlineMs, Math.min(nowMs, this.#timerDueMs))
     if (this.#dueMs(nowMs) >= this.#timerDueMs) return
@@ -51,7 +54,10 @@ export class DeadlineTimer<Context> {
     this.#deadlineMs = Infinity
   }
 
-  /** Waking the process costs more than a PING, so idle links send theirs together. */
+  /**
+   * Returns the deadline, rounded up if it is far away, so that idle links send their PINGs
+   * together. Waking the process costs more than a PING.
+   */
   #dueMs(nowMs: number): number {
     const { timerSlackMs = 0 } = this.#environment
     if (timerSlackMs === 0 || this.#deadlineMs - nowMs < SLACK_FROM_MS) return this.#deadlineMs

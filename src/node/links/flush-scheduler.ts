@@ -1,14 +1,18 @@
 /** Decides when the queued entries of a link are written. */
 import type { Environment } from '../../common/ports/environment.ts'
 
-/** Fewer envelopes take less time than the frame that would carry them. */
+/**
+ * The number of awaited envelopes that triggers an early flush. For fewer, the extra frame would
+ * cost more than the envelopes themselves.
+ */
 const EAGER_COUNT = 32
 
 /**
- * Flushes after the current task.
+ * Flushes a link in a microtask, so that envelopes are batched.
  *
- * Of envelopes whose sender waits for a receipt or reply, the first 32 leave within the task, so
- * that the receiver can work in parallel. Replies wait: then their frame can carry the ACK.
+ * If 32 envelopes are queued whose sender awaits a receipt or reply, they are flushed at once, so
+ * that the receiver can work in parallel. This happens at most once per task. Replies wait for the
+ * microtask, so that their frame can carry the ACK.
  */
 export class FlushScheduler<Context> {
   readonly #environment: Environment
@@ -17,14 +21,16 @@ export class FlushScheduler<Context> {
   #isScheduled = false
   #eagerCount = 0
 
-  /** @param context passed to `flush`, so that half a million links share one function */
+  /**
+   * @param context passed to `flush`, which avoids a closure for each of up to half a million links
+   */
   constructor(environment: Environment, flush: (context: Context) => void, context: Context) {
     this.#environment = environment
     this.#flush = flush
     this.#context = context
   }
 
-  /** Flushes after the current task. */
+  /** Schedules a flush in a microtask, unless one is pending. */
   schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
@@ -36,7 +42,10 @@ export class FlushScheduler<Context> {
     })
   }
 
-  /** Counts one more queued envelope. @param awaited whether its sender waits */
+  /**
+   * Schedules a flush for a newly queued envelope. @param awaited whether its sender awaits a
+   * receipt or reply
+   */
   enqueued(awaited: boolean): void {
     this.schedule()
     if (!awaited || ++this.#eagerCount !== EAGER_COUNT) return

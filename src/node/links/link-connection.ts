@@ -1,7 +1,4 @@
-/**
- * Wraps a connection of a link: once the link detaches the connection, its events do not reach the
- * link.
- */
+/** A detachable wrapper around a link's transport connection. */
 import type {
   ConnectOptions,
   ConnectionHandler,
@@ -11,11 +8,11 @@ import type {
 } from '../../common/ports/transport.ts'
 
 /**
- * Lies between a link and its transport: callbacks of a connection that the link has given up must
- * not reach the link, which has another connection by then.
+ * Forwards a connection's callbacks to its link until it is detached. This keeps late callbacks of
+ * an abandoned connection from reaching a link that has reconnected.
  */
 export class LinkConnection implements ConnectionHandler {
-  /** Undefined once it is detached or closed. */
+  /** Undefined once the connection is detached or closed. */
   #handler: ConnectionHandler | undefined
   #connection: Connection | undefined
 
@@ -36,7 +33,7 @@ export class LinkConnection implements ConnectionHandler {
     this.#handler = handler
   }
 
-  /** Closes the connection; sent frames have `lingerMs` to leave. */
+  /** Closes the connection, and allows `lingerMs` for pending frames to be sent. */
   detach(lingerMs: number): void {
     this.#handler = undefined
     this.#connection?.close(lingerMs)

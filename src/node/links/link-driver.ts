@@ -1,4 +1,6 @@
-/** Drives a link: passes it events, time and random numbers, and performs its effects. */
+/**
+ * Runs a link's state machine: feeds it events, time and random numbers, and performs its effects.
+ */
 import {
   type Link,
   type LinkEffect,
@@ -40,11 +42,11 @@ const LINGER_MS = 200
 
 const tunings = new WeakMap<Transport, LinkTuning>()
 
-/** Observes what a link does for a session. `PeerOutbox` implements it. */
+/** Receives a link's notifications about one session. `PeerOutbox` implements it. */
 export interface SessionObserver {
   /**
-   * Counts a settlement. This method must not call back into the link, because every settlement of
-   * a step is counted before any of them is reported.
+   * Updates the counters for delivered and failed entries. It must not call back into the link,
+   * because all results of a step are counted before any is reported.
    */
   recordSettlement(settlement: Settlement): void
   settled(settlement: Settlement): void
@@ -53,7 +55,7 @@ export interface SessionObserver {
   /** @param truePid for `wrong-pid`, the pid of the node that really listens at the address */
   refused(reason: RefusalReason, detail: string, truePid: Pid | undefined): void
   badFrame(detail: string): void
-  /** Reports that no socket could be opened. It is not called again until one has opened. */
+  /** Called when no socket could be opened. It is not called again until a socket has opened. */
   linkFailed(error: ClusterError): void
 }
 
@@ -64,7 +66,7 @@ export interface LinkTarget {
   readonly channel?: string | undefined
   readonly to: Pid
   readonly endpoint: string
-  /** Where the local node listens. */
+  /** The local node's listening address. */
   readonly ownEndpoint: string
   /** Whether the local node has keys. */
   readonly keyed: boolean
@@ -73,9 +75,12 @@ export interface LinkTarget {
 
 /** Queues the events of one link, so that its steps run one at a time. */
 export class LinkDriver implements ConnectionHandler {
-  /** Whether the last finished dial has found no listener, or one that does not admit this node. */
+  /**
+   * Whether the last finished dial was refused: nothing listens there, or the peer does not admit
+   * this node.
+   */
   wasRefused = false
-  /** When the peer has last accepted a connection of this link, or sent a frame on one. */
+  /** When the peer last accepted a connection or sent a frame on this link. */
   heardMs = -Infinity
   readonly #environment: Environment
   readonly #transport: Transport
@@ -87,22 +92,25 @@ export class LinkDriver implements ConnectionHandler {
   readonly #flusher: FlushScheduler<LinkDriver>
   readonly #keys = new LinkKeys()
   #link: Link
-  /** Limits the frames that the listener may send. It is created for the first that counts. */
+  /**
+   * The rate limit for the peer's frames. It is created lazily, for the first frame that has a
+   * cost.
+   */
   #budget: AnswerBudget | undefined
   #connection: LinkConnection | undefined
-  /** Sessions whose `add` waits in the queue. */
+  /** The sessions whose `add` event is still queued. */
   #attaching: OutboundSession[] = EMPTY_LIST
-  /** The sessions with new entries since the last flush, which hands them to the link. */
+  /** The sessions with new entries since the last flush. */
   #ready: OutboundSession[] = EMPTY_LIST
   #outOfDescriptors = false
-  /** Whether the present connection has opened. */
+  /** Whether the current connection has opened. */
   #hasOpened = false
-  /** The key that the listener of the present connection must have; undefined without keys. */
+  /** The public key that the peer must have on the current connection; undefined without keys. */
   #connectionKey: Uint8Array | undefined
   #closed = false
   /** An open connection to use instead of dialling. It is set only during `add`. */
   #spare: SpareConnection | undefined
-  /** The requests for the members that share the connection; undefined before the first. */
+  /** The member list requests that share this connection; undefined until the first request. */
   #borrowers: Borrowers | undefined
 
   /** @param onLag called when this process stalled for `lagMs` */
@@ -121,8 +129,8 @@ export class LinkDriver implements ConnectionHandler {
     const link = { cluster, channel, to, ownEndpoint, keyed, tuning }
     this.#link = createLink(link, environment.monotonicMs())
     this.#onLag = onLag
-    // The callbacks are static, not closures, because a process with 700 nodes has half a million
-    // links.
+    // Use static callbacks instead of closures to save memory: a process with 700 nodes has half a
+    // million links.
     this.#flusher = new FlushScheduler<LinkDriver>(environment, LinkDriver.#onFlushDue, this)
     this.#timer = new DeadlineTimer<LinkDriver>(environment, LinkDriver.#onDue, this)
   }
@@ -137,7 +145,7 @@ export class LinkDriver implements ConnectionHandler {
     driver.#queue.run({ type: 'tick', lagMs })
   }
 
-  /** Flushes the link, unless it is closed: `close` has flushed it then. */
+  /** Flushes the link, unless `close` has already done so. */
   static #onFlushDue(this: void, driver: LinkDriver): void {
     if (!driver.#closed) LinkDriver.#flush(driver)
   }
@@ -181,7 +189,10 @@ export class LinkDriver implements ConnectionHandler {
     return this.#attaching.some(({ localNode }) => localNode.pid === pid)
   }
 
-  /** Adds a session. If that makes the link dial, it uses the connection `spare` instead. */
+  /**
+   * Adds a session. If the link then needs a connection, it takes over `spare`, if given, instead
+   * of dialing.
+   */
   add(session: OutboundSession, spare?: SpareConnection): void {
     this.#attaching = append(this.#attaching, session)
     this.#keys.tryAll()
@@ -191,7 +202,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#flusher.schedule()
   }
 
-  /** Lends the open connection to a request for the members. */
+  /** Lets a member list request use this link's open connection. */
   lend(handler: Pick<ConnectionHandler, 'frame'>): Connection {
     const connection = this.#connection
     return (this.#borrowers ??= new Borrowers()).add(handler, (frame) => {
@@ -200,20 +211,21 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   remove(session: OutboundSession, migrates: boolean): void {
-    // This bypasses the queue, because no observer may be called for the session after the return.
+    // Bypass the event queue, so that the session's observer is never called after this method
+    // returns.
     this.#removeAttaching(session)
     this.#applyEvent({ type: 'remove', session, migrates })
     this.#flusher.schedule()
   }
 
   /**
-   * Notes that the peer has connected to this node, and so is running.
+   * Notifies the link that the peer has connected to this node, and is therefore running.
    *
-   * @param isOther whether the session is established with another process of that peer
+   * @param isOther whether our session is established with a different process of that peer
    */
   peerStarted(isOther = false): void {
-    // These checks skip the step where it would change nothing. With hundreds of nodes in a
-    // process, most peers connect while the link is open or in its first handshake.
+    // Skip the event if it would change nothing. With hundreds of nodes in a process, most peers
+    // connect while the link is open or in its first handshake.
     const { phase, attempts, isPeerWaiting } = this.#link
     if (phase === 'open' ? !isOther : isPeerWaiting) return
     if (phase === 'handshake' && attempts === 0 && !isOther) return
@@ -221,20 +233,23 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run({ type: 'peer-started' })
   }
 
-  /** Ends the back-off after a refusal, which no longer counts: the peer may have started since. */
+  /**
+   * If the last dial was refused, clears `wasRefused` and dials again without a back-off, since the
+   * peer may have started meanwhile.
+   */
   redial(): void {
     if (!this.wasRefused) return
     this.wasRefused = false
     this.#queue.run({ type: 'redial' })
   }
 
-  /** The `mainReceiver` of a channel's session has changed. */
+  /** Notifies a channel's link that the session's `mainReceiver` has changed. */
   mainLinkChanged(session: OutboundSession): void {
     this.#keys.tryAll()
     this.#queue.run({ type: 'main-link', session })
   }
 
-  /** The local node of a session has other keys for the peer now. */
+  /** Notifies the link that the session's local node has new keys for the peer. */
   keysChanged(session: OutboundSession): void {
     this.#queue.run({ type: 'keys', session })
   }
@@ -245,14 +260,17 @@ export class LinkDriver implements ConnectionHandler {
    * @param awaited whether the sender of the new entry waits for its receipt
    */
   flush(session: OutboundSession, awaited: boolean): void {
-    // One session often adds thousands of entries in a row, and is listed only once for them.
+    // Skip consecutive duplicates, because one session often adds thousands of entries in a row.
     if (this.#ready[this.#ready.length - 1] !== session) {
       this.#ready = append(this.#ready, session)
     }
     this.#flusher.enqueued(awaited)
   }
 
-  /** See `NodeServices.confirmLink`. */
+  /**
+   * After a long stall of this process, holds back entries until the peer confirms the connection,
+   * and returns true. See `NodeServices.confirmLink`.
+   */
   confirm(): boolean {
     const isInDoubt =
       this.#link.pingsAtStall !== undefined || hasWoken(this.#link, this.#environment.monotonicMs())
@@ -296,7 +314,8 @@ export class LinkDriver implements ConnectionHandler {
     }
     const frame = this.#decode(parts)
     const cost = answerCost(frame, parts[0]?.length ?? 0, this.#link)
-    // A frame applies even beyond the budget: a correct listener may send many rejections.
+    // Apply the frame even if it exceeds the rate limit, because a well-behaved peer may send many
+    // rejections.
     if (frame !== undefined) this.#queue.run({ type: 'frame', frame })
     if (cost === 0) return
     this.#budget ??= new AnswerBudget()
@@ -305,15 +324,19 @@ export class LinkDriver implements ConnectionHandler {
     }
   }
 
-  /** Handles a connection that has ended by itself, and not through `LinkConnection.detach`. */
+  /**
+   * Handles a connection that has failed or was closed by the peer. It is not called after
+   * `LinkConnection.detach`.
+   */
   closed(reason: string, error?: Error & { readonly code?: string | undefined }): void {
     this.#connection = undefined
-    // A connection that was open may also have ended because its peer has restarted.
+    // Count only a connection that never opened as refused. An open connection may have ended
+    // because the peer restarted.
     this.wasRefused = !this.#hasOpened && ['ECONNREFUSED', 'EACCES'].includes(error?.code ?? '')
     if (error?.code === 'EMFILE') this.#onOutOfDescriptors(error)
     else if (!this.#hasOpened && this.#keys.failed(error?.code, this.#link.sessions.size)) {
-      // The driver dials again with another key. To the link this is still the same attempt, but
-      // its time limit starts anew, because the next dial may be queued.
+      // Dial again with another key. The link sees this as the same attempt, but its timeout
+      // restarts, because the new dial may be queued.
       this.queued(false)
       this.#dial()
       return
@@ -321,7 +344,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run({ type: 'closed', reason })
   }
 
-  /** Closes the link for good, after a flush and all queued events. */
+  /** Closes the link permanently, after flushing it and processing all queued events. */
   close(): void {
     this.#closed = true
     this.#timer.cancel()
@@ -329,7 +352,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run('close')
   }
 
-  /** Decodes a frame. A malformed frame is reported, and gives undefined. */
+  /** Decodes a frame. If it is malformed, reports it and returns undefined. */
   #decode(parts: Frame): WireFrame | undefined {
     try {
       return decodeFrame(parts, 'listener')
@@ -376,8 +399,8 @@ export class LinkDriver implements ConnectionHandler {
 
   #step(event: LinkEvent): void {
     const effects = this.#applyEvent(event)
-    // Count all settlements before any is reported: an observer may read the counters. Report all
-    // that are counted, even if an observer removes a session from the link meanwhile.
+    // Count all settlements before reporting any, because an observer may read the counters.
+    // Collect the observers now, so that each is notified even if its session is removed meanwhile.
     let observers: SessionObserver[] = EMPTY_LIST
     for (const effect of effects) {
       if (effect.type !== 'settled') continue
@@ -432,14 +455,15 @@ export class LinkDriver implements ConnectionHandler {
     }
     const security = this.#keys.next(this.#link.sessions.values())
     if (security === undefined && this.#link.keyed) {
-      // A node with keys never dials without them: whoever answered would get plain envelopes.
+      // Never dial without keys in a cluster that has them, or whoever answers would get
+      // unencrypted envelopes.
       const reason = `this node has no public key for peer ${this.#link.to}`
       this.#queue.run({ type: 'closed', reason })
       return
     }
     const { to, sessions } = this.#link
     const caller = sessions.first?.localNode.senders?.sessions.get(to)?.connection
-    // The spreads come last, or V8 would give each of these objects a hidden class of its own.
+    // Put the spreads last, or V8 would give each of these objects its own hidden class.
     const options = { to, caller, ...this.#options, ...(security && { security }) }
     this.#hasOpened = false
     this.#connectionKey = security?.serverKey
@@ -456,8 +480,8 @@ export class LinkDriver implements ConnectionHandler {
 }
 
 /**
- * Returns the tuning that all links of a transport share. Pings are aligned to save wake-ups,
- * except in a simulation, which has none to save.
+ * Returns the settings that all links of a transport share. PINGs are aligned to reduce process
+ * wake-ups, except in a simulation, where that gains nothing.
  */
 function tuningOf(transport: Transport, { timerSlackMs = 0 }: Environment): LinkTuning {
   const tuning = tunings.get(transport) ?? {

@@ -1,20 +1,23 @@
-/** Chooses the keys of the next connection of a link. */
+/** Chooses the keys for a link's next connection. */
 import type { ConnectionSecurity } from '../../common/ports/connection-security.ts'
 import type { OutboundSession } from '../protocol/session/outbound-session.ts'
 import { connectionKeysOf, keysFor } from '../protocol/link/listener-key.ts'
 import { isEqual } from '../protocol/proof.ts'
 
 /**
- * The keys of the connections of a link. The connection is made with the pair of one local node,
- * and every local node proves its own in the handshake. The peer may admit only some of them, and
- * may have several keys while one is replaced: after a failed attempt the next ones are tried.
+ * Cycles through the keys that a link can connect with. A connection uses one local node's key
+ * pair, and the other nodes authenticate in the handshake. The peer may admit only some local
+ * nodes, and has several keys during a rotation, so each failure advances to the next key.
  */
 export class LinkKeys {
   #pairIndex = 0
   #serverKeyIndex = 0
-  /** Connections that the peer has refused since the last `tryAll`. */
+  /** How many connections the peer has refused since the last `tryAll`. */
   #refused = 0
-  /** How many keys the peer may listen with, and how many in a row have turned out wrong. */
+  /**
+   * The number of keys that the peer may be using. `#mismatches` counts how many in a row were
+   * wrong.
+   */
   #serverKeys = 0
   #mismatches = 0
 
@@ -33,12 +36,11 @@ export class LinkKeys {
   }
 
   /**
-   * Notes a connection that did not open.
+   * Advances to the next key after a connection has failed to open.
    *
-   * @param code that of its error, if any
+   * @param code the error code, if any
    * @param pairs the number of local nodes
-   * @returns whether to try the next keys at once: the peer runs, and may admit another local node,
-   *   or listen with another key
+   * @returns whether to retry at once, because the peer is running and may accept other keys
    */
   failed(code: string | undefined, pairs: number): boolean {
     if (code !== 'EACCES') {
@@ -52,7 +54,7 @@ export class LinkKeys {
     return this.#refused < pairs
   }
 
-  /** Lets the pair of each local node be tried once more without a delay. */
+  /** Resets the failure counts, so that every key may be tried again without a back-off. */
   tryAll(): void {
     this.#refused = 0
     this.#mismatches = 0

@@ -1,4 +1,6 @@
-/** The links of a transport, shared by the nodes of a process: one per address and expected pid. */
+/**
+ * The pool of links that all nodes in a process share: one per transport, address and expected pid.
+ */
 import type { SpareConnection } from './borrowed-connection.ts'
 import { LinkDriver, type LinkTarget } from './link-driver.ts'
 import type { Environment } from '../../common/ports/environment.ts'
@@ -10,20 +12,23 @@ import type { Transport } from '../../common/ports/transport.ts'
 import { formerBudget } from '../../common/compat/node.ts'
 import type { Limits } from '../../common/model/limits.ts'
 
-/** Up to this many new links are opened without counting the free file descriptors. */
+/** The most new links that may be opened without checking for free file descriptors. */
 const LINKS_UNCHECKED_MAX = 3
 
 const pools = new WeakMap<Transport, LinkPool>()
 
-/** Shares links between nodes, so that sockets grow with the addresses, not with pairs of nodes. */
+/**
+ * Shares links between local nodes, so that the socket count grows with the number of addresses,
+ * not of node pairs.
+ */
 export class LinkPool {
   readonly #transport: Transport
-  /** The links by endpoint. Nearly every endpoint has only one. */
+  /** The links, keyed by endpoint. Nearly every endpoint has only one link. */
   readonly #drivers = new Map<string, LinkDriver[]>()
   readonly #lagObservers = new Set<(lagMs: number) => void>()
   #lagReportedAtMs = -Infinity
   #spare: SpareConnection | undefined
-  /** The one callback through which all links report a stall of the process. */
+  /** The callback, shared by all links, that reports a stall of the process. */
   readonly #onLag = (lagMs: number, environment: Environment): void =>
     this.#emitLag(lagMs, environment)
 
@@ -50,7 +55,7 @@ export class LinkPool {
   /**
    * Returns an error if new links would need more file descriptors than are free.
    *
-   * @param endpoints the addresses of the links; an address that has a link needs no descriptor
+   * @param endpoints the addresses to connect to; existing links are not counted
    * @param channels the channels that may connect to each address, beside the main link
    */
   descriptorShortage(
@@ -81,8 +86,8 @@ export class LinkPool {
   }
 
   /**
-   * Runs `open`. If that attaches a main link to the spare's endpoint, the link uses the spare
-   * connection instead of dialling.
+   * Runs `open` with a spare connection available. If `open` creates a main link to the same
+   * endpoint, that link takes over the connection instead of dialing.
    */
   withSpare<T>(spare: SpareConnection, open: () => T): T {
     this.#spare = spare
@@ -93,11 +98,12 @@ export class LinkPool {
     }
   }
 
-  /** Adds a session to the link to an address. The first session opens the link. */
+  /** Adds a session to the link for its target address, and creates that link if needed. */
   attach(environment: Environment, target: LinkTarget, session: OutboundSession): LinkDriver {
     const { pid } = session.localNode
     const drivers = this.#drivers.get(target.endpoint) ?? EMPTY_LIST
-    // A peer admits one session per pid and connection: two nodes of one pid need a link each.
+    // Two local nodes with the same pid need separate links, because a peer allows one session per
+    // pid on a connection.
     let driver = drivers.find((one) => one.matches(target) && !one.hasLocal(pid))
     if (driver === undefined) {
       driver = new LinkDriver(environment, this.#transport, target, this.#onLag)
@@ -118,7 +124,7 @@ export class LinkPool {
     else this.#drivers.delete(driver.endpoint)
   }
 
-  /** Reports a stall once, although every link of the process notices it. */
+  /** Reports each stall only once, although every link in the process detects it. */
   #emitLag(lagMs: number, { monotonicMs }: Environment): void {
     const nowMs = monotonicMs()
     if (nowMs - this.#lagReportedAtMs < lagMs) return
