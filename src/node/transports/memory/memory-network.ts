@@ -1,4 +1,6 @@
-/** A network in memory: holds the bound endpoints; a test can cut and refuse connections. */
+/**
+ * An in-memory network. It holds the bound endpoints, and lets a test cut or refuse connections.
+ */
 import {
   type Endpoint,
   endpointError,
@@ -10,7 +12,7 @@ import type { BindingSecurity } from '../../../common/ports/connection-security.
 import type { MemoryPipe, PipeEnd } from './memory-pipe.ts'
 import { systemError } from '../../../common/base/system-error.ts'
 
-/** Dynamic ports, as of RFC 6335. */
+/** The first port that is assigned for port 0: the start of the dynamic range in RFC 6335. */
 const FIRST_FREE_PORT = 49_152
 
 /** The owner of a bound endpoint. */
@@ -152,7 +154,10 @@ export class MemoryNetwork {
   }
 }
 
-/** Returns whether a connection to `target` reaches `bound`. A bound `*` takes every host. */
+/**
+ * Returns whether a connection to `target` reaches `bound`. A bound wildcard host matches every
+ * host.
+ */
 function matches(bound: Endpoint, target: Endpoint): boolean {
   if ('host' in bound && 'host' in target) {
     const isSameHost = bound.host.toLowerCase() === target.host.toLowerCase()

@@ -25,7 +25,7 @@ export class MemoryPipe {
   readonly endpoint: string
   readonly #dialer: PipeEnd
   readonly #listener: PipeEnd
-  /** Called inside the call that closes the pipe. */
+  /** Called synchronously when the pipe closes. */
   readonly #onClosed: (pipe: MemoryPipe) => void
   #isOpen = true
   #dropsToListener = false

@@ -1,4 +1,4 @@
-/** One NATS connection, as the nodes of a process share it. */
+/** A wrapper around one NATS connection, which the nodes of a process share. */
 import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node'
 import { Subject } from 'rxjs'
 import { remember } from '../../../common/base/remember.ts'
@@ -11,20 +11,32 @@ import { TickTimer } from '../net/tick-timer.ts'
 import { CreditBudget } from './credit.ts'
 import { Uplink } from './uplink.ts'
 
-/** Thousands of handshakes at once would all time out. */
+/**
+ * The most dials in progress at once, because thousands of simultaneous handshakes would all time
+ * out.
+ */
 const DIALS_MAX = 512
-/** The client writes once per task. Beyond this, the messages of a turn of the loop share a write. */
+/**
+ * How many messages per event-loop turn are published individually. Further small ones are batched,
+ * because the NATS client makes one socket write per task.
+ */
 const UNBATCHED_MAX = 8
 const BATCHED_BYTES_MAX = 1_024
-/** Permissions may change while a node runs. */
+/**
+ * How long to wait before retrying a denied subscription, because permissions may change while a
+ * node runs.
+ */
 const RESUBSCRIBE_MS = 2_000
 const WARNINGS_REMEMBERED = 1_024
 const FLUSH_TICKS = 10
 const UNFLUSHED_BYTES_MAX = 16 * 2 ** 20
-/** The memory of a buffered message beyond its subject and payload. */
+/** The estimated memory overhead of a buffered message, in addition to its subject and payload. */
 const MESSAGE_OVERHEAD_BYTES = 64
 
-/** The server does not say which subscription it has refused. */
+/**
+ * The error text for exceeding the subscription limit. It is generic, because the server does not
+ * say which subscription it refused.
+ */
 export const TOO_MANY_SUBSCRIPTIONS =
   'the NATS server refused a subscription: raise max_subscriptions on the server, or the ' +
   'subscription limit of the user or account'
@@ -32,7 +44,7 @@ export const TOO_MANY_SUBSCRIPTIONS =
 /** The callbacks of a subscription. */
 export interface Reader {
   message(message: Msg): void
-  /** The server has the subscription: at first, and after each interruption. */
+  /** Called when the server has registered the subscription, and again after each reconnection. */
   subscribed?(): void
   denied?(reason: string): void
 }
@@ -43,14 +55,20 @@ interface Interest {
   retry?: NodeJS.Timeout
 }
 
-/** Never throws, and publishes nothing while it is disconnected. */
+/**
+ * Publishes and subscribes on a NATS connection. It never throws, and publishes nothing while
+ * disconnected.
+ */
 export class Broker {
-  /** Messages were lost: all of them, or those to a denied subject. */
+  /**
+   * Emits when messages were lost: those to a denied `subject`, or all of them if `subject` is
+   * absent.
+   */
   readonly failures = new Subject<{ readonly reason: string; readonly subject?: string }>()
   readonly credit = new CreditBudget()
   readonly uplink = new Uplink(() => this.flush())
   readonly dials = new Slots(DIALS_MAX)
-  /** Why nothing can be sent now. */
+  /** Why nothing can be sent at the moment, or undefined while connected. */
   outage: string | undefined
   /** How often the server's limit on subscriptions was exceeded. */
   refusedSubscriptions = 0
@@ -59,12 +77,12 @@ export class Broker {
   readonly #interests = new Map<string, Interest>()
   readonly #warned = new Map<string, true>()
   #maxBytes: number
-  /** What the server said before it hung up. */
+  /** The last error that the server sent, which explains a disconnection that follows. */
   #serverError: string | undefined
   #nextFlush: Promise<boolean> | undefined
   #batch: Parameters<Broker['publish']>[] = []
   #sentThisTurn = 0
-  /** The messages of `publishBounded` that wait for the uplink. */
+  /** The messages from `publishBounded` that are waiting for room in the uplink's window. */
   readonly #backlog = new RingQueue<readonly [subject: string, bytes: Uint8Array]>()
   #backlogBytes = 0
 
@@ -77,12 +95,18 @@ export class Broker {
     void this.#followStatus()
   }
 
-  /** The server's `max_payload`. The limit of a user or account can arrive at any time. */
+  /**
+   * The server's `max_payload`. It is read each time, because a limit for the user or account can
+   * arrive at any time.
+   */
   get maxBytes(): number {
     return (this.#maxBytes = this.#connection.info?.max_payload ?? this.#maxBytes)
   }
 
-  /** The bytes must not change afterwards. @returns why they were not sent, if so */
+  /**
+   * Publishes bytes, which must not be modified afterwards.
+   * @returns the reason if they were not sent
+   */
   publish(subject: string, bytes: Uint8Array, reply = ''): string | undefined {
     if (this.outage !== undefined) return this.outage
     if (this.#sentThisTurn++ === 0) runtime.setImmediate(this.#endTurn)
@@ -95,9 +119,10 @@ export class Broker {
   }
 
   /**
-   * Publishes a copy of bytes that no credit bounds, unless too many wait for the server.
+   * Publishes a copy of a message that has no flow control of its own. It is refused if too much is
+   * already queued for the server.
    *
-   * @param isHeartbeat whether it queues even then, so that a flood does not look like a crash
+   * @param isHeartbeat whether to queue it regardless, so that a flood does not look like a crash
    */
   publishBounded(subject: string, bytes: Uint8Array, isHeartbeat = false): string | undefined {
     if (this.outage !== undefined) return this.outage
@@ -115,7 +140,11 @@ export class Broker {
     return undefined
   }
 
-  /** Readers of one pattern share a subscription, so the server sends one copy. @returns ends it */
+  /**
+   * Subscribes to a pattern. All readers of one pattern share a NATS subscription, so the server
+   * sends only one copy.
+   * @returns a function that unsubscribes
+   */
   subscribe(pattern: string, reader: Reader): () => void {
     const interest = this.#interests.get(pattern) ?? { readers: new Set<Reader>() }
     this.#interests.set(pattern, interest)
@@ -130,7 +159,10 @@ export class Broker {
     }
   }
 
-  /** Resolves with whether the server has everything sent so far. A task shares one round trip. */
+  /**
+   * Flushes the connection, and resolves with whether the server has received everything sent so
+   * far. Calls in the same task share one round trip.
+   */
   flush(): Promise<boolean> {
     return (this.#nextFlush ??= Promise.resolve().then(async () => {
       this.#sendBatch()
@@ -143,7 +175,9 @@ export class Broker {
     }))
   }
 
-  /** As `flush`, with the backlog, for a server that may never answer. */
+  /**
+   * Like `flush`, but also sends the queued messages, and resolves with false after the timeout.
+   */
   flushWithin(timeoutMs: number): Promise<boolean> {
     this.#sendBacklog(Infinity)
     return new Promise((resolve) => {
@@ -154,15 +188,16 @@ export class Broker {
     })
   }
 
-  /** Takes the cause of a failed attempt to reconnect. */
+  /** Records why an attempt to reconnect has failed. */
   explainOutage(server: string, error: unknown): void {
     const cause = toSystemError(error).message.trim()
     this.outage = `no connection to the NATS server ${server} (${cause})`
-    // A server that is merely gone, or that has answered, was reported already.
+    // Do not warn of a refused connection or of an error that the server sent, because both were
+    // already reported.
     if (cause !== 'connection refused' && cause !== this.#serverError) this.warn(this.outage)
   }
 
-  /** Warns once of each text, until the next reconnection. */
+  /** Emits a warning, unless the same text was already emitted since the last reconnection. */
   warn(message: string): void {
     if (this.#warned.has(message)) return
     remember(this.#warned, message, true, WARNINGS_REMEMBERED)
@@ -208,7 +243,7 @@ export class Broker {
     runtime.clearTimeout(interest.retry)
     if (this.#connection.isClosed() || this.#connection.isDraining()) return
     const callback = (error: Error | null, message: Msg): undefined => {
-      // An exception would end the client's read loop.
+      // Use `callHandler`, because an exception would end the NATS client's read loop.
       if (error === null)
         for (const one of [...interest.readers]) {
           if (interest.readers.has(one)) callHandler(() => one.message(message))
@@ -254,7 +289,7 @@ export class Broker {
   #onDisconnect(server: string): void {
     const cause = this.#serverError === undefined ? '' : ` (${this.#serverError})`
     const reason = `no connection to the NATS server ${server}${cause}`
-    // A lazy node may have no link that would show it.
+    // Warn here, because a lazy node may have no link whose state would show the outage.
     if (this.outage === undefined && this.#interests.size > 0) this.warn(reason)
     this.#lose(reason)
   }
@@ -282,7 +317,8 @@ export class Broker {
     } else if (operation === 'publish' && subject.startsWith('rxc.')) {
       const tokens = subject.split('.')
       const reason = `the NATS user has no permission to publish to ${tokens.slice(0, 5).join('.')}.>`
-      // A connection reports the reason when it closes; the bus cannot.
+      // For a virtual connection's subject, fail that connection, which reports the reason. The bus
+      // has no such way, so warn.
       if (tokens[4] === 'b' || tokens[4] === 'c') this.failures.next({ reason, subject })
       else this.warn(reason)
     }

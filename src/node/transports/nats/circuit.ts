@@ -1,5 +1,6 @@
 /**
- * One end of a virtual connection: a byte stream in numbered pieces, under the receiver's credit.
+ * One end of a virtual connection over NATS (a *circuit*). It carries a byte stream in numbered
+ * pieces, with credit-based flow control.
  */
 import { escapeLines } from '../../../common/base/escape-text.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -16,18 +17,24 @@ import { type Addressee, type Self, subjectOf } from './subjects.ts'
 
 const REASON_BYTES_MAX = 256
 const STALL_PROBE_MS = 1_000
-/** How long the answer of another process waits for that of the preferred one. */
+/**
+ * How long to wait for the `preferred` process to answer, after another process with the same pid
+ * has answered.
+ */
 const PREFERRED_MS = 250
-/** This little does not wait for the uplink: it may be the PING or the PONG of a link. */
+/**
+ * Up to this many queued bytes bypass the uplink's window, because they may be a link's PING or
+ * PONG.
+ */
 const UNPACED_BYTES_MAX = 4 * 1024
-/** Offsets have 48 bits. */
+/** The most bytes that one connection may send in total, because stream offsets have 48 bits. */
 const STREAM_BYTES_MAX = 2 ** 47
 const EMPTY: Uint8Array = new Uint8Array(0)
 
-/** The owner of a circuit. `closed` is called once, from a task of its own. */
+/** The callbacks of a circuit's owner. `closed` is called once, in a separate task. */
 export interface CircuitHandler {
   opened?(): void
-  /** The other end has granted credit, or has answered a probe. */
+  /** Called when the other end has granted credit, or has answered a probe. */
   progressed?(): void
   frame(frame: Frame): void
   closed(reason: string, code?: string): void
@@ -40,17 +47,20 @@ export interface CircuitHost {
   remove(circuit: Circuit): void
 }
 
-/** Closes at the first gap: the session sends again what was lost. */
+/**
+ * A virtual connection over NATS. It closes as soon as a message is lost, and the session above it
+ * then retransmits.
+ */
 export class Circuit {
-  /** The last tokens of the subject that reaches this end. */
+  /** The suffix of the NATS subject on which this end receives. */
   readonly address: string
-  /** `all` until a seed has answered. */
+  /** The pid of the other end. When dialling a seed, it is `all` until the seed has answered. */
   peer: Addressee = 'all'
-  /** The subject that reaches the other end. */
+  /** The NATS subject on which the other end receives. */
   target = ''
-  /** The prefix of the addresses of the process to open, if two processes answer. */
+  /** The address prefix of the process to prefer if two processes answer for the same pid. */
   preferred: string | undefined
-  /** Counted by the owner, and reset by each packet. */
+  /** The number of idle checks since the last received packet. The binding increments it. */
   silentSweeps = 0
   readonly #host: CircuitHost
   readonly #handler: CircuitHandler
@@ -61,13 +71,13 @@ export class Circuit {
   #linger: NodeJS.Timeout | undefined
   #stall: TickTimer | undefined
   #isScheduled = false
-  /** Taken from the queue, and not yet sent. */
+  /** The bytes that were taken from the queue, but are not sent yet. */
   #chunk = EMPTY
   #sent = 0
   #sendLimit = BASE_WINDOW_BYTES
   #received = 0
   #receiveLimit = BASE_WINDOW_BYTES
-  /** Undefined until the peer has had a backlog. */
+  /** The recent receive rate. It is measured only once the peer has reported a backlog. */
   #recent: RecentBytes | undefined
   #onQuota: ((bytes: number) => void) | undefined
 
@@ -95,7 +105,7 @@ export class Circuit {
     this.#publish(encodePacket(PACKET.opened))
   }
 
-  /** A listener has accepted. Only one answer counts. */
+  /** Handles a listener's acceptance of the dial. Only one answer is used. */
   opened(peer: Pid, address: string): void {
     if (this.#phase !== 'opening') return
     if (this.preferred !== undefined && !address.startsWith(this.preferred)) {
@@ -144,7 +154,7 @@ export class Circuit {
       this.#linger = runtime.setTimeout(() => this.abort('closed'), lingerMs)
   }
 
-  /** Closes at once, and tells the peer. */
+  /** Closes at once, and notifies the peer. */
   abort(reason: string): void {
     if (this.#phase === 'open' || this.#phase === 'lingering') {
       this.#host.broker.publish(this.target, encodePacket(PACKET.close, Buffer.from(reason)))
@@ -152,7 +162,7 @@ export class Circuit {
     this.drop(reason)
   }
 
-  /** Closes this end alone. */
+  /** Closes this end without notifying the peer. */
   drop(reason: string, code?: string): void {
     if (this.#phase === 'closed') return
     this.#phase = 'closed'
@@ -175,13 +185,19 @@ export class Circuit {
     this.#reply = subjectOf(cluster, peer, pid, this.address)
   }
 
-  /** With a reply subject, the server reports a peer that is gone. */
+  /**
+   * Publishes a packet to the peer. It sets a reply subject, so that the server answers "no
+   * responders" if the peer is gone.
+   */
   #publish(bytes: Uint8Array): void {
     const failure = this.#host.broker.publish(this.target, bytes, this.#reply)
     if (failure !== undefined) this.drop(failure)
   }
 
-  /** @param quotaBytes what the uplink allows, if this circuit has waited for a quota */
+  /**
+   * Sends queued bytes, as far as the peer's credit and the uplink allow.
+   * @param quotaBytes the bytes that the uplink has granted, if this circuit was waiting for it
+   */
   #write(quotaBytes?: number): void {
     const { uplink } = this.#host.broker
     const isPaced = this.#chunk.length + this.#queue.bytes > UNPACED_BYTES_MAX
@@ -215,7 +231,10 @@ export class Circuit {
     this.#sent += piece.length
   }
 
-  /** The link's PING is stuck in the queue, so an empty piece reveals a loss, or a live peer. */
+  /**
+   * Sends empty pieces while the circuit is blocked, to detect a lost message or confirm that the
+   * peer is alive. The link's own PING cannot do that, because it is stuck in the queue.
+   */
   #probeWhileWaiting(): void {
     this.#stall ??= new TickTimer(STALL_PROBE_MS, 1, () => {
       this.#stall = undefined

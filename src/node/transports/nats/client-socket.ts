@@ -1,4 +1,4 @@
-/** What the NATS client knows of its socket and its servers, but has no public interface for. */
+/** Access to the NATS client's socket and server list, for which it has no public API. */
 import type { Socket } from 'node:net'
 import type { NatsConnection } from '@nats-io/transport-node'
 
@@ -6,13 +6,16 @@ interface Server {
   readonly listen: string
 }
 
-/** The client's `ProtocolHandler`. A later version may lack any of it. */
+/**
+ * The client's internal `ProtocolHandler`. Every member is optional, because a later version may
+ * drop it.
+ */
 export interface Protocol {
   readonly options?: { readonly servers?: string | readonly string[] }
   readonly transport?: {
     readonly socket?: Partial<Socket>
     readonly version?: string
-    /** What has arrived and is not parsed yet. */
+    /** The received bytes that are not parsed yet. */
     readonly yields?: readonly Uint8Array[]
     isEncrypted?(): boolean
     closed?(): Promise<Error | undefined>
@@ -22,7 +25,7 @@ export interface Protocol {
     getCurrentServer?(): Server
     addServer?(url: string): void
   }
-  /** Fails the present attempt; undefined once that has succeeded. */
+  /** Fails the current connection attempt. Undefined once that attempt has succeeded. */
   readonly connectError?: (error: Error) => void
   /** The latest error that a server has sent. */
   readonly lastError?: Error
@@ -40,14 +43,17 @@ export function isEncrypted(connection: NatsConnection): boolean {
   return protocolOf(connection).transport?.isEncrypted?.() ?? connection.info?.tls_required === true
 }
 
-/** Ends the connection without waiting for its writes, which is for ever if the server hangs. */
+/**
+ * Destroys the socket without waiting for pending writes, which never finish if the server hangs.
+ */
 export function destroySocket(connection: NatsConnection): void {
   protocolOf(connection).transport?.socket?.destroy?.()
 }
 
 /**
- * Every client forgets the servers that fail before its first connection. This adds them again, and
- * puts the present server last, where a client before 3.5 would try it first.
+ * Restores the server pool, because the NATS client forgets servers that failed before its first
+ * connection. The current server is moved to the end, because a client before 3.5 would retry it
+ * first.
  */
 export function restoreServers(connection: NatsConnection): void {
   const { options, servers } = protocolOf(connection)
@@ -61,7 +67,7 @@ export function restoreServers(connection: NatsConnection): void {
   pool.splice(0, pool.length, ...others, current)
 }
 
-/** Runs `around` in place of each attempt to reconnect. */
+/** Wraps each reconnection attempt of the client in `around`. */
 export function wrapDial(
   connection: NatsConnection,
   around: (dial: () => Promise<void>, server: string) => Promise<void>,

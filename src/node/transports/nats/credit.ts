@@ -1,27 +1,32 @@
 /**
- * Bounds the bytes on their way to one NATS connection. Once the server holds 32 MiB for a slow
- * reader, it stalls everything that the publishers send, to anyone.
+ * Limits the bytes in flight to one NATS connection. If the server buffers 32 MiB for a slow
+ * reader, it stalls all traffic from the publishers involved, to anyone.
  */
 
-/** What every virtual connection may have in flight, so that none waits for another. */
+/**
+ * The bytes that every virtual connection may always have in flight, so that none can starve
+ * another.
+ */
 export const BASE_WINDOW_BYTES = 64 * 1024
 
 const SHARED_BYTES = 16 * 2 ** 20
 const SHARE_BYTES_MAX = 2 * 2 ** 20
 /**
- * The credit that is granted in advance, which saves a busy sender a round trip per burst. Credit
- * cannot be recalled, so only half of `SHARED_BYTES` goes to this.
+ * The credit that is granted beyond a sender's backlog, which saves a busy sender a round trip per
+ * burst. Credit cannot be revoked, so advances stop once half of `SHARED_BYTES` is in use.
  */
 const ADVANCE_BYTES = 2 ** 20
 
-/** The credit beyond the base windows. */
+/** The pool of credit that virtual connections share, in addition to their base windows. */
 export class CreditBudget {
   #usedBytes = 0
 
   /**
-   * Returns the share of a connection that holds `heldBytes`, and whose sender has had a backlog.
+   * Returns how much shared credit to grant to a connection that already holds `heldBytes`, and
+   * whose sender has had a backlog.
    *
-   * @param recentBytes what has arrived in the last second; more would delay pings on a slow path
+   * @param recentBytes the bytes received in the last second. A larger grant would delay pings on a
+   *   slow path
    */
   shareFor(heldBytes: number, backlog: number, recentBytes: number): number {
     const free = SHARED_BYTES - this.#usedBytes + heldBytes
@@ -29,7 +34,7 @@ export class CreditBudget {
     return Math.min(backlog + advance, SHARE_BYTES_MAX, free, recentBytes)
   }
 
-  /** Takes credit, or returns it if `bytes` is negative. */
+  /** Takes credit from the pool, or gives it back if `bytes` is negative. */
   use(bytes: number): void {
     this.#usedBytes += bytes
   }

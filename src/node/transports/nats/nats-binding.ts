@@ -20,25 +20,36 @@ import { addressIn, listenerOf, senderOf, subjectOf } from './subjects.ts'
 import type { SwitchboardBinding, Switchboard } from './switchboard.ts'
 import { TickTimer } from '../net/tick-timer.ts'
 
-/** A wildcard subscriber, or a stopped process, suppresses the server's "no responders". */
+/**
+ * The timeout of the probe for a duplicate process. One is needed because a wildcard subscriber or
+ * a suspended process suppresses the server's "no responders" reply.
+ */
 const PROBE_MS = 1_000
 const PROBE_TICKS = 10
 const SERVER_TIMEOUT_MS = 10_000
-/** How long a closing node waits for the server to take what it has published. */
+/** How long a closing node waits for the server to receive its last messages. */
 const CLOSE_FLUSH_MS = 2_000
-/** A caller that crashes says nothing, and a live one pings every few seconds. */
+/**
+ * The interval of the check for idle connections. A crashed caller sends no close packet, whereas a
+ * live one pings every few seconds.
+ */
 const SWEEP_MS = 30_000
 const SILENT_SWEEPS_MAX = 3
-/** A node needs one per channel. Beyond this, the oldest are leftovers. */
+/**
+ * The most connections from one pid. A node needs one per channel, so beyond this the oldest are
+ * stale, and are closed.
+ */
 const CIRCUITS_PER_PID_MAX = 64
 const UNSENT_BYTES_MAX = 8 * 2 ** 20
 const REPORT_EVERY_MS = 1_000
 const SUBJECT_SHOWN_MAX = 120
 
 /**
- * NATS lets two processes subscribe to one subject, so it first calls its own address.
+ * Listens on a `nats://` endpoint. NATS lets two processes subscribe to one subject, so the binding
+ * first dials its own address to detect a duplicate.
  *
- * Both still open if their endpoints differ, they start together, or the first has stalled.
+ * The check misses a duplicate whose endpoint differs, that starts at the same time, or that is
+ * stalled.
  */
 export class NatsBinding implements Binding, SwitchboardBinding {
   readonly #board: Switchboard
@@ -124,7 +135,8 @@ export class NatsBinding implements Binding, SwitchboardBinding {
     if (await this.#probe(listener)) throw inUse()
     let denial: string | undefined
     let denied = (reason: string): void => void (denial = reason)
-    // A caller knows a seed by its name alone.
+    // Subscribe for `all` as well, because a caller that dials a seed knows only its name, and not
+    // its pid.
     for (const to of [self.pid, 'all'] as const) {
       this.#listening.add(
         broker.subscribe(subjectOf(self.cluster, '*', to, listener), {
@@ -142,7 +154,9 @@ export class NatsBinding implements Binding, SwitchboardBinding {
     denied = (reason) => broker.warn(reason)
   }
 
-  /** Resolves with whether another process of this pid listens there. */
+  /**
+   * Resolves with whether another process with this pid is already listening on the same subject.
+   */
   #probe(listener: string): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const timer = new TickTimer(PROBE_MS, PROBE_TICKS, () =>
@@ -208,7 +222,10 @@ export class NatsBinding implements Binding, SwitchboardBinding {
     }
   }
 
-  /** Without circuits it needs no timer, and can finish closing. */
+  /**
+   * Once the last connection is gone, stops the idle check, and finishes closing if `close` was
+   * called.
+   */
   #settle(): void {
     if (this.#circuits.size > 0) return
     runtime.clearTimeout(this.#sweeper)

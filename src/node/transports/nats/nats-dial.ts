@@ -13,11 +13,13 @@ import type { Circuit, CircuitHandler } from './circuit.ts'
 import { listenerOf } from './subjects.ts'
 import type { Switchboard } from './switchboard.ts'
 
-/** A peer that does not answer keeps other dials waiting for this long. */
+/** The longest that a dial holds its slot, so that a silent peer does not block other dials. */
 const SLOT_MS = 500
 const SLOT_TICKS = 5
 
-/** Waits for `start` and for a slot, and then opens a circuit. */
+/**
+ * Dials a peer. It waits until `start` is called and a dial slot is free, and then opens a circuit.
+ */
 export class NatsDial implements Connection, CircuitHandler {
   readonly #slots: Slots
   readonly #endpoint: string
@@ -45,7 +47,10 @@ export class NatsDial implements Connection, CircuitHandler {
     return this.#phase === 'held'
   }
 
-  /** Must not be called from inside a call of the port. */
+  /**
+   * Starts dialling. It must not be called synchronously from a `Transport` method, because it may
+   * invoke the handler.
+   */
   start(): void {
     if (!this.isHeld) return
     this.#phase = 'waiting'

@@ -8,7 +8,10 @@ import { destroySocket, protocolOf, wrapDial } from './client-socket.ts'
 
 const NEW_SOCKETS = channel('net.client.socket')
 
-/** Returns whether a client needs the workarounds. Its package exports no version. */
+/**
+ * Returns whether the client package needs the workarounds. It checks for a newer export, because
+ * the package exports no version.
+ */
 export function isOldPackage(client: object): boolean {
   return !('getTransportFactory' in client)
 }
@@ -18,20 +21,25 @@ export function isOldClient(connection: NatsConnection): boolean {
   return /^3\.[0-4]\./.test(protocolOf(connection).transport?.version ?? '')
 }
 
-/** Makes a connection leave a hanging server, and survive each attempt to reconnect. */
+/**
+ * Patches an old client so that it abandons a hanging server, and neither crashes nor leaks sockets
+ * while it reconnects.
+ */
 export function repairReconnects(connection: NatsConnection): void {
   const protocol = protocolOf(connection)
   let socket: Socket | undefined
   const note = (message: unknown): void => void (socket = guarded(message))
-  // If it is closed during an attempt, it cancels the timeout but keeps the socket.
+  // Destroy the socket on close, because a client that is closed during an attempt cancels its
+  // timeout but leaves the socket open.
   void connection.closed().then(() => socket?.destroy())
   wrapDial(connection, async (dial) => {
-    // It may have been closed while it resolved a name.
+    // Do not dial if the connection was closed while the client was resolving a host name.
     if (connection.isClosed()) throw systemError('ENOTCONN', 'closed')
     NEW_SOCKETS.subscribe(note)
     const attempt = dial()
     NEW_SOCKETS.unsubscribe(note)
-    // It would report a server that hangs up after the TLS handshake as a timeout.
+    // Fail the attempt as soon as the server hangs up after the TLS handshake. The client would
+    // report that as a timeout.
     const { connectError, transport } = protocol
     void transport?.closed?.().then((error) => connectError?.(error ?? new Error('closed')))
     await attempt.catch((error: unknown) => {
@@ -47,10 +55,11 @@ export function repairReconnects(connection: NatsConnection): void {
 }
 
 /**
- * When an attempt times out, the client leaves its socket open, which keeps the process alive. This
- * guards the sockets that `connect` opens, and ends those that it abandons, but no others.
+ * Runs `connect`, and destroys the sockets that the client abandons during it. When an attempt
+ * times out, an old client leaves its socket open, which keeps the process alive. Other sockets are
+ * not affected.
  *
- * @param onFailed is given the sockets before they are ended
+ * @param onFailed called with the sockets before they are destroyed, if connecting fails
  */
 export async function withoutLeakedSockets<T>(
   connect: () => Promise<T>,
@@ -74,7 +83,10 @@ export async function withoutLeakedSockets<T>(
   }
 }
 
-/** The client removes all listeners between its steps, where a reset would end the process. */
+/**
+ * Makes a socket keep an error listener. The client removes all listeners between its steps, so a
+ * connection reset would crash the process.
+ */
 function guarded(message: unknown): Socket {
   const { socket } = message as { readonly socket: Socket }
   const removeAll = socket.removeAllListeners.bind(socket)

@@ -1,4 +1,4 @@
-/** Connects to NATS as a config says, and names the cause where that fails. */
+/** Connects to NATS with a node's settings, and explains why if that fails. */
 import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { type PeerCertificate, checkServerIdentity } from 'node:tls'
@@ -18,7 +18,10 @@ import { revealingProtocol, serverReason } from './server-reason.ts'
 const FILE_BYTES_MAX = 2 ** 20
 const CLOSE_MS = 500
 
-/** By default the client gives up after 20 s, and notices a hanging server after 6 minutes. */
+/**
+ * Options for the NATS client. By default it would stop reconnecting after 20 s, and take 6 minutes
+ * to notice a hanging server.
+ */
 const TUNING = {
   name: 'rx-cluster',
   maxReconnectAttempts: -1,
@@ -29,11 +32,15 @@ const TUNING = {
   timeout: 5_000,
   pingInterval: 1_000,
   maxPingOut: 9,
-  // A local server could announce remote ones without TLS.
+  // Use only the configured servers, because a local server could announce remote ones that lack
+  // TLS.
   ignoreClusterUpdates: true,
 } satisfies Nats.ConnectionOptions
 
-/** Rejects with a ClusterError: `TRANSPORT_UNAVAILABLE`, `NOT_ADMITTED`, or `KEY_…` for a file. */
+/**
+ * Opens a NATS connection. Rejects with a `ClusterError`: `TRANSPORT_UNAVAILABLE`, `NOT_ADMITTED`,
+ * or `KEY_…` for an unusable file.
+ */
 export async function openConnection(
   access: NatsAccess,
   warn: (message: string) => void,
@@ -64,7 +71,7 @@ export async function openConnection(
     let lastProblem = ''
     for await (const { type } of connection.status()) {
       if (type !== 'reconnecting') continue
-      // The credential may have been rotated.
+      // Read the credential again before each reconnection, because it may have been rotated.
       authenticate = await readCredential(client, access).catch(({ message }: Error) => {
         if (message !== lastProblem) warn((lastProblem = message))
         return authenticate
@@ -74,7 +81,10 @@ export async function openConnection(
   return connection
 }
 
-/** Does not wait for the server: each node has flushed when it closed. */
+/**
+ * Closes the connection, and gives up on the server after `CLOSE_MS`. Each node has already flushed
+ * its messages when it closed.
+ */
 export async function closeConnection(connection: Nats.NatsConnection): Promise<void> {
   const timer = runtime.setTimeout(() => destroySocket(connection), CLOSE_MS)
   await connection.close()
@@ -83,7 +93,8 @@ export async function closeConnection(connection: Nats.NatsConnection): Promise<
 
 async function loadClient(): Promise<typeof Nats> {
   try {
-    // Bundlers must not require the package of programs that do not use NATS.
+    // Hide the import from bundlers, so that programs which do not use NATS do not need the
+    // package.
     return await import(/* webpackIgnore: true */ '@nats-io/transport-node')
   } catch (cause) {
     const [reason = ''] = messageOf(cause).split('\n')
@@ -111,7 +122,8 @@ async function readCredential(
   }
   const text = await readFile(credsFile)
   try {
-    // `nk -gen user -pubout` writes the public key on a second line.
+    // Find the seed on its own line, because `nk -gen user -pubout` adds the public key on a second
+    // line.
     const seed = text.includes('USER JWT') ? undefined : /^SU[A-Z2-7]+(?=\s*$)/m.exec(text)?.[0]
     const authenticate = seed
       ? client.nkeyAuthenticator(Buffer.from(seed))
@@ -119,7 +131,7 @@ async function readCredential(
     authenticate('nonce')
     return authenticate
   } catch {
-    // The client's error may quote the secret.
+    // Drop the client's error, because it may quote the secret.
     throw new ClusterError(
       'KEY_INVALID',
       `the file ${credsFile} holds neither NATS credentials nor a user's NKey seed`,
@@ -127,7 +139,10 @@ async function readCredential(
   }
 }
 
-/** The client reads the files again for each connection. */
+/**
+ * Checks the TLS files, and returns the client's TLS options. It passes paths, so that the client
+ * rereads the files for each connection.
+ */
 async function tlsOptionsOf(access: NatsAccess, isOld: boolean): Promise<Nats.TlsOptions> {
   const { servers, caFile, certFile, keyFile } = access
   const files = Object.entries({ caFile, certFile, keyFile }).filter(
@@ -135,13 +150,15 @@ async function tlsOptionsOf(access: NatsAccess, isOld: boolean): Promise<Nats.Tl
   )
   for (const [field, path = ''] of files) await readFile(path, field !== 'keyFile')
   const hosts = [...new Set(servers.map((one) => withoutBrackets(hostOfServer(one) ?? '')))]
-  // Any listed host will do. An old client would verify an IP address as "localhost".
+  // Accept a certificate for any configured host, because an old client would verify an IP address
+  // as "localhost".
   const verify = (_: string, certificate: PeerCertificate): Error | undefined => {
     const errors = hosts.map((host) => checkServerIdentity(host, certificate))
     return errors.includes(undefined) ? undefined : errors[0]
   }
   const options: Record<string, unknown> = { checkServerIdentity: verify }
-  // An old client sends the final dot of a name, which the server refuses.
+  // Remove the trailing dot from the SNI name. An old client would send it, and the server refuses
+  // such a name.
   if (isOld && hosts.some((host) => host.endsWith('.'))) {
     options['servername'] = hosts.length === 1 ? hosts[0]?.slice(0, -1) : ''
   }
@@ -152,7 +169,10 @@ function readFile(path: string, isPublic = false): Promise<string> {
   return readKeyFile(path, 'KEY_INVALID', { bytesMax: FILE_BYTES_MAX, isPublic })
 }
 
-/** @param hasHungUp whether a server has closed a connection that an old client still waited for */
+/**
+ * Converts a connection failure to a `ClusterError` with advice.
+ * @param hasHungUp whether the server closed a socket on which an old client was still waiting
+ */
 async function explain(
   cause: Error,
   access: NatsAccess,
@@ -173,7 +193,7 @@ async function explain(
   const isUnreported = hasHungUp && /timeout/i.test(cause.message)
   const found = isUnreported ? 'the server ended the TLS handshake' : cause.message.trim()
   let advice = 'check nats.servers, and that a server is running'
-  // The server's reset can overtake its alert.
+  // Treat a reset like a certificate alert, because the server's reset can arrive before its alert.
   const isCut = usesTls(access) && /EPIPE|ECONNRESET|connection closed/.test(found)
   if (isUnreported || isCut || /alert.*(certificate|unknown ca)/i.test(found)) {
     advice = `${await describeClientCertificate(access)}. A full server can hang up too: see its log`

@@ -1,6 +1,9 @@
-/** The messages of a virtual connection; `docs/appendix/wire.md` describes them. */
+/** The packet format of a virtual connection over NATS. See `docs/appendix/wire.md`. */
 
-/** The first byte. Its upper half is the version of this format. */
+/**
+ * The packet types, which are the first byte of a packet. The upper four bits are the format's
+ * version.
+ */
 export const PACKET = {
   open: 0x11,
   opened: 0x12,
@@ -9,26 +12,32 @@ export const PACKET = {
   close: 0x15,
   refuse: 0x16,
 } as const
-/** The type, a 48-bit offset and a 32-bit backlog. */
+/** The size of a packet header: the type byte, a 48-bit offset and a 32-bit backlog. */
 export const HEAD_BYTES = 11
-/** A larger message would hold up the other traffic of the connection. */
+/** The largest NATS message to send. A larger one would delay the connection's other traffic. */
 export const PIECE_BYTES_MAX = 256 * 1024
-/** The directory needs messages of this size. */
+/**
+ * The smallest `max_payload` that the server may have, because the service directory sends messages
+ * of this size.
+ */
 export const PAYLOAD_BYTES_MIN = 16 * 1024
 
 const NO_BODY = new Uint8Array(0)
 
-/** A decoded packet. Its body is lent. */
+/** A decoded packet. Its `body` is a view of the NATS message, not a copy. */
 export interface Packet {
   readonly type: number
-  /** In `data`, where the body starts in the stream; in `credit`, up to where the peer may send. */
+  /**
+   * In a `data` packet, the stream offset of the body. In a `credit` packet, the offset up to which
+   * the peer may send.
+   */
   readonly offset: number
-  /** The bytes that wait at the sender. */
+  /** The number of bytes that are still queued at the sender. */
   readonly backlog: number
   readonly body: Buffer
 }
 
-/** Copies the body. */
+/** Encodes a packet into a new buffer. */
 export function encodePacket(
   type: number,
   body: Uint8Array = NO_BODY,
@@ -43,7 +52,7 @@ export function encodePacket(
   return bytes
 }
 
-/** Returns undefined for a foreign message. */
+/** Decodes a packet, or returns undefined if the message is not one. */
 export function decodePacket(data: Uint8Array): Packet | undefined {
   const type = data[0] ?? 0
   if (data.length < HEAD_BYTES || type < PACKET.open || type > PACKET.refuse) return undefined

@@ -1,8 +1,10 @@
-/** Measures a path, so that no more is put on it than it carries in about a second. */
+/**
+ * Measures recent throughput, so that about one second's worth of data at most is put in flight.
+ */
 
 const DECAY_MS = 1_000
 
-/** A sum that decays: at a steady rate, it is the bytes of one second. */
+/** An exponentially decaying byte count. At a steady rate, it equals the bytes per second. */
 export class RecentBytes {
   #bytes = 0
   #atMs = 0

@@ -1,10 +1,13 @@
 /**
- * Finds the reason for which a server has closed a first connection. The client keeps it in its
- * internals, and reports only what follows: a timeout, a broken pipe or a failed TLS handshake.
+ * Finds out why a server closed the initial connection. The NATS client keeps the reason in its
+ * internals, and reports only the consequence: a timeout, a broken pipe or a failed TLS handshake.
  */
 import type { Protocol } from './client-socket.ts'
 
-/** Runs `connect`, and reveals the internals that it creates before it returns. */
+/**
+ * Runs `connect`, and calls `reveal` with the internal `ProtocolHandler` that the client creates
+ * synchronously.
+ */
 export function revealingProtocol<T>(
   client: object,
   connect: () => T,
@@ -24,7 +27,10 @@ export function revealingProtocol<T>(
   }
 }
 
-/** Returns the reason, if a server gave one. Before TLS, the client leaves it unparsed or quotes it. */
+/**
+ * Returns the server's error message, if it sent one. An error sent before the TLS handshake is
+ * found in the client's unparsed input, or quoted in `cause`.
+ */
 export function serverReason({ lastError, transport }: Protocol, cause: Error): string | undefined {
   const unparsed = `${cause.message}${Buffer.concat(transport?.yields ?? [])}`
   return lastError?.message ?? /-ERR '([\w -]+)'/.exec(unparsed)?.[1]

@@ -1,4 +1,7 @@
-/** The NATS connections that `createNode` opens: one per credential, until its last node closes. */
+/**
+ * Pools the NATS connections that `createNode` opens. Nodes with the same settings share one, which
+ * closes with the last of them.
+ */
 import type { NatsConnection } from '@nats-io/transport-node'
 import type { NatsAccess } from '../../../common/model/nats.ts'
 import type { Transport } from '../../../common/ports/transport.ts'

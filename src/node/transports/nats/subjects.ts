@@ -1,6 +1,7 @@
 /**
- * Subjects have the form `rxc.<cluster>.<from>.<to>.<rest>`. NATS does not name a publisher, so the
- * server's permissions on `from` and `to` are what proves a pid.
+ * Builds and parses NATS subjects of the form `rxc.<cluster>.<from>.<to>.<rest>`. NATS does not
+ * identify a message's publisher, so pids are authenticated by the server's permissions on `from`
+ * and `to`.
  */
 import { type Pid, isPid } from '../../../common/model/pid.ts'
 import { tokenOf } from '../../../common/ports/bus.ts'
@@ -8,10 +9,10 @@ import type { TransportOptions } from '../../../common/ports/transport.ts'
 import { parseAddress } from '../net/address.ts'
 import { systemError } from '../../../common/base/system-error.ts'
 
-/** A node of a cluster. */
+/** Identifies the local node by its cluster and pid. */
 export type Self = NonNullable<TransportOptions['self']>
 
-/** Every node may read what is sent to `all`. */
+/** The receiver in a subject: one pid, or `all`, which every node may read. */
 export type Addressee = Pid | 'all'
 
 /** Returns a subject, or a pattern. */
@@ -24,7 +25,10 @@ export function subjectOf(
   return ['rxc', tokenOf(cluster), from, to, rest].join('.')
 }
 
-/** Returns undefined where `from` is not a pid in its only decimal form. */
+/**
+ * Returns the `from` pid of a subject, or undefined if that token is not a pid in canonical decimal
+ * form.
+ */
 export function senderOf(subject: string): Pid | undefined {
   const start = subject.indexOf('.', 'rxc.'.length) + 1
   const token = subject.slice(start, subject.indexOf('.', start))
@@ -32,15 +36,19 @@ export function senderOf(subject: string): Pid | undefined {
   return isPid(pid) && String(pid) === token ? pid : undefined
 }
 
-/** Returns the `rest` of a connection's subject. The other tokens of a reply subject are unproven. */
+/**
+ * Extracts a connection's address from a reply subject. The other tokens are ignored, because the
+ * server does not check permissions on a reply subject.
+ */
 export function addressIn(reply: string | undefined): string | undefined {
   return /\.(c\.\w{1,32}\.\w{1,16})$/.exec(reply ?? '')?.[1]
 }
 
 /**
- * Returns the `rest` of the subject at which an endpoint listens.
+ * Returns the subject suffix on which an endpoint listens.
  *
- * @throws Error with the code `EINVAL`, also for keys, which NATS would ignore
+ * @throws Error with the code `EINVAL` for an invalid endpoint, or if ZeroMQ keys are given, which
+ *   NATS would ignore
  */
 export function listenerOf(endpoint: string, security: unknown): string {
   parseAddress(endpoint, 'connect', 'nats')

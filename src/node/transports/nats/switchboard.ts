@@ -1,4 +1,4 @@
-/** The circuits of one node, under one subscription. */
+/** Multiplexes a node's virtual connections (circuits) over one NATS subscription. */
 import { randomBytes } from 'node:crypto'
 import type { Msg } from '@nats-io/transport-node'
 import { Subscription } from 'rxjs'
@@ -10,18 +10,20 @@ import { type Self, addressIn, senderOf, subjectOf } from './subjects.ts'
 
 const NO_RESPONDERS = 503
 
-/** The binding of a node, as far as its connections are concerned. */
+/** The part of a binding that a switchboard uses, to report unrecognized messages. */
 export interface SwitchboardBinding {
   foreign(subject: string): void
 }
 
-/** Lives while it has a binding or a circuit. */
+/**
+ * Routes incoming packets to a node's circuits. It closes once it has no bindings and no circuits.
+ */
 export class Switchboard implements CircuitHost {
   readonly broker: Broker
   readonly self: Self
-  /** The listeners that are bound or binding. */
+  /** The bindings that are listening or starting to, keyed by their subject suffix. */
   readonly bindings = new Map<string, SwitchboardBinding>()
-  /** Tells this process from another one of the same pid. */
+  /** A random address prefix, which distinguishes this process from another with the same pid. */
   readonly #prefix = `c.${randomBytes(8).toString('hex')}.`
   readonly #circuits = new Map<string, Circuit>()
   readonly #subscription: Subscription
@@ -57,7 +59,7 @@ export class Switchboard implements CircuitHost {
     this.closeIfUnused()
   }
 
-  /** Returns the prefix of the addresses of the process at the other end of an open circuit. */
+  /** Returns the address prefix that identifies the process at the other end of an open circuit. */
   processOf(address: string | undefined): string | undefined {
     const target = this.#circuits.get(address?.slice(this.#prefix.length) ?? '')?.target
     return addressIn(target)?.replace(/\w+$/, '')
@@ -67,7 +69,9 @@ export class Switchboard implements CircuitHost {
     if (this.#circuits.size + this.bindings.size === 0) this.#subscription.unsubscribe()
   }
 
-  /** Ends a peer's circuit that has no counterpart here. */
+  /**
+   * Sends a `close` or `refuse` packet to a peer's circuit that has no counterpart on this node.
+   */
   reject(peer: Pid, address: string, type: number, reason: string): void {
     const { cluster, pid } = this.self
     this.broker.publish(
@@ -110,7 +114,8 @@ function statusOf(message: Msg): number | undefined {
   try {
     return message.headers?.code
   } catch {
-    // The client parses headers on access. The caller reports a foreign message.
+    // Ignore malformed headers, which the client parses on access. The caller then reports an
+    // unrecognized message.
     return undefined
   }
 }

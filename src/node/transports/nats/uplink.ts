@@ -1,6 +1,6 @@
 /**
- * Bounds the bytes on their way to the server. Every ping of the process waits behind them, so a
- * longer queue would make a slow connection look lost.
+ * Limits the bytes in flight to the NATS server. Every ping of the process queues behind them, so a
+ * longer queue would make a slow connection look dead.
  */
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { RecentBytes } from './recent-bytes.ts'
@@ -9,12 +9,12 @@ const WINDOW_BYTES_MIN = 256 * 1024
 const WINDOW_BYTES_MAX = 4 * 2 ** 20
 const QUOTA_BYTES_MIN = 16 * 1024
 
-/** Sends up to about `bytes`, and waits again if it has more. */
+/** A callback that sends up to about `bytes`, and calls `Uplink.wait` again if it has more. */
 export type Writer = (bytes: number) => void
 
 /**
- * The window grows with the rate that the server confirms. Writers that find it full wait in order,
- * and each then gets a quota of bytes.
+ * A send window towards the NATS server, which grows with the rate at which the server confirms
+ * data. Writers that find it full wait in order, and each then gets a quota of bytes.
  */
 export class Uplink {
   unconfirmedBytes = 0
@@ -29,14 +29,17 @@ export class Uplink {
     this.#flush = flush
   }
 
-  /** What a writer may send without waiting for a quota. */
+  /** The number of bytes that a writer may send now, without waiting for a quota. */
   get room(): number {
     if (this.#waiting.size > 0) return 0
     if (this.unconfirmedBytes < WINDOW_BYTES_MIN) this.#measure(0)
     return this.#windowBytes - this.unconfirmedBytes
   }
 
-  /** Call it only if there is no room, or after using up a quota. */
+  /**
+   * Queues a writer until it gets a quota. Call it only if there is no room, or after using up a
+   * quota.
+   */
   wait(writer: Writer): void {
     this.#waiting.add(writer)
   }

@@ -1,4 +1,7 @@
-/** The socket of a hardened or TLS binding: `node:net` accepts, so that each connection can be ended. */
+/**
+ * The listening socket of a hardened or TLS binding. It accepts with `node:net`, so that each
+ * connection can be closed individually.
+ */
 import { type Server, type Socket, createServer } from 'node:net'
 import { once } from 'node:events'
 import { rm } from 'node:fs/promises'
@@ -11,21 +14,30 @@ import type { Hardening } from '../../../common/model/hardening.ts'
 import { listenAddressOf } from './net-address.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 
-/** Connections over ipc have no address: they share the limits of one. */
+/**
+ * The placeholder address for ipc connections, which have none. They all share the limits of one
+ * address.
+ */
 const LOCAL_ADDRESS = 'this machine'
 
 /** An accepted connection. */
 export interface Accepted extends LimitedConnection {
-  /** Resolves after the last frame, with the limit that has ended the connection, if one has. */
+  /**
+   * Resolves after the last frame. If the connection was closed for exceeding a limit, the value
+   * describes that limit.
+   */
   readonly closed: Promise<string | undefined>
   send(frame: Frame): void
   throttle(frame: Frame): void
-  /** Closes it because of a limit. */
+  /** Closes the connection because it has exceeded a limit. */
   fail(failure: string): void
   close(lingerMs: number): void
 }
 
-/** Wraps a paused socket. `onFrame` does not throw. */
+/**
+ * Creates the connection object for a newly accepted socket, which is still paused. `onFrame` never
+ * throws.
+ */
 type Open<C> = (socket: Socket, address: string, onFrame: (frame: Frame) => void) => C
 
 /** A listening socket of `node:net`, and its connections. */
@@ -60,7 +72,7 @@ export class Acceptor<C extends Accepted> implements BoundSocket {
   async bind(endpoint: Endpoint): Promise<string> {
     const server = this.#server
     const address = await listenAddressOf(endpoint)
-    // The binding has checked that no process listens there.
+    // Remove a stale socket file. The binding has already checked that no process listens there.
     if ('path' in address) await rm(address.path, { force: true })
     server.on('connection', (socket) =>
       this.#accept(socket, 'path' in address ? LOCAL_ADDRESS : socket.remoteAddress),
@@ -93,7 +105,11 @@ export class Acceptor<C extends Accepted> implements BoundSocket {
     await Promise.all(connections.map(({ closed }) => closed))
   }
 
-  /** @param address undefined where the connection was reset before it was accepted */
+  /**
+   * Applies the connection limits to a new socket.
+   * @param address the remote address, or undefined if the connection was reset before it was
+   *   accepted
+   */
   #accept(socket: Socket, address: string | undefined): void {
     if (address === undefined) return void socket.destroy()
     const refusal = this.#limits.refusal(address, runtime.nowMs())

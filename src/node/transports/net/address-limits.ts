@@ -1,29 +1,35 @@
-/** Decides which connections an acceptor takes, by the addresses that they come from. */
+/** Limits incoming connections per remote address. */
 import { Slots } from './slots.ts'
 import { TokenBucket } from '../../../common/base/token-bucket.ts'
 import { remember } from '../../../common/base/remember.ts'
 
-/** A connection takes one descriptor while it waits for its handshake, and four from then on. */
+/**
+ * The most concurrent handshakes per address. A queued connection uses one file descriptor, but
+ * four once its handshake starts.
+ */
 const HANDSHAKES_PER_ADDRESS_MAX = 8
-/** Connections of all addresses that have not sent a frame yet. */
+/** The most connections, from all addresses together, that have not sent a frame yet. */
 const PENDING_MAX = 512
-/** The rate of the oldest address beyond this begins again. */
+/** The most addresses whose connection rate is tracked. Beyond this, the oldest is forgotten. */
 const RATES_MAX = 4_096
 const BURST_MS = 1_000
 const ADVICE = 'raise hardened.maxConnectionsPerAddress if these connections come from peers'
 
-/** A connection, as its limits see it. */
+/** The part of a connection that the limits need. */
 export interface LimitedConnection {
   readonly address: string
-  /** Begins its handshake. */
+  /** Starts the connection's handshake. */
   readonly start: () => void
-  /** Closes it, in favour of another one. */
+  /** Closes the connection to make room for another one. */
   evict(): void
 }
 
 interface AddressUse {
   readonly open: Set<LimitedConnection>
-  /** The open ones that have sent a frame, by the limit that applies to them. */
+  /**
+   * The open connections that have sent a frame. `counted` are subject to the normal limit, and
+   * `exempt` to the limit for channels.
+   */
   readonly counted: Set<LimitedConnection>
   readonly exempt: Set<LimitedConnection>
   readonly handshakes: Slots
@@ -35,23 +41,33 @@ export class AddressLimits {
   readonly #exemptMax: number
   readonly #uses = new Map<string, AddressUse>()
   readonly #rates = new Map<string, TokenBucket>()
-  /** The connections that have not sent a frame yet, oldest first, each with its network. */
+  /**
+   * The connections that have not sent a frame yet, oldest first. Each maps to its network (see
+   * `networkOf`).
+   */
   readonly #pending = new Map<LimitedConnection, string>()
 
   /**
-   * @param connectionsMax of one address: open at once, and opened per second
-   * @param exemptMax the same for the connections that `connectionsMax` does not count
+   * @param connectionsMax the most connections that one address may have open, and may open per
+   *   second
+   * @param exemptMax the same limit for exempt connections, which do not count towards
+   *   `connectionsMax`
    */
   constructor(connectionsMax: number, exemptMax = 0) {
     this.#connectionsMax = connectionsMax
     this.#exemptMax = exemptMax
   }
 
-  /** Counts a new connection of an address. @returns why it is refused; else `add` must follow */
+  /**
+   * Checks a new connection against its address's limits. If it is accepted, the caller must call
+   * `add`.
+   * @returns the reason if it is refused
+   */
   refusal(address: string, nowMs: number): string | undefined {
     const max = this.#connectionsMax
     const use = this.#uses.get(address)
-    // Only its first frame shows that a connection is exempt, and only peers get that far.
+    // Allow extra connections from an address that has already sent a frame, as only peers can.
+    // Whether a connection is really exempt shows only in its first frame.
     const extra = use !== undefined && use.counted.size > 0 ? this.#exemptMax : 0
     const allowed = max + Math.max(extra, use?.exempt.size ?? 0)
     if (use !== undefined && use.open.size >= allowed)
@@ -63,7 +79,7 @@ export class AddressLimits {
     return `connected while ${PENDING_MAX} handshakes were still pending`
   }
 
-  /** Adds a connection, and starts it when it is its turn. */
+  /** Adds a connection, and starts its handshake as soon as its address has a free slot. */
   add(connection: LimitedConnection): void {
     const use = this.#uses.get(connection.address) ?? {
       open: new Set(),
@@ -77,7 +93,10 @@ export class AddressLimits {
     use.handshakes.request(connection.start)
   }
 
-  /** Counts a connection at its first frame. @returns why it must be closed, if so */
+  /**
+   * Counts a connection as exempt or not, once its first frame has arrived.
+   * @returns the reason if it must be closed
+   */
   classify(connection: LimitedConnection, isExempt: boolean): string | undefined {
     this.endHandshake(connection)
     const use = this.#uses.get(connection.address)
@@ -90,7 +109,7 @@ export class AddressLimits {
     return undefined
   }
 
-  /** Notes that a connection has sent a frame: it is never evicted. */
+  /** Marks a connection's handshake as over, which frees its slot and protects it from eviction. */
   endHandshake(connection: LimitedConnection): void {
     const use = this.#uses.get(connection.address)
     if (use === undefined || !this.#pending.delete(connection)) return
@@ -116,8 +135,9 @@ export class AddressLimits {
   }
 
   /**
-   * Evicts the oldest handshake of the network with the most. Not for a network that would then
-   * have more: in a large cluster that starts at once, no handshake would end.
+   * Evicts the oldest handshake of the network that has the most. It evicts nothing if the
+   * newcomer's network would then have more, because no handshake would ever finish when a large
+   * cluster starts at once.
    */
   #evict(ownNetwork: string): boolean {
     const counts = new Map<string, number>()
@@ -135,7 +155,10 @@ export class AddressLimits {
   }
 }
 
-/** Returns an address of IPv4 as it is, and the /64 of one of IPv6, which one host may have. */
+/**
+ * Returns an IPv4 address unchanged, and the /64 prefix of an IPv6 address, because one host may
+ * own a whole /64.
+ */
 function networkOf(address: string): string {
   if (address.includes('.') || !address.includes(':')) return address
   const zeros = ':0'.repeat(8 - address.split(':').filter(Boolean).length)

@@ -1,6 +1,6 @@
 /**
- * Checks and resolves addresses first, because libzmq retries an invalid one for ever without an
- * error.
+ * Validates and formats addresses before libzmq gets them, because it silently retries an invalid
+ * one for ever.
  */
 import { isIP } from 'node:net'
 import { type Endpoint, type EndpointUse, endpointError } from '../../../common/model/endpoint.ts'

@@ -6,10 +6,13 @@ import { type SystemError, systemError } from '../../../common/base/system-error
 import { withoutBrackets } from './address.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 
-/** A host name that does not resolve, and an address of another machine. */
+/**
+ * The error codes for binding to a host name that does not resolve, or to another machine's
+ * address.
+ */
 const NOT_OF_THIS_MACHINE = new Set(['ENODEV', 'EADDRNOTAVAIL'])
 
-/** Returns the error with a text that says what to do, where the cause is known. */
+/** Adds advice to a bind error if its cause is known. Any other error is returned unchanged. */
 export async function explainBindError(
   error: SystemError,
   address: Endpoint,
@@ -30,7 +33,7 @@ async function problemOf(code: string, address: Endpoint): Promise<string | unde
       `set this node's bind address, for example to ${examples}`
     )
   }
-  // `node:net` reports a missing directory as EACCES.
+  // Check `EACCES` too, because `node:net` reports a missing directory with that code.
   if (address.scheme !== 'ipc' || (code !== 'ENOENT' && code !== 'EACCES')) return undefined
   const directory = dirname(address.name)
   const exists = await access(directory).then(

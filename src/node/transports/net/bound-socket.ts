@@ -1,4 +1,7 @@
-/** What a binding listens with: a ROUTER, or the acceptor of a hardened node. */
+/**
+ * The interface of a binding's listening socket, which is a ZeroMQ ROUTER or a hardened node's
+ * `Acceptor`.
+ */
 import type { Binding, BindingHandler } from '../../../common/ports/transport.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 
@@ -10,11 +13,15 @@ export type BoundSocketHandler = Required<
 /** A socket that accepts connections. */
 export interface BoundSocket extends Pick<Binding, 'send' | 'throttle'> {
   /**
-   * Listens. The first frame comes in a later task. Where it rejects, nothing is left to close.
+   * Starts listening. The first frame arrives in a later task. If the promise rejects, there is
+   * nothing to close.
    *
    * @returns the endpoint, with the port that the system chose
    */
   bind(endpoint: Endpoint): Promise<string>
-  /** Resolves when the address is free. Frames already sent have `lingerMs` to leave. */
+  /**
+   * Closes the socket, and resolves when its address is free. Frames that were already sent get
+   * `lingerMs` to be flushed.
+   */
   close(lingerMs: number): Promise<void>
 }

@@ -2,23 +2,38 @@
 import { TokenBucket } from '../../../common/base/token-bucket.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
 
-/** A whole cluster may connect at once. */
+/** The listen backlog, which is large because a whole cluster may connect at once. */
 export const BACKLOG = 1024
-/** For the handshake and the first frame: a HELLO of 1,024 nodes has 25 KB. */
+/**
+ * The most bytes that a connection may send for its handshake and first frame. A HELLO for 1,024
+ * nodes has 25 KB.
+ */
 export const INITIAL_WINDOW_BYTES = 64 * 1024
-/** A handshake with keys takes about 15 iterations of the event loop. */
+/**
+ * The number of `TickTimer` ticks in a handshake timeout. A handshake with keys takes about 15
+ * iterations of the event loop.
+ */
 export const HANDSHAKE_TICKS = 30
-/** A frame ends with the first entry beyond 1 MiB, and a part holds any entry. */
+/**
+ * How much larger than `maxPartBytes` a frame may be. A sender fills a frame until it exceeds 1
+ * MiB, and its last entry may be as large as a part.
+ */
 export const FRAME_SLACK_BYTES = 2 ** 20
-/** A received part of this size shares no memory. */
+/** A received part of at least this size gets a buffer of its own. */
 export const LARGE_PART_BYTES = 32 * 1024
 
-/** A frame has this many parts of any size, and further ones of `LARGE_PART_BYTES`. */
+/**
+ * The number of parts that any frame may have. One more is allowed for each `LARGE_PART_BYTES` of
+ * the size limit.
+ */
 const SMALL_PARTS_MAX = 1_024
-/** Useless frames are read at this rate, after one window of the default size: a rewind. */
+/**
+ * The rate to which useless frames are throttled. The burst allows for one default-sized window, as
+ * a legitimate retransmission needs.
+ */
 const WASTED_BYTES_PER_SECOND = 2 * 2 ** 20
 const WASTED_BURST_MS = 4_000
-/** Counted for each part, so that a flood of empty ones is throttled, too. */
+/** A fixed cost that is charged for each part, so that a flood of empty parts is throttled too. */
 const PART_COST_BYTES = 4 * 1024
 
 /** Returns how many parts a frame may have. */
@@ -26,11 +41,14 @@ export function partsMaxOf(maxPartBytes: number): number {
   return SMALL_PARTS_MAX + Math.ceil(maxPartBytes / LARGE_PART_BYTES)
 }
 
-/** Limits the rate of frames that are of no use. */
+/** Throttles a connection that sends useless frames. */
 export class WasteBudget {
   readonly #bucket = new TokenBucket(WASTED_BYTES_PER_SECOND, WASTED_BURST_MS)
 
-  /** Counts a frame, and returns for how many milliseconds its connection must not be read. */
+  /**
+   * Charges a useless frame, and returns how many milliseconds to pause reading from its
+   * connection.
+   */
   spend(frame: Frame, nowMs: number): number {
     for (const part of frame) this.#bucket.spend(PART_COST_BYTES + part.length, nowMs)
     return Math.max(0, this.#bucket.readyMs - nowMs)

@@ -3,19 +3,19 @@ import { readFileSync, readdirSync } from 'node:fs'
 import type { DescriptorBudget } from '../../../common/ports/transport.ts'
 
 /**
- * Descriptors that must be free before a socket is opened, because libzmq aborts the process when
- * none is left. The first socket of a context takes 6, a socket with its monitor 3, a connection 1,
- * listing the network interfaces 1. The rest is for connections that the I/O threads accept
- * meanwhile.
+ * The file descriptors that must be free before a socket is opened, because libzmq aborts the
+ * process if it runs out. The first socket of a context takes 6, a socket with its monitor 3, a
+ * connection 1, and listing the network interfaces 1. The rest is for connections that the I/O
+ * threads accept meanwhile.
  */
 export const RESERVED_DESCRIPTORS = 16
 
 /**
- * Returns the descriptors that further connections need, and how many are left; undefined where the
- * system has no `/proc`.
+ * Returns the descriptors that further connections need, and how many are left. Returns undefined
+ * if the system has no `/proc`.
  *
  * @param pendingConnections connections whose sockets are about to be opened
- * @param each the descriptors of one connection
+ * @param each the number of descriptors per connection
  */
 export function descriptorBudget(
   connections: number,

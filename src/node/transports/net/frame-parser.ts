@@ -4,18 +4,24 @@ import type { Frame } from '../../../common/ports/transport.ts'
 import { FRAME_SLACK_BYTES, LARGE_PART_BYTES, partsMaxOf } from './connection-limits.ts'
 import { HEADER_BYTES, HEARTBEAT, MORE } from './framing.ts'
 
-/** A part's buffer is at most this many times what has arrived, whatever its header claims. */
+/**
+ * A part's buffer is at most this many times the size of the data received so far, so that a false
+ * length header cannot force a large allocation.
+ */
 const GROWTH = 16
 const EMPTY: Buffer = Buffer.alloc(0)
 
 /** The limits of received frames. */
 export interface FrameLimits {
   readonly maxPartBytes: number
-  /** Default: as for any other frame. */
+  /** A separate size limit for the first frame. By default, it is the same as for other frames. */
   readonly maxFirstFrameBytes?: number | undefined
 }
 
-/** Lends small parts from the chunk that holds them, and copies the others. */
+/**
+ * Parses frames from a stream of chunks. A small part that lies within one chunk is a view of it,
+ * and other parts are copied.
+ */
 export class FrameParser {
   readonly #maxPartBytes: number
   readonly #partsMax: number
@@ -26,7 +32,7 @@ export class FrameParser {
   #frameBytes = 0
   #header = 0
   #headerBytes = 0
-  /** The incomplete part: its length, and the bytes that have arrived. */
+  /** The part that is being received: its length, its buffer, and how much of it has arrived. */
   #length = 0
   #body = EMPTY
   #filled = 0
@@ -38,7 +44,10 @@ export class FrameParser {
     this.#onFrame = onFrame
   }
 
-  /** Reads the next chunk. Returns the limit that the stream has broken; nothing follows that. */
+  /**
+   * Parses the next chunk. If the stream has exceeded a limit, returns a description of it, and
+   * parses nothing further.
+   */
   push(chunk: Buffer): string | undefined {
     let at = 0
     while (at < chunk.length && this.#violation === undefined) {
@@ -65,7 +74,10 @@ export class FrameParser {
     } else if (this.#length === 0) this.#endPart(EMPTY)
   }
 
-  /** @returns the number of bytes that it has used */
+  /**
+   * Reads the next bytes of the current part.
+   * @returns the number of bytes consumed
+   */
   #readBody(chunk: Buffer, at: number): number {
     const length = this.#length
     const count = Math.min(length - this.#filled, chunk.length - at)
@@ -80,7 +92,10 @@ export class FrameParser {
     return count
   }
 
-  /** Sizes count down from the length, so that about 1/GROWTH of a part is copied twice. */
+  /**
+   * Enlarges the part's buffer. The sizes are the final length divided by powers of `GROWTH`, so
+   * only about 1/`GROWTH` of a part is copied twice.
+   */
   #grow(needed: number): void {
     let size = this.#length
     while (size > needed * GROWTH) size = Math.ceil(size / GROWTH)

@@ -3,18 +3,24 @@ import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
 import { HEADER_BYTES, HEARTBEAT, MORE } from './framing.ts'
 
-/** The peer decrypts one chunk while this end encrypts the next, and both stay in the CPU cache. */
+/**
+ * The size of one socket write. Chunks let the peer decrypt one while this end encrypts the next,
+ * and fit in the CPU cache.
+ */
 const CHUNK_BYTES = 256 * 1024
-/** Copying a smaller part costs less than a write of its own. */
+/**
+ * Parts of at least this size are written without copying. For a smaller part, a copy is cheaper
+ * than a separate write.
+ */
 const UNCOPIED_BYTES_MIN = 128 * 1024
-/** The memory of a queued part beyond its bytes. */
+/** The estimated memory overhead of each queued part. */
 const PART_OVERHEAD_BYTES = 128
 
 /** The unsent frames of one connection. */
 export class FrameQueue {
-  /** Headers, and the parts that follow them. */
+  /** The queued items: each part's header (a number), followed by its bytes. */
   readonly #items = new RingQueue<number | Uint8Array>()
-  /** What is left of a large part whose header has been taken. */
+  /** The unsent rest of a large part whose header has already been taken. */
   #large: Uint8Array | undefined
   #bytes = 0
 
@@ -26,7 +32,7 @@ export class FrameQueue {
     return this.#bytes
   }
 
-  /** Roughly the memory that it holds. */
+  /** The approximate memory that the queue uses, including overhead. */
   get heldBytes(): number {
     return this.#bytes + (this.#items.length / 2) * PART_OVERHEAD_BYTES
   }

@@ -3,9 +3,9 @@
  * unless it ends its frame.
  */
 
-/** Names this framing in the TLS handshake. */
+/** The ALPN protocol name that identifies this framing in the TLS handshake. */
 export const ALPN_PROTOCOL = 'rx-cluster/1'
 export const HEADER_BYTES = 4
 export const MORE = 2 ** 31
-/** A header without a part, which shows that an idle connection is alive. */
+/** A special header with no part, which serves as a keep-alive on an idle connection. */
 export const HEARTBEAT = 2 ** 32 - 1

@@ -9,25 +9,28 @@ import { lookup } from 'node:dns/promises'
 import { remember } from '../../../common/base/remember.ts'
 
 /**
- * Node.js looks up two names at a time. Those that wait there cannot be cancelled: they would keep
- * the process alive, and hold up all others.
+ * The most concurrent DNS look-ups. Node.js runs only two at a time, and those in its queue cannot
+ * be cancelled, so they would keep the process alive and delay all others.
  */
 const LOOKUPS_MAX = 2
 const REMEMBERED_MAX = 4_096
-/** A look-up may hang for good. After this time, the next attempt to connect may start another. */
+/**
+ * After this time, a new connection attempt may start a second look-up of the same name, because a
+ * look-up can hang for ever.
+ */
 const REPEAT_AFTER_MS = 4_000
 
 /** The IPv4 addresses of a name, or its IPv6 addresses in brackets if it has none. */
 export type Addresses = Promise<readonly string[]>
 
-/** A look-up under way, which all connections to its name share. */
+/** A DNS look-up in progress, shared by all connections to that name. */
 interface Lookup {
   readonly addresses: Addresses
-  /** Infinity for a look-up that has been repeated. */
+  /** When a second look-up may be started, or Infinity if one already has been. */
   readonly repeatAtMs: number
 }
 
-/** The look-ups of one transport, and what it has learnt from their failures. */
+/** Resolves host names for one transport, and remembers which names and addresses have failed. */
 export class HostNames {
   readonly #slots = new Slots(LOOKUPS_MAX)
   readonly #retrySlots = new Slots(LOOKUPS_MAX - 1)
@@ -35,20 +38,24 @@ export class HostNames {
   #firstHost: string | undefined
   #hasSeveralHosts = false
   readonly #unanswered = new Map<string, true>()
-  /** The last address that accepted no connection, by endpoint. */
+  /** The last IP address that could not be reached, keyed by endpoint. */
   readonly #unreachable = new Map<string, string>()
 
-  /** The slots to take, in order. Names whose last look-up got no answer leave one for the rest. */
+  /**
+   * Returns the semaphores to acquire, in order, before a look-up. Names whose last look-up got no
+   * answer need an extra one, so that they always leave a slot for other names.
+   */
   slotsFor({ host }: HostEndpoint): readonly Slots[] {
     return this.#unanswered.has(host) ? [this.#retrySlots, this.#slots] : [this.#slots]
   }
 
-  /** Returns the look-up of a name that is under way. Waiting for it takes no slot. */
+  /** Returns the look-up in progress for a name, if there is one. Waiting for it needs no slot. */
   pending({ host }: HostEndpoint): Addresses | undefined {
     this.#hasSeveralHosts ||= host !== (this.#firstHost ??= host)
     const pending = this.#pending.get(host)
     if (pending === undefined) return undefined
-    // A second look-up takes the last thread, which another name would need.
+    // Repeat an overdue look-up only if no other names are in use, because it takes the last
+    // resolver thread.
     if (this.#hasSeveralHosts || runtime.nowMs() < pending.repeatAtMs) return pending.addresses
     const first = Promise.any([pending.addresses, this.#ask(host)])
     const addresses = first.catch(({ errors }: AggregateError) => Promise.reject(errors[1]))
@@ -61,16 +68,22 @@ export class HostNames {
     return this.#share(host, { addresses: this.#ask(host), repeatAtMs })
   }
 
-  /** Replaces the name by one of its addresses. */
+  /**
+   * Returns the endpoint with its host name replaced by one of the resolved addresses. After a
+   * failure, it picks the next address.
+   */
   choose(endpoint: HostEndpoint, hosts: readonly string[]): Endpoint {
     const failed = this.#unreachable.get(formatEndpoint(endpoint))
-    // Servers rotate their records, so only a sorted order is sure to reach each of them.
+    // Sort the addresses after a failure. DNS servers rotate their records, so only a fixed order
+    // is sure to try each address.
     const ordered = failed === undefined ? hosts : hosts.toSorted()
     const next = failed === undefined ? undefined : ordered.find((host) => host > failed)
     return { ...endpoint, host: next ?? (ordered[0] as string) }
   }
 
-  /** Makes the following dials of an endpoint use its next address. */
+  /**
+   * Records that an address was unreachable, so that the next dial of this endpoint tries another.
+   */
   markUnreachable(endpoint: Endpoint, address: Endpoint): void {
     if ('name' in address) return
     remember(this.#unreachable, formatEndpoint(endpoint), address.host, REMEMBERED_MAX)

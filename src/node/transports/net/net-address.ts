@@ -1,4 +1,4 @@
-/** Endpoints as `node:net` takes them. */
+/** Converts endpoints to the addresses that `node:net` takes. */
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
@@ -12,7 +12,8 @@ export type NetAddress =
   { readonly host: string; readonly port: number } | { readonly path: string }
 
 /**
- * Returns the address that libzmq would use: a name is that of a network interface.
+ * Converts an endpoint to an address. As in libzmq, a host name is taken as the name of a network
+ * interface.
  *
  * @throws Error with the code `ENODEV` for other names, `EINVAL` for ipc without a file
  */
@@ -23,12 +24,13 @@ export function netAddressOf(endpoint: Endpoint): NetAddress {
     throw systemError('ENODEV', `${endpoint.host} is not a network interface`)
   }
   const { name } = endpoint
-  // Node.js 20 pads the name of an abstract socket, and libzmq does not.
+  // Refuse an abstract socket, because Node.js 20 pads its name and libzmq does not, so they would
+  // not match.
   if (name === '*' || name.startsWith('@')) {
     const problem = 'a hardened node needs a file path here, not * or an abstract socket name'
     throw systemError('EINVAL', `ipc://${name}: ${problem}`)
   }
-  // `node:net` refuses a path that could be a port.
+  // Prefix a numeric path with `./`, because `node:net` rejects a path that looks like a port.
   return { path: Number.isNaN(Number(name)) ? name : `./${name}` }
 }
 

@@ -2,22 +2,34 @@
 import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Connection, ConnectionHandler, Transport } from '../../../common/ports/transport.ts'
 
-/** The traits of ZeroMQ, known before it is loaded. Hardening adds a turn in each direction. */
+/**
+ * The traits of the ZeroMQ transport, available before it is loaded. Hardening adds one event-loop
+ * turn in each direction.
+ */
 export const ZMQ_TRAITS = { proves: 'keys', hardenedTurns: 3 } as const
 
-/** A transport, of which `inproc://` works at once. */
+/** A lazily loaded transport. `inproc://` endpoints work without loading it. */
 export interface OnDemand {
   readonly transport: Transport
-  /** Must have resolved before any other endpoint is bound. It may be called again if it fails. */
+  /**
+   * Loads the ZeroMQ addon. It must have resolved before an endpoint other than `inproc://` is
+   * bound. It may be called again if it fails.
+   */
   load(): Promise<unknown>
 }
 
-/** Returns whether an endpoint is in this process. libzmq has no monitor events for those. */
+/**
+ * Returns whether an endpoint is `inproc://`. Those bypass libzmq, which has no monitor events for
+ * them.
+ */
 export function isInproc(endpoint: string): boolean {
   return endpoint.startsWith('inproc://')
 }
 
-/** @param importSockets loads the transport of the other endpoints */
+/**
+ * Creates the lazily loaded ZeroMQ transport.
+ * @param importSockets loads the transport for `tcp://` and `ipc://`
+ */
 export function zmqOnDemand(inproc: Transport, importSockets: () => Promise<Transport>): OnDemand {
   let sockets: Transport | undefined
   let loading: Promise<Transport> | undefined
@@ -42,7 +54,10 @@ export function zmqOnDemand(inproc: Transport, importSockets: () => Promise<Tran
   return { transport, load }
 }
 
-/** An `inproc://` node has got a peer with a socket. A failure to load is the link's reason. */
+/**
+ * Connects once the addon has loaded, for an `inproc://` node that has been given a `tcp://` or
+ * `ipc://` peer. A failure to load closes the connection with that error.
+ */
 function connectLater(
   loading: Promise<Transport>,
   connect: (loaded: Transport) => Connection,

@@ -1,4 +1,7 @@
-/** What a connection waits for before it dials: the look-up of its host, and a handshake slot. */
+/**
+ * The steps that a connection waits for before it dials: the DNS look-up of its host, and a
+ * handshake slot.
+ */
 import type { Endpoint, HostEndpoint } from '../../../common/model/endpoint.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import type { ConnectionHandler } from '../../../common/ports/transport.ts'
@@ -14,7 +17,7 @@ export interface DialQueues {
   readonly handshakeSlots: HandshakeSlots
 }
 
-/** The place of one connection in the queues. */
+/** Tracks one connection while it waits for its DNS look-up and handshake slot. */
 export class PendingDial {
   readonly #queues: DialQueues
   readonly #handler: Pick<ConnectionHandler, 'queued'>
@@ -49,7 +52,10 @@ export class PendingDial {
     this.#releaseSlot()
   }
 
-  /** If the connection never opened, the next one tries another address of the host. */
+  /**
+   * Called when the connection closes. If it never opened, the next connection tries another
+   * address of the host.
+   */
   closed(): void {
     this.#releaseSlot()
     this.#markUnreachable?.()
@@ -62,7 +68,10 @@ export class PendingDial {
     this.#queues.handshakeSlots.release()
   }
 
-  /** Returns the endpoint as it is where the connection is closed first. */
+  /**
+   * Resolves the endpoint's host name. If the dial is cancelled first, returns the endpoint
+   * unchanged.
+   */
   async #lookUp(endpoint: HostEndpoint): Promise<Endpoint> {
     const { hostNames } = this.#queues
     const held: Slots[] = []
@@ -71,7 +80,7 @@ export class PendingDial {
     for (const slots of hostNames.slotsFor(endpoint)) {
       if (addresses !== undefined || this.#isCancelled) break
       if (await this.#waitForSlot(slots)) held.push(slots)
-      // Another connection may have started the look-up meanwhile.
+      // Check again, because another connection may have started the look-up during the wait.
       addresses = hostNames.pending(endpoint)
     }
     if (addresses !== undefined || this.#isCancelled) release()
@@ -100,7 +109,10 @@ export class PendingDial {
     this.#slotTimer = runtime.setTimeout(() => this.#releaseSlot(), handshakeSlots.slotMs)
   }
 
-  /** @returns whether it has a slot now: it has none where it was closed while it waited */
+  /**
+   * Waits for a slot.
+   * @returns true once it holds the slot, or false if the dial was cancelled first
+   */
   #waitForSlot(slots: Slots): Promise<boolean> {
     return new Promise((resolve) => {
       let isQueued = false

@@ -1,4 +1,7 @@
-/** One timer for all sockets of a process: with a timer each, every idle peer would wake it. */
+/**
+ * A shared timer for all sockets of a process. With one timer per socket, every idle peer would
+ * wake the process separately.
+ */
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { callHandler } from './call-handler.ts'
 
@@ -14,7 +17,7 @@ const tickers = new Map<number, Ticker>()
  * Calls `onTick` every `periodMs`; the first call may come sooner. A blocked event loop gets one
  * tick, however long it was blocked.
  *
- * @returns stops the calls
+ * @returns a function that stops the calls
  */
 export function everyTick(periodMs: number, onTick: () => void): () => void {
   const { listeners, timer } = tickers.get(periodMs) ?? startTicker(periodMs)

@@ -1,6 +1,6 @@
 /** Bounds how many tasks of one kind run at once in a transport. */
 
-/** Slots for tasks. Those that find none free wait in order. */
+/** A counting semaphore. Tasks that find no free slot wait in FIFO order. */
 export class Slots {
   #free: number
   readonly #waiting = new Set<() => void>()
@@ -19,12 +19,15 @@ export class Slots {
     start()
   }
 
-  /** Returns whether `start` was waiting: it is then never called. */
+  /**
+   * Withdraws a waiting request, so that `start` is never called. Returns false if it was not
+   * waiting.
+   */
   cancel(start: () => void): boolean {
     return this.#waiting.delete(start)
   }
 
-  /** Gives a slot back, to the one that waits longest. */
+  /** Releases a slot, and passes it to the task that has waited longest. */
   release(): void {
     const [next] = this.#waiting
     if (next === undefined) {

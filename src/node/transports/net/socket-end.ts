@@ -1,4 +1,4 @@
-/** How the sockets of `node:net` end. */
+/** Helpers for the failure and closing of `node:net` sockets. */
 import type { Socket } from 'node:net'
 import { type SystemError, systemError } from '../../../common/base/system-error.ts'
 
@@ -17,8 +17,8 @@ export function failureOf(socket: Socket): Promise<SystemError | undefined> {
 }
 
 /**
- * Lets a socket end by reading alone. Node.js would destroy it at a failed write, with the bytes
- * that have arrived and are unread: BYE is among them.
+ * Makes a socket ignore write errors, so that it ends only when reading ends. On a failed write,
+ * Node.js would destroy the socket and discard its unread bytes, which may include BYE.
  */
 export function ignoreErrors(socket: Socket): Socket {
   const { _write: write, _writev: writev } = socket

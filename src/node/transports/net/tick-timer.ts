@@ -1,10 +1,12 @@
 /**
- * A time limit for work that needs the event loop. It is counted in ticks, so that a blocked loop
- * uses up one of them, and not the whole limit before any byte could be relayed.
+ * A timeout for work that needs the event loop. It is counted in ticks, so that a blocked loop uses
+ * up only one tick, instead of the whole timeout before any data could be processed.
  */
 import { runtime } from '../../../common/runtime/runtime.ts'
 
-/** Calls back after a number of ticks, each in an iteration of its own. */
+/**
+ * Calls `onTimeout` after a number of ticks, each of which takes a separate event-loop iteration.
+ */
 export class TickTimer {
   readonly #timer: NodeJS.Timeout
   #ticksLeft: number

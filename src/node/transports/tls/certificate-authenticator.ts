@@ -6,7 +6,10 @@ import type { Authenticator } from './authenticator.ts'
 import { HANDSHAKE_OPTIONS, authenticate } from './handshake.ts'
 import type { LiveCredentials } from './live-credentials.ts'
 
-/** New connections use the credentials that are current. */
+/**
+ * Creates an authenticator that uses certificates. Each new connection uses the most recently
+ * loaded ones.
+ */
 export function certificateAuthenticator(
   credentials: LiveCredentials,
   identify: Identify,

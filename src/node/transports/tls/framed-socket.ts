@@ -9,9 +9,15 @@ import { TickTimer } from '../net/tick-timer.ts'
 import { type FrameLimits, FrameParser } from '../net/frame-parser.ts'
 import { FrameQueue } from '../net/frame-queue.ts'
 
-/** Silence is counted in ticks, so that a blocked event loop does not blame its peers. */
+/**
+ * The number of timer ticks in the silence timeout. Counting ticks keeps a blocked event loop from
+ * being mistaken for a silent peer.
+ */
 const SILENCE_TICKS = 9
-/** A heartbeat is due later than the PING of an idle link, which makes it unnecessary. */
+/**
+ * The number of idle ticks before a heartbeat is sent. This is longer than an idle link's PING
+ * interval, so the PING usually makes a heartbeat unnecessary.
+ */
 const HEARTBEAT_TICKS = 5
 const LINGER_TICKS = 9
 
@@ -24,9 +30,14 @@ export interface SocketLimits extends FrameLimits {
 /** The callbacks of a socket. They do not throw, and are not called after `close`. */
 export interface FramedSocketHandler {
   frame(frame: Frame): void
-  /** The peer has taken bytes in the last tick, and more are waiting. */
+  /**
+   * Called when the peer has read some bytes during the last tick, and more are waiting to be sent.
+   */
   progressed?(): void
-  /** The peer has broken a limit, as in "sent a frame part …". Must close the socket. */
+  /**
+   * Called when the peer has exceeded a limit, with a phrase such as "sent a frame part …". The
+   * handler must close the socket.
+   */
   failed(failure: string): void
 }
 
@@ -38,7 +49,7 @@ export class FramedSocket {
   readonly #unsent = new FrameQueue()
   #ticksSinceRead = 0
   #ticksSinceWrite = 0
-  /** A write is in progress. */
+  /** Whether a write is in progress. */
   #isWriting = false
   #isClosing = false
   #lingerTimer: TickTimer | undefined
@@ -58,7 +69,8 @@ export class FramedSocket {
       const violation = parser.push(chunk)
       if (violation !== undefined && !this.#isClosing) handler.failed(violation)
     })
-    // Node.js leaves a socket open after a TLS error, such as a corrupted record.
+    // Destroy the socket ourselves, because Node.js leaves it open after a TLS error, such as a
+    // corrupted record.
     socket.once('end', () => socket.destroy()).once('error', () => socket.destroy())
     socket.once('close', () => {
       this.#isClosing = true
@@ -68,7 +80,10 @@ export class FramedSocket {
     })
   }
 
-  /** Writes at once, so that the peer can work in parallel. Frames that have to wait share a write. */
+  /**
+   * Sends a frame at once, so that the peer can work in parallel. Frames that queue behind a write
+   * in progress are coalesced.
+   */
   send(frame: Frame): void {
     if (this.#isClosing) return
     if (this.#unsent.heldBytes > this.#limits.maxUnsentBytes) {
@@ -91,7 +106,8 @@ export class FramedSocket {
     if (this.#isClosing) return
     this.#isClosing = true
     if (lingerMs === 0) return void this.#socket.destroy()
-    // Unread bytes would turn the end into a reset, which may overtake BYE.
+    // Keep reading while closing. Unread bytes would make the system send a TCP reset, which could
+    // discard BYE at the peer.
     this.#socket.resume()
     this.#lingerTimer = new TickTimer(lingerMs, LINGER_TICKS, () => this.#socket.destroy())
     this.#startWriting()
@@ -103,7 +119,10 @@ export class FramedSocket {
     this.#write()
   }
 
-  /** One write at a time: Node.js would copy those that wait into one buffer. */
+  /**
+   * Writes the next chunk. Only one write is pending at a time, because Node.js would copy queued
+   * writes into one buffer.
+   */
   readonly #write = (): void => {
     if (!this.#socket.writable) return
     if (!this.#unsent.isEmpty) {

@@ -8,10 +8,13 @@ import type { Pid } from '../../../common/model/pid.ts'
 import { ALPN_PROTOCOL } from '../net/framing.ts'
 import type { Authenticator } from './authenticator.ts'
 
-/** OpenSSL ignores fake timers, so this clock must too. */
+/**
+ * The real wall clock, captured before fake timers can replace it. It must agree with OpenSSL's
+ * clock, which they do not affect.
+ */
 export const wallMs = Date.now
 
-/** Why a handshake with a pre-shared key fails, at both ends. */
+/** The cause that both ends report when a handshake with a pre-shared key fails. */
 export const OTHER_SECRET = 'it has a different cluster secret or cluster name'
 
 const CHAIN_LENGTH_MAX = 10
@@ -29,8 +32,9 @@ const VERIFY_ERRORS: Readonly<Record<string, string>> = {
 }
 
 /**
- * OpenSSL verifies the chain, and `authenticate` acts on the result. `rejectUnauthorized` would
- * close the socket without telling the caller why.
+ * The TLS options of both ends. `rejectUnauthorized` is off, because it would close the socket
+ * without telling the caller why. OpenSSL still verifies the chain, and `authenticate` acts on the
+ * result.
  */
 export const HANDSHAKE_OPTIONS = {
   ALPNProtocols: [ALPN_PROTOCOL],
@@ -38,7 +42,10 @@ export const HANDSHAKE_OPTIONS = {
   rejectUnauthorized: false,
 }
 
-/** Returns the pids that the other end has proven, or why it is refused: "has no certificate". */
+/**
+ * Returns the pids that the other end has authenticated as, or the reason for refusing it, such as
+ * "has no certificate".
+ */
 export function authenticate(socket: TLSSocket, identify: Identify): readonly Pid[] | string {
   const { raw, subjectaltname } = socket.getPeerCertificate() ?? {}
   if (raw === undefined) return 'has no certificate: it may be using a cluster secret instead'
@@ -52,12 +59,15 @@ export function authenticate(socket: TLSSocket, identify: Identify): readonly Pi
   return `has a certificate for ${describeNames(names)}, ${problem}`
 }
 
-/** Returns a refusal if the other end has not agreed on this protocol. */
+/** Returns the reason for refusal if the other end has not negotiated this protocol with ALPN. */
 export function alpnProblem({ alpnProtocol }: TLSSocket): string | undefined {
   return alpnProtocol === ALPN_PROTOCOL ? undefined : `does not speak ${ALPN_PROTOCOL} (ALPN)`
 }
 
-/** Names the certificate at fault, which may be a CA: of the peer, or in this node's `caFile`. */
+/**
+ * Describes the certificate that failed verification. It may be the peer's own, one of its CAs, or
+ * a CA in this node's `caFile`.
+ */
 function describeRefusal(chain: Chain, code: string): string {
   const found = VERIFY_ERRORS[code] ?? 'an invalid certificate'
   if (found === UNTRUSTED) return `has ${found}, ${quoteName(topOf(chain).issuer)} (${code})`
@@ -69,7 +79,7 @@ function describeRefusal(chain: Chain, code: string): string {
   return `has a certificate whose CA ${fault.name} ${fault.problem} (${code})`
 }
 
-/** Returns what the peer has sent, and the trusted CAs above it. */
+/** Returns the peer's certificate chain, including the trusted CAs above it. */
 function chainOf(socket: TLSSocket): Chain {
   let last = socket.getPeerCertificate(true)
   const chain: [X509Certificate, ...X509Certificate[]] = [new X509Certificate(last.raw)]

@@ -1,4 +1,4 @@
-/** The certificates of a running node, which follow their files. */
+/** The certificates of a running node, which are reloaded when their files change. */
 import { type SecureContext, createSecureContext } from 'node:tls'
 import { Observable, Subject, share } from 'rxjs'
 import { type CredentialSource, type Credentials } from '../../../common/keys/read-credentials.ts'
@@ -11,7 +11,10 @@ import { runtime } from '../../../common/runtime/runtime.ts'
 import { toSystemError } from '../../../common/base/system-error.ts'
 import { wallMs } from './handshake.ts'
 
-/** Polls, because file events miss the swapped links of a Kubernetes Secret and network disks. */
+/**
+ * Polls the certificate files, because file watchers miss changes on network disks, and the symlink
+ * swap of a Kubernetes Secret.
+ */
 export class LiveCredentials {
   /** Emits when a CA is no longer trusted: every connection must be authenticated again. */
   readonly distrusted = new Subject<void>()
@@ -73,7 +76,10 @@ export class LiveCredentials {
     if (warning) this.#reports.warnOnce(warning, `node ${this.#source.pid}: ${warning}`)
   }
 
-  /** Only the second time in a row: a certificate and its key are replaced one after the other. */
+  /**
+   * Reports a reload error only if it occurs twice in a row, because a certificate and its key
+   * briefly mismatch while they are replaced.
+   */
   #report(problem: string): void {
     if (problem === this.#lastProblem && problem !== this.#reloadError) {
       this.#reloadError = problem

@@ -11,8 +11,9 @@ import type { Authenticator } from './authenticator.ts'
 import { OTHER_SECRET, alpnProblem } from './handshake.ts'
 
 /**
- * Node.js binds a pre-shared key to SHA-256: with another suite, OpenSSL would ignore the key. It
- * adds an ephemeral key exchange unless `SSL_OP_ALLOW_NO_DHE_KEX` is set.
+ * The TLS options for pre-shared keys. Only SHA-256 suites are listed, because Node.js binds the
+ * key to SHA-256, and OpenSSL would ignore it with another suite. OpenSSL adds an ephemeral key
+ * exchange unless `SSL_OP_ALLOW_NO_DHE_KEX` is set.
  */
 const CONTEXT_OPTIONS: SecureContextOptions = {
   ca: [],
@@ -20,7 +21,10 @@ const CONTEXT_OPTIONS: SecureContextOptions = {
   ciphers: 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256',
   secureOptions: constants.SSL_OP_NO_TICKET,
 }
-/** The checks below decide, so that a refusal can name its cause. */
+/**
+ * `rejectUnauthorized` is off, so that `checkCaller` and `checkListener` decide, and can give a
+ * reason for a refusal.
+ */
 const SOCKET_OPTIONS = { ALPNProtocols: [ALPN_PROTOCOL], rejectUnauthorized: false }
 const CAUSES: Authenticator['causes'] = [
   [/binder does not verify|alert (illegal parameter|decrypt error)/, OTHER_SECRET],
@@ -30,12 +34,18 @@ const CAUSES: Authenticator['causes'] = [
   ],
 ]
 
-/** @param pid the node's pid, unless the options of a binding or a connection name another */
+/**
+ * Creates an authenticator that uses keys derived from the cluster secret.
+ * @param pid the node's pid, unless the options of a binding or a connection name another
+ */
 export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authenticator {
   const secureContext = createSecureContext(CONTEXT_OPTIONS)
   const keyring = [keyOf, ...(keyOf.accepted ?? [])]
   const claims = new WeakMap<TLSSocket, Direction | undefined>()
-  /** OpenSSL stops at the first identity that gets a key, so the last claim is the verified one. */
+  /**
+   * Returns the key for a PSK identity, and records the pids that it claims. OpenSSL stops at the
+   * first identity that gets a key, so the last recorded claim is the verified one.
+   */
   const pskCallback = (socket: TLSSocket, identity: string): Uint8Array | null => {
     const direction = directionOf(identity)
     claims.set(socket, direction)
@@ -51,7 +61,8 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
       const offer = { identity: identityOf(direction), psk: (keyring[secret] ?? keyOf)(direction) }
       return { ...SOCKET_OPTIONS, secureContext, pskCallback: () => offer }
     },
-    // Every identity gets its key, so only a holder of the secret learns why it is refused.
+    // Check the pids only after the handshake, so that only a holder of the secret learns why it is
+    // refused.
     checkCaller(socket, { self, admitsPid = () => true }) {
       const claim = claims.get(socket)
       if (claim === undefined || !hasUsedKey(socket)) return 'did not prove it knows the secret'
@@ -61,7 +72,8 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
       if (!admitsPid(from)) return `is node ${from}, which is not among the peers of node ${own}`
       return alpnProblem(socket) ?? [from]
     },
-    // A listener may ignore the key and present a certificate, and the handshake still succeeds.
+    // Check that the listener used the key, because the handshake also succeeds if it presents a
+    // certificate instead.
     checkListener: (socket) =>
       hasUsedKey(socket)
         ? alpnProblem(socket)
@@ -70,7 +82,10 @@ export function secretAuthenticator(keyOf: PreSharedKeyOf, pid: Pid): Authentica
   }
 }
 
-/** TLS 1.3 treats a pre-shared key as a resumed session, and no other session is ever offered. */
+/**
+ * Returns whether the handshake used the pre-shared key. TLS 1.3 reports that as a resumed session,
+ * and no other session is ever offered.
+ */
 function hasUsedKey(socket: TLSSocket): boolean {
   return socket.isSessionReused() && socket.getPeerCertificate()?.raw === undefined
 }

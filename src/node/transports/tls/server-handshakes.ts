@@ -4,7 +4,10 @@ import type { Server, TLSSocket } from 'node:tls'
 
 type OnResult = (result: TLSSocket | Error) => void
 
-/** A TLS server that does not listen. Only the addresses link its sockets to those it was given. */
+/**
+ * Runs handshakes on a TLS server that is fed accepted sockets. Its TLS sockets are matched to the
+ * original ones by address, because nothing else links them.
+ */
 export class ServerHandshakes {
   readonly #server: Server
   readonly #pending = new Map<string, OnResult>()
@@ -22,7 +25,10 @@ export class ServerHandshakes {
     })
   }
 
-  /** A socket that is reset just closes, without a result. */
+  /**
+   * Starts the handshake on a socket. If the socket is reset, it just closes, and `onResult` is not
+   * called.
+   */
   start(socket: Socket, onResult: OnResult): void {
     if (socket.localAddress === undefined) return void socket.destroy()
     const key = addressesOf(socket)
@@ -30,7 +36,7 @@ export class ServerHandshakes {
     socket.once('close', () => {
       if (this.#pending.get(key) === onResult) this.#pending.delete(key)
     })
-    // A caller that leaves during the handshake must free its slot at once.
+    // Close as soon as the caller disconnects, so that its handshake slot is freed at once.
     socket.allowHalfOpen = false
     this.#server.emit('connection', socket)
   }

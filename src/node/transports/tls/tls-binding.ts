@@ -15,7 +15,7 @@ import { type TlsParts, parseTlsAddress } from './tls-parts.ts'
 
 const UNLIMITED: Hardening = { maxConnectionsPerAddress: 2 ** 31 }
 
-/** Accepts callers, and follows any certificate files while it is bound. */
+/** Accepts TLS connections, and keeps reloading any certificate files while it is bound. */
 export class TlsBinding implements Binding {
   readonly #handler: BindingHandler
   readonly #acceptor: Acceptor<TlsCaller>

@@ -14,10 +14,13 @@ import { OTHER_SECRET, describeTlsError } from './handshake.ts'
 import type { ServerHandshakes } from './server-handshakes.ts'
 import type { TlsParts } from './tls-parts.ts'
 
-/** How long a caller that is sent away has to read why. */
+/** How long a refused caller has to read the reason, before its socket is destroyed. */
 export const REFUSAL_LINGER_MS = 200
 const REFUSAL_LENGTH_MAX = 1_000
-/** Answers are control frames, of 1 MiB at most. */
+/**
+ * The most unsent bytes for a caller that is not reading. A listener only sends control frames, of
+ * at most 1 MiB each.
+ */
 const UNSENT_BYTES_MAX = 8 * 2 ** 20
 
 /** What the callers of one binding share. */
@@ -30,7 +33,7 @@ export interface CallerParts extends TlsParts {
 export class TlsCaller implements Accepted {
   readonly address: string
   readonly closed: Promise<string | undefined>
-  /** Empty until it is authenticated. */
+  /** The pids that the caller has authenticated as. Empty until then. */
   pids: readonly Pid[] = []
   readonly #socket: Socket
   readonly #parts: CallerParts
@@ -91,7 +94,10 @@ export class TlsCaller implements Accepted {
     else this.#framed.close(lingerMs)
   }
 
-  /** Callers try both secrets during a rotation, and report it themselves if neither fits. */
+  /**
+   * Records a handshake failure for the report. A wrong secret is ignored during a rotation or if
+   * strangers are expected, because callers try both secrets, and report the failure themselves.
+   */
   #onHandshakeError(error: Error): void {
     const { authenticator, options } = this.#parts
     const failure = describeTlsError(error, authenticator)
@@ -120,7 +126,10 @@ export class TlsCaller implements Accepted {
     if (this.#failure !== undefined) this.close(REFUSAL_LINGER_MS)
   }
 
-  /** @returns why it is refused, if so */
+  /**
+   * Authenticates the caller.
+   * @returns the reason if it is refused
+   */
   #admit(socket: TLSSocket): string | undefined {
     const { authenticator, options } = this.#parts
     const pids = authenticator.checkCaller(socket, options)

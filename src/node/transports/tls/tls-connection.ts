@@ -24,12 +24,16 @@ import { OTHER_SECRET, describeTlsError } from './handshake.ts'
 import { type TlsParts, parseTlsAddress } from './tls-parts.ts'
 
 const VERDICT_BYTES_MAX = 4_096
-/** Shared by the nodes of a process, as are its event loop and its resolver threads. */
+/**
+ * The DNS and handshake queues. All nodes of a process share them, because they also share its
+ * event loop and resolver threads.
+ */
 const QUEUES: DialQueues = { hostNames: new HostNames(), handshakeSlots: new HandshakeSlots(16) }
 
 /**
- * In TLS 1.3 the caller finishes its handshake before the listener has checked its pid. So the
- * listener's first frame is a verdict: empty, or the reason of its refusal.
+ * An outgoing TLS connection. In TLS 1.3, the caller finishes its handshake before the listener has
+ * checked its pid. So the listener's first frame is a verdict: empty to accept, or the reason for a
+ * refusal.
  */
 export class TlsConnection implements Connection {
   readonly #parts: TlsParts
@@ -90,9 +94,9 @@ export class TlsConnection implements Connection {
     const socket = connect({
       ...netAddressOf(address),
       ...authenticator.dialOptions(this.#options, this.#secret),
-      // RFC 6066 forbids the final dot of an absolute name.
+      // Remove a trailing dot from the SNI name, as RFC 6066 requires.
       ...(hasHostName(endpoint) && { servername: endpoint.host.replace(/\.$/, '') }),
-      // The pid identifies a node, not its host: `#onSecure` checks it.
+      // Skip the host name check. A node is identified by its pid, which `#onSecure` checks.
       checkServerIdentity: () => undefined,
     })
     this.#socket = socket.setNoDelay()
@@ -116,14 +120,15 @@ export class TlsConnection implements Connection {
     const { maxPartBytes } = this.#options
     const refusal = authenticator.checkListener(socket, this.#options)
     if (refusal !== undefined) {
-      // Lets the handshake's last message leave, so that the listener can report the mismatch too.
+      // Destroy the socket only after the last handshake message is sent, so that the listener can
+      // report the mismatch too.
       this.#socket = undefined
       runtime.setImmediate(() => socket.destroy())
       return this.#fail('EPIPE', refusal)
     }
     this.#framed = new FramedSocket(
       socket,
-      // A link bounds what it sends by what its peer has proven to have read.
+      // Unsent bytes need no limit here, because the link's flow control already bounds them.
       { maxPartBytes, maxFirstFrameBytes: VERDICT_BYTES_MAX, maxUnsentBytes: Infinity, silenceMs },
       {
         frame: (frame) => {

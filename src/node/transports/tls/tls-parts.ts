@@ -4,11 +4,11 @@ import { parseAddress } from '../net/address.ts'
 import { systemError } from '../../../common/base/system-error.ts'
 import type { Authenticator } from './authenticator.ts'
 
-/** The times of a transport, in milliseconds. */
+/** The timeouts and intervals of a TLS transport, in milliseconds. */
 export interface TlsTuning {
-  /** From the TCP connection to its first frame. */
+  /** The time allowed from the TCP connection to its first frame. */
   readonly handshakeMs: number
-  /** A connection from which no byte arrives for this long is lost. */
+  /** How long a connection may receive nothing before it is closed. */
   readonly silenceMs: number
   /** How often the certificate files are read. */
   readonly reloadMs: number
@@ -18,7 +18,10 @@ export interface TlsParts extends TlsTuning {
   readonly authenticator: Authenticator
 }
 
-/** @throws Error with the code `EINVAL` for another scheme, and for CURVE keys */
+/**
+ * Parses a `tls://` endpoint.
+ * @throws Error with the code `EINVAL` for another scheme, or if CURVE keys are given
+ */
 export function parseTlsAddress(text: string, use: EndpointUse, security: unknown): Endpoint {
   if (security === undefined) return parseAddress(text, use, 'tls')
   throw systemError('EINVAL', `${text}: TLS has its own authentication and cannot use ZeroMQ keys`)

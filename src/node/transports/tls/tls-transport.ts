@@ -14,13 +14,13 @@ import { TlsConnection } from './tls-connection.ts'
 import type { TlsParts, TlsTuning } from './tls-parts.ts'
 
 const DEFAULT_TUNING: TlsTuning = { handshakeMs: 10_000, silenceMs: 9_000, reloadMs: 1_000 }
-/** The dialled socket, and the one that the peer dials in return. */
+/** The file descriptors per peer: one for the outgoing connection, and one for the incoming. */
 const DESCRIPTORS_PER_CONNECTION = 2
 
 /**
  * Creates the transport of one node. It holds nothing open beyond its bindings and connections.
  *
- * @param warn is told of files that cannot be reloaded
+ * @param warn is called if the certificate files cannot be reloaded
  * @returns rejects as `readCredentials` does
  */
 export async function tlsTransport(

@@ -3,8 +3,9 @@ import { isMainThread } from 'node:worker_threads'
 import type { Router } from 'zeromq'
 
 /**
- * The addon binds on a thread of its own, and the socket must not be used meanwhile. It aborts the
- * process if a worker ends during that time, so a worker binds by itself.
+ * Binds asynchronously on the main thread, and synchronously in a worker. The addon's asynchronous
+ * bind runs on a separate thread, during which the socket must not be used, and it aborts the
+ * process if a worker ends meanwhile.
  */
 export async function bindRouter(router: Router, address: string): Promise<void> {
   return isMainThread ? router.bind(address) : router.bindSync(address)

@@ -10,7 +10,10 @@ import { type SystemError, systemError } from '../../../common/base/system-error
 /** An event after which a handshake will not succeed. */
 export type HandshakeFailure = Extract<Event, { readonly type: `handshake:error:${string}` }>
 
-/** The keys of the caller: none, those of a config, or those of a cluster secret. */
+/**
+ * The kind of keys that the caller uses: none, keys listed in the config, or keys derived from a
+ * cluster secret.
+ */
 export type KeyKind = 'none' | 'listed' | 'derived'
 
 const HINTS: Readonly<Record<KeyKind, string>> = {
@@ -22,14 +25,15 @@ const HINTS: Readonly<Record<KeyKind, string>> = {
     'it may have a different cluster secret or cluster name, or be shutting down or using tls://',
 }
 
-/** ZAP: the key is not admitted. */
+/** The ZAP (ZeroMQ authentication) status code for a key that is not admitted. */
 const REFUSED_STATUS = 400
 
 /**
- * Returns the reason of a failed handshake.
+ * Converts a handshake failure event to an error with its likely cause.
  *
- * A listener with another key than expected cannot read the first message, and disconnects. One
- * with another mechanism may disconnect before its own mechanism has arrived.
+ * The event is not always specific. A listener with an unexpected key cannot read the first
+ * message, and just disconnects. A listener with a different security mechanism may disconnect
+ * before announcing it.
  */
 export function handshakeFailure(
   endpoint: string,
@@ -46,12 +50,13 @@ export function handshakeFailure(
     return keys !== 'none' ? hasNoKeys(endpoint) : requiresKeys(endpoint)
   if (event.type === 'handshake:error:other' && code === 'EPIPE')
     return endedHandshake(endpoint, keys)
-  // A timeout carries the errno of any socket. This port has accepted the connection.
+  // Report `ECONNREFUSED` as a timeout. This port did accept the connection, but libzmq reports a
+  // timeout with a stale errno from any socket.
   const known = code === 'ECONNREFUSED' ? 'ETIMEDOUT' : code
   return systemError(known || 'EPROTO', `${endpoint} failed the handshake: ${error.message}`)
 }
 
-/** Returns the reason where the listener disconnected during the handshake. */
+/** Returns the error for a listener that disconnected during the handshake. */
 export function endedHandshake(endpoint: string, keys: KeyKind): SystemError {
   return systemError('EPIPE', `${endpoint} ended the handshake: ${HINTS[keys]}`)
 }

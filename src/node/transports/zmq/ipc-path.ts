@@ -7,16 +7,16 @@ import { systemError } from '../../../common/base/system-error.ts'
 /**
  * Checks that a socket may be bound at `path`.
  *
- * libzmq unlinks an existing path and binds: the frames for a running process would go to the new
- * one, and a plain file would be lost. Therefore this connects first. The socket file of a killed
- * process refuses connections, so it may be replaced. Two processes that bind at the same instant
- * can still both pass.
+ * libzmq deletes whatever is at the path before it binds. That would steal a running process's
+ * traffic, or destroy a regular file, so this function tries to connect first. The socket file of a
+ * killed process refuses connections, so it may be replaced. Two processes that bind at the same
+ * instant can still both pass.
  *
- * @throws Error with the code `EADDRINUSE` where a process listens, `EEXIST` for another kind of
+ * @throws Error with the code `EADDRINUSE` if a process is listening, `EEXIST` for another kind of
  *   file
  */
 export async function requireFreePath(path: string): Promise<void> {
-  // `@` begins an abstract socket: no file, and the system refuses a second bind.
+  // Skip an abstract socket (`@name`). It has no file, and the system itself refuses a second bind.
   if (path.startsWith('@')) return
   const stats = await stat(path).catch(() => undefined)
   if (stats === undefined) return
@@ -27,10 +27,10 @@ export async function requireFreePath(path: string): Promise<void> {
 }
 
 /**
- * Remembers the socket file that was just bound; libzmq never removes it.
+ * Remembers the socket file that was just bound, because libzmq never removes it.
  *
  * @returns a function that removes the file, unless another one has replaced it. Call it before the
- *   socket is closed: a process that binds afterwards creates a file of its own.
+ *   socket is closed, because another process may bind the path afterwards.
  */
 export function claimPath(path: string): () => void {
   const boundInode = inode(path)
@@ -38,7 +38,7 @@ export function claimPath(path: string): () => void {
     try {
       if (boundInode !== undefined && inode(path) === boundInode) unlinkSync(path)
     } catch {
-      // A file that stays is harmless: the next bind replaces it.
+      // Ignore the error, because the next bind replaces a leftover file.
     }
   }
 }
@@ -55,7 +55,7 @@ function hasListener(path: string): Promise<boolean> {
       resolve(true)
     })
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      // Any other error, such as a full backlog, comes from a listener.
+      // Any other error, such as a full backlog, means that something is listening.
       resolve(error.code !== 'ECONNREFUSED' && error.code !== 'ENOENT')
     })
   })

@@ -2,7 +2,10 @@
 import type { Event, Observer } from 'zeromq'
 import { nextIteration } from './read-frames.ts'
 
-/** Without a pause, a burst of events starves every timer. */
+/**
+ * Yield to the event loop after this many events, because a burst would otherwise starve all
+ * timers.
+ */
 const EVENTS_PER_ITERATION_MAX = 64
 
 /**
@@ -11,7 +14,7 @@ const EVENTS_PER_ITERATION_MAX = 64
  * The pending read keeps the observer from being garbage-collected. The observer is never closed:
  * that would reject the read. Closing the socket ends it.
  *
- * @returns when the socket is released, with its port and its descriptors
+ * @returns a promise that resolves when the socket's port and descriptors have been released
  */
 export async function monitorEvents(
   observer: Observer,

@@ -5,9 +5,12 @@ import { threadShareOf } from '../../../common/ports/facilities/thread-share.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { systemEnvironment } from '../../../common/runtime/system.ts'
 
-/** The promise of a frame that is there resolves in less; after more, other tasks have run. */
+/**
+ * If `receive` takes longer than this, it really waited and other tasks ran. A frame that has
+ * already arrived resolves sooner.
+ */
 const RESOLVE_MS_MAX = 1
-/** Limits of the frames that are handled together. */
+/** The limits for a group of frames that are handled in one task. */
 const GROUP_FRAMES_MAX = 32
 const GROUP_BYTES_MAX = 16 * 1024
 
@@ -20,9 +23,10 @@ const GROUP_BYTES_MAX = 16 * 1024
  * memory.
  *
  * @param onFrame must not throw
- * @param groups whether small frames that wait are handled in one task, so that their replies share
- *   a frame. Otherwise pipelined requests that were split once would never travel together again.
- * @returns when the socket is closed
+ * @param groups whether to handle small frames that have already arrived in one task, so that their
+ *   replies share a frame. Otherwise, pipelined requests that were split once would never be
+ *   batched again.
+ * @returns a promise that resolves when the socket is closed
  */
 export async function readFrames(
   socket: Dealer | Router,
@@ -34,12 +38,14 @@ export async function readFrames(
   for (;;) {
     let frames: Buffer[][]
     try {
-      // Copies the parts of a frame that is there, which may take long.
+      // Start timing after this call, because it synchronously copies a waiting frame, which may
+      // take long.
       const received = socket.receive()
       const calledMs = runtime.nowMs()
       frames = [await received]
       const receivedMs = runtime.nowMs()
-      // What ran meanwhile was not reading: it must not run again before the frames that wait.
+      // Restart the time slice after a real wait, so that other tasks' time does not make this loop
+      // yield before the frames that are waiting.
       if (receivedMs - calledMs > RESOLVE_MS_MAX) startMs = receivedMs
       if (groups) await addWaiting(socket, frames)
     } catch {
@@ -48,7 +54,8 @@ export async function readFrames(
     for (const parts of frames) {
       thread.enter()
       onFrame(parts)
-      // Replies leave before the next frame is read: the read takes as long as sending them.
+      // Send the replies before reading the next frame, because a read takes as long as sending
+      // them.
       if (parts === frames.at(-1)) await drainMicrotasks()
       if (runtime.nowMs() - startMs < TASK_MS_MAX) continue
       await new Promise<void>((resolve) => thread.defer(resolve))

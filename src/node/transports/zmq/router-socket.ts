@@ -14,7 +14,7 @@ import { lacksNetlink } from '../../../common/runtime/network-interfaces.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import { bindRouter } from './bind-router.ts'
 
-/** A full cache is cleared and filled again. */
+/** The most connection ids to cache. A full cache is simply cleared. */
 const CONNECTION_IDS_MAX = 4_096
 const NETLINK_ADVICE =
   'ZeroMQ cannot list the network interfaces: add AF_NETLINK to RestrictAddressFamilies'
@@ -36,7 +36,8 @@ export class RouterSocket implements BoundSocket {
     const router = this.#router
     const address = formatAddress(endpoint)
     try {
-      // libzmq lists the interfaces for any host but `*`, and aborts the process if it cannot.
+      // Fail early without netlink. libzmq lists the network interfaces for any host except `*`,
+      // and aborts the process if it cannot.
       if ('host' in endpoint && endpoint.host !== '*' && lacksNetlink())
         throw systemError('EAFNOSUPPORT', NETLINK_ADVICE)
       await bindRouter(router, address)
@@ -50,8 +51,9 @@ export class RouterSocket implements BoundSocket {
   }
 
   /**
-   * Never waits: credit bounds the frames on the wire, not a high-water mark. A frame that cannot
-   * be sent is lost, so the connection is reported as disconnected.
+   * Sends a frame without waiting, because the session's credit limits the frames in flight, not a
+   * high-water mark. If sending fails, the frame is lost, so the connection is reported as
+   * disconnected.
    */
   send(connection: ConnectionId, frame: Frame): void {
     const onFailed = (): void => this.#handler.disconnected(connection)
@@ -64,8 +66,9 @@ export class RouterSocket implements BoundSocket {
   }
 
   /**
-   * The monitor is opened only here: it costs two descriptors, and a listener without descriptors
-   * emits 190,000 events per second.
+   * Closes the socket, and waits until it is released. The socket monitor is opened only now,
+   * because it costs two descriptors, and emits 190,000 events per second if the process runs out
+   * of them.
    */
   async close(lingerMs: number): Promise<void> {
     const router = this.#router
@@ -93,14 +96,15 @@ export class RouterSocket implements BoundSocket {
 }
 
 /**
- * Without descriptors for a monitor, does not wait. They are checked first: where only the reading
- * end of a monitor cannot be opened, its next event blocks the I/O thread of all sockets for ever.
+ * Waits until a closed socket is released, unless there are too few descriptors for a monitor. They
+ * are checked first, because a half-opened monitor would block the I/O thread of all sockets for
+ * ever at its next event.
  */
 async function waitUntilReleased(sockets: Sockets, router: Router): Promise<void> {
   try {
     requireDescriptors(RESERVED_DESCRIPTORS)
     await monitorEvents(sockets.monitorOf(router), () => undefined)
   } catch {
-    // Out of descriptors or sockets.
+    // Do not wait if the process is out of descriptors or sockets.
   }
 }

@@ -1,8 +1,9 @@
 /**
- * Answers which keys may connect: the ZAP handler of a context (RFC 27 of ZeroMQ).
+ * The ZAP (ZeroMQ Authentication Protocol, RFC 27) handler, which decides which public keys may
+ * connect.
  *
- * libzmq asks it in the handshake of each keyed connection, and waits for the answer up to the
- * limit of the handshake. Where nothing answers, nothing is admitted: bindings enforce ZAP.
+ * libzmq asks it during the handshake of each keyed connection, and waits for the answer until the
+ * handshake times out. Bindings enforce ZAP, so nothing is admitted if no handler answers.
  */
 import type { Router } from 'zeromq'
 import { type BindingSecurity, isAdmitted } from '../../../common/ports/connection-security.ts'
@@ -11,24 +12,28 @@ import { nextIteration, readFrames } from './read-frames.ts'
 import { systemError, toSystemError } from '../../../common/base/system-error.ts'
 import { bindRouter } from './bind-router.ts'
 
-/** Where libzmq looks for the handler of a context. */
+/** The well-known endpoint at which libzmq looks for a context's ZAP handler. */
 export const ZAP_ENDPOINT = 'inproc://zeromq.zap.01'
 
 const ZAP_VERSION = '1.0'
 const KEY_BYTES = 32
 
-/** For the endpoint of the handler before this one. */
+/** How long to wait for the previous ZAP handler's endpoint to become free. */
 const FREE_MS_MAX = 2_000
 
-/** ZAP_DOMAIN takes 255 bytes: this leaves room for the number, and for a character cut in two. */
+/**
+ * The most bytes of a binding's name in its ZAP domain. The limit of 255 must also fit a sequence
+ * number, and the replacement of a truncated character.
+ */
 const NAME_BYTES_MAX = 200
 
 /**
- * The handler of one context. It listens while there are keyed bindings; a context has one at most.
+ * The ZAP handler of one ZeroMQ context. A context has at most one, which listens while there are
+ * bindings with keys.
  *
- * A ROUTER, because a REP socket would ask for one answer at a time. A refused key is answered with
- * 400, which reaches the caller at once: 300, for "later", would leave it without an answer until
- * its handshake times out. Callers connect again in either case.
+ * It uses a ROUTER, because a REP socket handles only one request at a time. A refused key gets
+ * status 400, which reaches the caller at once. Status 300 (temporary error) would leave the caller
+ * waiting until its handshake times out. Callers reconnect in either case.
  */
 export class ZapHandler {
   readonly #createRouter: () => Router
@@ -36,7 +41,10 @@ export class ZapHandler {
   readonly #bindings = new Map<string, BindingSecurity>()
   #nextBinding = 1
   #router: Router | undefined
-  /** The latest opening or closing of the router. Each waits for the one before it. */
+  /**
+   * The promise of the latest operation that opens or closes the router. Each operation waits for
+   * the previous one.
+   */
   #lastChange: Promise<void> = Promise.resolve()
 
   /** @param createRouter opens a socket in the context, or throws */
@@ -49,7 +57,7 @@ export class ZapHandler {
    * Registers a binding before it listens.
    *
    * @returns its ZAP domain, which no other binding of the context has
-   * @throws Error, with the code of its cause, where the handler cannot listen
+   * @throws Error if the handler cannot listen, with the code of the cause
    */
   async add(security: BindingSecurity): Promise<string> {
     const name = Buffer.from(security.domain).subarray(0, NAME_BYTES_MAX).toString()
@@ -80,8 +88,8 @@ export class ZapHandler {
 
   async #openOrClose(): Promise<void> {
     if (this.#bindings.size > 0) return this.#open()
-    // Never unbound: that runs on a thread of its own while this one reads the socket, and libzmq
-    // ends a process in which two threads use one socket.
+    // Close the router instead of unbinding it. `unbind` runs on another thread while this one
+    // reads the socket, and libzmq aborts if two threads use one socket.
     if (this.#router !== undefined) this.#close(this.#router)
     this.#router = undefined
   }
@@ -99,11 +107,15 @@ export class ZapHandler {
     void this.#answer(router)
   }
 
-  /** If its socket fails, keyed bindings admit nothing until the next one is added. */
+  /**
+   * Answers ZAP requests until the socket closes. If it fails, bindings with keys admit nobody
+   * until the next binding is added.
+   */
   async #answer(router: Router): Promise<void> {
     const reply = async (request: readonly Buffer[]): Promise<void> =>
       router.send(this.#reply(request))
-    // Rejects where the caller has left, and where the router was closed after the request came.
+    // Ignore a failed reply, which means that the caller has left, or that the router was closed
+    // after the request arrived.
     await readFrames(router, (request) => void reply(request).catch(() => undefined))
     if (this.#router === router) this.#router = undefined
     this.#close(router)
@@ -114,7 +126,10 @@ export class ZapHandler {
     this.#released(router)
   }
 
-  /** A request that cannot be read is refused, with what it has as its number. */
+  /**
+   * Builds the reply to a ZAP request. A malformed request is refused, with whatever request id it
+   * has.
+   */
   #reply(request: readonly Buffer[]): (Buffer | string)[] {
     const [routingId = '', delimiter = '', version = '', requestId = ''] = request
     const [domain = '', , , mechanism = '', publicKey = Buffer.alloc(0)] = request.slice(4)
@@ -123,14 +138,18 @@ export class ZapHandler {
       String(mechanism) === 'CURVE' &&
       publicKey.length === KEY_BYTES
     const binding = isReadable ? this.#bindings.get(String(domain)) : undefined
-    // The application may keep the key: it must not be a view of a buffer of libzmq.
+    // Copy the key, because the application may keep it, and it must not be a view of libzmq's
+    // buffer.
     const admitted = binding !== undefined && isAdmitted(binding, new Uint8Array(publicKey))
     const status = admitted ? ['200', 'OK'] : ['400', 'key not admitted']
     return [routingId, delimiter, ZAP_VERSION, requestId, ...status, '', '']
   }
 }
 
-/** libzmq frees the endpoint of a closed socket on another thread, a moment later. */
+/**
+ * Binds the ZAP endpoint, and retries while it is in use, because libzmq frees a closed socket's
+ * endpoint a moment later on another thread.
+ */
 async function bindWhenFree(router: Router): Promise<void> {
   const deadlineMs = runtime.nowMs() + FREE_MS_MAX
   for (;;) {

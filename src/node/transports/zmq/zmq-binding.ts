@@ -27,7 +27,10 @@ export class ZmqBinding implements Binding {
   /** The ipc path that is reserved for this binding. */
   #path: string | undefined
   #removePath: (() => void) | undefined
-  /** Names this binding to the ZAP handler; undefined without keys. */
+  /**
+   * The ZAP domain that identifies this binding to the authentication handler. Undefined without
+   * keys.
+   */
   #zapDomain: string | undefined
   #closing = false
   #lingerMs = 0
@@ -58,7 +61,8 @@ export class ZmqBinding implements Binding {
       const address = parseAddress(endpoint, 'bind')
       if (address.scheme === 'ipc') await this.#reservePath(address.name)
       const { security } = options
-      // First, so that no connection meets a listener without its handler.
+      // Register with the ZAP handler before binding, so that no connection arrives before it can
+      // be authenticated.
       if (security !== undefined) this.#zapDomain = await this.#sockets.zap.add(security)
       await this.#bind(this.#createSocket(address, options), address)
     } catch (error) {
@@ -98,7 +102,7 @@ export class ZmqBinding implements Binding {
 
   async #reservePath(path: string): Promise<void> {
     const { claimedPaths } = this.#sockets
-    // libzmq chooses the path.
+    // There is nothing to reserve for `*`, where libzmq chooses the path.
     if (path === '*') return
     if (claimedPaths.has(path)) throw systemError('EADDRINUSE', `ipc://${path} is in use`)
     claimedPaths.add(path)

@@ -23,7 +23,10 @@ import { type SystemError, toSystemError } from '../../../common/base/system-err
 import { readFrames } from './read-frames.ts'
 import { monitorEvents } from './monitor-events.ts'
 
-/** Leaves libzmq time to report a failed handshake with its own reason. */
+/**
+ * Extra time before the handshake timer fires, so that libzmq can first report a failure with a
+ * more specific reason.
+ */
 const HANDSHAKE_GRACE_MS = 500
 
 /** A connected DEALER. */
@@ -62,7 +65,10 @@ export class ZmqConnection implements Connection {
     runtime.queueMicrotask(() => void this.#run(options))
   }
 
-  /** Sends a frame without waiting. A failure closes the connection, so that frames have no gap. */
+  /**
+   * Sends a frame without waiting. If that fails, the connection is closed, because the stream of
+   * frames must have no gaps.
+   */
   send(frame: Frame): void {
     if (
       !this.#opened ||
@@ -98,7 +104,7 @@ export class ZmqConnection implements Connection {
     callHandler(() => this.#handler.closed(reason, this.#closeError))
   }
 
-  /** Returns the address once its socket may be opened. */
+  /** Waits for the DNS look-up and a handshake slot, and returns the address to dial. */
   async #readyAddress(): Promise<Endpoint> {
     try {
       return await this.#pendingDial.wait(
@@ -114,7 +120,8 @@ export class ZmqConnection implements Connection {
   async #dial(address: Endpoint, options: ConnectOptions): Promise<void> {
     if (options.hardening === undefined) {
       const dealer = this.#sockets.createDealer(options, isIpv6(address))
-      // A link needs no probe, because it only tries again.
+      // Probe the port only when the peer's pid is unknown, as in discovery. A link does not need
+      // the cause of a failure, because it just retries.
       const probed = options.to === undefined ? address : undefined
       await this.#runDealer(dealer, formatAddress(address), probed)
       return
@@ -141,9 +148,9 @@ export class ZmqConnection implements Connection {
   }
 
   /**
-   * Closes this connection unless a plain socket finds the port open. The search for members asks
-   * many closed ports, and must tell them from silent ones. libzmq reports both alike, and on
-   * Windows it takes 2 s for each closed port.
+   * Probes the port with a plain TCP socket, and closes this connection if that fails. Discovery
+   * tries many ports, and must distinguish closed ones from silent ones. libzmq reports both alike,
+   * and takes 2 s per closed port on Windows.
    */
   async #probePort(address: Endpoint): Promise<void> {
     if (!('host' in address)) return
@@ -203,9 +210,9 @@ export class ZmqConnection implements Connection {
   }
 
   /**
-   * Limits the handshake, which a peer with an older ZMTP version would leave half open for ever.
-   * `setImmediate` lets pending events be read first, so that a stall of this process is not taken
-   * for silence.
+   * Starts the handshake timeout, because a peer with an older ZMTP version would leave the
+   * handshake half open for ever. `setImmediate` lets pending events be read first, so that a stall
+   * of this process is not mistaken for silence.
    */
   #startHandshakeTimer(): void {
     const timeoutMs = this.#sockets.tuning.handshakeMs + HANDSHAKE_GRACE_MS

@@ -1,6 +1,6 @@
 /**
- * One connection of an acceptor, with a DEALER of its own behind a relay. A DEALER has no routing
- * ids that a peer could claim, and closing it ends this connection alone.
+ * An incoming connection of a hardened node. Each has its own ZeroMQ DEALER behind a relay, because
+ * a DEALER has no routing ids that a peer could spoof, and closing it ends only this connection.
  */
 import type { Dealer } from 'zeromq'
 import type { Socket } from 'node:net'
@@ -25,7 +25,10 @@ export interface AcceptedParts {
 /** An accepted connection. */
 export class AcceptedConnection implements Accepted {
   readonly address: string
-  /** Resolves after the last frame, with the limit that has ended the connection, if one has. */
+  /**
+   * Resolves after the last frame. If the connection was closed for exceeding a limit, the value
+   * describes that limit.
+   */
   readonly closed: Promise<string | undefined>
   readonly #parts: AcceptedParts
   readonly #relay: Relay
@@ -44,7 +47,8 @@ export class AcceptedConnection implements Accepted {
     onFrame: (frame: Frame) => void,
   ) {
     const { sockets, options } = parts
-    // The bytes of a busy caller wait for its event loop, too.
+    // Allow twice the handshake time, because a busy caller's bytes also wait for its own event
+    // loop.
     const firstFrameMs = 2 * sockets.tuning.handshakeMs
     const limits = {
       maxPartBytes: options.maxPartBytes,
@@ -60,7 +64,8 @@ export class AcceptedConnection implements Accepted {
     this.#firstFrameTimer = new TickTimer(firstFrameMs, HANDSHAKE_TICKS, () =>
       this.fail(`sent no frame within ${firstFrameMs / 1_000} s`),
     )
-    // Without a frame there is nothing to read to its end, and closing leaves no port in use.
+    // Close at once if the caller leaves before its first frame. There is nothing left to read, and
+    // this way no port stays in use.
     const closeUnused = (): void => {
       if (this.#firstFrameTimer !== undefined) this.close(0)
     }
@@ -79,7 +84,10 @@ export class AcceptedConnection implements Accepted {
     this.fail('had the most pending handshakes, and this node is at its handshake limit')
   }
 
-  /** Never waits. A frame that cannot be sent closes the connection: frames must have no gap. */
+  /**
+   * Sends a frame without waiting. If that fails, the connection is closed, because the stream of
+   * frames must have no gaps.
+   */
   send(frame: Frame): void {
     if (this.#isClosing) return
     try {
@@ -89,13 +97,13 @@ export class AcceptedConnection implements Accepted {
     }
   }
 
-  /** Counts a frame that was of no use, and stops reading while there were too many. */
+  /** Records a useless frame, and pauses reading if there have been too many. */
   throttle(frame: Frame): void {
     const pauseMs = this.#wasted.spend(frame, runtime.nowMs())
     if (pauseMs > 0) this.#relay.pause(pauseMs)
   }
 
-  /** Frames already sent have `lingerMs` to leave. */
+  /** Closes the connection. Frames that were already sent get `lingerMs` to be flushed. */
   close(lingerMs: number): void {
     if (this.#isClosing) return
     this.#isClosing = true
@@ -126,7 +134,7 @@ export class AcceptedConnection implements Accepted {
 
   readonly #onSendFailed = (): void => this.fail('was not reading the data sent to it')
 
-  /** Closes it because of a limit. */
+  /** Closes the connection because it has exceeded a limit. */
   fail(failure: string): void {
     if (this.#isClosing) return
     this.#failure = failure
@@ -136,7 +144,7 @@ export class AcceptedConnection implements Accepted {
   async #waitUntilClosed(): Promise<string | undefined> {
     await this.#relay.closed
     this.#firstFrameTimer?.cancel()
-    // The last frames, such as LEAVE, may still be in the DEALER.
+    // Wait until the DEALER is drained, because it may still hold the last frames, such as LEAVE.
     do await nextIteration()
     while (!this.#isClosing && this.#dealer?.readable === true)
     this.close(0)

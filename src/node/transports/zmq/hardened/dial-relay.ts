@@ -12,10 +12,10 @@ import { requireDescriptors } from '../../../../common/runtime/free-descriptors.
 import { runtime } from '../../../../common/runtime/runtime.ts'
 
 /**
- * Begins to connect.
+ * Starts connecting through a relay.
  *
- * @returns the relay, and why the listener has not accepted the connection; undefined if it has
- * @throws Error with the code `EMFILE`, or those of `netAddressOf`
+ * @returns the relay, and a promise of the connection error, which is undefined on success
+ * @throws Error with the code `EMFILE`, or any error of `netAddressOf`
  */
 export function dialRelay(
   address: Endpoint,

@@ -1,9 +1,11 @@
 /**
- * The greeting that opens a ZeroMQ connection (RFC 37 of ZeroMQ), which a relay sends for libzmq.
+ * The greeting that opens a ZeroMQ connection (RFC 37 of ZeroMQ), which a relay sends on behalf of
+ * libzmq.
  *
- * libzmq sends its greeting in three pieces, and waits for the peer between them in case that speaks
- * an older version. Behind a relay, each piece takes a turn of the event loop, which is long in a
- * busy process. A relay refuses older versions anyway, so it sends these constant bytes at once.
+ * libzmq sends its greeting in three pieces, and waits for the peer between them in case that
+ * speaks an older version. Behind a relay, each piece takes a turn of the event loop, which is long
+ * in a busy process. A relay refuses older versions anyway, so it sends these constant bytes at
+ * once.
  */
 
 /** The length of a greeting: a signature, the version, the security mechanism and padding. */
@@ -11,8 +13,9 @@ const GREETING_BYTES = 64
 const MINOR_VERSION = 1
 
 /**
- * What a caller sends at once: the signature and the major version. If it also named its mechanism,
- * a listener with another one would close before naming its own, and the caller could not say why.
+ * The part of the greeting that a caller sends at once: the signature and the major version. It
+ * omits the security mechanism, because a listener with a different one would close before
+ * announcing its own, and the caller could not explain the failure.
  */
 export const CALLER_GREETING = Uint8Array.of(0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3)
 

@@ -1,4 +1,4 @@
-/** Where a relay waits for its DEALER. */
+/** Creates the private local endpoint on which a relay listens for its DEALER. */
 import { once } from 'node:events'
 import { mkdtempSync, rmdirSync } from 'node:fs'
 import type { AddressInfo, Server } from 'node:net'
@@ -8,12 +8,15 @@ import { join } from 'node:path'
 /** The longest path of a Unix socket on macOS, which allows less than Linux. */
 const PATH_BYTES_MAX = 103
 const PREFIX = 'rx-cluster-'
-/** What follows the prefix: the random part of the folder, and the socket's name. */
+/**
+ * A template of the path after the prefix (the folder's random part, and the socket's name), used
+ * to check the length.
+ */
 const REST = 'XXXXXX/s'
 
 /**
- * Listens on a Unix socket in a private folder, or on loopback TCP, which takes more system time,
- * if no such folder can be made.
+ * Listens on a Unix socket in a private folder. If no such folder can be created, it falls back to
+ * loopback TCP, which costs more CPU time.
  *
  * @throws Error of the system, such as `EMFILE`
  */
@@ -26,7 +29,8 @@ export async function listenPrivately(server: Server): Promise<PrivateEndpoint> 
       await once(server.listen({ path, exclusive: true }), 'listening')
       return { endpoint: `ipc://${path}`, remove }
     } catch {
-      // Some file systems have no sockets. Any other error comes again below.
+      // Fall back to TCP, because some file systems do not support sockets. Any other error will
+      // recur below.
       remove()
     }
   }
@@ -34,14 +38,17 @@ export async function listenPrivately(server: Server): Promise<PrivateEndpoint> 
   return { endpoint: `tcp://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 
-/** An endpoint for libzmq. */
+/** A local endpoint for libzmq to connect to. */
 export interface PrivateEndpoint {
   readonly endpoint: string
   /** Removes the folder of a Unix socket. Close the server first, which removes the socket. */
   readonly remove?: () => void
 }
 
-/** Synchronous, because hashing or a slow disk can occupy the thread pool for many seconds. */
+/**
+ * Creates a private temporary folder, or returns undefined. It is synchronous, because hashing or a
+ * slow disk can block the thread pool for many seconds.
+ */
 function privateFolder(): string | undefined {
   const prefix = join(tmpdir(), PREFIX)
   const isTooLong = Buffer.byteLength(prefix + REST) > PATH_BYTES_MAX
@@ -49,16 +56,16 @@ function privateFolder(): string | undefined {
   try {
     return mkdtempSync(prefix)
   } catch {
-    // The file system may be read-only or full.
+    // Let the caller fall back to TCP, because the file system may be read-only or full.
     return undefined
   }
 }
 
-/** Synchronous, so that a process which exits next leaves nothing behind. */
+/** Removes a folder synchronously, so that nothing is left behind if the process exits next. */
 function removeFolder(folder: string): void {
   try {
     rmdirSync(folder)
   } catch {
-    // An empty folder that stays is harmless.
+    // Ignore the error, because a leftover empty folder is harmless.
   }
 }

@@ -1,38 +1,48 @@
 /**
- * Bounds what libzmq holds of one connection: the parts that it was given and has not handed out.
+ * Limits how much data libzmq buffers for one connection: the parts that it has been given but has
+ * not yet delivered.
  *
- * CURVE encrypts whether a part ends its frame, but not its length (RFC 37 and 26 of ZeroMQ). So
- * parts are counted by their ZMTP headers on the way in, and released when their frame is received.
+ * CURVE encrypts whether a part ends its frame, but not the part's length (ZeroMQ RFC 37 and 26).
+ * So parts are counted by their ZMTP headers on the way in, and released when their frame is
+ * delivered.
  */
 import type { Frame } from '../../../../common/ports/transport.ts'
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { FRAME_SLACK_BYTES, partsMaxOf } from '../../net/connection-limits.ts'
 
-/** Signature, version and mechanism, in front of the first part. */
+/**
+ * The size of the ZMTP greeting (signature, version and mechanism) that precedes the first part.
+ */
 const PREAMBLE_BYTES = 64
 const LONG_FLAG = 2
 
 /** The limits of a window, in bytes. */
 export interface WindowLimits {
   readonly maxPartBytes: number
-  /** What the mechanism adds to each part. */
+  /** The bytes that the security mechanism adds to each part. */
   readonly overheadBytes: number
-  /** The size of the window until the first frame is received. Default: as afterwards. */
+  /** A smaller window that applies until the first frame is received. By default, there is none. */
   readonly initialBytes?: number | undefined
 }
 
-/** Reads the ZMTP stream of a peer, and decides how much of it libzmq may have. */
+/** Parses a peer's ZMTP stream, and decides how much of it may be passed to libzmq. */
 export class ReceiveWindow {
-  /** What the peer has sent that ends its connection, if anything. */
+  /** The protocol violation for which the connection must be closed, if there was one. */
   violation: string | undefined
   readonly #limits: WindowLimits
   readonly #partsMax: number
   #bytesMax: number
-  /** The lengths of the held parts, oldest first. Commands, such as PING, are among them. */
+  /**
+   * The lengths of the parts that libzmq is buffering, oldest first. ZMTP commands such as PING are
+   * included.
+   */
   readonly #held = new RingQueue<number>()
   #heldBytes = 0
   #preambleAt = 0
-  /** What is left of the present part: bytes of its length, then of its body. */
+  /**
+   * The bytes of the current part that are still to come: first of its length field, and then of
+   * its body.
+   */
   #lengthLeft = 0
   #bodyLeft = 0
   #length = 0
@@ -48,8 +58,9 @@ export class ReceiveWindow {
   }
 
   /**
-   * Returns how many of the next bytes of the stream may pass. The others must be offered again
-   * after `release`. The last byte of a header waits: with it libzmq allocates the part.
+   * Returns how many of these bytes may be passed to libzmq. Offer the rest again after `release`.
+   * If a part does not fit, the last byte of its header is held back, because that byte makes
+   * libzmq allocate the part.
    */
   admit(bytes: Uint8Array): number {
     let at = 0
@@ -65,8 +76,9 @@ export class ReceiveWindow {
   }
 
   /**
-   * Releases the parts of a received frame, and the commands in front of them. A command as long as
-   * a part is released in its place, so the window never counts less than libzmq holds.
+   * Releases the window space of a delivered frame's parts, and of any ZMTP commands before them. A
+   * command with the same length as a part is released instead of that part, so the window never
+   * undercounts what libzmq holds.
    */
   release(frame: Frame): void {
     this.#bytesMax = this.#frameBytesMax()
@@ -118,7 +130,10 @@ export class ReceiveWindow {
   }
 }
 
-/** libzmq also reads older versions, whose headers differ: their parts would not be counted. */
+/**
+ * Checks one byte of the greeting for ZMTP 3. libzmq also accepts older versions, but their
+ * different headers would escape the counting.
+ */
 function isOfVersion3(offset: number, byte: number): boolean {
   if (offset === 0) return byte === 0xff
   if (offset === 9) return byte === 0x7f

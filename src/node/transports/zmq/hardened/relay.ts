@@ -17,9 +17,15 @@ import type { ZmqTuning } from '../sockets.ts'
 import { closeOf, ignoreErrors } from '../../net/socket-end.ts'
 import { runtime } from '../../../../common/runtime/runtime.ts'
 
-/** Each time limit lasts at least this many iterations of the event loop. */
+/**
+ * The number of ticks in each of the relay's timeouts, which therefore last at least this many
+ * event-loop iterations.
+ */
 const TICKS = 9
-/** How long a window may be full: this, and the time that a slow machine takes to decrypt it. */
+/**
+ * The minimum time for which the receive window may stay full. The time that a slow machine needs
+ * to decrypt its content is added.
+ */
 const FULL_MS_MIN = 1_000
 const DECRYPTED_BYTES_PER_MS = 40_000
 /** How long one end has to read the last bytes, once the other has closed. */
@@ -27,29 +33,41 @@ const END_MS_MAX = 200
 /** How long libzmq may take to close its end. */
 const RELEASE_MS_MAX = 1_000
 
-/** Options of both sockets of a relay, which ends each direction by itself. */
+/**
+ * The options for both sockets of a relay. They allow half-open connections, because the relay
+ * closes each direction separately.
+ */
 export const RELAYED_SOCKET = { allowHalfOpen: true, noDelay: true } as const
 
 /** The callbacks of a relay. */
 export interface RelayHandler {
-  /** Bytes of the peer have arrived. */
+  /** Called when bytes have arrived from the peer. */
   progressed?(): void
-  /** The peer has taken bytes that had to wait. */
+  /** Called when the peer has read bytes that were queued for it. */
   drained?(): void
-  /** The peer has broken a limit, as in "sent a frame …". Must close the DEALER and the relay. */
+  /**
+   * Called when the peer has exceeded a limit, with a phrase such as "sent a frame …". The handler
+   * must close the DEALER and the relay.
+   */
   failed(failure: string): void
 }
 
 /** The relay of one connection. */
 export class Relay {
-  /** Resolves when both sockets are closed. Where the peer has closed, libzmq has read all. */
+  /**
+   * Resolves when both sockets are closed. If the peer closed first, libzmq has read all of its
+   * data by then.
+   */
   readonly closed: Promise<void>
   readonly #outer: Socket
   readonly #handler: RelayHandler
   readonly #window: ReceiveWindow
   readonly #server = createServer(RELAYED_SOCKET)
   readonly #stopTicks: () => void
-  /** Any byte ends a silence. libzmq counts whole parts, which a busy event loop passes slowly. */
+  /**
+   * The number of ticks since any byte arrived. The relay tracks silence itself, because libzmq
+   * only notices whole parts, which a busy event loop forwards slowly.
+   */
   #silentTicks = 0
   #inner: Socket | undefined
   #removeSocket: (() => void) | undefined
@@ -58,24 +76,26 @@ export class Relay {
   #closeTimer: TickTimer | undefined
   #pauseTimer: NodeJS.Timeout | undefined
 
-  /** @param outer with the options `RELAYED_SOCKET`; the relay closes it */
+  /** @param outer the socket to the peer, created with `RELAYED_SOCKET`. The relay closes it */
   constructor(outer: Socket, limits: WindowLimits, tuning: ZmqTuning, handler: RelayHandler) {
     this.#outer = ignoreErrors(outer)
     this.#handler = handler
     this.#window = new ReceiveWindow(limits)
     const silenceMs = tuning.heartbeatMs + tuning.heartbeatTimeoutMs
     this.#stopTicks = everyTick(Math.ceil(silenceMs / TICKS), () => {
-      // The tick in which the last byte has arrived does not count.
+      // Allow `TICKS` whole ticks of silence, not counting the tick in which the last byte arrived.
       if (this.#silentTicks++ === TICKS) this.#fail(describeSilence(silenceMs))
     })
     this.closed = this.#waitUntilClosed()
   }
 
   /**
-   * Returns the endpoint that the DEALER must connect to; undefined where the relay has closed.
+   * Starts listening for the DEALER. Returns the endpoint that it must connect to, or undefined if
+   * the relay has closed.
    *
-   * @param greeting the first bytes that the DEALER will send, which the peer gets ahead of it
-   * @throws Error of the system, such as `EMFILE`
+   * @param greeting the first bytes that the DEALER will send, which the relay sends to the peer in
+   *   advance
+   * @throws Error from the system, such as `EMFILE`
    */
   async listen(greeting: Uint8Array): Promise<string | undefined> {
     const server = this.#server
@@ -85,12 +105,15 @@ export class Relay {
     this.#removeSocket = remove
     if (this.#outer.destroyed) return void this.#stopListening()
     this.#outer.write(greeting)
-    // Starts reading, so that the peer's answer is at hand in the turn in which the DEALER connects.
+    // Start reading now, so that the peer's answer is already buffered when the DEALER connects.
     this.#outer.read(0)
     return endpoint
   }
 
-  /** Notes that libzmq has handed out a frame. */
+  /**
+   * Frees the window space of a frame that libzmq has delivered, and resumes reading if the window
+   * was full.
+   */
   received(frame: Frame): void {
     this.#window.release(frame)
     if (this.#fullTimer === undefined) return
@@ -118,7 +141,8 @@ export class Relay {
     if (this.#isClosing) return
     this.#isClosing = true
     if (lingerMs === 0) return void this.#outer.destroy()
-    // Unread bytes would turn the end into a reset, which may overtake BYE.
+    // Keep reading while closing. Unread bytes would make the system send a TCP reset, which could
+    // discard BYE at the peer.
     this.#outer.resume()
     this.#closeTimer = new TickTimer(lingerMs, TICKS, () => this.#outer.destroy())
   }
@@ -134,7 +158,8 @@ export class Relay {
     this.#stopListening()
     this.#inner = ignoreErrors(inner)
     inner.on('drain', () => this.#resume())
-    // With a reset where possible: TIME_WAIT would keep a port of the machine for a minute.
+    // Close a TCP socket with a reset if possible, because TIME_WAIT would occupy a local port for
+    // a minute.
     const isTcp = inner.localPort !== undefined
     inner.once('end', () =>
       isTcp && !inner.writableEnded ? inner.resetAndDestroy() : inner.destroy(),
@@ -174,7 +199,10 @@ export class Relay {
     this.#handler.progressed?.()
   }
 
-  /** A full window holds whole frames, which are received soon, or one that is too large. */
+  /**
+   * Pauses reading until libzmq delivers a frame, because the window is full. If none comes in
+   * time, the window holds one oversized frame, and the connection fails.
+   */
   #awaitFrame(rest: Buffer): void {
     this.#outer.pause()
     this.#outer.unshift(rest)
@@ -193,7 +221,7 @@ export class Relay {
     if (!this.#isClosing) this.#handler.failed(failure)
   }
 
-  /** Passes on that the peer has closed. */
+  /** Ends the inner socket, so that libzmq sees that the peer has closed. */
   #endInner(): void {
     if (!this.#isClosing) this.#inner?.end()
   }
@@ -208,7 +236,8 @@ export class Relay {
     runtime.clearTimeout(this.#pauseTimer)
     const inner = this.#inner
     if (inner === undefined || inner.destroyed) return
-    // libzmq closes first: a reset of a closing socket fails its assertion `!_io_error`.
+    // Let libzmq close its end first, because resetting a socket that it is closing fails its
+    // assertion `!_io_error`.
     const timer = new TickTimer(RELEASE_MS_MAX, TICKS, () => inner.destroy())
     await closeOf(inner.unpipe().resume())
     timer.cancel()
