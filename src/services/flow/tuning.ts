@@ -20,7 +20,7 @@ export const TICK_MS = 1_000
 export const STALL_MS = PING_MS
 /**
  * How long to wait for a busy peer on NATS that sends nothing. This is the longest that its event
- * loop can block without that counting as a stall.
+ * loop can block before its `BusRoster` treats that as a stall.
  */
 export const BUSY_MS = STALL_MS + TICK_MS
 /** The silence after which a peer is considered away. A healthy link would have sent two PINGs. */

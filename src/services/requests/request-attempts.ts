@@ -55,9 +55,7 @@ export class RequestAttempts implements Requester, PeerWatcher {
   readonly #contents: (() => Pick<OutgoingEnvelope, 'msg' | 'headers'>) | undefined
   readonly #handle: RequestHandle
   readonly #deadlines: Deadlines
-  /**
-   * The subscriber's async context. A request ends only once, so the context need not be copied.
-   */
+  /** The subscriber's async context. Only this request runs in it, so a run needs no copy. */
   readonly #context = contextForOneRun()
   #timeout: Unsubscribable | undefined
   #monitor: PeerLossMonitor | undefined

@@ -6,8 +6,8 @@ import { FrameWriter } from '../../../common/codec/bytes/frame-bytes.ts'
 /** The detail of a refusal is truncated to this many characters. */
 const TEXT_LENGTH_MAX = 300
 /**
- * The detail of a rejection is truncated to this length, so that 8,192 rejections fit in a 1 MiB
- * frame.
+ * The detail of a rejection, which is ASCII, is truncated to this length, so that 8,192 rejections
+ * fit in a 1 MiB frame.
  */
 const REJECTION_TEXT_LENGTH_MAX = 100
 
