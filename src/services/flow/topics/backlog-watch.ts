@@ -1,6 +1,6 @@
 /**
- * Measures how far the listeners of a node are behind, and warns if the node keeps publishing
- * meanwhile. Publishing never waits for listeners, so nothing else would show that.
+ * Measures how far a node's topic listeners lag, and warns if the node keeps publishing meanwhile.
+ * Publishing never waits for listeners, so the lag would otherwise go unnoticed.
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import type { TimeSlicer } from '../time-slicer.ts'
@@ -8,33 +8,38 @@ import { LATE_MS } from '../tuning.ts'
 import type { Backlog } from './backlog.ts'
 
 /**
- * The age from which a backlog counts as old: a delay that the users of a chat notice. A node that
- * publishes less often than this is not the cause, and gets no warning.
+ * The age above which a backlog is considered old: a delay that chat users would notice. A node
+ * that publishes at longer intervals is not the cause, and gets no warning.
  */
 const OLD_MS = 2_000
-/** How long a backlog must stay old for a warning. It is longer than listeners need for an ordinary burst. */
+/**
+ * How long a backlog must stay old before the warning. Listeners clear an ordinary burst faster.
+ */
 const LASTING_MS = 5_000
-/** The least time between two looks at the backlogs. Small beside `OLD_MS`. */
+/** The minimum interval between two checks of the backlogs. It is much shorter than `OLD_MS`. */
 const SAMPLE_MS = 100
 
-/** Looks at the backlogs whenever the node publishes, and so needs no timer. */
+/** Checks the age of the backlogs whenever the node publishes, so it needs no timer. */
 export class BacklogWatch {
   readonly sources: (() => Iterable<Backlog>)[] = []
   /**
-   * Returns how many bytes of messages this node has queued for its own listeners, and how many
-   * they have got.
+   * Returns the total bytes that this node has queued for its own listeners, and the total
+   * delivered to them.
    */
   ownPositions = (): readonly [queued: number, delivered: number] => [0, 0]
   readonly #slicer: TimeSlicer
   #warn: ((problem: string) => void) | undefined
   /**
-   * Samples of when the node published to itself, by position in its own queue. Most of those
-   * messages wait in that queue, where the backlog cannot tell their age.
+   * Sampled publish times of the messages for this node's own listeners, each with its byte offset
+   * in the send queue. Most of them wait in that queue, so the backlog cannot measure their age.
    */
   readonly #samples = new RingQueue<{ readonly position: number; readonly atMs: number }>()
   #sampledMs = -Infinity
   #oldSinceMs = Infinity
-  /** A backlog that has begun before this time causes no warning, because it may be a replay or a catch-up. */
+  /**
+   * A backlog that began before this time causes no warning, because it may come from a replay or
+   * from catching up after a stall.
+   */
   #excusedUntilMs = -Infinity
 
   constructor(slicer: TimeSlicer, warn: (problem: string) => void) {
@@ -42,7 +47,7 @@ export class BacklogWatch {
     this.#warn = warn
   }
 
-  /** For how long the oldest message has been waiting on this node. */
+  /** How long the oldest undelivered message has been waiting on this node. */
   get ageMs(): number {
     const [queued, delivered] = this.ownPositions()
     while ((this.#samples.at(1)?.position ?? queued) <= delivered && this.#samples.shift());
@@ -55,7 +60,10 @@ export class BacklogWatch {
     return this.sources.flatMap((source) => [...source()])
   }
 
-  /** Suppresses the warning for a backlog that exists now or begins within `forMs`, as one of a replay does. */
+  /**
+   * Suppresses the warning for any backlog that exists now or begins within `forMs`, for example
+   * because of a replay.
+   */
   excuse(forMs: number = LATE_MS): void {
     this.#excusedUntilMs = Math.max(this.#excusedUntilMs, this.#slicer.nowMs + forMs)
   }

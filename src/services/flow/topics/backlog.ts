@@ -1,42 +1,45 @@
 /**
- * The messages of topics that have arrived at a node, and wait until its listeners have time for
- * them.
+ * Buffers incoming topic messages until the node's listeners have time for them.
  *
- * Delivering all messages at once would block timers and sockets for as long as the listeners need.
- * So a backlog yields after each time slice. But it could then grow without a limit, and so three
- * sizes bound it: above the first, the publisher is asked to hold. A hold that begins above the
- * second is *firm*: even a closing publisher obeys it. Above the third, delivery stops yielding.
+ * Delivering all messages at once would block timers and sockets, so a backlog yields to the event
+ * loop after each time slice. Three thresholds bound its growth. Above `HOLD_BYTES`, the publisher
+ * is asked to pause with a `hold` message (backpressure). Above `FULL_BYTES`, a new `hold` is
+ * *firm*: even a closing publisher obeys it. Above `BYTES_MAX`, delivery stops yielding.
  */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Bytes, copyOf } from '../association/cells.ts'
 import { type TimeSlicer, SlicedQueue, type SlicedWork, eachInSlices } from '../time-slicer.ts'
 
-/** The bytes that a waiting message is counted as, in addition to its encoded size. */
+/** The overhead in bytes that is added to the encoded size of each waiting message. */
 export const CELL_BYTES = 64
-/** The size of a backlog above which its publisher is asked to hold, until half of this is left. */
+/**
+ * The backlog size above which the publisher is asked to pause. It may resume at half this size.
+ */
 export const HOLD_BYTES = 2 ** 20
 /**
- * The size above which a backlog delivers without yielding. That blocks the thread, and so stops
- * any sender.
+ * The size above which a backlog delivers without yielding. Blocking the thread stops all senders.
  */
 const BYTES_MAX = 32 * 2 ** 20
-/** The most that a closing publisher may still send despite a hold. */
+/** The most bytes that a closing publisher may still send after being asked to pause. */
 export const LAST_BYTES = BYTES_MAX / 4
 /**
- * The size above which a new hold is firm, because the backlog may lack room for `LAST_BYTES` and a
- * send window.
+ * The size above which even a closing publisher must obey a new `hold` (pause request), because the
+ * backlog may lack room for `LAST_BYTES` plus a send window.
  */
 export const FULL_BYTES = BYTES_MAX / 2
 
-/** Delivers messages in order: at once while the time slice lasts, and otherwise in later turns. */
+/**
+ * Delivers messages in order: synchronously while the time slice lasts, and the rest in later turns
+ * of the event loop.
+ */
 export class Backlog {
   bytes = 0
-  /** Called whenever `bytes` has fallen. */
+  /** Called whenever `bytes` has decreased. */
   onShrunk: (() => void) | undefined
   readonly #slicer: TimeSlicer
   #sinceMs = 0
   readonly #queue: SlicedQueue
-  /** The waiting batches of messages. `at` is the index of a batch's next cell. */
+  /** The waiting batches of messages. `at` is the index of the batch's next message to deliver. */
   readonly #batches = new RingQueue<{ cells: readonly Bytes[]; at: number; arrivalMs: number }>()
 
   constructor(slicer: TimeSlicer) {
@@ -48,12 +51,12 @@ export class Backlog {
     return this.#queue.isEmpty
   }
 
-  /** Since when the backlog has had something waiting; Infinity if it is empty. */
+  /** When the backlog last became non-empty, or Infinity if it is empty. */
   get sinceMs(): number {
     return this.isEmpty ? Infinity : this.#sinceMs
   }
 
-  /** When the oldest waiting message has arrived; Infinity if none waits. */
+  /** When the oldest waiting message arrived, or Infinity if there is none. */
   get oldestMs(): number {
     return this.#batches.at(0)?.arrivalMs ?? Infinity
   }
@@ -64,9 +67,9 @@ export class Backlog {
   }
 
   /**
-   * Adds messages behind those that wait.
-   *
-   * @param deliver gives a message to one listener, or returns the work of giving it to several
+   * Appends messages to the backlog.
+   * @param deliver delivers a message. With several listeners, it returns a resumable job that does
+   *   so
    */
   add(cells: readonly Bytes[], deliver: (cell: Bytes) => SlicedWork | void): void {
     const [first, last] = [cells[0], cells.at(-1)]
@@ -92,8 +95,8 @@ export class Backlog {
   }
 
   /**
-   * Adds a message for a single listener, and copies it if it must wait: its bytes are valid only
-   * during this call.
+   * Adds a message for a single listener. The bytes of `cell` are valid only during this call, so
+   * they are copied if the message must wait.
    */
   addLent(cell: Bytes, deliver: (cell: Bytes) => SlicedWork | void): void {
     if (!this.isEmpty || this.#slicer.isOver) return this.add([copyOf(cell)], deliver)

@@ -1,10 +1,11 @@
 /**
- * The lookup of listeners among nodes with direct connections.
+ * Finds the listeners for a node's first messages when nodes are connected directly.
  *
- * A node exchanges records only once it uses services or topics. So at its first message it knows
- * no listener, although some may have been ready for long. It therefore keeps its first messages,
- * and gives them to each peer whose records arrive. One lookup serves all topics, and ends when all
- * reachable peers have sent their records, or after 10 s.
+ * Nodes exchange their records (listeners, offers and so on) only once they use services or topics.
+ * So at its first message, a node knows no listener, even one that subscribed long ago. It
+ * therefore buffers its first messages, and sends them to each peer whose records arrive. One
+ * lookup serves all topics. It ends when all reachable peers have sent their records, or after 10
+ * s.
  */
 import { Subscription, noop, of, race, timer } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
@@ -16,15 +17,12 @@ import type { FlowCounters } from '../counters.ts'
 import type { Directory } from '../directory/directory.ts'
 import { KEPT_BYTES, type Published, type Rendezvous, type TopicSender } from './rendezvous.ts'
 
-/**
- * The longest that the lookup waits for the records of peers. It is longer than an attempt to
- * connect.
- */
+/** The timeout for learning which peers listen. It is longer than a connection attempt. */
 const KEEP_MS_MAX = 10_000
 
 /**
- * Sends a node's first messages to the known listeners at once, and to each further peer when its
- * records come.
+ * Sends a node's first messages to the known listeners at once, and buffers them for the peers that
+ * have yet to announce their listeners.
  */
 export class FirstMessages implements Rendezvous {
   readonly #mesh: Mesh
@@ -33,17 +31,20 @@ export class FirstMessages implements Rendezvous {
   readonly #counters: FlowCounters
   readonly #kept: { readonly message: Published; isHeard: boolean }[] = []
   /**
-   * By topic, the number of messages that went only to the known listeners, for lack of room to
-   * keep them. Later listeners are told that they missed them.
+   * The number of messages per topic that did not fit in the buffer, and so went only to the known
+   * listeners. Listeners that are found later get this count as `missed`.
    */
   readonly #unkept = new Map<string, number>()
   readonly #loaded = new Set<Pid>()
-  /** The peers to which a call waits to leave, so that it does not overtake their kept messages. */
+  /**
+   * The peers for which a service call is delayed, so that it does not overtake the buffered
+   * messages.
+   */
   readonly #owed = new Set<Pid>()
   #keptBytes = 0
   /**
-   * The lookup. It is undefined before the first publisher, and closed once the peers' records are
-   * in.
+   * The listener lookup. It is undefined until the first publisher exists, and closed once the
+   * peers have announced their listeners.
    */
   #finding: Subscription | undefined
 
@@ -73,8 +74,8 @@ export class FirstMessages implements Rendezvous {
   keep(message: Published): boolean {
     const isKept = this.#keptBytes < this.#mesh.limits.bufBytes
     const entry = { message, isHeard: false }
-    // The message is kept before it is sent, because a subscriber of dead letters may publish the
-    // next meanwhile.
+    // Buffer the message before sending it. Sending may emit a dead letter, whose subscriber may
+    // publish the next message re-entrantly.
     if (isKept) this.#kept.push(entry)
     else countIn(this.#unkept, message.topic, 1)
     this.#keptBytes += KEPT_BYTES + message.cell.end - message.cell.start
@@ -111,8 +112,8 @@ export class FirstMessages implements Rendezvous {
   }
 
   /**
-   * Returns whether a peer's records are still missing. It gets no single messages then, but all
-   * kept ones later.
+   * Returns whether a peer has yet to announce its listeners. Nothing is queued for that peer until
+   * it does, and then it gets all buffered messages.
    */
   isStale(pid: Pid): boolean {
     return this.isFinding() && pid !== this.#mesh.pid && !this.#loaded.has(pid)
@@ -134,8 +135,8 @@ export class FirstMessages implements Rendezvous {
   }
 
   /**
-   * Forgets the former peers among those whose records have come. A node that never publishes would
-   * otherwise remember every peer that it has had.
+   * Removes the pids that are no longer peers from `#loaded`. Otherwise a node that never publishes
+   * would remember every peer it has ever had.
    */
   #forgetFormerPeers(): void {
     const { peers } = this.#mesh
@@ -143,7 +144,7 @@ export class FirstMessages implements Rendezvous {
     for (const pid of this.#loaded) if (!peers.has(pid)) this.#loaded.delete(pid)
   }
 
-  /** Returns whether a peer may run, but has not said whether it listens. */
+  /** Returns whether a peer may be running, but has not yet announced its listeners. */
   #mayListen({ pid, isReachable, isBusy, association }: FlowPeer): boolean {
     if (this.#loaded.has(pid)) return false
     if (isReachable || isBusy || association !== undefined) return true

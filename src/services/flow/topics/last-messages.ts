@@ -1,9 +1,8 @@
 /**
- * The messages that a closing node has yet to send, and the report of those that it discards.
+ * Tracks the messages that a closing node has yet to send, and warns about the discarded ones.
  *
- * The node's goodbye empties the queues, but what was in flight is known to be lost only when the
- * links close. So the queues are counted before the goodbye, and the warning follows at the very
- * end.
+ * Sending `bye` empties the queues, but in-flight messages are known to be lost only when the links
+ * close. So the queues are counted before `bye`, and the warning comes at the very end.
  */
 import { countIn } from '../../../common/base/count-in.ts'
 import type { Association } from '../association/association.ts'
@@ -12,31 +11,34 @@ import type { Directory } from '../directory/directory.ts'
 import type { Publishers } from './publishers.ts'
 import type { TopicQueue } from './topic-queue.ts'
 
-/** What is left in the queue for one peer, at one moment of the close. */
+/** A snapshot of what is still queued for one peer while this node closes. */
 interface Rest {
   readonly to: Association
   readonly queue: TopicQueue
   /** The number of queued messages for each topic that the peer still listens to. */
   readonly counts: Map<string, number>
   /**
-   * Whether the peer is away. A close does not wait for its queue, so a longer timeout would not
-   * help.
+   * Whether the peer is unreachable. Closing does not wait for such a peer, so a longer timeout
+   * would not help.
    */
   readonly isAway: boolean
 }
 
 /**
- * Counts the unsent messages for all peers, except those that have been away since this object was
- * created.
+ * Counts the unsent messages for each peer. It skips peers that were already unreachable when this
+ * object was created, and still are.
  */
 export class LastMessages {
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #publishers: Publishers
   readonly #unreachable: ReadonlySet<Association>
-  /** What was left in the queues just before the node's goodbye. */
+  /** What was left in the queues just before the node sent `bye`. */
   #rests: Rest[] = []
-  /** The parts of the warning about kept messages whose lookup of listeners was cut short. */
+  /**
+   * Warning text for the messages that were still buffered when closing cut the listener lookup
+   * short.
+   */
   #first: string[] = []
 
   constructor(mesh: Mesh, directory: Directory, publishers: Publishers) {
@@ -46,13 +48,13 @@ export class LastMessages {
     this.#unreachable = new Set([...mesh.associations].filter(({ carrier }) => carrier.isAway))
   }
 
-  /** A description of the messages that have yet to leave, for each peer and topic. */
+  /** Descriptions of the unsent messages, one per peer and topic. */
   get waiting(): string[] {
     return [...describe(this.#measure()), ...this.#describeFirst()]
   }
 
   /**
-   * Ends the lookup of listeners, which hands the kept messages to the listeners that it has found.
+   * Ends the listener lookup, which flushes its buffered messages to the listeners found so far.
    */
   endLookup(): void {
     this.#first = this.#describeFirst()
@@ -60,9 +62,9 @@ export class LastMessages {
   }
 
   /**
-   * Counts what is still queued. It is called just before the goodbye.
-   *
-   * @param reported by peer, the topics of which the handover has already warned
+   * Counts what is still queued. It is called just before the node sends `bye`.
+   * @param reported for each peer, the retained topics to skip, because `Handover` has already
+   *   warned about them
    */
   end(reported?: ReadonlyMap<Association, readonly string[]>): void {
     this.#rests = this.#measure()
@@ -78,8 +80,9 @@ export class LastMessages {
     const { losses } = this.#mesh
     for (const rest of this.#rests) this.#failInFlight(rest)
     losses.flush()
-    // An application that handles dead letters needs no warning about the queues. The messages of a
-    // lookup still get one, since they have no receiver and become no dead letters.
+    // Skip the warning about queues if the application handles dead letters. Still warn about
+    // messages buffered for a listener lookup: they have no receiver, so they produce no dead
+    // letters.
     const rests = this.#rests.filter(() => !this.#mesh.listen().handlesDeadLetters())
     const late = describe(rests.filter(({ isAway }) => !isAway))
     const cutOff = describe(rests.filter(({ isAway }) => isAway))

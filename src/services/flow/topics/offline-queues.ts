@@ -1,22 +1,22 @@
 /**
- * Keeps the messages for a lost process, in case it has only stalled or is cut off.
+ * Keeps the topic messages for a lost process, in case it has only stalled or is cut off.
  *
- * "Lost" must be a quick verdict, because calls, keys and presence wait for it. But discarding
- * messages can wait. So with `maxStallMs`, the topic queue and the listeners of a peer outlive its
- * association, as an *offline queue* for its incarnation. As in MQTT, that queue goes on taking new
- * messages.
+ * A peer must be declared lost quickly, because calls, keys and presence wait for that decision.
+ * But discarding messages can wait. So with `maxStallMs`, a peer's topic queue and listeners
+ * outlive its association (the session between two processes), as an *offline queue* for that
+ * incarnation. As in MQTT, the queue keeps accepting new messages.
  *
  *     loss ─▶ kept ─ association ─▶ offered ─ both `resume`s agree ─▶ resumed ─ records ─▶ ended
  *              ▲───────────────────────┴───────── a further loss ────────┘
  *
- * Both ends count the cells of topics, and begin their next association with `resume`. From these
- * two messages each reaches the same verdict. A peer up to 0.15.0 resumes only if one of the two
- * nodes has stalled, was cut off alone, or has stayed a member on a bus. Later releases also resume
- * after a *split*, in which both nodes kept running and reached other peers. An offline queue that
- * is not resumed, or runs out of time or memory, leaves a gap.
+ * Both ends count the topic messages, and begin their next association with `resume`. From these
+ * two messages, both reach the same decision. A peer up to 0.15.0 resumes only if one of the two
+ * nodes stalled, was cut off alone, or stayed a member on a bus. Later releases also resume after a
+ * *split*: a partition in which both nodes kept running and reached other peers. An offline queue
+ * that is not resumed, or runs out of time or memory, leaves a gap.
  *
- * The `maxStallMs` of the node that kept running applies, and stalls without a connection between
- * them count as one. A listener that subscribes just after waking may get replayed messages. On a
+ * The `maxStallMs` of the node that kept running applies. Stalls with no connection between them
+ * are treated as one. A listener that subscribes just after a stall may get replayed messages. On a
  * bus, a crash looks like a lost server, so it leaves an offline queue too.
  */
 import { type Observable, ReplaySubject, Subject, Subscription, first, interval } from 'rxjs'
@@ -34,11 +34,14 @@ import { Replays } from './replays.ts'
 import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts'
 
 /**
- * All offline queues together may take this many times `topicBufBytes`: the full queues of two
- * peers.
+ * The memory limit of all offline queues together, as a multiple of `topicBufBytes`. It fits the
+ * full queues of two peers.
  */
 const OFFLINE_QUEUES_SHARE = 2 * TOPICS_SHARE
-/** The last field of `resume`. It tells the peer that this release also resumes after a split. */
+/**
+ * The last field of the `resume` message. It signals that this release also replays messages after
+ * a partition in which both nodes kept running.
+ */
 const RESUMES_SPLITS = true
 
 /**
@@ -53,33 +56,35 @@ export type Reach = 'up' | 'expected' | 'silent' | 'gone'
 interface OfflineQueue {
   state: 'kept' | 'offered' | 'resumed'
   /**
-   * The association that has the queue and the counts of cells: the lost one, or the new one once
-   * it has resumed.
+   * The association (peer session) that owns the queue and the message counters: the lost one, or
+   * the new one once the peer has resumed.
    */
   holder: Association
   readonly queue: TopicQueue
   readonly listeners: readonly DirectoryRecord[]
   /**
-   * Whether this node has stalled, was cut off alone, or has stayed a member on a bus. If neither
-   * of the two nodes has, their loss was a split. The value is fixed while the offline queue is
-   * `offered`.
+   * Whether this node stalled, was cut off from all peers, or stayed a cluster member on NATS
+   * during the loss. If this is false on both nodes, they treat the loss as a partition (a
+   * "split"). The value is fixed in the state `offered`.
    */
   hasStalled: boolean
   /**
-   * The reports of a gap that are put off, because the peer may yet resume. Undefined unless it is
-   * `expected`.
+   * Gap notifications that are deferred because the peer may still resume. Undefined unless the
+   * peer is expected back within seconds.
    */
   reports: (() => void)[] | undefined
   /**
-   * Ends the offline queue `maxStallMs` plus `RETURN_MS` after the loss. It runs only in the state
-   * `kept`: once `resume` is sent, the peer relies on it.
+   * Discards the offline queue `maxStallMs` plus `RETURN_MS` after the peer was lost. It runs only
+   * in the state `kept`, because the peer relies on the queue once `resume` is sent.
    */
   timer: Subscription
 }
 
 /** The offline queues of a node, one for each lost process. */
 export class OfflineQueues implements Feature {
-  /** Emits when a process may have another `Reach`. It may emit in the middle of that change. */
+  /**
+   * Emits when the result of `reachOf` may have changed. It may emit before the change is complete.
+   */
   readonly changes = new Subject<void>()
   readonly replays = new Replays()
   readonly #mesh: Mesh
@@ -88,8 +93,8 @@ export class OfflineQueues implements Feature {
   /** The offline queues by pid, the oldest first. */
   readonly #all = new Map<Pid, OfflineQueue>()
   /**
-   * Emits whenever a peer has resumed. The value is the time on a clock that stops while this
-   * process stalls.
+   * Emits the time whenever a peer has resumed, on a clock that stops while this process is
+   * stalled.
    */
   readonly #returns = new ReplaySubject<number>(1)
 
@@ -99,8 +104,8 @@ export class OfflineQueues implements Feature {
     this.#publishers = publishers
     directory.answers.subscribe(this.changes)
     publishers.onKept = () => this.#limitMemory()
-    // An offline queue ends once the peer's new records are in, because they replace the listeners
-    // that were kept.
+    // End an offline queue once the peer has announced its current listeners, which replace the
+    // saved ones.
     publishers.onLoaded = ({ pid, resumedRef }) => {
       this.#end(pid)
       if (resumedRef !== undefined) this.#returns.next(mesh.clock.runningMs)
@@ -131,8 +136,8 @@ export class OfflineQueues implements Feature {
   }
 
   /**
-   * Reports the gap of a lost publisher. If this node has just woken, the report waits, and is
-   * dropped if the publisher resumes in time.
+   * Calls `report` to signal the gap that a lost publisher leaves. If this node has just woken from
+   * a stall, the call is deferred, and cancelled if the publisher resumes in time.
    */
   whenGap(association: Association, report: () => void): void {
     const reports = this.#offlineQueueOf(association)?.reports
@@ -141,8 +146,8 @@ export class OfflineQueues implements Feature {
   }
 
   /**
-   * Calls `report` if this node was just cut off. Only a peer that resumes proves that: otherwise,
-   * all others may have died.
+   * Calls `report` if this node has just had a network outage. It waits for a peer to resume as
+   * proof, because otherwise all peers may simply have died.
    */
   ifOutage(report: () => void): void {
     if (!this.#mesh.isolation.wasCutOff) return
@@ -152,8 +157,8 @@ export class OfflineQueues implements Feature {
   }
 
   /**
-   * Lets a node that closes just after a stall wait briefly for the peers for which it still has
-   * messages. Otherwise it completes at once.
+   * Delays closing briefly after a stall, so that peers for which messages are still kept can
+   * reconnect. Completes at once if no such peer is expected.
    */
   whenSettled(): Observable<unknown> {
     const { associations, clock, environment } = this.#mesh
@@ -203,8 +208,8 @@ export class OfflineQueues implements Feature {
     const { pid, carrier, canResume } = association
     if (reason !== 'peer-timeout' && reason !== 'peer-removed') return this.#end(pid, message)
     const { explainsLoss, expectsPeersBack } = this.#mesh.clock
-    // A process whose connection has ended without a silence before it has crashed, and gets no
-    // offline queue.
+    // Keep no offline queue for a crashed process. A crash shows as a connection that ends without
+    // first going silent.
     const mayReturn = isByPeer === true || carrier.wasSilent || explainsLoss
     const offline =
       this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)
@@ -212,11 +217,11 @@ export class OfflineQueues implements Feature {
     offline.state = 'kept'
     this.#mesh.isolation.update()
     offline.hasStalled ||= explainsLoss || this.#mesh.isolation.wasCutOff
-    // A node that has just woken expects the peer back, unless the peer itself was silent for its
-    // whole grace period.
+    // If this node has just woken from a stall, expect the peer back and defer gap notifications,
+    // unless the peer itself was silent for its whole grace period.
     if (expectsPeersBack && (isByPeer || !carrier.isBusy)) offline.reports ??= []
-    // The offline queue's age is counted in ticks, which stop while this node stalls. A clock would
-    // blame the peer for that.
+    // Measure the offline queue's age in ticks, which stop while this node stalls. A clock would
+    // count this node's stall against the peer.
     const ticks = interval(TICK_MS, this.#mesh.environment.scheduler)
     offline.timer = ticks.subscribe((index) => this.#onTick(offline, (index + 1) * TICK_MS))
   }
@@ -227,8 +232,9 @@ export class OfflineQueues implements Feature {
   }
 
   /**
-   * Returns whether this node lost the peer through its own stall. Replays need not wait for a
-   * fetch then, because only this node fetches, and it starts no call meanwhile.
+   * Returns whether this node lost the peer because of its own stall. Replays then need not wait
+   * for a fetch of retained values, because only this node fetches, and it starts no call
+   * meanwhile.
    */
   #wasFrozen(association: Association): boolean {
     return this.#mesh.lostProcesses.of(association)?.wokenMs !== undefined
@@ -260,9 +266,10 @@ export class OfflineQueues implements Feature {
   }
 
   /**
-   * Resumes an offline queue with the peer's first message, and starts the replay.
-   *
-   * @returns false unless that message is a `resume`, and neither direction would have a gap
+   * Tries to resume an offline queue from the returning peer's first message, and starts the
+   * replay.
+   * @returns true only if that message is a `resume`, and both directions can continue without a
+   *   gap
    */
   #resume(offline: OfflineQueue, association: Association, fields: Fields): boolean {
     const [type, series, heard, firstKept, lastRef, hasStalled, defersReplay, resumesSplits] =
@@ -273,7 +280,7 @@ export class OfflineQueues implements Feature {
     if (heard < queue.sent.first || holder.heard < firstKept) return false
     const isSplit = !offline.hasStalled && hasStalled !== true
     if (isSplit && resumesSplits !== RESUMES_SPLITS) return false
-    // The replay of a split may have been interrupted, and goes on now.
+    // Detect whether this continues an interrupted replay that followed a partition.
     const continuesSplit = holder.hasResumedSplit && this.replays.isIncomplete(holder)
     association.hasResumedSplit = isSplit || continuesSplit
     association.features |= FEATURE.resume
@@ -300,8 +307,8 @@ export class OfflineQueues implements Feature {
   }
 
   /**
-   * Ends offline queues while they take too much memory. The oldest go first, since their peers are
-   * the least likely to return.
+   * Discards offline queues until they fit in the memory limit. The oldest go first, since their
+   * peers are the least likely to return.
    */
   #limitMemory(): void {
     let excess = -OFFLINE_QUEUES_SHARE * topicBufBytesOf(this.#mesh.limits)

@@ -17,14 +17,14 @@ import { TopicQueue } from './topic-queue.ts'
 import { Confirmations } from './when-published/confirmations.ts'
 
 /**
- * How many topics keep their publisher's record while nothing publishes to them. Programs often
- * subscribe anew for each message, and each new record would cost a message to every peer.
+ * The most idle topics for which this node stays announced as a publisher. Programs often create a
+ * new publisher for each message, and each new announcement would cost a message to every peer.
  */
 const IDLE_TOPICS_MAX = 1_000
 
 /**
- * A topic for which this node has a publisher's record, so that listeners get `missed` if the node
- * is lost.
+ * A topic for which this node has announced itself as a publisher, so that listeners get `missed`
+ * if the node is lost.
  */
 interface Announced {
   readonly withdraw: () => void
@@ -36,28 +36,30 @@ export class Publishers implements Feature, TopicSender {
   readonly rendezvous: Rendezvous
   readonly confirmations: Confirmations
   /**
-   * By retained topic, the function to call when a queue drops a message. Without a subject, any
-   * may be affected.
+   * A callback for each retained topic, called when a peer's queue drops a message. If `subject` is
+   * undefined, any subject may be affected.
    */
   readonly dropTaps = new Map<string, (to: Association, subject?: string) => void>()
   /**
-   * The hooks of `OfflineQueues`. `onLoaded` is called when a peer's records are in, and `onKept`
-   * when an offline queue may have grown.
+   * Hooks for `OfflineQueues`. `onLoaded` is called when a peer has announced its listeners, and
+   * `onKept` when the queue for a lost peer may have grown.
    */
   onLoaded: ((association: Association) => void) | undefined
   onKept: (() => void) | undefined
   readonly #mesh: Mesh
   readonly #directory: Directory
   readonly #counters: FlowCounters
-  /** By topic, the nodes that listen, indexed by their patterns. */
+  /** Maps each topic to its listening nodes, indexed by their patterns. */
   readonly #nodes = new Map<string, SubjectTrie<Association>>()
   readonly #queues = new Map<Association, TopicQueue>()
-  /** The offline queues, by their association, which may have ended. */
+  /**
+   * The queues that are kept for lost peers, keyed by association (peer session), which may have
+   * ended.
+   */
   readonly #kept = new Map<Association, TopicQueue>()
   readonly #announced = new Map<string, Announced>()
   /**
-   * The topics that keep their publisher's record although nothing publishes to them now, the
-   * oldest first.
+   * The topics that are still announced although they have no publisher at present, oldest first.
    */
   readonly #idle = new Set<string>()
   #isClosing = false
@@ -127,15 +129,15 @@ export class Publishers implements Feature, TopicSender {
   }
 
   /**
-   * Turns a message that cannot be sent to any listener into a dead letter, and notes the possible
-   * loss.
+   * Reports a message that cannot be sent to any listener as a dead letter, and makes
+   * `whenPublished` false for its topic.
    */
   refuse(problem: Pick<DeadLetter, 'reason' | 'detail'>, message: Unsent): void {
     this.confirmations.fail(message.topic)
     reportUnsent(this.#mesh, problem, message)
   }
 
-  /** Publishes a message that is encoded already, as those of retained topics are. */
+  /** Publishes a message that is already encoded, such as one of a retained topic. */
   publishCell(message: Published, value: unknown): void {
     this.#counters.published++
     this.#mesh.backlogs.publishing()
@@ -171,8 +173,8 @@ export class Publishers implements Feature, TopicSender {
   }
 
   /**
-   * Goes on queueing messages for a peer's listeners, even if its association has ended, until
-   * `release`.
+   * Keeps queueing messages for a peer's listeners until `release` is called, even if the peer is
+   * lost.
    */
   keep(owner: Association, queue: TopicQueue, listeners: readonly DirectoryRecord[]): void {
     this.#kept.set(owner, queue)
@@ -186,8 +188,8 @@ export class Publishers implements Feature, TopicSender {
   }
 
   /**
-   * Tells all queues that the node is closing, so that their last messages may leave although a
-   * listener has sent `hold`.
+   * Notifies all queues that the node is closing, so that they may send their last messages despite
+   * backpressure (`hold`).
    */
   sendRest(): void {
     this.#isClosing = true

@@ -5,7 +5,8 @@ import type { EncodedMessage } from '../../../common/ports/codec.ts'
 import type { Association } from '../association/association.ts'
 
 /**
- * The bytes that a kept message is counted as against `bufBytes`, in addition to its encoded size.
+ * The overhead in bytes that each buffered message adds to its encoded size, for the `bufBytes`
+ * limit.
  */
 export const KEPT_BYTES = 128
 
@@ -15,45 +16,47 @@ export interface Published {
   readonly subject: string
   readonly cell: EncodedMessage
   /**
-   * The message's number among those that this node has published on plain topics. `whenPublished`
-   * waits only for those before its call.
+   * The message's sequence number among this node's messages on non-retained topics.
+   * `whenPublished` uses it to wait only for messages published before the call.
    */
   readonly number?: number
 }
 
 /**
- * What a rendezvous needs of the publishers: it queues messages for the listeners that are known.
+ * The part of `Publishers` that a listener lookup uses to queue messages for the known listeners.
  */
 export interface TopicSender {
   /**
-   * The associations with a queue. A returning peer may appear twice: first with its lost
-   * association, which still has its listeners, and then with its new one.
+   * The associations (peer sessions) that have a queue. A returning peer may appear twice: first
+   * with its lost association, which still has its listeners, and then with its new one.
    */
   readonly receivers: readonly Association[]
   /**
    * Queues a message for the nodes that listen to it.
-   *
-   * @param only the one node that is to get it, or `peers` for all but this one
-   * @returns whether any of them listens
+   * @param only limits the receivers to one node, or with `peers` to all nodes except this one
+   * @returns whether any of those nodes listens
    */
   send(message: Published, only?: Association | 'peers'): boolean
-  /** Tells one node, or all, that it has missed messages, if it listens to the topic. */
+  /**
+   * Notifies the topic's listeners on node `to`, or on all nodes, that they have missed `count`
+   * messages.
+   */
   reportDropped(topic: string, count: number, to?: Association): void
   /**
-   * Called when a lookup has ended. @param possiblyLost the topics whose kept messages may have
-   * missed a listener
+   * Called when a listener lookup has ended.
+   * @param possiblyLost the topics for which a listener may have missed buffered messages
    */
   onLookupEnded(possiblyLost: readonly string[]): void
 }
 
 /**
- * The lookup of listeners. A new publisher knows none, so its first messages are kept until it
- * does.
+ * Looks up the listeners of topics. A new publisher knows no listeners yet, so its first messages
+ * are buffered during the lookup.
  */
 export interface Rendezvous {
   /**
-   * Begins the lookup of a topic's listeners. @returns a function that ends it, once it keeps no
-   * message
+   * Starts looking up a topic's listeners.
+   * @returns a function that ends the lookup as soon as it has no buffered messages
    */
   findListeners(topic: string): () => void
   /**
@@ -63,44 +66,47 @@ export interface Rendezvous {
   findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
   isFinding(topic: string): boolean
   /**
-   * Makes a topic's lookup ask every running peer, because a call of `whenPublished` waits for its
-   * messages.
-   *
-   * @returns a function to call once when that call no longer waits, which may end the lookup
+   * Makes a topic's listener lookup query every running peer, because a `whenPublished` call is
+   * waiting for the topic.
+   * @returns a function to call once when that call stops waiting. It may end the lookup
    */
   askAll?(topic: string): () => void
   /**
-   * Returns whether a topic may have unknown listeners: its lookup lacked answers, and the NATS
-   * server is down.
+   * Returns whether a topic may have unknown listeners, because some peers did not answer the
+   * lookup and the NATS server is down.
    */
   isBlind?(topic: string): boolean
   /**
-   * Keeps a message of a topic whose lookup is still running. @returns false if there is no room
+   * Buffers a message while its topic's listener lookup is running. @returns false if the buffer is
+   * full
    */
   keep(message: Published): boolean
   /**
-   * Returns the kept messages of a topic that a peer has yet to get. Those of other topics may be
-   * among them.
+   * Returns the buffered messages of a topic that a peer has yet to get. The result may include
+   * messages of other topics.
    */
   keptFor(pid: Pid, topic: string): readonly EncodedMessage[]
-  /** By topic, the number of kept messages, if a listener may still lack them. */
+  /** The number of buffered messages per topic that a listener may still lack. */
   readonly keptCounts: ReadonlyMap<string, number>
-  /** Called when a peer's record of a listener has arrived (1), or was removed (-1). */
+  /** Called when a peer has announced a listener (`by` is 1) or removed one (`by` is -1). */
   countListener(topic: string, pid: Pid, by: 1 | -1): void
-  /** Called when the first batch of a peer's records has arrived. */
+  /** Called when a peer's initial list of listeners and other records has arrived. */
   loaded(association: Association): void
   /**
    * Returns whether topics need the connection to a peer, which may otherwise be closed as idle.
    */
   uses(pid: Pid): boolean
   /**
-   * Returns whether a peer's records are incomplete or outdated, so that nothing is queued for it
-   * now.
+   * Returns whether this node's list of a peer's listeners is incomplete or outdated. Nothing is
+   * queued for the peer meanwhile.
    */
   isStale(pid: Pid): boolean
-  /** Returns whether a call to a peer must wait behind the messages that are kept for it. */
+  /**
+   * Returns whether a service call to a peer must wait, so that it does not overtake the topic
+   * messages buffered for that peer.
+   */
   owes(pid: Pid): boolean
-  /** Calls back once the lookups have handed over all kept messages. */
+  /** Calls `onFound` once the listener lookups have flushed all their buffered messages. */
   whenFound(onFound: () => void): void
   close(): void
 }

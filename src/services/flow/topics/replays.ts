@@ -1,5 +1,5 @@
 /**
- * Follows the replays of offline queues after a peer has resumed. There are two, one in each
+ * Tracks the replays of missed messages after a lost peer has returned. There is one replay in each
  * direction.
  */
 import { Subject } from 'rxjs'
@@ -10,23 +10,26 @@ import { MESSAGE } from '../association/packet.ts'
 /** The replays between this node and all its peers. */
 export class Replays {
   /**
-   * Emits a peer's pid once each of the two nodes has got the other's replay without a gap. The log
-   * then says that nothing was lost.
+   * Emits a peer's pid once both nodes have received each other's replay without a gap. It triggers
+   * the log line that nothing was lost.
    */
   readonly complete = new Subject<Pid>()
   /**
-   * By peer, how many of three things have yet to arrive: the two replays, and its records, which
-   * may show a gap.
+   * For each peer, how many of three events are still pending: the end of each of the two replays,
+   * and the arrival of the peer's records, which may reveal a gap.
    */
   readonly #awaited = new WeakMap<Association, number>()
   readonly #deferred = new WeakSet<Association>()
 
-  /** Notes that a peer is asked to hold its replay, which would slow a fetch of retained values. */
+  /**
+   * Records that a peer was asked to delay its replay, which would otherwise slow down a fetch of
+   * retained values.
+   */
   defer(association: Association): void {
     this.#deferred.add(association)
   }
 
-  /** Lets a peer send the replay that it was asked to hold. */
+  /** Lets a peer start the replay that it was asked to delay. */
   admit(association: Association): void {
     if (this.#deferred.delete(association)) association.send([MESSAGE.hold, false])
   }
@@ -35,7 +38,7 @@ export class Replays {
     this.#awaited.set(association, 3)
   }
 
-  /** Tells the peer that it has got all of this node's replay. */
+  /** Notifies the peer that this node's replay has been delivered in full. */
   delivered(association: Association): void {
     association.send([MESSAGE.resume])
     this.arrived(association)
@@ -47,12 +50,14 @@ export class Replays {
     if (count === 1) this.complete.next(association.pid)
   }
 
-  /** Notes that a listener has a gap despite the replays, which then never count as complete. */
+  /**
+   * Records that a listener has a gap despite the replays, so that `complete` never emits for them.
+   */
   noteGap(association: Association): void {
     this.#awaited.set(association, Infinity)
   }
 
-  /** Returns whether `complete` has yet to emit for an association that has resumed. */
+  /** Returns whether `complete` has yet to emit for a peer that has resumed. */
   isIncomplete(association: Association): boolean {
     return (this.#awaited.get(association) ?? 0) > 0
   }

@@ -1,38 +1,42 @@
-/** The messages of topics that have left for one process, and may not have arrived. */
+/**
+ * Keeps the encoded topic messages (cells) that were sent to one process, but may not have arrived.
+ */
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Bytes, splitCells } from '../association/cells.ts'
 import { PACKET_BYTES, PACKET_VALUES } from '../association/packet.ts'
 
 /**
- * The most that is kept until a receipt: more than the largest window and a listener's backlog
- * together. Beyond it, old cells are dropped, and a replay would have a gap.
+ * The most bytes to keep while waiting for the peer to confirm delivery. It exceeds the largest
+ * send window plus a listener's backlog. Beyond it, the oldest messages are dropped, and a replay
+ * would have a gap.
  */
 const BYTES_MAX = 8 * 2 ** 20
 
-/** The cells that have left together, in one `publish` message of one packet. */
+/** Encoded topic messages (cells) that were sent together, in one `publish` of one packet. */
 interface Batch {
   readonly packet: number
-  /** The sequence number of the batch's first cell. */
+  /** The sequence number of the batch's first message. */
   readonly first: number
   readonly cells: Bytes
 }
 
 /**
- * The cells that have left for a peer. They are kept until their packet is acknowledged, because a
- * loss makes them dead letters. With `maxStallMs`, they are kept until a receipt, for a replay: a
- * peer also acknowledges the packets that it discards.
+ * The encoded messages (cells) that were sent to a peer. They are kept until their packet is
+ * acknowledged, to become dead letters if the peer is lost. With `maxStallMs`, they are kept for a
+ * replay until a `receipt` confirms delivery, because a peer also acknowledges packets that it
+ * discards.
  */
 export class SentCells {
-  /** How many cells have been sent, which is also the sequence number of the next. */
+  /** How many messages have been sent, which is also the sequence number of the next message. */
   count = 0
-  /** How many cells the peer's listeners have got, according to its last receipt. */
+  /** How many messages the peer's listeners have received, according to its last `receipt`. */
   received = 0
   bytes = 0
   readonly #batches = new RingQueue<Batch>()
-  /** What was sent since a receipt was last asked for. */
+  /** What has been sent since the last request for a delivery receipt. */
   #unasked = { count: 0, bytes: 0 }
 
-  /** The sequence number of the oldest cell that is kept, or `count` if none is. */
+  /** The sequence number of the oldest stored message, or `count` if none is stored. */
   get first(): number {
     return this.#batches.at(0)?.first ?? this.count
   }
@@ -46,14 +50,20 @@ export class SentCells {
     this.#unasked.bytes += bytes
   }
 
-  /** Returns whether to ask for a receipt now, which is once for each packet's worth of cells. */
+  /**
+   * Returns whether to request a delivery receipt now. One is due after each packet's worth of
+   * messages.
+   */
   needsReceipt(): boolean {
     const isDue = this.#unasked.count >= PACKET_VALUES || this.#unasked.bytes >= PACKET_BYTES
     if (isDue) this.#unasked = { count: 0, bytes: 0 }
     return isDue
   }
 
-  /** Drops the cells that are no longer needed. @param acknowledged the number of packets that have arrived */
+  /**
+   * Frees the stored messages that are no longer needed.
+   * @param acknowledged the number of packets that the peer has acknowledged
+   */
   trim(acknowledged: number, awaitsReceipts: boolean): void {
     for (let batch; (batch = this.#batches.at(0)) && batch.packet < acknowledged;) {
       if (awaitsReceipts && batch.first >= this.received && this.bytes <= BYTES_MAX) return
@@ -62,15 +72,15 @@ export class SentCells {
     }
   }
 
-  /** Yields the kept cells of the packet with this number, and of all later ones. */
+  /** Yields the stored messages that were sent in packet number `packet` or later. */
   *since(packet: number): Iterable<Bytes> {
     for (let at = 0, batch; (batch = this.#batches.at(at)); at++)
       if (batch.packet >= packet) yield* splitCells(batch.cells) ?? []
   }
 
   /**
-   * Sets the count back to the cells that the peer has received, for a replay. @returns the cells
-   * that it lacks
+   * Rewinds `count` to the number of messages that the peer has received, to prepare a replay.
+   * @returns the messages that the peer lacks
    */
   rewind(received: number): Bytes[] {
     const lacking = [...this.since(0)].slice(received - this.first)

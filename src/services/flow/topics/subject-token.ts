@@ -1,8 +1,8 @@
-/** The function `subjectToken`. */
+/** Escapes arbitrary text for use as one token of a subject. */
 import { createHash } from 'node:crypto'
 import { A_STRING, checkArgument } from '../../../common/model/check-arguments.ts'
 
-/** The most bytes of a token. Two such tokens fit in a subject, beside a few short ones. */
+/** The maximum size of a token. Two such tokens fit in a subject, along with a few short ones. */
 const TOKEN_BYTES_MAX = 100
 const ESCAPED = /[\s.*>%]|\p{Surrogate}/gu
 

@@ -27,7 +27,7 @@ export function covers(tokens: readonly string[], subject: string): boolean {
   return tokens.every((token, at) => token === '>' || token === others[at] || token === '*')
 }
 
-/** Returns whether a pattern matches every subject that another one matches. */
+/** Returns whether `pattern` matches every subject that the pattern `other` matches. */
 export function includesPattern(pattern: string, other: string): boolean {
   return covers(pattern.split('.'), other) && (pattern.endsWith('>') || !other.endsWith('>'))
 }
@@ -42,7 +42,10 @@ class TrieNode<T> {
 export class SubjectTrie<T> {
   readonly #root = new TrieNode<T>()
   readonly #cache = new Map<string, readonly T[]>()
-  /** The last result that the cache had no room for. One message is often matched several times in a row. */
+  /**
+   * The latest result that did not fit in the cache. It is kept because one message is often
+   * matched several times in a row.
+   */
   #last: readonly [subject: string, items: readonly T[]] | undefined
 
   get isEmpty(): boolean {
@@ -66,7 +69,7 @@ export class SubjectTrie<T> {
     const found: T[] = []
     collect(this.#root, subject.split('.'), 0, found)
     const items = found.length > 1 ? [...new Set(found)] : found
-    // A full cache evicts nothing: with that many subjects, replacing entries costs more than it
+    // Do not evict from a full cache: with so many subjects, replacing entries costs more than it
     // saves.
     if (this.#cache.size < CACHE_MAX) this.#cache.set(subject, items)
     else this.#last = [subject, items]

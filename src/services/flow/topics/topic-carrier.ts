@@ -1,6 +1,6 @@
 /**
- * The interface between `publish` and `listen` and whatever carries a topic: queues, a bus, or a
- * retained topic.
+ * The interface through which `publish` and `listen` use a topic's delivery mechanism: per-peer
+ * queues, a bus, or a retained topic.
  */
 import type { DeadLetter } from '../../../common/model/dead-letter.ts'
 import type { EnvelopeHeaders, Incarnation } from '../../../common/model/envelope.ts'
@@ -49,11 +49,11 @@ export interface Missed {
 export interface Listener {
   next(message: TopicMessage): void
   missed(gap: Missed): void
-  /** Whether the application has given no `missed` sink. */
+  /** Whether the application passed no `missed` sink, and so is not notified of gaps. */
   readonly ignoresGaps?: boolean
   /**
-   * Whether this listener stands for the feed of a retained topic. It takes only gaps, because the
-   * feed gets its messages from the topic's tap in `Listeners`.
+   * Whether this is the internal listener of a retained topic. It receives only gap notifications,
+   * because a retained topic gets its messages through `Listeners.taps`.
    */
   readonly isFeed?: boolean
   readonly ready?: (() => void) | undefined
@@ -64,7 +64,7 @@ export interface TopicCarrier {
   /**
    * Declares that this node publishes to a topic.
    *
-   * @returns a function that withdraws this
+   * @returns a function that withdraws the declaration
    * @throws ClusterError `OVERLOADED` if the node has too many records
    */
   announce(topic: string): () => void

@@ -2,19 +2,20 @@
  * The format of a topic message on the wire, in queues and in histories. No other file builds these
  * arrays or reads them by position.
  *
- * A cell holds an array in one of four layouts:
+ * A cell (one encoded message) holds an array in one of four layouts:
  *
  *     message           [topic, subject, value, headers?]
  *     drop count        [topic, count]
  *     retained message  [topic, subject, value,     headers,   stamp, previous]
  *     tombstone         ['',    subject, undefined, undefined, stamp, previous, topic]
  *
- * `stamp` is the publisher's HLC timestamp, and `previous` is the stamp of its last entry of that
- * subject. A tombstone begins with an empty name, so a node that retains nothing ignores it. A
- * defined seventh field makes a tombstone, so a retained message cannot gain one.
+ * `stamp` is the publisher's hybrid logical clock (HLC) timestamp, and `previous` is its previous
+ * timestamp for that subject. A tombstone begins with an empty name, so a node that retains nothing
+ * ignores it. Any array with a seventh field is read as a tombstone, so no field can be appended to
+ * a retained message.
  *
- * The readers take the decoded array and allocate nothing. A peer may send anything, so a caller
- * must validate what they return as `unknown`.
+ * The accessor functions take the decoded array and allocate nothing. A peer may send anything, so
+ * a caller must validate what they return as `unknown`.
  *
  * A topic with `via: 'bus'` has a format of its own, in `bus/bus-topics.ts`. It shares only the
  * position of the value, so that `copierOf` serves both.
@@ -24,16 +25,19 @@ import type { EnvelopeHeaders } from '../../../common/model/envelope.ts'
 import { type Bytes, type CellCodec, LENGTH_BYTES } from '../association/cells.ts'
 import { tryDecode } from '../association/packet.ts'
 
-/** The decoded array of a cell, in any of the four layouts. */
+/** The decoded array of a topic message, in any of the four layouts. */
 export type TopicFields = readonly unknown[]
 
-/** The place of a retained message or a tombstone among its publisher's entries of one subject. */
+/**
+ * The timestamp of a retained message or tombstone, and its publisher's previous timestamp for the
+ * same subject.
+ */
 export type Stamps = readonly [stamp: number, previous: number]
 
 /** The position of each field in the array. */
 const AT = { name: 0, subject: 1, value: 2, headers: 3, stamp: 4, previous: 5, cleared: 6 } as const
 
-/** How the codec's errors refer to the value in the array. */
+/** The path by which the codec's error messages refer to the message's value. */
 export const VALUE_PATH = `msg[${AT.value}]`
 
 export function messageFields(
@@ -45,7 +49,7 @@ export function messageFields(
   return headers === undefined ? [topic, subject, value] : [topic, subject, value, headers]
 }
 
-/** Returns the fields that tell a listening node how many messages its queue has dropped. */
+/** Returns the fields of a notice to a listening node that `count` messages for it were dropped. */
 export function dropCountFields(topic: string, count: number): TopicFields {
   return [topic, count]
 }
@@ -63,15 +67,14 @@ export function tombstoneFields(topic: string, subject: string, stamps: Stamps):
   return ['', subject, undefined, undefined, ...stamps, topic]
 }
 
-/** Decodes a cell that is known to be valid. */
+/** Decodes an encoded message that is known to be valid. */
 export function fieldsOf(codec: CellCodec, cell: Bytes): TopicFields {
   return codec.decode(cell) as TopicFields
 }
 
 /**
- * Decodes a peer's cell. A malformed cell has no fields.
- *
- * @param isOwned lets a large binary be a view of the cell
+ * Decodes a message from a peer. Returns an empty array if it is malformed.
+ * @param isOwned whether a large binary value may be returned as a view of `cell`, without a copy
  */
 export function tryFieldsOf(codec: CellCodec, cell: Bytes, isOwned: boolean): TopicFields {
   const fields = tryDecode(codec, cell, isOwned)
@@ -83,12 +86,18 @@ export function topicIn(fields: TopicFields): string {
   return (fields[AT.cleared] ?? fields[AT.name]) as string
 }
 
-/** Returns the topic whose plain listeners get the cell. It is empty for a tombstone. */
+/**
+ * Returns the topic name used to match ordinary listeners. It is empty for a tombstone, which they
+ * never receive.
+ */
 export function listenedTopicIn(fields: TopicFields): string {
   return fields[AT.name] as string
 }
 
-/** Returns the number of dropped messages, or undefined if the cell is not a drop count. */
+/**
+ * Returns the number of dropped messages, or undefined if `fields` is not a notice of dropped
+ * messages.
+ */
 export function dropCountIn(fields: TopicFields): number | undefined {
   const count = fields[AT.subject]
   return isCount(count) ? count : undefined
@@ -106,7 +115,7 @@ export function headersIn(fields: TopicFields): unknown {
   return fields[AT.headers]
 }
 
-/** Returns the stamp, which only a retained message and a tombstone have. */
+/** Returns the timestamp, which only retained messages and tombstones have. */
 export function stampIn(fields: TopicFields): unknown {
   return fields[AT.stamp]
 }
@@ -119,14 +128,16 @@ export function isTombstoneIn(fields: TopicFields): boolean {
   return fields[AT.cleared] !== undefined
 }
 
-/** Returns the fields without their two stamps, or undefined if they have none. */
+/**
+ * Returns the fields without `stamp` and `previous`, or undefined if the layout has no timestamps.
+ */
 export function withoutStamps(fields: TopicFields): TopicFields | undefined {
   return fields.length > AT.stamp ? fields.toSpliced(AT.stamp, 2) : undefined
 }
 
 /**
- * Returns a test of whether a cell's `listenedTopicIn` is `topic`. The test decodes nothing: it
- * compares the bytes of the name, which follow the array's header of one byte.
+ * Returns a predicate for whether an encoded message has `topic` as its first field. It avoids
+ * decoding by comparing the bytes of the name, which follow the one-byte array header.
  */
 export function topicMatcher(codec: CellCodec, topic: string): (cell: Bytes) => boolean {
   const encoded = codec.encode(topic)

@@ -1,7 +1,4 @@
-/**
- * Turns the messages of topics that are lost into dead letters, and warns of those that are
- * refused.
- */
+/** Reports lost topic messages as dead letters, and warns about messages that cannot be sent. */
 import { type DeadLetter, MISTAKEN_REASONS } from '../../../common/model/dead-letter.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { type Environment, runTask } from '../../../common/ports/environment.ts'
@@ -9,23 +6,24 @@ import { ErrorReports } from '../../../common/ports/facilities/error-reports.ts'
 import type { FlowChannel } from '../../../common/ports/flow-port.ts'
 
 /**
- * How many microtasks of one task may report dead letters at once. Further dead letters wait for
- * the next task.
+ * How many microtasks within one macrotask may report dead letters immediately. Further dead
+ * letters are deferred to the next macrotask.
  */
 const MICROTASKS_MAX = 4
-/** The most dead letters that wait for the next task. Further ones are only counted. */
+/** The most dead letters to defer to the next macrotask. Any more are only counted. */
 const DEFERRED_MAX = 100_000
 /**
- * The most topics that a warning names. Names may be made from data, and must not fill a terminal.
+ * The most topic names to list in a warning. Names may be generated from data, and must not flood a
+ * terminal.
  */
 const NAMES_MAX = 20
 
 type Report = Parameters<FlowChannel['deadLetter']>
 
 /**
- * Reports the dead letters of topics. An async subscriber that publishes each of them again would
- * loop in microtasks for ever, since the full queue needs the event loop. So the later ones of a
- * task wait for the next.
+ * Reports the dead letters of topics, and defers them to the next macrotask after a few microtasks.
+ * Otherwise an async subscriber that republishes each dead letter would loop forever, starving the
+ * event loop that must drain the full queue.
  */
 export class TopicLosses {
   readonly #pid: Pid
@@ -60,7 +58,8 @@ export class TopicLosses {
   }
 
   /**
-   * Warns once per topic if the value or the size of a message is at fault, and not a full queue.
+   * Warns once per topic if a message was refused because of its value or size. A full queue causes
+   * no warning here.
    */
   warnIfRefused(topic: string, { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>): void {
     if (!MISTAKEN_REASONS.has(reason)) return
@@ -82,8 +81,8 @@ export class TopicLosses {
   }
 
   /**
-   * Warns that an offline queue was discarded. Its messages caused no warning while they were kept,
-   * so this is the only one.
+   * Warns that the messages kept for a lost peer were discarded. They caused no warning while they
+   * were kept, so this is the only one.
    */
   warnOfDiscarded(to: Pid, topics: readonly string[], reason: string): void {
     if (topics.length === 0) return
@@ -92,8 +91,8 @@ export class TopicLosses {
   }
 
   /**
-   * Warns that a close has discarded messages for running listeners. Other dead letters of a close
-   * cause no warning.
+   * Warns that closing the node has discarded messages for listeners that are still running. Other
+   * dead letters caused by closing get no warning.
    */
   warnOfUnsent(parts: readonly string[], cause: 'timeout' | 'silence'): void {
     if (parts.length === 0) return
@@ -111,7 +110,7 @@ export class TopicLosses {
     )
   }
 
-  /** Reports the dead letters that have waited for the next task. */
+  /** Reports the deferred dead letters. */
   flush(): void {
     this.#microtasks = 0
     for (const report of this.#deferred.splice(0)) this.#channel().deadLetter(...report)

@@ -1,13 +1,13 @@
 /**
- * The published messages that wait for one peer.
+ * The send queue of published messages for one peer.
  *
  * A publisher must never wait for a listener, and memory is limited, so a full queue drops new
- * messages. All topics share one queue, which keeps their order. But one limit for all would let a
- * burst crowd out a quiet topic, so each topic has a *share* with a limit of its own. The number of
- * dropped messages is queued like a message, so that the listener learns of the gap in its place.
+ * messages. All topics use one queue, which preserves their order. Each topic has its own byte
+ * limit, its *share*, so that a burst cannot crowd out a quiet topic. The count of dropped messages
+ * is queued like a message, so that the listener sees the gap at the right place.
  *
- * With `maxStallMs`, the queue outlives a lost association as an offline queue. `resume` then
- * replays it over the next.
+ * With `maxStallMs`, the queue is kept when the peer is lost, as an *offline queue*. `resume`
+ * replays it when the peer returns.
  */
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
@@ -29,13 +29,15 @@ import {
 } from './topic-cell.ts'
 import { Receipts, type ReceiptRequest } from './when-published/receipts.ts'
 
-/** What one topic may queue for one peer, unless the node's `bufBytes` is less. */
+/**
+ * The default byte limit for one topic in one peer's queue. A lower `bufBytes` takes precedence.
+ */
 const TOPIC_BYTES_MAX = 8 * 2 ** 20
 /** The limit for all topics of one queue together, as a multiple of `topicBufBytes`. */
 export const TOPICS_SHARE = 8
 /**
- * The bytes that a `Run` takes in memory. They are counted because they exceed the size of a small
- * message.
+ * The memory that one `Run` object takes. It is accounted for because it exceeds the size of a
+ * small message.
  */
 const RUN_BYTES = 48
 
@@ -57,51 +59,58 @@ interface Run {
 }
 
 /**
- * Queues the messages for one peer, drops what does not fit, and tells the peer how many that were.
+ * Queues the messages for one peer, drops those that do not fit, and notifies the peer of how many
+ * were dropped.
  */
 export class TopicQueue implements OrderedWriter {
   isQueued = false
   readonly isUrgent = false
-  /** The position of the queue's end: the bytes of all cells that were ever queued. */
+  /** The byte offset of the queue's end: the total size of all messages ever queued. */
   position = 0
   readonly sent = new SentCells()
   readonly receipts = new Receipts()
-  /** The association with the peer. It has ended while the queue is kept as an offline queue. */
+  /**
+   * The association (session) with the peer. While the queue is kept for a lost peer, this is the
+   * association that ended.
+   */
   #association: Association
   /**
-   * A replay lasts until a receipt covers this many cells. The number is Infinity until the replay
-   * has emptied the queue.
+   * The number of messages that the peer must confirm for the current replay to be complete. It is
+   * Infinity until the replay has drained the queue.
    */
   #replayEnd = 0
   #onReplayed: (() => void) | undefined
-  /** Whether a message was dropped since the peer has last been up to date. */
+  /** Whether a message has been dropped since the peer was last up to date. */
   #hasGap = false
   /**
-   * The names of the retained topics. They repair their gaps by fetching, and so are left out of a
-   * replay.
+   * The names of the retained topics. They fill their gaps by fetching from peers, so their
+   * messages are left out of a replay.
    */
   readonly #retained: Pick<ReadonlySet<string>, 'has'>
   readonly #mesh: Mesh
   readonly #queue = new CellQueue()
   /**
-   * The cells that had left before a loss, and that a replay sends again first. While there are
-   * any, `#queue` has a cell too.
+   * Messages that were sent before the peer was lost, and that a replay resends first. Invariant:
+   * while this queue is non-empty, so is `#queue`.
    */
   readonly #repeats = new CellQueue()
   /**
-   * The topics whose messages were in flight at a loss, or are being replayed, until the peer's
-   * receipt covers them.
+   * The topics with messages that were in flight when the peer was lost, or that are being
+   * replayed. The set is cleared once the peer confirms the replay.
    */
   readonly #possiblyLost = new Set<string>()
-  /** The share of each topic that has messages in the queue. */
+  /** The queued bytes of each topic that has messages in the queue. */
   readonly #shares = new Map<string, Share>()
   readonly #runs = new RingQueue<Run>()
   readonly #topicBufBytes: number
   #isHeld = false
-  /** Whether the peer's hold is firm, so that even a closing node obeys it. */
+  /**
+   * Whether the peer's request to pause (`hold`) is firm, which means that even a closing node
+   * obeys it.
+   */
   #isFirm = false
   #isClosing = false
-  /** By topic, how many messages were dropped of which the peer has yet to be told. */
+  /** The number of dropped messages per topic that have not yet been reported to the peer. */
   readonly #dropped = new Map<string, number>()
 
   constructor(association: Association, mesh: Mesh, retained: Pick<ReadonlySet<string>, 'has'>) {
@@ -120,7 +129,10 @@ export class TopicQueue implements OrderedWriter {
     return this.#isHeld ? 0 : this.#queue.bytes
   }
 
-  /** For tests: the number of shares that an empty queue still has, which must be 0. */
+  /**
+   * For leak checks in tests: the number of entries left in `#shares` while the queue is empty. It
+   * must be 0.
+   */
   get idleShares(): number {
     return this.#queue.length === 0 ? this.#shares.size : 0
   }
@@ -133,7 +145,7 @@ export class TopicQueue implements OrderedWriter {
     return this.#queue.cells()
   }
 
-  /** By topic, the number of queued cells. */
+  /** The number of queued messages per topic. */
   get counts(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>()
     for (let at = 0, run; (run = this.#runs.at(at)); at++)
@@ -141,7 +153,10 @@ export class TopicQueue implements OrderedWriter {
     return counts
   }
 
-  /** Counts a topic's cells that are queued or in flight. It decodes the latter, and so is slow. */
+  /**
+   * Counts a topic's messages that are queued or in flight. This is slow, because it decodes those
+   * in flight.
+   */
   unconfirmed(topic: string): number {
     let count = this.counts.get(topic) ?? 0
     for (const cell of this.#inFlight()) if (this.#topicOf(cell) === topic) count++
@@ -171,15 +186,15 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Asks the peer for a receipt once the messages up to a position have left. A request sent at
-   * once would pass them.
+   * Requests a delivery receipt from the peer once the messages up to `request.position` have been
+   * sent. An immediate request would overtake them.
    */
   askBehind(request: ReceiptRequest): void {
     this.receipts.want(request)
     if (this.#takeReceiptRequest()) this.#association.send([MESSAGE.receipt])
   }
 
-  /** Notes that messages of a topic were dropped, so that the peer will be told. */
+  /** Records that messages of a topic were dropped, and schedules a notice to the peer. */
   drop(topic: string, count: number): void {
     countIn(this.#dropped, topic, count)
     this.#hasGap = true
@@ -187,9 +202,9 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Applies the peer's `hold` message. A peer before 0.14.0 does not say whether its hold is firm.
-   * It then counts as firm if this node has sent too little to cause it, because an earlier process
-   * with this pid has filled the backlog.
+   * Applies the peer's `hold` (backpressure) message. A firm `hold` binds even a closing node, but
+   * peers before 0.14.0 omit that flag. Their `hold` is taken as firm if this node has sent too
+   * little to cause it: an earlier process with this pid must have filled the peer's backlog.
    */
   obey(isHeld: boolean, isFirm: unknown): void {
     const sentBytes = this.position - this.#queue.bytes + this.sent.count * CELL_BYTES
@@ -197,8 +212,8 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Stops or resumes sending. A closing node ignores a hold that is not firm, if little is left to
-   * send.
+   * Pauses or resumes sending. A closing node with little left to send ignores a pause, unless
+   * `isFirm` is set.
    */
   hold(isHeld: boolean, isFirm = false): void {
     const restBytes = this.#queue.bytes + this.#queue.length * CELL_BYTES
@@ -208,8 +223,8 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Notes that the node is closing. It cannot wait for slow listeners, so the last messages may
-   * ignore a hold.
+   * Marks the node as closing. It cannot wait for slow listeners, so its last messages may ignore
+   * backpressure.
    */
   sendRest(): void {
     this.#isClosing = true
@@ -217,9 +232,11 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Holds a replay until the peer asks for it. One that fits in a packet leaves at once, so that it
-   * stays ahead of later calls. After a split even that one is held: both sides serve calls then,
-   * and on a slow link they would write from old values while the replay delays their fetch.
+   * Pauses a replay until the peer asks for it, so that the peer can fetch retained values first.
+   *
+   * A replay that fits in one packet is sent at once, to stay ahead of later calls. After a
+   * partition, even that is paused: both sides are serving calls, and on a slow link the replay
+   * would delay their fetch while they write from stale values.
    */
   holdReplay(): void {
     const unheldBytesMax = this.#association.hasResumedSplit ? 0 : PACKET_BYTES
@@ -228,8 +245,8 @@ export class TopicQueue implements OrderedWriter {
 
   write(packet: PacketWriter): void {
     if (this.#isHeld) return
-    // The counts of dropped messages are queued here, and not once the queue is empty, which a busy
-    // topic may prevent.
+    // Queue the pending drop counts now. Waiting for an empty queue could take forever if another
+    // topic is busy.
     for (const topic of this.#dropped.keys())
       if (!this.#shares.has(topic)) this.#queueDropped(topic)
     this.#write(packet, this.position)
@@ -237,8 +254,8 @@ export class TopicQueue implements OrderedWriter {
 
   writeUpTo(packet: PacketWriter, position: number, isBehind: boolean): boolean {
     if (this.#isHeld || isBehind) return true
-    // Large messages are not added to a packet that has content: it is read only as a whole, so
-    // that would wait.
+    // Do not add large messages to a non-empty packet. The peer reads only whole packets, so they
+    // would delay the existing content.
     if (packet.count === 0 || this.#bytesUpTo(position) <= PACKET_BYTES)
       this.#write(packet, position)
     return this.#bytesUpTo(position) <= 0
@@ -250,7 +267,7 @@ export class TopicQueue implements OrderedWriter {
     if (hasMore && !this.#isHeld) this.#association.schedule(this)
   }
 
-  /** Notes that the peer's listeners have got this many cells. */
+  /** Records that the peer's listeners have received `count` messages in total. */
   confirm(count: number): void {
     this.sent.received = count
     this.receipts.confirm(count)
@@ -259,8 +276,7 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Turns the queued and in-flight messages into dead letters, when the association is lost.
-   *
+   * Reports the queued and in-flight messages as dead letters when the peer is lost.
    * @param isOffline whether the queue is kept, so that its messages may still arrive in a replay
    */
   fail({ reason, message: detail }: Loss, isOffline: boolean): void {
@@ -274,21 +290,24 @@ export class TopicQueue implements OrderedWriter {
         this.#deadLetter({ reason, outcome, detail }, cell, isKept)
     }
     this.receipts.clear()
-    // A loss during a replay reports nothing, because these messages became dead letters at the
-    // first loss.
+    // Report nothing if the peer is lost again during a replay. The first loss already reported
+    // these messages as dead letters.
     if (isOffline && this.sent.received < this.#replayEnd) return
-    // The kept messages return to the queue before any report, because a subscriber of dead letters
-    // may publish.
+    // Re-queue the kept messages before reporting any dead letter, because a dead-letter subscriber
+    // may publish re-entrantly.
     const queued = isOffline ? [...this.#drain()] : this.#drain()
     if (isOffline) for (const [topic, cell] of queued) if (keeps(topic)) this.#enqueue(topic, cell)
-    // Messages in flight are no dead letters after an orderly close, because the channel still
-    // delivers them.
+    // Do not report in-flight messages after an orderly close, because the channel still delivers
+    // them.
     for (const cell of reason === 'closed' ? [] : this.#inFlight()) report(cell, true)
     for (const [, cell] of queued) report(cell, false)
     if (!isOffline && reason !== 'closed') this.sent.rewind(this.sent.count)
   }
 
-  /** Turns what a close has left in flight into dead letters, and yields the topic of each. */
+  /**
+   * Reports the messages that are still in flight at close as dead letters, and yields the topic of
+   * each.
+   */
   *failInFlight(): Iterable<string> {
     const detail = `node ${this.#mesh.pid} was closed`
     for (const cell of this.#inFlight()) {
@@ -300,9 +319,9 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Begins a replay over a new association, from the first cell that the peer has not heard.
-   *
-   * @param onReplayed called once the peer's listeners have got everything, unless there is a gap
+   * Starts replaying to a peer that has returned, from the first message that it has not received.
+   * @param onReplayed called once the peer's listeners have received everything, unless there is a
+   *   gap
    */
   resume(association: Association, heard: number, onReplayed: () => void): void {
     const lacking = this.sent.rewind(heard)
@@ -314,8 +333,8 @@ export class TopicQueue implements OrderedWriter {
       this.#possiblyLost.add(topic)
       this.#repeats.share(cell)
     }
-    // Each replayed topic ends with a count of dropped messages, even 0, which listeners get as
-    // `missed`. They need that, because late messages may undo newer ones of other publishers.
+    // End each replayed topic with its drop count, even if that is 0, so that listeners get
+    // `missed`. They need it because late messages may overwrite newer ones from other publishers.
     for (const topic of this.#undeliveredTopics) {
       this.#possiblyLost.add(topic)
       this.#dropped.set(topic, this.#dropped.get(topic) ?? 0)
@@ -339,8 +358,8 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Returns whether a message is sent ahead of a running replay, as retained ones are. A woken peer
-   * soon serves its keys again, and must have the latest writes by then.
+   * Returns whether a message skips ahead of a running replay, which only retained messages do. A
+   * peer that wakes from a stall soon serves its keys again, and needs the latest writes by then.
    */
   #passesReplay(topic: string): boolean {
     if (this.sent.received >= this.#replayEnd || !this.#retained.has(topic)) return false
@@ -406,7 +425,10 @@ export class TopicQueue implements OrderedWriter {
     this.sent.add(this.#association.window.sent, copyOf(packet.values), packet.count - before)
   }
 
-  /** Returns whether the cells that are kept for a replay need a receipt now. */
+  /**
+   * Returns whether to request a delivery receipt now, so that the messages kept for a replay can
+   * be freed.
+   */
   #needsReceipt(): boolean {
     const isReplayed = this.#replayEnd === Infinity && this.#queue.length === 0
     if (isReplayed) this.#replayEnd = this.sent.count
@@ -414,8 +436,9 @@ export class TopicQueue implements OrderedWriter {
   }
 
   /**
-   * Returns why a topic has no room, if so. Its share is limited by `topicBufBytes`, and by the
-   * room that is still free, so that a quiet topic always has room beside any bursts.
+   * Returns the dead-letter reason if a topic has no room in the queue. A topic may use at most
+   * `topicBufBytes`, and no more than the queue still has free. So bursts always leave room for a
+   * quiet topic.
    */
   #shortageOf(topic: string): Pick<DeadLetter, 'reason' | 'detail'> | undefined {
     const topicBufBytes = this.#topicBufBytes
@@ -450,7 +473,7 @@ export class TopicQueue implements OrderedWriter {
     return cells
   }
 
-  /** Queues the count of one topic's dropped messages, in front of its next one. */
+  /** Queues a topic's pending drop count, so that it precedes the topic's next message. */
   #queueDropped(topic: string): void {
     const count = this.#dropped.get(topic)
     if (count === undefined) return

@@ -1,7 +1,9 @@
 /**
- * Decides whether a lost listener still *counts* for `whenPublished`, so that a message which it
- * misses is a possible loss. A loss proves no crash, so a true may be wrong. But if a dead process
- * counted for ever, it would fail the calls of all live ones.
+ * Decides whether a lost listener still *counts* for `whenPublished`, meaning that a message it
+ * misses makes the result false.
+ *
+ * A lost listener may still be running, so ignoring it can give a wrong true. But if a dead process
+ * counted forever, `whenPublished` would keep failing on all live nodes.
  */
 import { remember } from '../../../../common/base/remember.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -11,11 +13,12 @@ import type { Mesh } from '../../association/mesh.ts'
 import { peerRecordsMaxOf } from '../../directory/record.ts'
 
 /**
- * How a lost listener has affected `whenPublished`:
- * - `new`: no possible loss has been noted for this listener yet.
- * - `counted`: one has been noted, and each message that it misses is another.
- * - `dismissed`: the listener has stayed away for too long, and no longer counts.
- * - `queued`: what the listener misses is kept for it in an offline queue.
+ * How a lost listener affects `whenPublished`:
+ *
+ * - `new`: the listener has not yet made a result false.
+ * - `counted`: it has made a result false, and does so again for each message that it misses.
+ * - `dismissed`: it has been gone for too long, and is ignored.
+ * - `queued`: the messages that it misses are kept for it in an offline queue.
  */
 type ListenerState = 'new' | 'counted' | 'dismissed' | 'queued'
 
@@ -27,7 +30,7 @@ interface Absent {
   state: ListenerState
 }
 
-/** The listeners that this node has lost, until it has received their node's records again. */
+/** Tracks the listeners on lost nodes, until those nodes announce their listeners again. */
 export class AbsentListeners {
   readonly #mesh: Mesh
   readonly #topics = new Map<string, Map<Pid, Absent>>()
@@ -37,8 +40,8 @@ export class AbsentListeners {
   }
 
   /**
-   * Notes the loss of a listening node. @param isCounted whether that has already caused a possible
-   * loss
+   * Records that a listening node was lost.
+   * @param isCounted whether the loss has already made `whenPublished` false
    */
   add(topic: string, association: Association, isCounted: boolean): void {
     const { lostProcesses, busRoster, limits } = this.#mesh
@@ -51,8 +54,8 @@ export class AbsentListeners {
   }
 
   /**
-   * Updates the states of the lost listeners before each message. @returns whether one that
-   * counts will miss it
+   * Updates the states of a topic's lost listeners before each message is published.
+   * @returns whether the message must make `whenPublished` false, because one of them will miss it
    */
   publishing(topic: string): boolean {
     const nodes = this.#topics.get(topic)
@@ -64,8 +67,8 @@ export class AbsentListeners {
       const counts = isAbsent && this.#counts(pid, one.state, one.isOfOutage)
       one.state = counts ? 'counted' : 'dismissed'
       isMissed ||= counts
-      // A dismissed listener is forgotten, unless it is still a peer on a bus, where it counts
-      // again in an outage.
+      // Forget a listener that no longer affects `whenPublished`. On NATS, keep it while its node
+      // is a peer, because it matters again during a server outage.
       if (!counts && !(isAbsent && isOnDemand && peers.has(pid))) nodes.delete(pid)
     }
     if (nodes.size === 0) this.#topics.delete(topic)
@@ -73,8 +76,8 @@ export class AbsentListeners {
   }
 
   /**
-   * Returns whether a message that is only added to a lost listener's offline queue is a possible
-   * loss.
+   * Returns whether `whenPublished` must be false for a message that is only queued for a lost
+   * listener's return.
    */
   countsIfQueued({ pid }: Association): boolean {
     return this.#counts(pid, 'queued', false)
@@ -82,17 +85,17 @@ export class AbsentListeners {
 
   #counts(pid: Pid, state: ListenerState, isOfOutage: boolean): boolean {
     const mesh = this.#mesh
-    // A lost listener counts at least once, so that a program which stops at the first false gets
-    // one.
+    // Every lost listener makes `whenPublished` false at least once, so that a program that stops
+    // at the first false notices the loss.
     if (state === 'new' || mesh.lacksServer) return true
     if (state === 'dismissed') return false
-    // A listener with an offline queue also counts while this node is cut off, which makes it
-    // forget even running peers.
+    // A listener whose messages are being kept matters while its node is a peer. It also matters
+    // while this node is isolated, because isolation removes even running nodes from the peers.
     if (state === 'queued') return mesh.listen().isPeer(pid) || mesh.isolation.reachesNobody
     const peer = mesh.peers.get(pid)
     if (peer?.isReachable === true) return true
-    // A member that is away after an outage still counts, because it may need longer to reconnect
-    // than this node.
+    // After a NATS outage, keep counting a cluster member that is still away: it may take longer to
+    // reconnect than this node.
     return isOfOutage && peer?.state === 'away' && mesh.busRoster?.has(pid) === true
   }
 }

@@ -1,14 +1,15 @@
 /**
- * Finds out for `whenPublished` whether the listeners of a topic have got what this node has
- * published.
+ * Implements `whenPublished`: determines whether a topic's listeners have received what this node
+ * has published.
  *
- * Confirming every message would slow all topics. So this node only notes where each listening
- * node's last message stands in its queue. A call then asks for a receipt behind that position, and
- * is true once all have come. An event that may have cost a listener a message makes it false.
+ * Confirming every message would slow all topics. So this node only records the queue offset of its
+ * last message to each listening node. A call then requests a delivery receipt after that offset,
+ * and emits true once all receipts have arrived. It emits false after a *possible loss*: any event
+ * that may have made a listener miss a message.
  *
- * A closing node ends its listeners, and then still sends receipts, for messages that none of them
- * has got. So if a listener leaves before it has confirmed, the call waits to learn why. An
- * ordinary unsubscription is no loss, but the close of its node is a possible one.
+ * A closing node ends its listeners, but still sends receipts for messages that they never
+ * received. So if a listener leaves with unconfirmed messages, the call waits for the reason. An
+ * ordinary unsubscribe is not a loss, but a closing node is a possible loss.
  */
 import { Observable, type Subscriber, Subscription } from 'rxjs'
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
@@ -23,11 +24,11 @@ import { AbsentListeners } from './absent-listeners.ts'
 import { PossibleLosses } from './possible-losses.ts'
 
 /**
- * How long to wait whether a peer closes after its listener has left, if its release cannot say so.
- * Its goodbye normally follows within milliseconds.
+ * How long to wait for a peer's `bye` after its listener has left, if the peer's release is too old
+ * to signal that it is closing. The `bye` normally follows within milliseconds.
  */
 const GOODBYE_MS = 1_000
-/** The feature bits of which either proves that a peer's release sends receipts. */
+/** A peer that has either of these feature bits answers requests for delivery receipts. */
 const ANSWERS_RECEIPTS = FEATURE.resume | FEATURE.farewell
 
 /** The listeners of one topic on one node. */
@@ -37,13 +38,14 @@ interface Receiver {
   readonly queue: TopicQueue
   patterns: number
   /**
-   * The position in the queue behind the last message for these listeners. It is 0 before the first
-   * message, and once they are given up.
+   * The queue offset just after the last message for these listeners. It is 0 before the first
+   * message, and once this node stops waiting for them.
    */
   end: number
   /**
-   * The messages that a lookup has queued while calls waited for it, each with its number and the
-   * `end` before it. So a call waits only for the messages that were published before it.
+   * The messages that a listener lookup flushed to the queue while `whenPublished` calls were
+   * waiting, each with its sequence number and the preceding `end`. They let a call wait only for
+   * the messages published before it.
    */
   found?: RingQueue<{ readonly number: number; readonly end: number }> | undefined
 }
@@ -53,20 +55,20 @@ interface Waiter {
   readonly topic: string
   readonly subscriber: Subscriber<boolean>
   readonly turn: number
-  /** The number of the last message that this node published before the call. */
+  /** The sequence number of the last message that this node published before the call. */
   readonly last: number
   /**
-   * Whether the call will emit false. It still waits for the other listeners, so that a loop keeps
-   * their pace.
+   * Whether the call will emit false. It still waits for the other listeners, so that a publishing
+   * loop keeps its backpressure.
    */
   hasFailed: boolean
-  /** The position that each receiver is to confirm. Undefined until the listeners are known. */
+  /** The queue offset that each receiver must confirm. Undefined until the listeners are known. */
   ends?: readonly (readonly [Receiver, number])[]
 }
 
 /**
- * Tracks which messages each listening node has yet to confirm, and ends the calls that wait for
- * them.
+ * Tracks which messages each listening node has yet to confirm, and resolves the `whenPublished`
+ * calls that wait for them.
  */
 export class Confirmations {
   readonly #mesh: Mesh
@@ -74,13 +76,14 @@ export class Confirmations {
   readonly #rendezvous: Rendezvous
   readonly #receivers = new Map<string, Map<Association, Receiver>>()
   /**
-   * The receivers whose last listener has left before it confirmed, until their node says whether
-   * it closes. For a release that cannot say so, the value is a timer.
+   * The receivers whose last listener left with unconfirmed messages. Each stays here until its
+   * node signals whether it is closing. If the node's release cannot signal that, the value is a
+   * timeout.
    */
   readonly #leaving = new Map<Receiver, Subscription | undefined>()
   readonly #possibleLosses: PossibleLosses
   readonly #absent: AbsentListeners
-  /** The waiting calls by topic, the oldest first. */
+  /** The pending `whenPublished` calls of each topic, oldest first. */
   readonly #waiters = new Map<string, Set<Waiter>>()
   readonly #unasked = new Set<Waiter>()
   #published = 0
@@ -110,8 +113,9 @@ export class Confirmations {
       this.#ask(waiter)
       this.checkSoon()
       const onTimeout = (): void => {
-        // Stop asking before emitting. That may end the lookup and note a possible loss, which this
-        // call's false then reports. Otherwise the next call would be false too.
+        // Stop the queries to peers before emitting. Stopping may end the listener lookup and
+        // record a possible loss, which this call's false then covers. In the other order, the next
+        // call would be false too.
         asking.unsubscribe()
         this.#end([waiter], false)
       }
@@ -126,8 +130,8 @@ export class Confirmations {
   }
 
   /**
-   * Called before each message is published, to note a listener that will miss it. @returns the
-   * message's number
+   * Called before each message is published. Records a possible loss if a listener will miss it.
+   * @returns the message's sequence number
    */
   publishing(topic: string): number {
     this.#possibleLosses.publishing(topic)
@@ -136,14 +140,12 @@ export class Confirmations {
   }
 
   /**
-   * Notes that a message was queued for a listening node.
-   *
-   * @param number the message's number, if a lookup had kept it
+   * Records that a message was queued for a listening node.
+   * @param number the message's sequence number, if it was buffered during a listener lookup
    */
   queued(topic: string, to: Association, number: number | undefined): void {
     const receiver = this.#receivers.get(topic)?.get(to)
-    // A queue without a receiver is the offline queue of a lost node, which does not get the
-    // message now.
+    // No receiver means that the node is lost, and the message is only being kept for its return.
     if (receiver === undefined) return this.withheld(topic, to)
     if (number === undefined || this.#unasked.size === 0) receiver.found = undefined
     else (receiver.found ??= new RingQueue()).push({ number, end: receiver.end })
@@ -151,16 +153,16 @@ export class Confirmations {
   }
 
   /**
-   * Notes that a listening node does not get a message now, because it is lost or its queue is
-   * full.
+   * Handles a message that a listening node does not get now, because the node is lost or its queue
+   * is full. This usually makes `whenPublished` false.
    */
   withheld(topic: string, to: Association): void {
     if (!to.isEnded || this.#absent.countsIfQueued(to)) this.fail(topic)
   }
 
   /**
-   * Notes a possible loss if a node listens to a topic, and misses messages that a lookup had no
-   * room to keep.
+   * Handles messages that overflowed the buffer of a listener lookup: makes `whenPublished` false
+   * if node `to` listens to the topic.
    */
   skipped(topic: string, to: Association): void {
     if (this.#receivers.get(topic)?.has(to) === true) this.fail(topic)
@@ -182,9 +184,8 @@ export class Confirmations {
   }
 
   /**
-   * Notes that a node no longer listens to one of its patterns of a topic.
-   *
-   * @param isWithdrawn whether that node has said so itself. Its next `mark` message then tells
+   * Records that a node has stopped listening to one pattern of a topic.
+   * @param isWithdrawn whether the node announced this itself. Its next `mark` message then shows
    *   whether it is closing
    */
   removed(topic: string, to: Association, isWithdrawn: boolean): void {
@@ -198,8 +199,8 @@ export class Confirmations {
   }
 
   /**
-   * Called for a peer's `mark`, which says whether it closes. If so, the listeners that it has just
-   * removed are possible losses.
+   * Handles a peer's `mark` message, which shows whether the peer is closing. If it is, the
+   * listeners that it has just removed may have missed messages, so `whenPublished` is false.
    */
   marked(from: Association, isClosing: boolean): void {
     for (const receiver of this.#leaving.keys()) {
@@ -220,10 +221,7 @@ export class Confirmations {
     }
   }
 
-  /**
-   * Asks for the receipts of the calls that were waiting for a lookup, or for the records of a
-   * peer.
-   */
+  /** Requests delivery receipts for the calls that were waiting to learn who the listeners are. */
   found(): void {
     for (const waiter of this.#unasked) this.#ask(waiter)
     this.checkSoon()
@@ -270,11 +268,15 @@ export class Confirmations {
   #end(waiters: readonly Waiter[], isInTime: boolean): void {
     const results = waiters.map(({ hasFailed }) => isInTime && !hasFailed)
     for (const { topic, hasFailed } of waiters) if (hasFailed) this.#possibleLosses.reported(topic)
-    // The results are emitted last, because a subscriber may publish and call again.
+    // Emit the results last, because a subscriber may publish and call `whenPublished`
+    // re-entrantly.
     for (const [at, { subscriber }] of waiters.entries()) subscriber.next(results[at] === true)
   }
 
-  /** Returns whether a receiver has yet to confirm a message, or to get one that a lookup keeps. */
+  /**
+   * Returns whether a receiver may lack a message: one that it has not confirmed, or one that is
+   * still buffered by a listener lookup.
+   */
   #mayLack({ topic, to, queue, end }: Receiver): boolean {
     return queue.receipts.confirmed < end || this.#rendezvous.keptFor(to.pid, topic).length > 0
   }
@@ -295,16 +297,16 @@ export class Confirmations {
 }
 
 /**
- * Returns whether a receiver has confirmed its messages up to a position, or has none left to
- * confirm.
+ * Returns whether a receiver has confirmed its messages up to the queue offset `position`, or has
+ * none left to confirm.
  */
 function isConfirmed({ queue, patterns, end }: Receiver, position: number): boolean {
   return end === 0 || (patterns > 0 && queue.receipts.confirmed >= position)
 }
 
 /**
- * Returns the position that a receiver must confirm for the messages up to a number. It forgets the
- * earlier ones, so later calls must not pass a lower number.
+ * Returns the queue offset that a receiver must confirm to cover the messages up to sequence number
+ * `number`. It discards those entries of `found`, so later calls must not pass a lower number.
  */
 function endAfter({ found, end }: Receiver, number: number): number {
   while ((found?.at(0)?.number ?? Infinity) <= number) found?.shift()

@@ -1,15 +1,18 @@
-/** Remembers which topics have had a possible loss, until a call of `whenPublished` has reported that. */
+/**
+ * Remembers the topics on which a listener may have missed a message, until `whenPublished` has
+ * reported that by emitting false.
+ */
 import { remember } from '../../../../common/base/remember.ts'
 import type { Mesh } from '../../association/mesh.ts'
 import { peerRecordsMaxOf } from '../../directory/record.ts'
 
 /**
- * The topics with a possible loss. Names may be made from data, so it keeps only as many as a node
- * can listen to.
+ * The topics on which a listener may have missed a message. Names may be generated from data, so
+ * their number is capped at the most topics that a node can listen to.
  */
 export class PossibleLosses {
   readonly #mesh: Mesh
-  /** Maps each topic with a possible loss to whether a call has reported that. */
+  /** Maps each topic with a possible loss to whether `whenPublished` has reported the loss. */
   readonly #topics = new Map<string, boolean>()
 
   constructor(mesh: Mesh) {
@@ -20,7 +23,10 @@ export class PossibleLosses {
     return this.#topics.has(topic)
   }
 
-  /** Notes a possible loss. @returns false if the topic had an unreported one already */
+  /**
+   * Records that a listener may have missed a message. @returns false if the topic already had an
+   * unreported loss
+   */
   add(topic: string): boolean {
     if (this.#topics.get(topic) === false) return false
     remember(this.#topics, topic, false, peerRecordsMaxOf(this.#mesh.limits))
@@ -31,7 +37,10 @@ export class PossibleLosses {
     if (this.#topics.has(topic)) this.#topics.set(topic, true)
   }
 
-  /** Forgets a topic's possible loss at its next message, if a call has reported it. */
+  /**
+   * Called for each published message. Clears the topic's possible loss if `whenPublished` has
+   * already reported it.
+   */
   publishing(topic: string): void {
     if (this.#topics.get(topic) === true) this.#topics.delete(topic)
   }

@@ -1,9 +1,10 @@
-/** The receipts that calls of `whenPublished` wait for from one peer. */
+/** Tracks the delivery receipts that `whenPublished` calls need from one peer. */
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { PACKET_BYTES } from '../../association/packet.ts'
 
 /**
- * A call's request for a receipt behind a position. The calls of one task have the same `turn`.
+ * A request for a delivery receipt that covers the queue up to the byte offset `position`. Calls of
+ * `whenPublished` in the same macrotask have the same `turn`.
  */
 export interface ReceiptRequest {
   readonly topic: string
@@ -12,34 +13,35 @@ export interface ReceiptRequest {
 }
 
 /**
- * Decides where in a queue to ask for receipts. A receipt counts cells, so this also turns it into
- * a position.
+ * Decides at which points of a send queue to request delivery receipts. It also converts the
+ * message count in a receipt to a byte offset.
  */
 export class Receipts {
-  /** The peer's listeners have got the messages up to this position. */
+  /** The queue offset up to which the peer's listeners have received the messages. */
   confirmed = 0
   /**
-   * The positions behind which a receipt is to be asked for, ascending. Their messages have yet to
-   * leave.
+   * The queue offsets at which to request a receipt, in ascending order. The messages before them
+   * have not all been sent yet.
    */
   readonly #wanted = new RingQueue<{ readonly first: ReceiptRequest; position: number }>()
   readonly #asked = new RingQueue<{ readonly position: number; readonly count: number }>()
   /**
-   * The highest position for which a receipt was asked or is wanted. Lower ones need no request of
-   * their own.
+   * The highest queue offset for which a receipt is planned or requested. Lower offsets need no
+   * request of their own.
    */
   #covered = 0
 
   /**
-   * The position behind which the next request for a receipt belongs; Infinity if none is wanted.
+   * The queue offset at which to send the next request for a receipt, or Infinity if none is
+   * planned.
    */
   get next(): number {
     return this.#wanted.at(0)?.position ?? Infinity
   }
 
   /**
-   * Plans a request for a receipt. The calls of one turn share one, unless that would put the
-   * first call's request behind another topic's burst.
+   * Plans a request for a receipt. Calls with the same `turn` share one request, unless the first
+   * call would then have to wait behind another topic's burst.
    */
   want(request: ReceiptRequest): void {
     const { topic, position, turn } = request
@@ -54,8 +56,8 @@ export class Receipts {
   }
 
   /**
-   * Returns whether to ask for a receipt now. The messages up to `position` have left, as `count`
-   * cells in all.
+   * Returns whether a planned request for a receipt is due, and if so records it as sent. So far,
+   * `count` messages have been sent, up to the offset `position`.
    */
   take(position: number, count: number): boolean {
     if (this.next > position) return false
@@ -70,10 +72,7 @@ export class Receipts {
       this.confirmed = first.position
   }
 
-  /**
-   * Forgets all requests when the association is lost, because a replay may give their counts to
-   * other cells.
-   */
+  /** Forgets all requests when the peer is lost, because a replay may renumber the messages. */
   clear(): void {
     this.#wanted.drain()
     this.#asked.drain()
