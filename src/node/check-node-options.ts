@@ -1,4 +1,4 @@
-/** Checks the options of a node. */
+/** Validates the options of `createNode` and `openNode`. */
 import { isUrl } from '../common/base/built-ins.ts'
 import {
   AN_OBJECT,
@@ -32,7 +32,7 @@ const NO_FILE: Rule = {
     ': openNode does not read files, so pass secretKey or clusterSecret, or use createNode',
 }
 
-/** Accepts what a codec of the config accepts. */
+/** Turns an io-ts codec for a config field into a validation rule for the matching option. */
 function ruleOf(codec: { readonly name: string; readonly is: (value: unknown) => boolean }): Rule {
   return { expected: codec.name, accepts: (value) => codec.is(value) }
 }
@@ -54,7 +54,7 @@ const TLS_RULES: OptionRules = {
   },
 }
 
-/** The rules of the options of `createNode`. */
+/** The validation rule for each option of `createNode`. */
 export const NODE_RULES: Readonly<Record<string, Rule>> = {
   ...COMMON_RULES,
   secretKeyFile: PATH,
@@ -63,7 +63,7 @@ export const NODE_RULES: Readonly<Record<string, Rule>> = {
   transport: TRANSPORT,
 }
 
-/** Returns what to do instead of passing this unknown option to a node. */
+/** Returns a hint to append to the error for the unknown option `key`, or an empty string. */
 export function nodeOptionAdvice(key: string): string {
   return key === 'codec' || key === 'schema' ? `: to check messages, use typed(node, ${key})` : ''
 }
@@ -83,9 +83,9 @@ const RULES: Readonly<Record<'createNode' | 'openNode', OptionRules>> = {
 }
 
 /**
- * Checks the options of a node: its limits, its secrets and its ports.
+ * Validates a node's options, such as its limits, secrets, transport and environment.
  *
- * @param call the name of the function, which stands in the message
+ * @param call the calling function's name, for the error message
  * @throws ClusterError `INVALID_ARGUMENT`, whose `issues` list every problem
  */
 export function checkNodeOptions(
@@ -104,7 +104,12 @@ export function checkNodeOptions(
   }
 }
 
-/** @throws ClusterError `INSECURE_ADMIT` where the pids of those that ask cannot be proven */
+/**
+ * Rejects the `admit` option if the node cannot authenticate the processes that ask to join, unless
+ * the config sets `insecure`.
+ *
+ * @throws ClusterError `INSECURE_ADMIT`
+ */
 export function checkAdmit(config: NodeConfig, admit: Admit | undefined): void {
   if (admit === undefined || config.keys !== undefined || config.insecure) return
   if (provesPids(config.bind)) return

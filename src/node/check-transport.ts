@@ -1,11 +1,17 @@
-/** Refuses a transport that would ignore the keys or the certificates of a node. */
+/** Checks that a transport can enforce a node's security settings. */
 import type { NodeConfig } from './config/config.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
 import { provesPids } from '../common/model/endpoint.ts'
 import { plainServerError } from '../common/model/nats.ts'
 import type { Transport } from '../common/ports/transport.ts'
 
-/** @throws ClusterError `KEYS_CONFLICT`, `INSECURE_CONNECT` */
+/**
+ * Rejects a transport that would ignore the node's keys or secret. Unless `insecure` is set, also
+ * rejects a transport that uses an unencrypted server, or lacks the authentication that `tls://`
+ * and `nats://` need.
+ *
+ * @throws ClusterError `KEYS_CONFLICT`, `INSECURE_CONNECT`
+ */
 export function checkTransport(
   { pid, bind, keys, preSharedKeyOf, insecure }: NodeConfig,
   transport: Transport,

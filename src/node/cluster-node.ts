@@ -1,4 +1,4 @@
-/** The type of a node, as `createNode` and `openNode` return it. */
+/** The `ClusterNode` interface, which `createNode` and `openNode` return. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { BehaviorSubject, Observable, Subject, Subscription } from 'rxjs'
 import type { DeadLetter } from '../common/model/dead-letter.ts'
@@ -46,15 +46,17 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * The envelope is encoded immediately, so later changes to the object have no effect. Only
    * `close` ends the outbox: `complete()` does nothing, and `error(e)` emits an event, or throws
    * `e` if nothing is subscribed to `events`. Pass the outbox itself to `subscribe`, and not its
-   * unbound `next`. Its own subscribers see nothing of `deliver` or `request`.
+   * unbound `next`. Subscribers of the outbox do not see envelopes sent with `deliver` or
+   * `request`.
    */
   readonly outbox: Subject<OutgoingEnvelope>
   /**
    * All peers, excluding this node. Call `next(map)`, or subscribe this subject to a stream of
    * maps, to open and close links. An entry for this node is ignored. If any peer in the map is
    * invalid, nothing changes and the node emits an event; if nothing is subscribed to `events`,
-   * `next` throws instead. A change inside a subscriber takes effect after that has returned, so use
-   * `addPeer` there, and send to the new peer once it has been emitted.
+   * `next` throws instead. A change made inside a subscriber of `peers` takes effect only after the
+   * subscriber returns. There, use `addPeer`, and send to the new peer only once `peers` has
+   * emitted it.
    */
   readonly peers: BehaviorSubject<Peers>
   /**
@@ -64,7 +66,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
   readonly links: Observable<Links> & { readonly value: Links }
   /**
    * A hot stream of every envelope that will not be delivered, with the reason. It completes after
-   * the node's other streams. Later envelopes are only counted, and the first causes a warning.
+   * the node's other streams. Envelopes sent after that are only counted, and the first of them
+   * causes a warning.
    */
   readonly deadLetters: Observable<DeadLetter>
   /** A hot stream of node events, such as link changes and peer restarts. */
@@ -144,8 +147,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    */
   channel(name: string, limits?: ChannelLimits): Channel
   /**
-   * Emits the endpoint that the node is listening on, or the latest of several, and completes.
-   * Errors with a `ClusterError` if the node cannot listen.
+   * Emits the endpoint that the node is listening on, and completes. If there are several
+   * endpoints, it emits the newest. Errors with a `ClusterError` if the node cannot listen.
    */
   bound(): Observable<string>
   stats(): Stats & FormerStats
@@ -164,8 +167,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    */
   pause(): Subscription & Disposable & FormerResume
   /**
-   * Waits for draining handlers, jobs, pending writes and queued envelopes, in this order and for up
-   * to `closeTimeoutMs`, and closes the node. Every call returns the same promise.
+   * Waits for draining handlers, jobs, pending writes and queued envelopes, in this order and for
+   * up to `closeTimeoutMs`, and closes the node. Every call returns the same promise.
    *
    * Unless such a handler, job or write is running, envelopes sent after this call become dead
    * letters with the reason `closed`, as do envelopes that are still unacknowledged at the
@@ -173,15 +176,16 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * promise also waits for the node's replicas to release their folders.
    *
    * Once the handlers and jobs have ended, a new write fails with `CLOSED`, except while the
-   * function of an earlier `update` runs. A request by pid to a handler that has already ended
-   * times out. A request to `oneOf` or to the own pid that is waiting for its `retry` keeps the
-   * process alive for that delay, unless it has `takeUntil(node.closed)`.
+   * callback of an earlier `update` is running. A request by pid to a handler that has already
+   * ended times out. If a request to `oneOf` or to this node's own pid is waiting for a `retry`, it
+   * keeps the process alive for that delay, unless it has `takeUntil(node.closed)`.
    */
   close(): Promise<void>
   /**
    * Emits once and completes when `close` is called, before any stream of the node or its stores
-   * ends. A later subscriber is notified immediately. Use it to end sources that would go on, such as
-   * timers and watches. The inbox completes by itself, and discards what arrives without a subscriber.
+   * ends. A later subscriber is notified immediately. Use it to end sources that would otherwise
+   * keep running, such as timers and watches. The inbox completes by itself, and discards what
+   * arrives without a subscriber.
    *
    *     store.watch('jobs/').pipe(takeUntil(node.closing)).subscribe(show)
    */

@@ -1,10 +1,10 @@
-/** Counts the envelopes of each peer, for the sending and the receiving side of a node. */
+/** Per-peer counters of a node's sent, delivered, dead-lettered and received envelopes. */
 import type { Counters, PeerStats } from '../common/model/stats.ts'
 import type { Pid } from '../common/model/pid.ts'
 
 /**
- * Envelopes of one peer. Invariant: `sent = delivered + dead + in flight`, where the outbound
- * session of the peer knows what is in flight.
+ * The envelope counters of one peer. Invariant: `sent = delivered + dead + in flight`. The number
+ * in flight is not stored here, but in the peer's outbound session.
  */
 export class PeerCounters {
   sent = 0
@@ -13,13 +13,16 @@ export class PeerCounters {
   received = 0
 }
 
-/** The counters of a node: the sending side counts all but `received`, the receiving side that. */
+/**
+ * A node's counters for all peers. The receiving code updates `received`, and the sending code
+ * updates the rest.
+ */
 export class NodeCounters {
   readonly #peers = new Map<Pid, PeerCounters>()
-  /** Envelopes to pids that are no peers, and those of former peers. */
+  /** The combined counters for removed peers, and for envelopes addressed to unknown pids. */
   readonly others = new PeerCounters()
 
-  /** Returns the counters of a peer, and creates them if it has none. */
+  /** Returns a peer's counters, creating them on first use. */
   of(pid: Pid): PeerCounters {
     let counters = this.#peers.get(pid)
     if (counters === undefined) {
@@ -29,14 +32,17 @@ export class NodeCounters {
     return counters
   }
 
-  /** Returns the statistics of a peer without a session. */
+  /** Returns the statistics of a peer that has no outbound session, and so nothing in flight. */
   idleStats(pid: Pid): PeerStats {
     const { sent, delivered, dead, received } = this.#peers.get(pid) ?? new PeerCounters()
     const queue = { inFlight: 0, queued: 0, unacknowledged: 0, roundTripMs: undefined }
     return { sent, delivered, dead, received, ...queue }
   }
 
-  /** Adds what was sent to a former peer to `others`. */
+  /**
+   * Deletes a removed peer's counters, and adds its outgoing counts to `others` to preserve the
+   * totals.
+   */
   remove(pid: Pid): void {
     const former = this.#peers.get(pid)
     if (former === undefined) return
@@ -44,7 +50,7 @@ export class NodeCounters {
     addTo(this.others, former)
   }
 
-  /** Adds up what was sent, to present peers and to all others. */
+  /** Sums the outgoing counts of all current peers and `others`. */
   totals(): Omit<Counters, 'inFlight'> {
     const totals = { sent: 0, delivered: 0, dead: 0 }
     addTo(totals, this.others)

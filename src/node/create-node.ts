@@ -1,4 +1,4 @@
-/** Opens a node from a config file or an object, and waits until it listens. */
+/** `createNode`: opens a node from a config file or object, and waits until it is listening. */
 import { isUrl } from '../common/base/built-ins.ts'
 import type { Config, NodeConfig } from './config/config.ts'
 import type { ConfigInput } from './config/config-input.ts'
@@ -30,13 +30,16 @@ import { transportOf } from '../common/model/endpoint.ts'
 import { warnOfLoopbackName } from './loopback-name.ts'
 import { loadNatsConnections, loadTlsTransport, loadZmqTransport } from './lazy-modules.ts'
 
-/** Node opens all files of the transport at once, and never again one that it could not open. */
+/**
+ * The free file descriptors required before importing a transport. Node.js opens all of the
+ * module's files at once, and never retries a file that it failed to open.
+ */
 const DESCRIPTORS_TO_LOAD = 32
 
-/** A transport that a node uses. */
+/** A transport for a node, with an optional callback to release it. */
 export interface Lease {
   readonly transport: Transport
-  /** Called when the node no longer needs it. */
+  /** Called when the node no longer needs the transport. */
   readonly release?: () => void
 }
 
@@ -79,7 +82,7 @@ export function createNode<C>(
   pid: Pid,
   options?: NodeOptions | FormerOptions<NodeOptions>,
 ): Promise<ClusterNode>
-// Repeated, because `Parameters` and compiler errors use the last overload.
+// Repeat the first overload, because `Parameters<>` and compiler errors use the last one.
 export function createNode(
   config: string | URL | ConfigInput,
   pid: Pid,
@@ -99,7 +102,8 @@ export async function createNode(
   const sources = { secretKey, secretKeyFile, clusterSecret, clusterSecretFile }
   const clusterConfig: Config =
     typeof config === 'string' || isUrl(config) ? await readConfig(config) : decodeConfig(config)
-  // Check first: a wrong config is reported even where ZeroMQ cannot be loaded.
+  // Validate the config and secrets before loading the transport, so that their errors are reported
+  // even if ZeroMQ cannot be loaded.
   const secrets = await readSecrets(
     sources,
     process.env,
@@ -131,7 +135,7 @@ export async function createNode(
   return node
 }
 
-/** Loads only the transport that the node's scheme selects. */
+/** Lazily loads the transport that matches the URL scheme of the node's bind address. */
 export async function loadTransport(config: NodeConfig, options: NodeOptions): Promise<Lease> {
   const { tls, environment = systemEnvironment } = options
   const warn = (message: string): void => environment.warn?.(message)

@@ -1,4 +1,7 @@
-/** Emits the dead letters of a node, counts them, and warns where nothing receives them. */
+/**
+ * Emits and counts a node's dead letters (undeliverable envelopes), and warns if nothing subscribes
+ * to them.
+ */
 import {
   type DeadLetter,
   type DeadReason,
@@ -11,12 +14,13 @@ import { CHANNELS } from '../common/runtime/diagnostics.ts'
 import { OrderedSubject } from './subjects/ordered-subject.ts'
 import { SerialQueue } from '../common/base/serial-queue.ts'
 
-/** The application has ended these envelopes on purpose: it closed the node, or unsubscribed. */
+/** Reasons that need no warning, because the application itself closed the node or unsubscribed. */
 const EXPECTED_REASONS = new Set<DeadReason>(['closed', 'cancelled'])
 
 /**
- * A subscriber that sends each dead letter on may cause the next one, without end. Those of the
- * first two generations are all emitted, since removing one peer can cause thousands.
+ * Loop protection: a subscriber that resends each dead letter can cause new ones forever. Dead
+ * letters up to this depth in such a chain are always emitted, because removing one peer can cause
+ * thousands. Deeper ones are limited by `CHAINED_MAX`.
  */
 const FREE_GENERATIONS = 2
 const CHAINED_MAX = 16
@@ -24,13 +28,18 @@ const CHAINED_MAX = 16
 /** The fields of a dead letter that are known without decoding its envelope. */
 type Fate = Pick<DeadLetter, 'reason' | 'outcome' | 'detail'>
 
-/** The dead letters of a channel are also those of its node. */
+/**
+ * A channel's name and its node's dead letter stream, which also emits the channel's dead letters.
+ */
 interface ChannelOfNode {
   readonly channel: string
   readonly all: DeadLetters
 }
 
-/** Count each dead letter first: `count` returns whether it has to be decoded and emitted. */
+/**
+ * The dead letter stream of a node or channel. Call `count` for each dead letter first, and decode
+ * it and call `next` only if `count` returns true.
+ */
 export class DeadLetters extends OrderedSubject<DeadLetter> {
   readonly #node: object
   readonly #warn: (fate: Fate, to?: Pid) => void
@@ -44,14 +53,18 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
     ([deadLetter, generation]: readonly [DeadLetter, number]) => this.#emit(deadLetter, generation),
     undefined,
   )
-  /** The generation of the dead letter being emitted: 0 if no other dead letter has caused it. */
+  /**
+   * The chain depth of the dead letter being emitted: 0 if no other dead letter caused it.
+   * Undefined between emissions.
+   */
   #generation: number | undefined
   #chained = 0
 
   /**
-   * @param node stands in the messages of `rx-cluster:dead-letter`
-   * @param warn called for each loss that nothing receives, and for each mistake
-   * @param onLoop called for each one that is only counted, to end a loop
+   * @param node identifies the node on the diagnostics channel `rx-cluster:dead-letter`
+   * @param warn called for an unexpected dead letter if nothing subscribes, or if the envelope
+   *   itself is invalid
+   * @param onLoop called for each dead letter that is suppressed to break a resend loop
    */
   constructor(
     node: object,
@@ -71,17 +84,19 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
   }
 
   /**
-   * Counts a dead letter.
+   * Counts a dead letter, and warns about it if necessary.
    *
-   * @param isKnown whether the sender expects it, or learns of it from its `deliver`
-   * @param to the receiver, if the envelope has waited in a queue
-   * @returns whether anything receives dead letters
+   * @param isKnown true suppresses the warning: the sender expects the loss, or gets an error from
+   *   `deliver`
+   * @param to the receiver, if the envelope was already queued
+   * @returns whether dead letters have any subscriber
    */
   count(fate: Fate, isKnown: boolean, to?: Pid): boolean {
     const { reason, outcome } = fate
     const counts = this.#counts[outcome]
     counts.set(reason, (counts.get(reason) ?? 0) + 1)
-    // A protocol that expects losses ignores its dead letters, but no retry repairs a mistake.
+    // Warn about an invalid envelope even if there are subscribers. A protocol that tolerates loss
+    // ignores its dead letters, but retrying cannot fix such an envelope.
     const { isReceived } = this
     const needsWarning =
       MISTAKEN_REASONS.has(reason) || !(isReceived || EXPECTED_REASONS.has(reason))

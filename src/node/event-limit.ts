@@ -1,4 +1,7 @@
-/** Bounds the events that a peer, or any process where there are no keys, can cause at will. */
+/**
+ * Rate-limits the node events that a peer can trigger at will. Without keys, any process can
+ * trigger them.
+ */
 import type { NodeEvent } from '../common/model/node-event.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { TokenBucket } from '../common/base/token-bucket.ts'
@@ -13,24 +16,30 @@ const BOUNDED_TYPES = [
   'pid-taken',
 ] as const
 
-/** The events that are bounded. */
+/** A node event of a rate-limited type. */
 export type BoundedEvent = Extract<NodeEvent, { readonly type: (typeof BOUNDED_TYPES)[number] }>
 
-/** Of one type and pid, 32 are emitted at once, and then one per second. */
+/** The rate limit for each combination of event type and pid. */
 const OF_PID = { perSecond: 1, burst: 32 }
-/** The same of one type: a process can name any number of pids. */
+/** The overall rate limit for each event type, because one process can claim any number of pids. */
 const OF_TYPE = { perSecond: 10, burst: 8_192 }
 
-/** What may be emitted of one type. */
+/** The rate limiter state of one event type. */
 interface TypeLimit {
   readonly bucket: TokenBucket
-  /** By pid, the oldest first. Bad frames of unknown senders share one. */
+  /**
+   * One token bucket per pid, least recently used first. Bad frames from unknown senders share the
+   * key `undefined`.
+   */
   readonly pids: Map<Pid | undefined, TokenBucket>
-  /** Events that were not emitted, since the last one that was. */
+  /** The number of events suppressed since the last emitted event. */
   omitted: number
 }
 
-/** Counts the events that are not emitted, and adds their number to the next one of their type. */
+/**
+ * A rate limiter for events. It reports the number of suppressed events in the `detail` of the next
+ * emitted event of the same type.
+ */
 export class EventLimit {
   readonly #monotonicMs: () => number
   readonly #types = new Map<string, TypeLimit>()
@@ -39,7 +48,7 @@ export class EventLimit {
     this.#monotonicMs = monotonicMs
   }
 
-  /** Returns the event to emit; undefined where it is only counted. */
+  /** Returns the event to emit, or undefined if the rate limit suppresses it. */
   admit(event: BoundedEvent): BoundedEvent | undefined {
     const nowMs = this.#monotonicMs()
     const limit = this.#limitOf(event.type)
@@ -72,11 +81,13 @@ export class EventLimit {
 }
 
 function bucketOf({ perSecond, burst }: typeof OF_PID): TokenBucket {
-  // A bucket is ready until its burst is exceeded: the last one is that which exceeds it.
+  // Use `burst - 1`, because a `TokenBucket` allows one more event that overdraws it.
   return new TokenBucket(perSecond, (1_000 * (burst - 1)) / perSecond)
 }
 
-/** Returns whether others decide how often an event happens. */
+/**
+ * Returns whether an event is of a rate-limited type, which other processes can trigger at will.
+ */
 export function isBounded(event: NodeEvent): event is BoundedEvent {
   return (BOUNDED_TYPES as readonly string[]).includes(event.type)
 }

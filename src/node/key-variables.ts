@@ -1,4 +1,7 @@
-/** Decides whether a node uses the variables that ask for keys, and names those that it ignores. */
+/**
+ * Decides whether a node uses the environment variables for secrets and certificates, and builds
+ * the warning if it ignores them.
+ */
 import { SECRET_VARIABLES } from '../common/keys/read-secrets.ts'
 import { isClusterError } from '../common/model/cluster-error.ts'
 import { transportOf } from '../common/model/endpoint.ts'
@@ -10,12 +13,13 @@ import { nodeConfig } from './config/node-config.ts'
 import { TLS_VARIABLES, refuseCertificates } from './config/tls-settings.ts'
 
 const { caFile, certFile, keyFile } = TLS_VARIABLES
-/** The variables that name a secret or certificates. */
+/** The environment variables that supply a secret or certificates. */
 export const KEY_VARIABLES = [...Object.values(SECRET_VARIABLES), caFile, certFile, keyFile]
 
 /**
- * Returns whether a node with a config falls back on `RX_CLUSTER_SECRET`: only if it cannot start
- * without it. One that can may have running peers without keys, and must reach them.
+ * Returns whether a node with a config should use `RX_CLUSTER_SECRET`, which it does only if it
+ * cannot start without a secret. A node that can start without one may have running peers without
+ * keys, and must still reach them.
  */
 export function needsVariable(config: Config, pid: Pid, options: NodeOptions): boolean {
   const { clusterSecret, secretKeyFile, clusterSecretFile } = SECRET_VARIABLES
@@ -28,12 +32,15 @@ export function needsVariable(config: Config, pid: Pid, options: NodeOptions): b
     refuseCertificates(own, tls, env)
     return transport === undefined && transportOf(own.bind) === 'tls'
   } catch (error) {
-    // The start itself reports every other error.
+    // Only an `INSECURE_` error calls for the secret. Startup reports any other error later.
     return isClusterError(error) && error.code.startsWith('INSECURE_')
   }
 }
 
-/** Returns the warning for a node without ZeroMQ keys, if variables ask for keys in vain. */
+/**
+ * Returns a warning if variables for secrets or certificates are set but the node ignores them.
+ * Call it only for a node without ZeroMQ keys.
+ */
 export function ignoredVariables(pid: Pid | 'any', bind: string): string | undefined {
   const names = KEY_VARIABLES.filter((name) => process.env[name])
   if (names.length === 0 || bind.startsWith('inproc://') || transportOf(bind) === 'tls') return

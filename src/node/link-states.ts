@@ -1,4 +1,7 @@
-/** The states of all links of a node, published at most once per task of the event loop. */
+/**
+ * Tracks the state of a node's link to each peer, and emits changes at most once per event loop
+ * task.
+ */
 import { Observable } from 'rxjs'
 import type { Link, LinkState, Links, Peer, Peers } from '../common/model/peer.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
@@ -16,10 +19,10 @@ import { closedForGood } from '../common/model/closed-error.ts'
 const READY_OPTIONS = {
   optional: { count: integerFrom({ min: 0 }), timeoutMs: numberFrom({ min: 0 }) },
 }
-/** A message names up to this many peers. */
+/** The most peers to list in a `NOT_READY` error message. */
 const PEERS_NAMED_MAX = 20
 
-/** A subscriber of `ready`. A `count` of undefined means all peers. */
+/** A pending `ready()` subscription, which waits for `count` peers, or all peers if undefined. */
 interface ReadyWaiter {
   readonly count: number | undefined
   readonly onReady: () => void
@@ -29,23 +32,23 @@ interface ReadyWaiter {
 const NO_LINKS: Links = frozenMap([])
 
 /**
- * Collects changes and publishes them together, and only for a subscriber or reader. In a process
- * with 700 nodes, copying the map for each of the 700 links of each would take minutes.
+ * The link states of a node. Changes are batched, and the map is copied only when it is read or has
+ * a subscriber. With 700 nodes in one process, a copy for every link change would take minutes.
  */
 export class LinkStates {
-  /** For the application. */
+  /** The read-only view that the application sees as `links`. */
   readonly published: ReadOnlySubject<Links>
   readonly #subject: LazySubject<Links>
   readonly #environment: Environment
   readonly #links = new Map<Pid, Link>()
-  /** The links to occasional clients, which `ready` does not count. */
+  /** The links to occasional clients (peers that are usually absent). `ready` ignores them. */
   #clients: Map<Pid, Link> | undefined
-  /** Links whose state began at the same time share it. */
+  /** The last `Link` object created. Links with the same state, time and reason share it. */
   #latest: Link | undefined
   readonly #waiters = new Set<ReadyWaiter>()
   readonly #initial: LinkState
   #up = 0
-  /** Whether a state differs from the last published ones. */
+  /** Whether any link has changed since the map was last emitted. */
   #changed = true
   #publishScheduled = false
   #ended = false
@@ -61,7 +64,7 @@ export class LinkStates {
   set(pid: Pid, state: LinkState, reason?: string, goodbye: boolean = false): void {
     const links = this.#clients?.has(pid) === true ? this.#clients : this.#links
     const previous = links.get(pid)
-    // Opening a lazy session must not make the node unready.
+    // Keep reporting `idle` while a lazy link connects on demand, so that the node stays ready.
     if (previous?.state === 'idle' && state === 'connecting' && reason === undefined) return
     const sameState = previous?.state === state
     if (sameState && previous.reason === reason && (previous.goodbye === true) === goodbye) return
@@ -73,24 +76,24 @@ export class LinkStates {
     this.#schedulePublish()
   }
 
-  /** Adds a peer, if it is new. */
+  /** Starts tracking a peer's link, unless it is tracked already. */
   add({ pid, occasional }: Peer): void {
     const links = occasional ? (this.#clients ??= new Map()) : this.#links
     if (links.has(pid)) return
-    // A peer that changes its kind keeps its state.
+    // Keep the link state of a peer whose `occasional` flag has changed.
     const former = this.#links.get(pid) ?? this.#clients?.get(pid)
     if (former !== undefined) this.remove(pid)
     if (occasional) links.set(pid, former ?? this.#link('down', this.#nowMs(), undefined))
     else this.set(pid, former?.state ?? this.#initial, former?.reason, former?.goodbye)
   }
 
-  /** Removes the state of a former peer. */
+  /** Stops tracking the link to a removed peer. */
   remove(pid: Pid): void {
     if (isUsable(this.#links.get(pid)?.state)) this.#up--
     if (this.#links.delete(pid) || this.#clients?.delete(pid)) this.#schedulePublish()
   }
 
-  /** Adds new peers, and removes the states of former ones. */
+  /** Updates the tracked links to match `peers`. */
   syncPeers(peers: Peers): void {
     const known = [...this.#links.keys(), ...(this.#clients?.keys() ?? [])]
     for (const pid of known) if (!peers.has(pid)) this.remove(pid)
@@ -98,8 +101,8 @@ export class LinkStates {
   }
 
   /**
-   * Emits once and completes when `count` peers are up; errors with `CLOSED` if the node closes
-   * first, with `NOT_READY` after `timeoutMs`.
+   * Emits once and completes when `count` peers are up. Errors with `CLOSED` if the node closes
+   * first, or with `NOT_READY` after `timeoutMs`.
    */
   ready(options: number | ReadyOptions = {}): Observable<Links> {
     const given = typeof options === 'number' ? { count: options } : options
@@ -118,7 +121,7 @@ export class LinkStates {
         },
       }
       if (this.#ended) waiter.onClosed()
-      // A pending publication completes all waiters together.
+      // If an emission is already scheduled, wait for it, so that all waiters complete together.
       else if (!this.#publishScheduled && this.#isReady(waiter)) waiter.onReady()
       else {
         this.#waiters.add(waiter)
@@ -151,7 +154,9 @@ export class LinkStates {
     this.#subject.complete()
   }
 
-  /** Whole milliseconds take no memory of their own, unlike fractions. */
+  /**
+   * Returns the time in whole milliseconds, because V8 stores small integers without allocating.
+   */
   #nowMs(): number {
     return Math.floor(this.#environment.monotonicMs())
   }

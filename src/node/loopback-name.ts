@@ -1,14 +1,18 @@
-/** Warns of a node whose own host name has made it listen on loopback, as Debian's 127.0.1.1 does. */
+/**
+ * Warns if a node listens on loopback only because its host name resolves there, as with Debian's
+ * 127.0.1.1.
+ */
 import { concatMap, distinct, filter, map, mergeMap, take, takeUntil } from 'rxjs'
 import { isLoopback, parseHostEndpoint } from '../common/model/endpoint.ts'
 import type { ClusterNode } from './cluster-node.ts'
 import { loadNetAddress } from './lazy-modules.ts'
 
 /**
- * Warns once, as soon as such a node has a peer on another machine.
+ * If the host name in `bind` resolved to loopback, warns once, as soon as the node has a peer on
+ * another machine.
  *
- * @param bind where the node was told to listen
- * @param bound where it does listen
+ * @param bind the configured listening address
+ * @param bound the actual listening address
  */
 export function warnOfLoopbackName(
   node: ClusterNode,
@@ -37,7 +41,7 @@ export function warnOfLoopbackName(
 
 async function isOtherMachine(host: string): Promise<boolean> {
   const { listenAddressOf } = await loadNetAddress()
-  // A name that does not resolve is none of this machine's, and its link reports the error.
+  // Treat an unresolvable name as another machine. The link to that peer reports the error.
   return listenAddressOf({ scheme: 'tcp', host, port: 0 }).then(
     (address) => 'host' in address && !address.host.startsWith('127.'),
     () => true,

@@ -1,4 +1,4 @@
-/** Emits the events of a node; `report` makes sure that the error of an event is seen. */
+/** The stream of a node's events, and the reporting of errors that must not go unnoticed. */
 import { Observable } from 'rxjs'
 import { EventLimit, isBounded } from './event-limit.ts'
 import type { NodeEvent } from '../common/model/node-event.ts'
@@ -18,19 +18,27 @@ import type { Environment } from '../common/ports/environment.ts'
 
 const STREAM_ENDED = 'has lost a stream that feeds its outbox'
 
-/** An event that carries an error which the caller can handle, too. */
+/**
+ * An event whose `error` is thrown to the caller if the application does not subscribe to events.
+ */
 type ErrorEvent = Extract<NodeEvent, { readonly type: 'peers-refused' | 'outbox-error' }>
 
-/** The recorder subscribes to it directly, the application to `published`. */
+/**
+ * A node's event stream. Internal code such as the recorder subscribes directly, and the
+ * application subscribes to `published`.
+ */
 export class NodeEvents extends OrderedSubject<NodeEvent> {
-  /** They count the events too that the limit suppresses. */
+  /** Event counters for the metrics. They include events that the rate limit suppresses. */
   readonly tallies: Tallies
   readonly errors: ErrorReports
   readonly #node: { readonly pid: Pid }
   readonly #limit: EventLimit
   #listeners = 0
 
-  /** @param node stands in the messages of `rx-cluster:link` and `rx-cluster:event` */
+  /**
+   * @param node identifies the node on the diagnostics channels `rx-cluster:link` and
+   *   `rx-cluster:event`
+   */
   constructor(node: { readonly pid: Pid }, environment: Environment) {
     super()
     const monotonicMs = (): number => environment.monotonicMs()
@@ -40,14 +48,14 @@ export class NodeEvents extends OrderedSubject<NodeEvent> {
     this.#limit = new EventLimit(monotonicMs)
   }
 
-  /** The events for the application. */
+  /** The stream that the application sees as `node.events`. */
   readonly published = new Observable<NodeEvent>((subscriber) => {
     this.#listeners++
     subscriber.add(() => this.#listeners--)
     return this.subscribe(subscriber)
   }).pipe(inSubscriberContext)
 
-  /** Whether the application subscribes to them. */
+  /** Whether the application is subscribed to the events. Internal subscribers are ignored. */
   get isObserved(): boolean {
     return this.#listeners > 0
   }
@@ -61,17 +69,18 @@ export class NodeEvents extends OrderedSubject<NodeEvent> {
   }
 
   /**
-   * Emits an event with an error. A subscriber may be waiting for other events, so the error also
-   * becomes a warning, unless a log has it.
+   * Emits an event that carries an error. Also prints a warning unless a logger is attached,
+   * because the subscribers may only be watching for other events.
    *
-   * @throws the error of the event where the application does not listen
+   * @throws the event's error, if the node is open and the application does not subscribe to events
    */
   report(event: ErrorEvent): void {
     const { isObserved } = this
     this.next(event)
     const { type, error } = event
     if (!isObserved && !this.isStopped) throw error
-    // The end of a node fails the calls of its streams.
+    // Skip the warning if a logger has the error. After close, skip it for a `ClusterError`,
+    // because closing the node makes its pending calls fail.
     if (this.isStopped ? isClusterError(error) : this.errors.isLogged) return
     const what = type === 'outbox-error' ? STREAM_ENDED : 'refused a change of its peers'
     const message = `node ${this.#node.pid} ${what}: ${describeThrown(error)}`

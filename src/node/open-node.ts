@@ -1,4 +1,4 @@
-/** Opens a node synchronously, over any transport. */
+/** `openNode`: opens a node synchronously, over any transport. */
 import { isUrl } from '../common/base/built-ins.ts'
 import type { Config } from './config/config.ts'
 import type { ConfigInput } from './config/config-input.ts'
@@ -38,7 +38,7 @@ export function openNode(
 ): ClusterNode
 /** @deprecated Use `openNode(config, pid, { environment, transport, probe })`. */
 export function openNode(...args: FormerOpenArguments): ClusterNode
-// Repeated, because `Parameters` and compiler errors use the last overload.
+// Repeat the first overload, because `Parameters<>` and compiler errors use the last one.
 export function openNode(
   config: ConfigInput | Config,
   pid: Pid,
@@ -70,7 +70,9 @@ export function openNode(
   return openConfigured(ownConfig, environment, transport, { probe, admit })
 }
 
-/** An object of a config file has no `members`. */
+/**
+ * Distinguishes a decoded `Config` from the raw contents of a config file, which lack `members`.
+ */
 function isConfig(config: unknown): config is Config {
   return typeof config === 'object' && config !== null && 'members' in config
 }

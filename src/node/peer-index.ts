@@ -1,10 +1,10 @@
-/** A mutable map of peers, in which one change takes constant time, with indexes. */
+/** A mutable map of peers, with lookups by endpoint and by public key. */
 import type { Peer, Peers } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 import { type TakenByPeers, endpointKey } from './config/check-peers.ts'
 import { publicKeyTexts } from '../common/keys/peer-keys.ts'
 
-/** A mutable copy of `Peers`: a change takes constant time. */
+/** A mutable, indexed copy of `Peers`. Adding or removing a peer takes constant time. */
 export class PeerIndex implements TakenByPeers {
   readonly #peers = new Map<Pid, Peer>()
   readonly #pidByEndpoint = new Map<string, Pid>()
@@ -18,12 +18,12 @@ export class PeerIndex implements TakenByPeers {
     return this.#peers
   }
 
-  /** The pid of every peer by its `endpointKey`. */
+  /** Maps each peer's normalized endpoint (see `endpointKey`) to its pid. */
   get pidByEndpoint(): ReadonlyMap<string, Pid> {
     return this.#pidByEndpoint
   }
 
-  /** The pid of every peer by each of its public keys. */
+  /** Maps each public key to the pid of its peer. */
   get pidByKey(): ReadonlyMap<string, Pid> {
     return this.#pidByKey
   }

@@ -1,11 +1,12 @@
 /**
- * Decides between the operator and the Raft logs, which both name peers.
+ * Resolves conflicts between the two suppliers of peers: the operator (through the config and
+ * discovery sources), and the member lists in Raft logs.
  *
- * The config and the sources speak for the operator. A log only fills in the members that they have
- * never listed, so that a group whose configs are out of date can restart. It must not undo a
- * removal, because that is how a stolen key is revoked. A member that the group adds afterwards is the
- * operator's later word. But a lagging replica may only be replaying an old entry, so the removed key
- * stays out.
+ * A Raft log only supplies members that the operator has never listed, so that a group with
+ * outdated configs can restart. A log must not undo the operator's removal of a peer, because
+ * removal is how a stolen key is revoked. If the group adds that pid afterwards, this overrides the
+ * removal. The removed key stays banned, however, because a lagging replica may only be replaying
+ * an old entry.
  */
 import { remember } from '../common/base/remember.ts'
 import { publicKeyTexts } from '../common/keys/peer-keys.ts'
@@ -14,22 +15,28 @@ import type { Pid } from '../common/model/pid.ts'
 import type { LoggedMembers } from '../common/ports/peer-maps.ts'
 import { PeerChoice, type PeerRules, isSamePeer } from './config/check-peers.ts'
 
-/** Pids that follow from addresses change with each deployment. This many cover years of them. */
+/**
+ * The most removed pids to remember. Pids derived from addresses change with each deployment, and
+ * this limit covers years of deployments.
+ */
 const DROPPED_MAX = 65_536
 
-/** The operator's removal of a peer. */
+/** A record that the operator removed a peer, with the public keys that the peer had. */
 interface Removal {
   readonly keys: readonly string[]
-  /** Whether the pid has entered the members of a log since. */
+  /** Whether a Raft group has added the pid as a member since the removal. */
   hasEntered: boolean
 }
 
-/** Where the peers of one node have come from. */
+/** Tracks where each of a node's peers came from: the operator, `addPeer` or a Raft log. */
 export class PeerOrigins {
   readonly #rules: PeerRules
-  /** The present peers that neither the config nor a source has listed. */
+  /**
+   * The current peers that neither the config nor a discovery source has listed. The value is their
+   * origin: `addPeer` or a Raft log.
+   */
   readonly #unlisted = new Map<Pid, 'added' | 'logged'>()
-  /** The pids that the operator has removed, and neither added nor listed since. */
+  /** The peers that the operator has removed, and has not added or listed again. */
   readonly #dropped = new Map<Pid, Removal>()
   readonly #logs = new Map<string, LoggedMembers>()
 
@@ -37,26 +44,30 @@ export class PeerOrigins {
     this.#rules = rules
   }
 
-  /** Returns whether a log must not supply this member. */
+  /**
+   * Returns whether the operator's removal of this member prevents a Raft log from adding it again.
+   */
   isDropped(member: Peer): boolean {
     const removal = this.#dropped.get(member.pid)
     if (removal === undefined) return false
     return !removal.hasEntered || publicKeyTexts(member).some((key) => removal.keys.includes(key))
   }
 
-  /** Notes that a pid has entered the members of a log. */
+  /** Records that a Raft group has added this pid as a member. */
   entered(pid: Pid): void {
     const removal = this.#dropped.get(pid)
     if (removal !== undefined) removal.hasEntered = true
   }
 
-  /** Notes a call of `addPeer`. */
+  /** Records an `addPeer` call, which cancels any earlier removal of the pid. */
   added(pid: Pid, isNew: boolean): void {
     this.#dropped.delete(pid)
     if (isNew || this.#unlisted.has(pid)) this.#unlisted.set(pid, 'added')
   }
 
-  /** Notes that a peer has gone. Unless the operator has removed it, a log may supply it again. */
+  /**
+   * Records a peer's removal. A Raft log may add the peer again, unless the operator removed it.
+   */
   removed(peer: Peer, isByOperator: boolean): void {
     const { pid } = peer
     this.#unlisted.delete(pid)
@@ -65,11 +76,15 @@ export class PeerOrigins {
     for (const log of this.#followed()) if (log.members?.has(pid)) log.onWithheld(pid, false)
   }
 
-  /** Notes the answer of a source. Returns its peers, and the members that it has never listed. */
+  /**
+   * Records the peers that a discovery source emitted. Returns them, plus the current Raft members
+   * that the operator has never listed.
+   */
   answered(answer: Peers, current: Peers): Peers {
     for (const [pid, peer] of answer) {
       this.#dropped.delete(pid)
-      // A source that hands the node's own entry back, as `seeds` does, has not listed it.
+      // Do not treat a peer as listed if the source only echoes the node's existing entry, as
+      // `seeds` does.
       if (peer !== current.get(pid)) this.#unlisted.delete(pid)
     }
     const members = this.#members()
@@ -83,7 +98,9 @@ export class PeerOrigins {
     return peers
   }
 
-  /** Notes the members of a log. Returns the new peers, or `current` if nothing changes. */
+  /**
+   * Applies the member list of a Raft log. Returns the new peers, or `current` if nothing changes.
+   */
   logged(log: LoggedMembers, current: Peers): Peers {
     if (log.members === undefined) return current
     const former = this.#logs.get(log.group)?.members?.keys() ?? []
@@ -116,7 +133,7 @@ export class PeerOrigins {
     return [...this.#logs.values()].filter((log) => log.isFollowed())
   }
 
-  /** Returns the members that the logs may supply. */
+  /** Returns the members of all active Raft logs, except those that the operator has removed. */
   #members(): Peers {
     const all = this.#followed().flatMap((log) => [...(log.members ?? [])])
     return new Map(all.filter(([, peer]) => !this.isDropped(peer)))

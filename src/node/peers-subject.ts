@@ -1,4 +1,4 @@
-/** The peers of a node: a BehaviorSubject; each new map opens and closes links. */
+/** Implements `node.peers`: a BehaviorSubject that opens and closes links to match each new map. */
 import { type Peer, type Peers, frozenPeer } from '../common/model/peer.ts'
 import { frozenMap, isFrozenMap } from '../common/base/frozen-map.ts'
 import { ClusterError } from '../common/model/cluster-error.ts'
@@ -36,13 +36,15 @@ import { type Pid, isPid, textPidAdvice } from '../common/model/pid.ts'
 import type { Channels } from './channels/channels.ts'
 import { parseHostEndpoint } from '../common/model/endpoint.ts'
 
-/** The parts of a node that follow its peers, and those that limit them. */
+/**
+ * The dependencies of `PeersSubject`: the rules that validate peers, and the components it updates.
+ */
 export interface PeersParts {
   readonly rules: PeerRules & Pick<NodeConfig, 'cluster'>
   readonly channels: Channels
   readonly shutdown: Shutdown
   readonly events: Pick<NodeEvents, 'next' | 'report' | 'isObserved' | 'errors'>
-  /** Warns of a failure that no subscriber of the events would see. */
+  /** Prints a warning about a discovery failure when nothing is subscribed to the node's events. */
   readonly warn: (message: string) => void
 }
 
@@ -55,35 +57,41 @@ type PeersChange =
   | { readonly type: 'remove' | 'forget'; readonly pid: Pid }
 
 /**
- * All peers of a node, without itself. A change with any problem is rejected before any effect.
+ * All peers of a node, excluding the node itself. An invalid change is rejected as a whole, before
+ * it has any effect.
  *
- * Adding and removing one peer takes constant time: the map of all peers is copied only for a
- * subscriber or reader.
+ * Adding or removing one peer takes constant time, because the map is copied only when it is read
+ * or has a subscriber.
  */
 export class PeersSubject extends LazySubject<Peers> {
-  /** Set by a command that prints the events of discovery, which then need no warning. */
+  /** Whether the CLI prints discovery events itself, so that no warning is needed for them. */
   isDiscoveryPrinted = false
   readonly #parts: PeersParts
   readonly #queue = new SerialQueue<PeersChange, PeersSubject>(PeersSubject.#run, this)
   /**
-   * An index of the peers. It is built only when a single peer is checked, added or removed,
-   * because 700 nodes in one process would each index 699 peers.
+   * An index of the peers, built lazily when a single peer is checked, added or removed. Otherwise
+   * 700 nodes in one process would each index 699 peers.
    */
   #index: PeerIndex | undefined
-  /** The pids that `removePeer` has removed and nobody has added since. `admit` cannot add them. */
+  /**
+   * The pids removed by `removePeer` and not added again since. The `admit` option cannot add them.
+   */
   readonly #removed = new Set<Pid>()
   /** The peers that were added by a discovery source or by `admit`. */
   readonly #discovered = new Set<Pid>()
   readonly #origins: PeerOrigins
-  /** The result of `#usable`, if it has an error and nothing has replaced the peers since. */
+  /**
+   * The last result of `#usable`, if it had an error and no other map has replaced the peers since.
+   */
   #unusable: UsablePeers | undefined
   #invalidFiles: DiscoveringNode['invalidFiles'] | undefined
   /** Whether the last emitted map is out of date. */
   #changed = false
 
-  /** @param peers the peers of the config, whose links `start` opens */
+  /** @param peers the initial peers from the config. Their links are not opened until `start` */
   constructor(peers: Peers, parts: PeersParts) {
-    // The peers of a decoded config are frozen, and all its nodes share them.
+    // Reuse a frozen map instead of copying it, so that all nodes of a decoded config share its
+    // peers.
     super(isFrozenMap(peers) ? peers : frozenCopy(peers), () => this.#refresh())
     this.#parts = parts
     this.#origins = new PeerOrigins(parts.rules)
@@ -96,12 +104,15 @@ export class PeersSubject extends LazySubject<Peers> {
       if (!(error instanceof ClusterError)) throw error
       subject.#reject(error)
     } finally {
-      // Dead letters are reported last, so that code which fails over finds the new `peers`.
+      // Emit the removed peers' dead letters last, so that failover code sees the updated `peers`.
       subject.#parts.channels.reportRemoved()
     }
   }
 
-  /** The node as a source of peers sees it, so `source.subscribe(node.peers)` needs no options. */
+  /**
+   * The interface that discovery sources use to reach the node, so that
+   * `source.subscribe(node.peers)` needs no options.
+   */
   get discovering(): DiscoveringNode {
     return {
       scheme: parseHostEndpoint(this.#parts.rules.bind)?.scheme,
@@ -119,24 +130,24 @@ export class PeersSubject extends LazySubject<Peers> {
     }
   }
 
-  /** Opens the links to the first peers. */
+  /** Opens the links to the initial peers. */
   start(): void {
     this.#reconcile(this.value)
   }
 
-  /** The present peers, without the copy that `value` may make. */
+  /** The current peers. Unlike `value`, this never copies the map. */
   get current(): Peers {
     return this.#index?.peers ?? this.value
   }
 
-  /** Returns whether `removePeer` has removed a pid that was not added since. */
+  /** Returns whether a pid was removed by `removePeer`, and has not been added again. */
   wasRemoved(pid: Pid): boolean {
     return this.#removed.has(pid)
   }
 
   /**
-   * Notes that discovery is about to add these pids. Those that are peers already, or are in the
-   * config, do not count as discovered.
+   * Marks pids as discovered, just before discovery adds them. Skips pids that are already peers or
+   * are in the config.
    */
   found(pids: Iterable<Pid>): void {
     const { current } = this
@@ -149,9 +160,10 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 
   /**
-   * Replaces the peers. An entry for the node itself is ignored, because discovery sources list it.
+   * Replaces all peers. An entry for this node is ignored, because discovery sources include it.
    *
-   * @throws ClusterError as `addPeer` does, if nothing is subscribed to the node's events
+   * @throws ClusterError with the same codes as `addPeer`, if nothing is subscribed to the node's
+   *   events
    */
   override next(peers: Peers): void {
     const log = loggedMembers.get(peers)
@@ -169,11 +181,11 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 
   /**
-   * Adds a peer, or moves it to another address. Not called `add`: RxJS takes an observer with the
-   * methods `add`, `remove` and `unsubscribe` for one of its own Subscribers.
+   * Adds a peer, or changes its address. It is not named `add`, because RxJS would mistake an
+   * observer with `add`, `remove` and `unsubscribe` methods for one of its own Subscribers.
    *
-   * @throws ClusterError `PEER_INVALID` for an invalid peer, `DESCRIPTORS_EXHAUSTED` where
-   *   this process may not open as many sockets
+   * @throws ClusterError `PEER_INVALID` for an invalid peer, or `DESCRIPTORS_EXHAUSTED` if the
+   *   process cannot open enough sockets
    */
   addPeer(peer: Peer): void {
     this.checkPeer(peer)
@@ -181,7 +193,7 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 
   /**
-   * Checks a peer that is to be added.
+   * Checks that a peer could be added, without adding it.
    *
    * @throws ClusterError `PEER_INVALID`, `DESCRIPTORS_EXHAUSTED`
    */
@@ -200,18 +212,24 @@ export class PeersSubject extends LazySubject<Peers> {
     this.#queue.run({ type: 'remove', pid })
   }
 
-  /** Removes a peer, but lets `admit` add it again. This also works while the node closes. */
+  /**
+   * Removes a peer. Unlike after `removePeer`, the `admit` option may add it again. Also works
+   * while the node is closing.
+   */
   forget(pid: Pid): void {
     this.#queue.run({ type: 'forget', pid })
   }
 
   override complete(): void {
-    // The stream that was subscribed has completed, not the node.
+    // Do nothing: the completion of an upstream source must not end the node's `peers`.
   }
 
-  /** RxJS calls this when a stream with `tap(node.peers)` ends, mistaking it for a `tap` hook. */
+  /**
+   * Ignores the call that RxJS makes when a stream with `tap(node.peers)` is unsubscribed. RxJS
+   * mistakes this method for a `tap` hook.
+   */
   override unsubscribe(): void {
-    // The stream has ended, not the node.
+    // Do nothing: the end of that stream must not close this subject.
   }
 
   override error(error: unknown): void {
@@ -219,7 +237,7 @@ export class PeersSubject extends LazySubject<Peers> {
     this.#reject(new ClusterError('PEER_INVALID', message, { cause: error }))
   }
 
-  /** Completes the subscribers: the node has closed. */
+  /** Completes the subject. Called when the node has closed. */
   end(): void {
     super.complete()
   }
@@ -235,8 +253,8 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 
   /**
-   * Reports a refused change. A closing node never throws here, because the caller need not know
-   * that it is closing.
+   * Reports a rejected change of peers. Never throws while the node is closing, because the caller
+   * may be unaware of the shutdown.
    */
   #reject(error: ClusterError): void {
     const { events, shutdown } = this.#parts
@@ -245,7 +263,7 @@ export class PeersSubject extends LazySubject<Peers> {
     else events.report(event)
   }
 
-  /** Opens and closes links, before any subscriber sees the new peers. */
+  /** Updates the keys and links to match `peers`. Runs before subscribers see the new map. */
   #reconcile(peers: Peers): void {
     const { rules, channels } = this.#parts
     rules.keys?.setPeers(peers)
@@ -267,7 +285,7 @@ export class PeersSubject extends LazySubject<Peers> {
     const index = this.#indexed()
     if (change.type === 'add') {
       const { peer } = change
-      // Peers may have changed while the change was queued.
+      // Validate again, because the peers may have changed while this change was queued.
       this.checkPeer(peer)
       const former = index.peers.get(peer.pid)
       this.#origins.added(peer.pid, former === undefined)
@@ -311,7 +329,8 @@ export class PeersSubject extends LazySubject<Peers> {
   #reportDiscovery(event: DiscoveryEvent): void {
     const { events, warn } = this.#parts
     const message = describeDiscovery(event)
-    // This follows `NodeEvents.report`, but warns where that throws: a source has no caller.
+    // Warn as `NodeEvents.report` does, but never throw: a discovery source has no caller to catch
+    // it.
     if (!events.errors.isLogged && !this.isDiscoveryPrinted) {
       if (events.isObserved) events.errors.warnOnce(message, message)
       else warn(message)
@@ -324,7 +343,11 @@ export class PeersSubject extends LazySubject<Peers> {
     return this.#index
   }
 
-  /** @throws ClusterError `PEER_INVALID` with every problem, `DESCRIPTORS_EXHAUSTED` */
+  /**
+   * Validates a map of peers, and returns a frozen copy without this node's own entry.
+   *
+   * @throws ClusterError `PEER_INVALID`, listing every problem, or `DESCRIPTORS_EXHAUSTED`
+   */
   #validate(peers: unknown): Peers {
     if (!isMap(peers)) {
       throw invalidPeers(['peers: expected a Map from pid to { pid, endpoint }'])
@@ -345,7 +368,6 @@ export class PeersSubject extends LazySubject<Peers> {
   }
 }
 
-/** Returns the addresses of peers. */
 export function endpointsOf(peers: Peers): string[] {
   return [...peers.values()].map(({ endpoint }) => endpoint)
 }
@@ -357,7 +379,7 @@ function invalidPeers(issues: readonly string[]): ClusterError {
 }
 
 /**
- * Reads the value that the application has passed as a peer.
+ * Checks that a value from the application is an object with a valid pid, and returns a copy.
  *
  * @throws ClusterError `PEER_INVALID`
  */
@@ -371,7 +393,10 @@ function readPeer(peer: unknown): Peer {
   throw invalidPeers([`pid: expected ${PID_RANGE}, got ${describeValue(pid)}${textPidAdvice(pid)}`])
 }
 
-/** Copies and freezes a map. Peers that are also in `own` are frozen already, and are reused. */
+/**
+ * Returns a frozen copy of a map of peers. Reuses the peer objects of `own`, which are already
+ * frozen.
+ */
 function frozenCopy(peers: Peers, own?: Peers): Peers {
   return frozenMap(
     [...peers].map(([pid, peer]) => [pid, peer === own?.get(pid) ? peer : frozenPeer(peer)]),

@@ -1,8 +1,11 @@
-/** Computes which links to open, close and move, from present and wanted peers. */
+/**
+ * Computes which links to open, close or move, by comparing the current peers with the wanted
+ * peers.
+ */
 import type { Peer, Peers } from '../common/model/peer.ts'
 import type { Pid } from '../common/model/pid.ts'
 
-/** The changes: `move` are peers with a new address. */
+/** The link changes to make. `move` lists the peers whose address has changed. */
 export interface Reconciliation {
   readonly close: readonly Pid[]
   readonly open: readonly Peer[]
@@ -10,9 +13,9 @@ export interface Reconciliation {
 }
 
 /**
- * Compares the present peers with the wanted ones.
+ * Compares the current peers with the wanted peers.
  *
- * @param open the endpoint of each present peer
+ * @param open the endpoint of each current peer
  */
 export function reconcile(open: ReadonlyMap<Pid, string>, wanted: Peers): Reconciliation {
   const peers = [...wanted.values()]

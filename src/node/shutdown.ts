@@ -1,6 +1,6 @@
 /**
- * Closes a node: waits up to `closeTimeoutMs` for its running work and then for the envelopes in
- * flight, disconnects, and completes the streams.
+ * Graceful shutdown of a node. Waits up to `closeTimeoutMs` for running work and then for in-flight
+ * envelopes, then disconnects and completes the node's streams.
  */
 import { closePromise } from '../common/base/promise-of.ts'
 import { AsyncSubject, Observable } from 'rxjs'
@@ -9,12 +9,15 @@ import { warnOfSlowClose } from './sending/slow-close.ts'
 import { type Environment, runTask } from '../common/ports/environment.ts'
 import { RunningWork } from '../common/ports/facilities/running-work.ts'
 
-/** How long `close` waits for the folders of replicas, in case a disk has stalled. */
+/**
+ * The longest time that `close` waits for Raft replicas to release their data folders, in case a
+ * disk has stalled.
+ */
 const RELEASE_MS_MAX = 5_000
 
-/** Takes the parts of a node through the phases of closing. */
+/** The state machine of a node's shutdown: open, draining, tearing down, closed. */
 export class Shutdown {
-  /** Emits when the node begins to close, and to later subscribers at once. */
+  /** Emits when the node begins to close. A later subscriber is notified immediately. */
   readonly started = new AsyncSubject<void>()
   readonly work: RunningWork
   readonly #environment: Environment
@@ -24,11 +27,11 @@ export class Shutdown {
   #unreleased = 0
   #phase: 'open' | 'draining' | 'tearing-down' | 'closed' = 'open'
   #promise: Promise<void> | undefined
-  /** Completes when the promise of `close` has been resolved. */
+  /** Completes when the promise returned by `close` resolves. */
   readonly #resolved = new AsyncSubject<never>()
   #timer: { unsubscribe(): void } | undefined
 
-  /** @param complete completes the streams of the node */
+  /** @param complete the callback that completes the node's streams */
   constructor(
     environment: Environment,
     timeoutMs: number,
@@ -46,10 +49,10 @@ export class Shutdown {
     return this.#phase !== 'open'
   }
 
-  /** Starts to close. Every call returns the same promise. */
+  /** Starts the shutdown. Every call returns the same promise. */
   start(): Promise<void> {
     if (this.#promise !== undefined) return this.#promise
-    // Set first: a subscriber of `started` may call `close` again.
+    // Set the promise first, because a subscriber of `started` may call `close` re-entrantly.
     this.#promise = closePromise((complete) => void this.#resolved.subscribe({ complete }))
     this.#phase = 'draining'
     const timer = this.#environment.scheduler.schedule(() => this.#tearDown(), this.#timeoutMs)
@@ -60,15 +63,16 @@ export class Shutdown {
     this.started.next()
     this.started.complete()
     work.stop()
-    // Whatever `close` waits for can still send.
+    // Stop accepting new envelopes, but only once the running work has finished, since it may still
+    // send.
     if (work.awaited.length === 0) this.#channels.stop()
     else work.add({ stage: 'releases', finish: this.#stopSoon() })
-    // A durable change may begin while the envelopes drain.
+    // After draining, tear down only if no work is left: a durable write may have begun meanwhile.
     work.finish(() => this.#channels.drain(() => work.isEmpty && this.#tearDown()))
     return this.#promise
   }
 
-  /** See `NodeServices.awaitRelease`. */
+  /** Keeps the promise returned by `close` pending until `released` completes. */
   awaitRelease(released: Observable<unknown>): void {
     this.#unreleased++
     const complete = (): void => {
@@ -79,13 +83,16 @@ export class Shutdown {
     released.subscribe({ complete })
   }
 
-  /** See `NodeServices.afterReleases`. */
+  /** Runs `work` immediately, or after `close` has resolved if the node has already closed. */
   afterReleases(work: () => void): void {
     if (this.#phase === 'closed') this.#resolved.subscribe({ complete: work })
     else work()
   }
 
-  /** Refuses envelopes after this task, in which the code behind the last `await` still runs. */
+  /**
+   * Stops accepting envelopes in the next task, so that code after the work's last `await` can
+   * still send.
+   */
   #stopSoon(): Observable<never> {
     return new Observable((subscriber) =>
       runTask(this.#environment, () => {

@@ -1,4 +1,4 @@
-/** Chooses the peers of a node from an answer that has entries which the node cannot use. */
+/** Filters the peers from a discovery source down to those that the node can use. */
 import { ClusterError } from '../common/model/cluster-error.ts'
 import { endpointError } from '../common/model/endpoint.ts'
 import type { Peer, Peers } from '../common/model/peer.ts'
@@ -6,17 +6,24 @@ import type { UsablePeers } from '../common/ports/discovering-node.ts'
 import { PeerChoice, type PeerRules, mayDial } from './config/check-peers.ts'
 import { mixedSchemes } from './config/scheme-problems.ts'
 
-/** A change of keys makes every entry unusable, and the advice comes after the list. */
+/**
+ * The most problems to list in the error message. A key change makes every entry unusable, and a
+ * long list would bury the advice that follows it.
+ */
 const SHOWN_MAX = 5
 const KEPT = 'Peers that the node already has keep their present entries'
 const RESTART = 'To use the new ones, restart it with the keys and the scheme that they need'
 
-/** Returns the usable entries. A peer that is listed with an unusable one keeps its present entry. */
+/**
+ * Returns the usable entries of `answer`. If the new entry of an existing peer is unusable, the
+ * peer keeps its current entry.
+ */
 export function usablePeers(answer: Peers, current: Peers, rules: PeerRules): UsablePeers {
   const candidates = [...answer.values()]
   const issues = new Set<string>()
   const kept: Peer[] = []
-  // A kept entry takes back its endpoint and key, which can make another candidate unusable.
+  // Repeat until stable: a peer that keeps its old entry reclaims its endpoint and key, which can
+  // make another candidate unusable.
   const choose = (): Peers => {
     const choice = new PeerChoice(rules).add(kept).add(candidates)
     for (const problem of choice.problems) issues.add(problem)
@@ -27,7 +34,7 @@ export function usablePeers(answer: Peers, current: Peers, rules: PeerRules): Us
     return choose()
   }
   const peers = new Map(choose())
-  // `PeerOrigins` knows the node's own entries by identity.
+  // Restore the node's existing peer objects, because `PeerOrigins` compares them by identity.
   for (const peer of [...kept, ...candidates])
     if (peer === current.get(peer.pid) && peers.has(peer.pid)) peers.set(peer.pid, peer)
   if (issues.size === 0) return { peers }
@@ -41,7 +48,10 @@ export function usablePeers(answer: Peers, current: Peers, rules: PeerRules): Us
   return { peers, error, needsRestart }
 }
 
-/** Returns whether an entry needs another transport or other keys, which a node reads at its start. */
+/**
+ * Returns whether a peer needs a different transport or different keys, which a node can only get
+ * by restarting.
+ */
 function isForOtherSetup({ pid, endpoint, publicKey }: Peer, rules: PeerRules): boolean {
   if (pid === rules.pid || typeof endpoint !== 'string') return false
   if (endpointError(endpoint, 'connect') !== undefined) return false
