@@ -1,4 +1,4 @@
-/** What the retained topics of a node share. */
+/** The state that all retained topics of a node share. */
 import type { BehaviorSubject, Subscription } from 'rxjs'
 import type { Mailbox } from '../../../common/ports/mailbox.ts'
 import type { WakeUp } from '../catch-up/wake-up.ts'
@@ -7,7 +7,9 @@ import type { Backlog } from '../topics/backlog.ts'
 import type { Handover } from './closing/handover.ts'
 import type { Bypass } from './feeds/bypass.ts'
 
-/** What all retained topics of a node use: the node, its clocks, and their one backlog. */
+/**
+ * The facilities that all retained topics of a node share, such as its clocks and a single backlog.
+ */
 export interface RetainedContext {
   readonly node: Mailbox<unknown, never>
   readonly flow: Flow
@@ -22,22 +24,21 @@ export interface RetainedContext {
    * list stays empty.
    */
   readonly unreached: BehaviorSubject<readonly string[]>
-  /** This node's logical clock: the highest stamp that it has given or received. */
+  /** This node's logical clock: the highest timestamp that it has issued or received. */
   clock: number
   wallMs(): number
   /**
-   * Returns a new stamp of the hybrid logical clock: the wall clock in microseconds, or just above
-   * `clock`.
+   * Returns a new hybrid logical clock timestamp: the wall clock in microseconds, or `clock + 1` if
+   * that is higher.
    */
   nextStamp(): number
   /**
-   * Calls `visit` for each item once the backlog has been delivered, or earlier if the bypass lets
-   * it pass.
+   * Calls `visit` for each item once the current backlog has been delivered, or earlier if `bypass`
+   * runs it ahead of slow listeners.
    */
   soon<T>(items: readonly T[], visit: (item: T) => void): void
   /**
-   * Runs work in a microtask, in the order of the calls, so that it interrupts no code of the
-   * application.
+   * Runs `work` in a microtask, so that it never interrupts application code. Calls run in order.
    */
   later(work: () => void): void
   /** Runs work after a delay, unless `lifetime` has ended. */

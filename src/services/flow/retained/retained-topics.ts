@@ -63,7 +63,7 @@ class RetainedTopics implements RetainedContext, Emitter, Feature {
     this.unreached =
       servicesOf(node)?.instance?.unreached ?? new BehaviorSubject<readonly string[]>([])
     const failures: unknown[] = []
-    // The node goes on answering fetches while it closes, so that it can hand over its entries.
+    // Keep answering fetches while the node closes, so that peers can still get its entries.
     flow.providers.lasting.add(serviceId('stream', FETCH.name).wire)
     const served = serve(node, FETCH, ({ pid, msg }) => this.#answer(pid, msg))
     served.subscribe({ error: (error: unknown) => failures.push(error) })
@@ -158,16 +158,16 @@ class RetainedTopics implements RetainedContext, Emitter, Feature {
   #open(definition: TopicDefinition, retention: Retention): RetainedTopic {
     const topic = new RetainedTopic(this, definition, retention)
     this.#topics.set(topic.name, topic)
-    // A released topic is forgotten. A closing node keeps its topics, because it still answers
-    // fetches.
+    // Forget the topic when it is released, unless the node is closing: a closing node still
+    // answers fetches.
     topic.lifetime.add(() => this.flow.isEnded || this.#topics.delete(topic.name))
     this.lifetime.add(topic.lifetime)
     return topic
   }
 
   /**
-   * Answers a fetch. The snapshot and its clock are taken at once, and the entries are sent as
-   * demand allows.
+   * Answers a fetch. The snapshot and the clock are captured immediately, and the entries are then
+   * streamed with backpressure.
    */
   #answer(caller: Pid, request: FetchRequest): Iterable<Fetched> {
     const [name, pattern, , more, , isCounting] = request
@@ -185,14 +185,14 @@ class RetainedTopics implements RetainedContext, Emitter, Feature {
     return (function* () {
       if (since !== undefined) yield [...head, undefined, version, count, since]
       else if (isCounting) yield [...head, undefined, version, count]
-      // The head omits a version of 0 if it can, so that a recording of 0.5.0 replays with the same
-      // bytes.
+      // Omit a version of 0 where possible, so that a recording made with 0.5.0 replays with the
+      // same bytes.
       else yield more === undefined && version === 0 ? head : [...head, undefined, version]
       if (isCounting && entries.length > 0) return
       for (const [at, { pid, incarnation, bornMs, cell }] of entries.entries()) {
         yield [pid, incarnation, Math.max(0, Math.ceil(mesh.slicer.nowMs - bornMs)), cell.memory]
-        // The caller renews its demand as it reads, so the entry `DEMAND` places earlier has
-        // arrived.
+        // Treat the entry that was sent `DEMAND` entries ago as delivered, because the caller
+        // requests more only as it reads.
         const arrived = at >= DEMAND ? entries[at - DEMAND] : undefined
         if (arrived !== undefined && arrived === topic?.history.last(arrived.subject))
           handover.removePending(to, name, arrived.subject, clock)
@@ -203,8 +203,8 @@ class RetainedTopics implements RetainedContext, Emitter, Feature {
 }
 
 /**
- * Returns this node's part of a retained topic. @throws ClusterError `OVERLOADED`,
- * `INVALID_ARGUMENT`
+ * Returns this node's instance of a retained topic, and creates it on first use.
+ * @throws ClusterError `OVERLOADED`, `INVALID_ARGUMENT`
  */
 export function retainedTopicOf(
   call: string,
@@ -217,12 +217,15 @@ export function retainedTopicOf(
   return all.topicOf(call, definition)
 }
 
-/** For tests: names each invariant of a node's retained topics that does not hold. */
+/** For tests: describes each violated invariant of a node's retained topics. */
 export function violationsOf(flow: Flow): string[] {
   return [...(ALL.get(flow)?.violations() ?? [])]
 }
 
-/** Returns what carries a topic, retained or not. The node begins to retain at the first use. */
+/**
+ * Returns the object that publishes and listens for a topic, whether it is retained or not. The
+ * node starts retaining a topic on its first use.
+ */
 export function carrierOf(
   call: string,
   node: Mailbox<unknown, never>,

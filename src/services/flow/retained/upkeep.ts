@@ -1,6 +1,7 @@
 /**
- * The timed chores of a retained topic. They remove expired entries and unfollowed subjects,
- * confirm tombstones, recheck prefetched entries, and release the topic once it is idle.
+ * The periodic maintenance of a retained topic. It removes expired entries and unused subjects,
+ * checks which tombstones can be dropped, checks on entries that are expected to arrive live, and
+ * releases the topic once it is idle.
  */
 import { EMPTY, Subscription, catchError, from, mergeMap } from 'rxjs'
 import type { Feed } from './feeds/feed.ts'
@@ -14,27 +15,28 @@ import type { RetainedContext } from './retained-context.ts'
 
 const SWEEP_MS = 10_000
 /**
- * The size of a history that adds 1 ms to the pause between two expiries. Each reads the whole
- * history, and this keeps them below 1% of a core.
+ * The pause between two expiry scans is 1 ms for each multiple of this many bytes in the history. A
+ * scan reads the whole history, and this keeps the scans below 1% of a core.
  */
 const BYTES_PER_PAUSE_MS = 2 ** 15
 /**
- * How long tombstones wait to be confirmed in one batch. In a history over half full, they wait
- * less.
+ * How long to batch tombstones before checking with the peers whether they can be dropped.
+ * `CONFIRM_SOON_MS` applies once the history is over half full.
  */
 const CONFIRM_MS = 1_000
 const CONFIRM_SOON_MS = 20
 /**
- * How long an unused, empty topic stays. Subjects outlive their listeners for as long, in case one
- * returns.
+ * How long an unused, empty topic is kept before it is released. Subjects are kept just as long
+ * after their last listener leaves, in case one returns.
  */
 const RELEASE_MS = 2 * SWEEP_MS
 /**
- * The time until prefetched entries are rechecked. Most have come live by then, and need no fetch.
+ * The delay before checking on entries that were fetched ahead of their live delivery. Most have
+ * arrived by then, and need no further fetch.
  */
 const RECHECK_MS = 1_000
 
-/** What the upkeep needs of its topic. */
+/** What `Upkeep` needs from its retained topic. */
 export interface UpkeepHost extends ExchangeHost {
   readonly context: RetainedContext
   /** The topic's subscription. Unsubscribing it releases the topic. */
@@ -48,7 +50,7 @@ export interface UpkeepHost extends ExchangeHost {
   feedsCovering(pattern: string): readonly Feed[]
 }
 
-/** Work that runs once, at the earliest time that it was asked for. */
+/** A one-shot timer that runs its work at the earliest of the requested times. */
 class Chore {
   #atMs = Infinity
   #timer = Subscription.EMPTY
@@ -78,7 +80,7 @@ class Chore {
   }
 }
 
-/** Schedules the chores of one topic. It has no timer while none is due. */
+/** Schedules the maintenance of one retained topic. No timer runs while nothing is due. */
 export class Upkeep {
   readonly #host: UpkeepHost
   readonly #keepers: Keepers
@@ -87,10 +89,10 @@ export class Upkeep {
   readonly #confirmation: Chore
   readonly #release: Chore
   readonly #recheck: Chore
-  /** The next expiry and the next confirmation do not begin before these times. */
+  /** The earliest times for the next expiry scan and the next tombstone check. */
   #expireFromMs = 0
   #confirmFromMs = 0
-  /** The subjects that no feed matched at the last sweep. */
+  /** The subjects that matched no pattern in use at the last sweep. */
   #unwanted = new Set<string>()
 
   constructor(host: UpkeepHost, keepers: Keepers) {
@@ -143,8 +145,8 @@ export class Upkeep {
   }
 
   /**
-   * Removes the subjects that no feed has matched in two sweeps. One sweep is not enough, because a
-   * peer may be about to fetch them, or a listener may come back.
+   * Removes the subjects that matched no pattern in use in two consecutive sweeps. One sweep is not
+   * enough, because a peer may be about to fetch them, or a listener may return.
    */
   #forgetUnwanted(): void {
     const { history } = this.#host
@@ -156,8 +158,8 @@ export class Upkeep {
   }
 
   /**
-   * Returns the tombstones to ask the keepers about. Spare ones wait until no keeper is lost, since
-   * only that keeper's answer could confirm them.
+   * Returns the tombstones to check with the peers. `spare` tombstones are left out while a node
+   * that retains the topic is lost, because only that node could confirm them.
    */
   #dueTombstones(): Entry[] {
     const { history } = this.#host
@@ -166,8 +168,8 @@ export class Upkeep {
   }
 
   /**
-   * Fetches the cleared subjects from all keepers, and confirms each tombstone if none has an
-   * earlier entry.
+   * Fetches the cleared subjects from all peers that retain the topic. A tombstone is confirmed as
+   * safe to drop if no peer has an older entry for its subject.
    */
   #confirmTombstones(): void {
     const host = this.#host
@@ -185,8 +187,8 @@ export class Upkeep {
       const tombstone = tombstones.get(entry.subject)
       if (tombstone && compareEntries(entry, tombstone) < 0) tombstones.delete(entry.subject)
     })
-    // A tombstone is not confirmed while a feed of its subject is loading or catching up, since
-    // that feed may have an earlier entry in its reorder buffer.
+    // Do not confirm a tombstone while a feed for its subject is loading or catching up, because
+    // that feed may have buffered an older entry.
     const isSettled = ({ subject }: Entry): boolean =>
       host.feedsCovering(subject).every(({ state }) => state === 'live')
     const complete = (): void => {
@@ -195,7 +197,7 @@ export class Upkeep {
       end(confirmed.length > 0 && !hasFailed)
     }
     this.#confirmFromMs = Infinity
-    // A keeper that fails counts as out of reach, and is asked again.
+    // Treat a peer whose fetch fails as unreachable. It is queried again later.
     const fail = (): typeof EMPTY => {
       hasFailed = true
       return EMPTY

@@ -1,10 +1,11 @@
 /**
- * Finds out for `whenShared` when the followers of a subject have this node's write of it.
+ * Implements `whenShared`: detects when this node's write has reached the subject's *followers*,
+ * the peers that retain the topic and listen to that subject.
  *
- * A receipt for the message would not do: a follower may buffer it behind a gap, or get it by a
- * fetch after a drop. So this node fetches the subject from each follower's history, until that has
- * the write or a later one. This needs nothing new of the follower. All waiting writes share one
- * exchange per follower at a time, so that they do not use up the streams that fetch rounds need.
+ * A delivery receipt would not be enough: a follower may buffer the message behind a gap, or fetch
+ * it after a drop. So this node polls each follower's history until it has the write or a later
+ * one. This needs no new feature in the follower. All waiting writes share one fetch per follower
+ * at a time, so that they do not use up the streams that regular fetches need.
  */
 import { Observable, type Subscriber, onErrorResumeNext } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -16,28 +17,32 @@ import type { Keepers } from './fetching/keepers.ts'
 import type { UpkeepHost } from './upkeep.ts'
 
 /**
- * The pause before a follower is asked again doubles up to this time, which a person hardly
- * notices.
+ * The cap on the exponential backoff between two polls of a peer. A person hardly notices this
+ * delay.
  */
 const PAUSE_MS_MAX = 100
 /**
- * What each waiting write adds to the pause. It is several times the work for one subject, so that
- * a follower that is asked about many subjects has time left to catch up.
+ * The extra delay between polls for each unconfirmed write. It is several times the cost of
+ * answering for one subject, so that a peer polled for many subjects still has time to catch up.
  */
 const PAUSE_MS_PER_WAITER = 0.1
-/** How often to check again while the followers are unknown or away. Small beside a round trip. */
+/**
+ * The polling interval while the peers that need a write are unknown or unreachable. It is short
+ * compared with a round trip.
+ */
 const POLL_MS = 10
 
-/** What `whenShared` needs of its topic. */
+/** What `whenShared` needs from its retained topic. */
 export interface WriteConfirmationsHost
   extends ExchangeHost, Pick<UpkeepHost, 'context' | 'lifetime'> {
   readonly self: Origin
   pin(end: () => void): () => void
   /**
-   * Returns the stamp of this node's latest write of a subject; undefined if that is not retained.
+   * Returns the timestamp of this node's latest write to a subject, or undefined if that write is
+   * not retained.
    */
   ownStampOf(subject: string): number | undefined
-  /** Adds an entry to the history that was fetched outside a fetch round. */
+  /** Adds an entry that `whenShared` has fetched to the history. */
   keep(entry: Entry): void
 }
 
@@ -45,18 +50,18 @@ export interface WriteConfirmationsHost
 interface Waiter extends Stamped {
   readonly subject: string
   readonly subscriber: Subscriber<boolean>
-  /** The followers that are known to have the write. */
+  /** The peers that are known to have the write. */
   readonly confirmed: Set<Pid>
-  /** How long to pause before asking again, if a follower's next answer lacks the write. */
+  /** The backoff before the next poll, if a peer's answer still lacks the write. */
   pauseMs: number
 }
 
-/** The calls of `whenShared` that wait on one topic. */
+/** The pending `whenShared` calls of one topic. */
 export class WriteConfirmations {
   readonly #host: WriteConfirmationsHost
   readonly #keepers: Keepers
   readonly #waiters = new Set<Waiter>()
-  /** The followers that are being asked, or are in the pause before the next request to them. */
+  /** The peers that are being polled, or are in the backoff before their next poll. */
   readonly #busy = new Set<Pid>()
   #isCheckDue = false
 
@@ -66,8 +71,9 @@ export class WriteConfirmations {
   }
 
   /**
-   * Emits true once the reachable followers have this node's latest write of a subject. Emits false
-   * if there is no such write, or if one of them may still lack it at the timeout.
+   * Emits true once this node's latest write to a subject has reached all reachable peers that
+   * retain that subject. Emits false if there is no such write, or if one of those peers may still
+   * lack it at the timeout.
    */
   wait(subject: string, timeout: Observable<unknown>): Observable<boolean> {
     return new Observable((subscriber) => {
@@ -76,7 +82,7 @@ export class WriteConfirmations {
       const { pid, incarnation } = this.#host.self
       const confirmed = new Set<Pid>()
       const waiter = { pid, incarnation, stamp, subject, subscriber, confirmed, pauseMs: 1 }
-      // At the timeout, the result is still true if only followers that are away lack the write.
+      // At the timeout, still emit true if only unreachable peers lack the write.
       const isShared = (): boolean =>
         this.#knowsFollowers() && this.#lacking(waiter).every(({ carrier }) => carrier.isAway)
       subscriber.add(timeout.subscribe(() => subscriber.next(isShared())))
@@ -112,8 +118,8 @@ export class WriteConfirmations {
   }
 
   /**
-   * Returns whether the followers are known. A peer that has just connected has yet to send its
-   * patterns.
+   * Returns whether it is known which peers retain which subjects. It is not while a newly
+   * connected peer has yet to send its patterns.
    */
   #knowsFollowers(): boolean {
     const { mesh, directory, publishers } = this.#host.context.flow
@@ -124,14 +130,14 @@ export class WriteConfirmations {
   }
 
   /**
-   * Returns the followers that are not known to have a write, except those away for longer than
-   * `RESET_MS`.
+   * Returns the peers that retain the subject, but have not confirmed the write. Peers that have
+   * been unreachable for longer than `RESET_MS` are left out.
    */
   #lacking({ subject, confirmed }: Waiter): Association[] {
     const { mesh, publishers } = this.#host.context.flow
     const awayMs = (pid: Pid): number =>
       mesh.environment.monotonicMs() - (mesh.peers.get(pid)?.awaySinceMs ?? -Infinity)
-    // A listener that defines the topic without `retain` is no keeper, and has no history to ask.
+    // Skip listeners that define the topic without `retain`, because they have no history to query.
     return publishers
       .listenersOf(this.#host.name, subject)
       .filter(({ pid }) => this.#keepers.present.has(pid) && !confirmed.has(pid))
@@ -145,8 +151,8 @@ export class WriteConfirmations {
     const latest = new Map<string, Entry>()
     const onEntry = (entry: Entry): void => {
       latest.set(entry.subject, entry)
-      // The follower's own entries go into this node's history. By sending them, the follower
-      // counts them as handed over, and may close.
+      // Store the entries that the peer itself published. Once it has sent them, it considers them
+      // handed over, and may close.
       if (entry.pid === pid) host.keep(entry)
     }
     const onEnded = (): void => {
@@ -165,13 +171,14 @@ export class WriteConfirmations {
       else host.context.after(host.lifetime, pauseMs, () => this.#resume(pid))
       this.#checkSoon()
     }
-    // The request has no checksums, or an empty answer could mean either the same entries or none.
+    // Send no checksums. With them, an empty answer could mean either that the peer has the same
+    // entries, or that it has none.
     const side = { name: host.name, entriesOf: () => [], fetch: host.fetch.bind(host) }
     const subjects = [...new Set(waiters.map(({ subject }) => subject))]
     const answer = new Exchange(side, host.context.flow.mesh, subjects, onEntry).ask(pid)
     this.#busy.add(pid)
-    // The fetch runs to its end even if all waiters leave, because its entries are kept. After an
-    // error, the follower is asked again.
+    // Let the fetch finish even if all callers unsubscribe, because its entries are stored. After
+    // an error, the peer is polled again.
     host.lifetime.add(onErrorResumeNext(answer).subscribe({ complete: onEnded }))
   }
 

@@ -1,10 +1,10 @@
 /**
- * Decides whether the keepers must repair their histories when one of them leaves.
+ * Decides whether the keepers (the nodes that retain a topic) must resync when one of them leaves.
  *
- * The last entries of that keeper may have reached only some nodes, so all the others would have to
- * fetch from each other. A closing node spares them that with a *farewell*, which names the keepers
- * that have all its entries. It withdraws its presence entry before that, so the repair waits
- * briefly for the farewell.
+ * The leaving keeper's last entries may have reached only some nodes, so all the others would have
+ * to fetch from each other. A closing node avoids that with a `farewell` message, which lists the
+ * keepers that have all its entries. It withdraws its presence entry before sending it, so the
+ * resync waits briefly for the `farewell`.
  */
 import { type Subscription, noop } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
@@ -15,14 +15,15 @@ import type { Keepers, Leave } from '../fetching/keepers.ts'
 import type { UpkeepHost } from '../upkeep.ts'
 
 /**
- * How long a repair waits for a farewell: twice as long as a closing node waits for its
- * confirmations. After that, another keeper is the faster source.
+ * How long to wait for a leaving node's `farewell` message before resyncing from the remaining
+ * nodes, which are the faster source by then. It is twice as long as a closing node waits for
+ * confirmations.
  */
 const FAREWELL_MS = 1_000
 
 /**
- * What a farewell says: the keeper's last version, and the other keepers that have all that it has
- * sent them.
+ * The content of a `farewell` message: the leaving node's last version, and the peers that have
+ * confirmed everything it sent them.
  */
 type Farewell = { readonly version: number; readonly served: ReadonlySet<Pid> }
 type Host = Pick<UpkeepHost, 'context' | 'lifetime'> & {
@@ -30,21 +31,22 @@ type Host = Pick<UpkeepHost, 'context' | 'lifetime'> & {
   refreshAll(): void
 }
 
-/** The leaving keepers of one topic. */
+/** Tracks the nodes that stop retaining one topic, and starts a resync where it is needed. */
 export class Farewells {
   /**
-   * The awaited keepers whose late entries this node need not announce: the farewell will tell who
-   * has them. An answer to a fetch empties the set, because the caller may then lack those entries.
+   * The leaving nodes whose late entries this node need not announce, because their `farewell`
+   * message will list who has them. Answering a fetch clears the set, because the fetching peer may
+   * then lack those entries.
    */
   readonly covered = new Set<Incarnation>()
   /**
-   * The keepers that have left and may yet say farewell. When `wait` ends, this node decides on the
-   * repair.
+   * The nodes that have left and may still send a `farewell` message. When `wait` ends, this node
+   * decides whether to resync.
    */
   readonly #awaited = new Map<Incarnation, { readonly pid: Pid; readonly wait: Subscription }>()
   /**
-   * The farewells that have come, by keeper. On a bus, one can arrive before its keeper's entry has
-   * gone.
+   * The received `farewell` messages, keyed by sender. On NATS, one can arrive before its sender's
+   * presence entry is removed.
    */
   readonly #said = new Map<Incarnation, Farewell>()
   readonly #host: Host
@@ -55,7 +57,10 @@ export class Farewells {
     this.#keepers = keepers
   }
 
-  /** The keepers that have left, and whose last entries may still be on their way. */
+  /**
+   * The nodes that have stopped retaining the topic, and whose last entries may still be in
+   * transit.
+   */
   get awaited(): Pid[] {
     return [...this.#awaited.values()].map(({ pid }) => pid)
   }
@@ -81,8 +86,8 @@ export class Farewells {
 
   received({ pid, incarnation }: Origin, farewell: Farewell): void {
     const isKnown = this.#awaited.has(incarnation) || this.#keepers.present.get(pid) === incarnation
-    // The farewell of an unknown keeper causes a repair: this node may never have fetched its
-    // entries, and no other node will announce them.
+    // Resync if the `farewell` comes from an unknown node: this node may never have fetched that
+    // node's entries, and no other node will announce them.
     if (!isKnown) return this.#repair(() => true)
     this.#said.set(incarnation, farewell)
     this.stopAwaiting(incarnation)
@@ -98,8 +103,8 @@ export class Farewells {
   }
 
   /**
-   * Makes the due feeds fetch from all keepers, and from this node's own history, which may have
-   * got an entry through another feed.
+   * Resyncs the feeds that `isDue` selects from all nodes that retain the topic. This includes the
+   * local history, which may have received an entry through another feed.
    */
   #repair(isDue: (feed: Feed) => boolean): void {
     const pids = [this.#host.context.flow.mesh.pid, ...this.#keepers.present.keys()]

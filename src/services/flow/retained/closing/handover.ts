@@ -1,11 +1,11 @@
 /**
- * Lets a closing node repair the gaps that it has caused.
+ * Lets peers fetch the retained messages that a closing node dropped, before that node goes away.
  *
- * A full queue drops messages, and tells the peer so. A keeper then fetches them from their
- * publisher, which must still be there. So the node notes a *pending handover* for that peer and
- * subject, until it has answered a fetch that began later. It goes on answering while it closes,
- * and waits for that. This needs nothing new of the peer. A peer that closes withdraws its
- * listeners and its presence, so no handover to it is pending.
+ * A full send queue drops messages and notifies the peer. The peer then fetches them from their
+ * publisher, which must still be running. So the publisher records a *pending handover* for that
+ * peer and subject, until it has answered a fetch that began after the drop. While it closes, it
+ * keeps answering fetches, and waits for the pending ones. This needs no new feature in the peer. A
+ * peer that closes withdraws its listeners and its presence, so no handover to it stays pending.
  */
 import { Subscription, filter, first, interval, race, take, timer } from 'rxjs'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -17,62 +17,70 @@ import type { Origin } from '../history/entry.ts'
 import { KEEPERS } from '../fetching/fetch.ts'
 
 /**
- * How often a closing node checks whether a handover is still pending. Small beside any
- * `closeTimeoutMs`.
+ * How often a closing node checks whether peers still have to fetch from it. It is much shorter
+ * than any `closeTimeoutMs`.
  */
 const POLL_MS = 10
-/** How long a closing node waits for the keepers to confirm. Above a round trip between regions. */
+/**
+ * How long a closing node waits for its peers to confirm what it has sent. It exceeds a round trip
+ * between regions.
+ */
 const CONFIRM_MS = 500
 
 /**
- * What the handover needs of a topic. Its `keepers` no longer change once the node's subscriptions
- * have completed.
+ * What `Handover` needs from a retained topic. `keepers`, the other nodes that retain it, no longer
+ * changes once this node's subscriptions have completed.
  */
 type Topic = Pick<FeedHost, 'keepers'> & { versionOfAnswer(): number }
 
-/** The retained messages of one subject that a peer's queue has dropped. */
+/**
+ * The retained messages of one subject that were dropped from a peer's send queue, and that the
+ * peer has yet to fetch.
+ */
 interface PendingHandover {
   count: number
   /**
-   * This node's logical clock at the last drop. An answer with this clock or a later one has the
-   * messages.
+   * This node's logical clock at the last drop. A fetch that is answered at this clock or later
+   * includes the dropped messages.
    */
   clock: number
 }
 
 /**
- * The pending handovers of one topic to one peer, by subject. Only subjects of the history are in
- * it.
+ * The dropped messages of one topic that one peer has yet to fetch, keyed by subject. It has only
+ * subjects that are still in the history.
  */
 type PendingBySubject = Map<string, PendingHandover>
 
 /**
- * Notes which retained messages each peer has yet to fetch, and lets a close wait for those
- * fetches.
+ * Tracks which dropped retained messages each peer has yet to fetch, so that a closing node can
+ * wait for those fetches.
  */
 export class Handover {
   readonly #flow: Flow
   readonly #topics: ReadonlyMap<string, Topic>
-  /** The pending handovers, by peer and topic. A topic that has none left is removed. */
+  /**
+   * The dropped messages that remain to be fetched, keyed by peer and then by topic. A topic is
+   * removed once it has none left.
+   */
   readonly #pending = new Map<Association, Map<string, PendingBySubject>>()
-  /** The peers that were reachable when the handover began. It waits for no other. */
+  /** The peers that were reachable when the handover began. Closing waits only for these. */
   #reachable: readonly Association[] | undefined
-  /** By reachable peer, the topics of which it still lacked messages at the last check. */
+  /** For each reachable peer, the topics in which it still lacked messages at the last check. */
   readonly #lacking = new Map<Association, readonly string[]>()
   readonly #lifetime = new Subscription()
 
   constructor(flow: Flow, topics: ReadonlyMap<string, Topic>) {
     this.#flow = flow
     this.#topics = topics
-    // On a bus, a node learns of keepers only while it follows their presence. The topics stop
-    // following it before the handover, so the handover follows it too.
+    // Follow the presence that lists which nodes retain each topic. On NATS, a node sees a presence
+    // only while it follows it, and the topics stop following before the handover begins.
     this.#lifetime.add(flow.directory.follow('presence', KEEPERS.name, flow.presences))
   }
 
   /**
-   * Notes that a peer's queue has dropped a message of a subject.
-   *
-   * @param countMax how many messages of a subject are retained
+   * Records that a message of a subject was dropped from a peer's send queue.
+   * @param countMax how many messages are retained per subject
    */
   noteDropped(
     to: Association,
@@ -89,7 +97,7 @@ export class Handover {
   }
 
   /**
-   * Drops the pending handovers of a subject that has left the history, and so can no longer be
+   * Stops waiting for peers to fetch a subject that has left the history, since it can no longer be
    * fetched.
    */
   forget(topic: string, subject: string): void {
@@ -97,8 +105,8 @@ export class Handover {
   }
 
   /**
-   * Notes that a peer has fetched a subject as it was at `clock`, which repairs the drops up to
-   * then.
+   * Records that a peer has fetched a subject as of the logical time `clock`, which makes up for
+   * all messages dropped until then.
    */
   removePending(to: Association, topic: string, subject: string, clock: number): void {
     const topics = this.#pending.get(to)
@@ -109,8 +117,8 @@ export class Handover {
   }
 
   /**
-   * Removes the pending handovers of all subjects of a finished answer. A closing node first waits
-   * until the answer has arrived.
+   * Records that a fetch was answered in full, so that its subjects are no longer pending for that
+   * peer. A closing node first waits until the peer has acknowledged the answer.
    */
   answered(to: Association, topic: string, subjects: () => string[], clock: number): void {
     if (this.#pending.get(to)?.has(topic) !== true) return
@@ -130,8 +138,8 @@ export class Handover {
   }
 
   /**
-   * Calls back once every reachable keeper has fetched the dropped messages of the subjects that it
-   * follows.
+   * Calls `onDone` once every reachable peer that retains a topic has fetched the dropped messages
+   * of the subjects it listens to.
    */
   whenDone(onDone: () => void): void {
     const isDone = (): boolean =>
@@ -141,16 +149,16 @@ export class Handover {
   }
 
   /**
-   * The keepers of all topics. The close serves them first, because their maps wait for the
-   * farewell.
+   * The peers that retain any of this node's topics. Closing flushes their queues first, because
+   * their retained maps wait for the `farewell` message.
    */
   get keepers(): ReadonlySet<Pid> {
     return new Set([...this.#topics.values()].flatMap(({ keepers }) => [...keepers.keys()]))
   }
 
   /**
-   * Tells the keepers that this node has released an idle topic, and goes on running. The farewell
-   * names nobody, which lets them repair at once.
+   * Notifies the other nodes that retain a topic that this node has released it as idle, but keeps
+   * running. The `farewell` message lists no nodes, so they resync at once.
    */
   released(name: string, { keepers }: Topic): void {
     for (const [pid, incarnation] of keepers) {
@@ -161,8 +169,8 @@ export class Handover {
   }
 
   /**
-   * Returns the association with a process, or undefined if there is none or its release has no
-   * farewells.
+   * Returns the association (session) with a process, or undefined if there is none or its release
+   * does not support `farewell` messages.
    */
   partnerOf({ pid, incarnation }: Origin): Association | undefined {
     const to = this.#flow.mesh.peers.get(pid)?.association
@@ -170,9 +178,9 @@ export class Handover {
   }
 
   /**
-   * Asks the keepers to confirm what was sent, and then sends the farewell to those that have.
-   *
-   * @param leftMs what is left of `closeTimeoutMs`
+   * Asks the peers that retain a topic to confirm what this node has sent. Then sends a `farewell`
+   * message to those that confirmed, so that they need not resync.
+   * @param leftMs the remaining part of `closeTimeoutMs`
    */
   sayFarewell(leftMs: number, onDone: () => void): void {
     const { mesh, directory } = this.#flow
@@ -204,10 +212,9 @@ export class Handover {
   }
 
   /**
-   * Stops waiting, and warns of the retained messages that are still to be fetched, or still
-   * queued.
-   *
-   * @returns by peer, the topics of those warnings
+   * Stops waiting, and warns about retained messages that peers have yet to fetch, or that are
+   * still queued.
+   * @returns the topics that it warned about, keyed by peer
    */
   end(): ReadonlyMap<Association, readonly string[]> {
     const lacking = new Map(this.#check())
@@ -240,8 +247,8 @@ export class Handover {
   }
 
   /**
-   * Yields the pending handovers of one topic to a peer, but only for the subjects that the peer
-   * still follows.
+   * Yields the dropped messages of a topic that a peer has yet to fetch, but only for subjects that
+   * the peer still listens to.
    */
   *#pendingOf(to: Association, topic: string): Generator<PendingHandover> {
     if (!this.#isKeeper(to, topic)) return

@@ -1,21 +1,18 @@
-/**
- * Places the entries that a fetch round has brought around the live entries that were buffered
- * meanwhile.
- */
+/** Interleaves fetched entries with the live entries that were buffered during the fetch. */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Entry } from '../history/entry.ts'
 
 /**
- * Sorts fetched entries by where they go. If a publisher's stamps 3 and 6 are buffered and 1 to 7
- * were fetched, then 1 and 2 come `earlier`, 3 to 5 are taken before 6, and 6 and 7 are
- * `remaining`.
+ * Groups fetched entries by their place relative to the buffered live entries. Suppose that a
+ * publisher's timestamps 3 and 6 are buffered, and 1 to 7 were fetched. Then 1 and 2 are in
+ * `earlier`, `takeBefore` yields 3 to 5 for entry 6, and `remaining` returns 6 and 7.
  */
 export class Backfill {
   /** The fetched entries that precede all buffered entries of their publisher. */
   readonly earlier: Entry[] = []
   /**
-   * By publisher, the stamp of its first buffered entry, and its fetched entries from there on, the
-   * latest first.
+   * Maps each publisher to the timestamp of its first buffered entry, and to its fetched entries
+   * from that timestamp on, newest first.
    */
   readonly #overlaps = new Map<Incarnation, { readonly from: number; readonly entries: Entry[] }>()
 
@@ -32,7 +29,7 @@ export class Backfill {
     for (const { entries } of this.#overlaps.values()) entries.reverse()
   }
 
-  /** Takes the fetched entries that fill the gap in front of a buffered entry. */
+  /** Removes and yields the fetched entries that fill the gap before a buffered entry. */
   *takeBefore({ incarnation, stamp }: Entry): Iterable<Entry> {
     const entries = this.#overlaps.get(incarnation)?.entries ?? []
     while ((entries.at(-1)?.stamp ?? Infinity) < stamp) yield entries.pop() as Entry

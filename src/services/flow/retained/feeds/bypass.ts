@@ -1,14 +1,14 @@
 /**
- * Lets the updates of maps and the replays for new listeners pass a backlog of slow listeners.
+ * Lets map updates and the replays for new listeners skip a backlog caused by slow listeners.
  *
  * All retained topics of a node share one backlog, so that a program sees its listeners and maps in
- * one order. But a slow listener would then delay every map. So maps and replays may pass the
- * backlog while the messages in it are *overtaken*: a fetch has already given the maps newer
+ * one order. But a slow listener would then delay every map. So maps and replays may skip ahead
+ * while the messages in the backlog are *overtaken*: a fetch has already given the maps newer
  * values, so the order is lost anyway.
  *
- * Each update or replayed message is a *step*. It has its place in the backlog, and normally runs
- * there. Once a step has waited too long, a *pass* runs all waiting steps in a queue of their own,
- * which takes turns with the backlog. Whichever reaches a step first runs it.
+ * Each update or replayed message is a *step*. It has a place in the backlog, and normally runs
+ * there. Once a step has waited too long, a *pass* runs all waiting steps from a separate queue,
+ * which alternates with the backlog. Whichever reaches a step first runs it.
  */
 import { RingQueue } from '../../../../common/base/ring-queue.ts'
 import { WAIT_MS_MAX } from '../../association/arrivals.ts'
@@ -16,14 +16,14 @@ import { type TimeSlicer, SlicedQueue, eachInSlices } from '../../time-slicer.ts
 import { CELL_BYTES } from '../../topics/backlog.ts'
 
 /**
- * The most that passed steps may take up in the backlog, where they count until it reaches their
- * places. It is a quarter of the size at which a backlog blocks the thread.
+ * The byte limit for steps that have run early, but still occupy the backlog until it reaches them.
+ * It is a quarter of the size at which a backlog blocks the thread.
  */
 const PASSED_BYTES_MAX = 8 * 2 ** 20
 /**
- * After a pass, the bypass rests for this many times the duration of the pass. The factor grows to
- * the backlog's age in seconds. So slow maps leave the thread to a listener that would keep up
- * without them.
+ * The minimum pause after running overdue steps, as a multiple of the time they took. The factor
+ * rises to the backlog's age in seconds. This stops slow map subscribers from starving a listener
+ * that could otherwise keep up.
  */
 const REST_FACTOR_MIN = 4
 
@@ -34,15 +34,21 @@ interface Step {
   readonly sinceMs: number
 }
 
-/** Runs overdue steps before their place in the backlog is reached. The steps keep their order. */
+/**
+ * Runs overdue steps (map updates and replayed messages) before the backlog reaches them. The steps
+ * keep their relative order.
+ */
 export class Bypass {
   readonly #slicer: TimeSlicer
   readonly #queue: SlicedQueue
-  /** The steps that have not run, in the order of the backlog. */
+  /** The steps that have yet to run, in backlog order. */
   readonly #steps = new RingQueue<Step>()
-  /** The bytes of the steps that have run early, and that still count in the backlog. */
+  /** The bytes of the steps that have run early, but still occupy the backlog. */
   #passedBytes = 0
-  /** No pass begins before this time. It is Infinity while one runs. */
+  /**
+   * The earliest time at which overdue steps may be run again. It is Infinity while they are
+   * running.
+   */
   #restsUntilMs = -Infinity
 
   constructor(slicer: TimeSlicer) {
@@ -50,7 +56,10 @@ export class Bypass {
     this.#queue = new SlicedQueue(slicer)
   }
 
-  /** Adds a step. @returns the function that the caller must add to the backlog at once, in place of `run` */
+  /**
+   * Registers `run` as a step that may be executed ahead of the backlog.
+   * @returns a wrapper, which the caller must immediately add to the backlog instead of `run`
+   */
   add(run: () => void, bytes = 0): () => void {
     const step = { run, bytes: bytes + CELL_BYTES, sinceMs: this.#slicer.nowMs }
     this.#steps.push(step)
@@ -61,10 +70,9 @@ export class Bypass {
   }
 
   /**
-   * Begins a pass if a step is overdue. The backlog calls this before it delivers an overtaken
-   * message.
-   *
-   * @param oldestMs when the oldest message of the backlog has arrived
+   * Starts running all waiting steps if the oldest is overdue. The backlog calls this before it
+   * delivers a message that a fetch has already brought to the maps.
+   * @param oldestMs when the oldest message in the backlog arrived
    */
   check(oldestMs: number): void {
     const [steps, slicer] = [this.#steps, this.#slicer]

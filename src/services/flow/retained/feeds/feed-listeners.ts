@@ -1,11 +1,11 @@
 /**
- * The listeners of one feed. Each begins with a replay of the history, and then gets the feed's
- * entries.
+ * The listeners of one feed (the ordered entries of one pattern). Each listener first gets a replay
+ * of the history, and then the feed's entries.
  *
- * The history may already have prefetched entries, for which the running listeners still wait.
- * Making a new listener wait for them too would delay its current values by the publisher's whole
- * backlog. So its replay includes them, and it then *skips* the live entries that would take it
- * back behind that replay.
+ * The history may already hold *prefetched* entries: fetched ones that existing listeners still
+ * expect to receive from the publisher. Making a new listener wait for them too would delay its
+ * current values by the publisher's whole backlog. So its replay includes them, and it then *skips*
+ * the live entries that the replay has already covered.
  */
 import type { Listener, Missed } from '../../topics/topic-carrier.ts'
 import type { Entry } from '../history/entry.ts'
@@ -16,19 +16,17 @@ import type { PrefetchedEntries } from './prefetched-entries.ts'
 /**
  * The priority of a message in the backlog. An ordinary message has none.
  *
- * - `joining`: it is part of a new listener's replay, and may pass overtaken messages.
- * - `overtaken`: a fetch has already brought it, or a later one of its subject, to the maps.
+ * - `joining`: it is part of a new listener's replay, and may run ahead of `overtaken` messages.
+ * - `overtaken`: a fetch has already given the maps this message, or a later one of its subject.
  */
 export type Priority = 'joining' | 'overtaken'
 
-/** What the listeners of a feed need of their topic. */
+/** What `FeedListeners` needs from its retained topic. */
 export interface ListenersHost {
   readonly retention: Retention
-  /** Adds an entry to the backlog, from which these listeners get it. */
+  /** Queues an entry in the backlog, for delivery to `listeners`. */
   emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, priority?: Priority): void
-  /**
-   * Calls back for each listener, once the entries that were emitted before have been delivered.
-   */
+  /** Calls `visit` for each listener, once all previously emitted entries have been delivered. */
   tell(
     listeners: readonly Listener[],
     visit: (listener: Listener) => void,
@@ -36,20 +34,20 @@ export interface ListenersHost {
   ): void
 }
 
-/** Decides which listeners get an entry, and what a new one has replayed. */
+/** Decides which listeners get each entry, and which entries are replayed to a new listener. */
 export class FeedListeners {
   readonly #host: ListenersHost
   readonly #passed: Pick<Watermarks, 'of'>
   readonly #prefetched: Pick<PrefetchedEntries, 'isEmpty' | 'watermarks'>
   readonly #listeners = new Set<Listener>()
   /**
-   * A cache of the listeners as an array. Entries in the backlog refer to it, so it is replaced and
-   * never edited.
+   * The listeners, cached as an array. Queued entries refer to this array, so it is replaced, never
+   * mutated.
    */
   #listed: readonly Listener[] | undefined
   /**
-   * By listener, the watermarks up to which it skips live entries. Empty while nothing is
-   * prefetched.
+   * For each new listener, the timestamps up to which it skips live entries, because its replay
+   * included them. Empty unless a fetch has brought entries ahead of their live delivery.
    */
   readonly #skips = new Map<Listener, Watermarks>()
 
@@ -64,10 +62,9 @@ export class FeedListeners {
   }
 
   /**
-   * Replays to a listener those retained entries that have passed or are prefetched, and then adds
-   * it.
-   *
-   * @param isActive returns false once the listener has left
+   * Replays the history to a new listener, and then adds the listener. The replay has only the
+   * entries that this feed has already emitted, or has fetched ahead of their live delivery.
+   * @param isActive returns false once the listener has unsubscribed
    */
   add(listener: Listener, retained: readonly Entry[], isActive: () => boolean): void {
     const [host, only] = [this.#host, [listener]]
@@ -81,9 +78,10 @@ export class FeedListeners {
       replayed.set(entry)
       if (!entry.isTombstone) host.emit(only, entry, true, 'joining')
     }
-    // `ready` promises that live messages follow, so it waits behind the backlog, as those do.
+    // Queue `ready` behind the backlog, like a live message, because it signals that live messages
+    // follow.
     if (listener.ready !== undefined) host.tell(only, (one) => one.ready?.())
-    // A listener may leave during its replay, as with `take(1)`.
+    // Do not add a listener that unsubscribed during its replay, as with `take(1)`.
     if (!isActive()) return
     this.#listeners.add(listener)
     if (!this.#prefetched.isEmpty) this.#skips.set(listener, prefetched)
@@ -95,26 +93,27 @@ export class FeedListeners {
     if (this.#listeners.delete(listener)) this.#listed = undefined
   }
 
-  /** Gives an entry to all listeners, except new ones whose replay has covered it. */
+  /** Emits an entry to all listeners, except new ones whose replay already covered it. */
   emit(entry: Entry, isReplayed: boolean, priority?: Priority): void {
     const isForAll = this.#skips.size === 0 || entry.stamp === 0
     const listeners = isForAll ? this.#all : this.#all.filter((one) => !this.#isStale(entry, one))
     this.#host.emit(listeners, entry, isReplayed, priority)
   }
 
-  /** Tells all listeners of a gap, behind the entries that were emitted before. */
+  /** Notifies all listeners of a gap, after the entries that were already emitted. */
   report(gap: Missed): void {
     this.#host.tell(this.#all, (one) => one.missed({ ...gap }))
   }
 
   /**
-   * Ends the skipping of all listeners. The feed calls this once it has no prefetched entry left.
+   * Stops filtering live entries for new listeners. Called once no fetched entry is still expected
+   * to arrive live.
    */
   endSkips(): void {
     this.#skips.clear()
   }
 
-  /** For tests: names each invariant of the fields that does not hold. */
+  /** For tests: yields a description of each violated invariant. */
   *violations(isLoaded: boolean): Iterable<string> {
     const listed = this.#listed ?? [...this.#listeners]
     if (!isLoaded && this.#listeners.size > 0) yield 'it has a listener while loading'
@@ -128,7 +127,7 @@ export class FeedListeners {
   }
 
   /**
-   * Returns whether a listener has already had this entry replayed, or a later one that replaces
+   * Returns whether a listener's replay already included this entry, or a later one that replaces
    * it.
    */
   #isStale(entry: Entry, listener: Listener): boolean {

@@ -1,18 +1,20 @@
 /**
- * Joins the fetched and the live entries of one pattern into one sequence, for all its listeners.
+ * A *feed* merges the fetched and the live entries of one pattern into one sequence, for all
+ * listeners of that pattern. Live entries are those that come straight from their publisher's
+ * queue.
  *
  * Live entries can have gaps: a publisher's queue may overflow, and a new feed has missed all
- * earlier ones. A fetch fills a gap, but it takes time, and its answer overlaps with what has come
- * live meanwhile. Emitting both as they arrive would repeat and reorder entries. So the feed keeps
- * a publisher's live entries in a *reorder buffer* from a gap on, and a fetch round sorts the
- * fetched ones in between. To *pass* an entry is to add it to the history and emit it, unless the
- * feed's watermarks show that it has passed before.
+ * earlier entries. A fetch fills a gap, but it takes time, and its answer overlaps with what
+ * arrives live meanwhile. Emitting both on arrival would duplicate and reorder entries. So after a
+ * gap, the feed keeps that publisher's live entries in a *reorder buffer*, until a fetch round
+ * inserts the missing ones. To *pass* an entry is to add it to the history and emit it, unless the
+ * feed's watermarks (the last timestamps passed) show that it is a duplicate.
  *
  *     loading ── first fetch round, or copy ──▶ live ── gap, or new entries ──▶ catching-up
  *                of a wider feed                 ▲─────────── fetch round ───────────┘
  *
- * While a publisher is out of reach, its order holds only within each subject. With `retain: 1`, a
- * message older than an emitted one is skipped.
+ * While a publisher is unreachable, its order is preserved only within each subject. With
+ * `retain: 1`, a message older than one already emitted is skipped.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -27,70 +29,76 @@ import { Watermarks } from './watermarks.ts'
 import { PrefetchedEntries } from './prefetched-entries.ts'
 import { Progress, type FetchRound, isOutOfReach } from './progress.ts'
 
-/** What a feed needs of its topic. */
+/** What a `Feed` needs from its retained topic. */
 export interface FeedHost extends ListenersHost, TargetsHost {
   readonly history: History
   /**
-   * The entries that any feed of the topic has prefetched, which its other feeds find in the
-   * history.
+   * The entries that any feed of the topic has fetched ahead of their live delivery. The topic's
+   * other feeds see them in the shared history.
    */
   readonly everPrefetched: WeakSet<Entry>
-  /** Returns the retained entries that match, in their order. */
+  /** Returns the retained entries that match a pattern, in timestamp order. */
   entriesOf(pattern: string): readonly Entry[]
-  /** Starts a fetch round for the feed soon, unless the feed is in one. */
+  /** Schedules a fetch round for the feed, unless it is already in one. */
   schedule(feed: Feed): void
 }
 
 /**
+ * The state of a feed:
+ *
  * - `loading`: all entries and new listeners are buffered until the first fetch round has ended.
- * - `live`: each entry passes as it arrives.
+ * - `live`: each entry is emitted as it arrives.
  * - `catching-up`: a fetch round is due or running. Only the entries of publishers with a gap are
  *   buffered.
  */
 type FeedState = 'loading' | 'live' | 'catching-up'
 
 /**
- * An item of the reorder buffer: a live entry, or an action that keeps its place among them, such
- * as a listener's join.
+ * An item in the reorder buffer: a live entry, or an action that must run in order with the
+ * entries, such as adding a listener.
  */
 type Buffered = Entry | (() => void)
 
 /**
- * The order of one pattern's entries. `violations` checks what the comments of the fields promise.
+ * Orders and deduplicates the entries of one pattern. `violations` checks the invariants that the
+ * field comments state.
  */
 export class Feed {
   readonly pattern: string
   readonly targets: FetchTargets
   readonly listeners: FeedListeners
   /**
-   * Whether the feed has had its first fetch round, or was copied. Until then, it has no listener
-   * and no watermark.
+   * Whether the feed has finished its first fetch, or was copied from another feed. Until then, it
+   * has no listeners and no watermarks.
    */
   #isLoaded = false
   readonly #host: FeedHost
   /**
-   * How far the feed has come. Only subjects of the history have watermarks, so `retainBytes`
-   * bounds them.
+   * The last timestamp emitted for each publisher and subject. Only subjects in the history are
+   * tracked, so `retainBytes` bounds the size.
    */
   readonly #watermarks = new Watermarks()
   readonly #progress: Progress
   readonly #prefetched = new PrefetchedEntries()
   /**
-   * The time at which the feed opened, as a stamp, or 0 if no feed of the topic had loaded before.
-   * A live entry up to this stamp was sent for an earlier feed of the node.
+   * The timestamp at which this feed opened, or 0 if no feed of the topic had loaded before. Live
+   * entries up to this timestamp were sent for an earlier feed on this node.
    */
   readonly #openedAt: number
   /**
-   * The publishers whose live entries are buffered, because an earlier one is missing. Each fetch
-   * round empties the set.
+   * The publishers whose live entries are being buffered because an earlier entry is missing. Each
+   * fetch round clears the set.
    */
   readonly #gaps = new Set<Pid>()
   /**
-   * The buffered items, in the order of arrival, and so by stamp for each publisher. A loaded feed
-   * buffers only entries of the publishers in `#gaps`, and nothing at all without a gap.
+   * The buffered items in arrival order, which is timestamp order for each publisher. A loaded feed
+   * buffers only entries of the publishers in `#gaps`, and nothing if there is no gap.
    */
   #reorderBuffer: Buffered[] = []
-  /** The size of the buffered entries. Without the last of them, it is below `retainBytes`. */
+  /**
+   * The total size of the buffered entries. Only the last entry may take it to `retainBytes` or
+   * beyond.
+   */
   #bufferedBytes = 0
 
   constructor(host: FeedHost, pattern: string, clock: number, openedAt = 0) {
@@ -111,7 +119,10 @@ export class Feed {
     return !this.#isLoaded || this.targets.wanted.size + this.#gaps.size > 0
   }
 
-  /** The retained entries that have come live, and wait for a fetch round. */
+  /**
+   * The retained entries that arrived from their publishers, and are buffered until a fetch
+   * completes.
+   */
   get bufferedEntries(): Entry[] {
     return entriesAmong(this.#reorderBuffer).filter(({ stamp }) => stamp > 0)
   }
@@ -121,8 +132,8 @@ export class Feed {
   }
 
   /**
-   * Returns whether the feed needs no fetch from a keeper, because all that it lacks will come
-   * live.
+   * Returns whether the feed needs no fetch from node `pid`, because everything it still lacks from
+   * that node will arrive live.
    */
   hasAllOf(pid: Pid): boolean {
     return (
@@ -131,8 +142,8 @@ export class Feed {
   }
 
   /**
-   * Loads without a fetch round, by copying the matching part of a loaded feed that covers this
-   * one.
+   * Initializes this feed without fetching, by copying the matching state of a loaded feed with a
+   * wider pattern.
    */
   copyFrom(wider: Feed): void {
     const tokens = this.pattern.split('.')
@@ -150,13 +161,12 @@ export class Feed {
   }
 
   /**
-   * Adds a listener, which begins with a replay. While the feed is loading, the join is buffered
-   * among the live entries, so that the listener gets the later ones live.
-   *
-   * @param isActive returns false once the listener has left
-   * @param wasBuffered whether the join was buffered. Its replay then leaves out what other feeds
-   * have
-   *   prefetched, which the listener would otherwise skip when it comes live
+   * Adds a listener, which first gets a replay of the history. While the feed is loading, the call
+   * is buffered among the live entries, so that the listener gets the later ones live.
+   * @param isActive returns false once the listener has unsubscribed
+   * @param wasBuffered whether this call was buffered. The replay then omits entries that other
+   *   feeds fetched ahead of their live delivery, so that the listener gets them live instead of
+   *   skipping them
    */
   join(listener: Listener, isActive: () => boolean, wasBuffered = false): void {
     if (!this.#isLoaded)
@@ -170,7 +180,9 @@ export class Feed {
     this.listeners.add(listener, entries, isActive)
   }
 
-  /** Passes a live entry, or buffers it if an earlier one of its publisher is missing. */
+  /**
+   * Stores and emits a live entry, or buffers it if an earlier entry from its publisher is missing.
+   */
   receive(entry: Entry): void {
     const { pid, incarnation, previous, stamp } = entry
     const { fetched } = this.#progress
@@ -189,14 +201,14 @@ export class Feed {
   }
 
   /**
-   * Reports a gap in a publisher's live entries to the listeners, and buffers its later ones for a
-   * fetch round.
+   * Notifies the listeners of a gap in a publisher's live entries, and buffers that publisher's
+   * later entries until a fetch fills the gap.
    */
   interrupted(gap: Missed): void {
     const { pid } = gap
     const report = (): void => this.listeners.report(gap)
-    // An overflow of the reorder buffer is reported only once, or its reports would fill memory
-    // instead.
+    // Report an overflow of the reorder buffer only once, or the buffered reports would themselves
+    // fill memory.
     const isRepeated =
       this.#bufferedBytes >= this.#host.retention.bytes && this.targets.wanted.has(pid)
     if (!this.#isBuffering(pid)) report()
@@ -206,8 +218,8 @@ export class Feed {
   }
 
   /**
-   * Returns one entry of each publisher whose prefetched entries may never come live, for a
-   * recheck.
+   * Returns one entry for each publisher whose entries were fetched early and may never arrive
+   * live. The caller then checks on those publishers.
    */
   possiblyLostEntries(): Entry[] {
     const { keepers } = this.#host
@@ -224,10 +236,9 @@ export class Feed {
   }
 
   /**
-   * Ends a fetch round: passes the fetched and the buffered entries in order, and prefetches those
-   * that are under way.
-   *
-   * @returns whether other keepers may lack some of these entries, so that this node must announce
+   * Ends a fetch round, and emits the fetched and the buffered entries in order. Fetched entries
+   * that are still in transit from their publisher go only to the history.
+   * @returns whether other nodes may lack some of these entries, so that this node must announce
    *   them
    */
   finish(fetchRound: FetchRound): boolean {
@@ -252,14 +263,14 @@ export class Feed {
     for (const pid of this.#prefetched.lostPublishers(fetchRound.entries, isUnderWay))
       this.listeners.report({ pid, reason: 'lost' })
     this.#prunePrefetched(isUnderWay)
-    // What a first fetch round brings needs no announcement, because others can fetch it from the
-    // same keepers, unless one of those has left.
+    // Do not announce what the first fetch brought: other nodes can fetch it from the same sources,
+    // unless one of the sources has left.
     const hasLostSource = [...fetchRound.asked].some((pid) => !this.#host.keepers.has(pid))
     if (hasNewEntries && (!isFirst || hasLostSource)) return true
     return bufferedEntries.some((entry) => this.#isOrphan(fetchRound, entry))
   }
 
-  /** For tests: names each invariant of the fields that does not hold. */
+  /** For tests: yields a description of each violated invariant. */
   *violations(fetchRound: FetchRoundState): Iterable<string> {
     const { history, retention } = this.#host
     const [buffered, withWatermark] = [entriesAmong(this.#reorderBuffer), this.#watermarks.subjects]
@@ -287,7 +298,7 @@ export class Feed {
     return !this.#isLoaded || this.#gaps.has(pid)
   }
 
-  /** Stops buffering live entries, at the end of a fetch round. @returns what was in the buffer */
+  /** Stops buffering live entries at the end of a fetch round. @returns the buffer's contents */
   #drainReorderBuffer(): Buffered[] {
     this.#isLoaded = true
     this.targets.end()
@@ -297,12 +308,12 @@ export class Feed {
   }
 
   /**
-   * Lets a first fetch round pass the entries that are still under way, so that the first replay
-   * does not wait for a publisher's queue. It does so by deleting their `limits`. A publisher keeps
-   * its limit only if its first buffered entry is later than the feed's opening, since the
-   * listeners then get all the rest live.
+   * Deletes publishers from `limits`, so that the first fetch also emits entries that are still in
+   * transit. The first replay then need not wait for a publisher's queue.
    *
-   * @returns the buffered entries, without those that the replay supersedes
+   * A publisher keeps its limit only if its first buffered entry was published after this feed
+   * opened, since the listeners then get all the rest live.
+   * @returns the buffered entries, except those that the replay supersedes
    */
   #skipBacklogs(buffered: readonly Entry[], limits: Map<Incarnation, number>): Entry[] {
     const firsts = new Map(buffered.toReversed().map((entry) => [entry.incarnation, entry]))
@@ -310,8 +321,9 @@ export class Feed {
     for (const incarnation of limits.keys()) {
       const first = firsts.get(incarnation)
       if (first === undefined || first.stamp <= this.#openedAt) limits.delete(incarnation)
-      // Buffered entries are superseded only if an earlier feed has asked for them. Stamps cannot
-      // prove that, since clocks differ, so the history must also have their subject.
+      // Discard a publisher's buffered entries only if they were sent for an earlier feed.
+      // Timestamps alone cannot prove that, because clocks differ, so also require their subject to
+      // be in the history.
       if (first && !limits.has(incarnation) && this.#host.history.has(first.subject))
         superseded.add(incarnation)
     }
@@ -319,12 +331,11 @@ export class Feed {
   }
 
   /**
-   * Adds prefetched entries to the history, and so to maps, while the running listeners go on
-   * waiting for them.
-   *
-   * @param informed the publishers that have answered in an earlier fetch round, and so knew the
-   * pattern
-   * @returns whether a subject has a new last entry
+   * Adds fetched entries that are still in transit from their publisher to the history, and so to
+   * maps. Existing listeners keep waiting for the live copies.
+   * @param informed the publishers that answered an earlier fetch, and so already knew this feed's
+   *   pattern
+   * @returns whether any subject has a new last entry
    */
   #keepPrefetched(entries: readonly Entry[], informed: ReadonlySet<Incarnation>): boolean {
     const { history } = this.#host
@@ -340,8 +351,8 @@ export class Feed {
   }
 
   /**
-   * Forgets the prefetched entries that are no longer under way. When none is left, new listeners
-   * stop skipping what their replay has covered.
+   * Forgets the fetched entries that are no longer expected to arrive live. Once none is left, new
+   * listeners stop filtering out what their replay covered.
    */
   #prunePrefetched(isUnderWay: (entry: Entry) => boolean): void {
     this.#prefetched.keepOnly(isUnderWay)
@@ -349,22 +360,25 @@ export class Feed {
   }
 
   /**
-   * Returns whether an entry was prefetched and its subject has gone since, which adding it would
-   * undo.
+   * Returns whether an entry was fetched ahead of its live delivery, and its subject has since left
+   * the history. Adding the entry again would bring the subject back.
    */
   #isOutdated(entry: Entry): boolean {
     return this.#isOvertaken(entry) && !this.#host.history.has(entry.subject)
   }
 
-  /** Returns whether this entry was prefetched, or a later one of its publisher and subject. */
+  /**
+   * Returns whether a fetch has already brought this entry, or a later one with the same publisher
+   * and subject, ahead of its live delivery.
+   */
   #isOvertaken(entry: Entry): boolean {
     return entry.stamp <= (this.#prefetched.kept?.of(entry) ?? 0)
   }
 
   /**
-   * Passes the fetched entries and the items of the reorder buffer, each in its place.
-   *
-   * @returns whether the fetch round has brought an entry that had not passed before
+   * Processes the fetched entries and the items of the reorder buffer, interleaved in the right
+   * order.
+   * @returns whether the fetch brought an entry that is new to this feed
    */
   #passInOrder(
     fetchRound: FetchRound,
@@ -380,11 +394,11 @@ export class Feed {
     for (const step of buffered) {
       if (typeof step === 'function') step()
       else {
-        // The fetched entries between buffered ones count as replayed, except in the first fetch
-        // round. There they were published after the listeners had subscribed.
+        // Flag the fetched entries between buffered ones as replayed, except in the first fetch. In
+        // that case they were published after the listeners subscribed.
         pass(backfill.takeBefore(step), !isFirst)
-        // An entry of a publisher that is out of reach passes at once, as replayed, because other
-        // nodes may already have supplied later ones.
+        // Emit an unreachable publisher's entry at once, flagged as replayed, because other nodes
+        // may already have supplied later entries.
         if (step.stamp > 0 && isOutOfReach(fetchRound, step)) pass([step], true)
         else this.receive(step)
       }
@@ -393,7 +407,10 @@ export class Feed {
     return hasNewEntries
   }
 
-  /** Returns whether other nodes cannot fetch an entry from its publisher. */
+  /**
+   * Returns whether an entry's publisher is unreachable or gone, so that other nodes cannot fetch
+   * the entry from it.
+   */
   #isOrphan(fetchRound: FetchRound, entry: Entry): boolean {
     const { keepers, self } = this.#host
     if (entry.pid === self.pid) return false
@@ -401,7 +418,7 @@ export class Feed {
   }
 
   /**
-   * Adds an entry to the history and emits it, unless it has passed before. @returns whether it was
+   * Adds an entry to the history and emits it, unless it is a duplicate. @returns whether it was
    * new
    */
   #pass(entry: Entry, isReplayed: boolean): boolean {
@@ -413,14 +430,15 @@ export class Feed {
     }
     const watermark = this.#watermarks.of(entry)
     if (stamp <= watermark) {
-      // The history still takes an old entry, which it may lack, unless its subject was evicted.
+      // Do not emit an old entry, but still add it to the history, which may lack it. Skip that too
+      // if its subject was evicted.
       if (host.history.has(subject)) host.history.add(entry)
       return false
     }
     const isNewPublisher = this.#watermarks.set(entry)
     const isCurrent = host.retention.count > 1 || this.#watermarks.setLatest(entry)
-    // An entry of this node is not added again: the history got it when it was published, and may
-    // have evicted it since.
+    // Do not add this node's own entries again. They were added when they were published, and may
+    // have been evicted since.
     if (incarnation !== host.self.incarnation && !this.#isOutdated(entry)) host.history.add(entry)
     const oldest = host.history.first(subject)
     if (oldest === undefined) this.#watermarks.forget(subject)

@@ -1,10 +1,11 @@
 /**
- * The nodes from which one feed has to fetch.
+ * Tracks the nodes from which one feed (the ordered entries of one pattern) has to fetch. Each node
+ * goes through these states:
  *
  *     idle ── `want` ──▶ wanted ── `begin` ──▶ asked ── `end` ──▶ idle, or silent without an answer
  *
- * A node can be wanted again while it is asked, because its answer may be older than the new
- * reason.
+ * A node can become wanted again while it is being asked, because its answer may predate the new
+ * reason to fetch.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -12,36 +13,35 @@ import type { Missed } from '../../topics/topic-carrier.ts'
 import type { Origin } from '../history/entry.ts'
 import type { Progress } from './progress.ts'
 
-/** Whether a feed is in a fetch round, waits for its next one, or neither. */
+/** Whether a feed's fetch round is running, is waiting to start, or neither. */
 export type FetchRoundState = 'none' | 'due' | 'running'
 
-/** What the fetch targets need of their topic. */
+/** What `FetchTargets` needs from its retained topic. */
 export interface TargetsHost {
   readonly self: Origin
   /** The other processes that retain the topic. */
   readonly keepers: ReadonlyMap<Pid, Incarnation>
 }
 
-/** Says whom the next fetch round of a feed asks, and whose answer the feed still awaits. */
+/** Tracks which nodes a feed's next fetch round will query, and which answers are outstanding. */
 export class FetchTargets {
   /**
-   * The nodes that the next fetch round asks. While there are any, a fetch round is due or running.
+   * The nodes to query in the next fetch round. While this set is non-empty, a round is due or
+   * running.
    */
   readonly wanted = new Set<Pid>()
   /**
-   * The keepers of which `whenShared` has added an entry to the history, without giving it to this
-   * feed. If one of them leaves, the feed needs a fetch round even after a farewell, or it might
-   * never emit that entry.
+   * The publishers of entries that `whenShared` added to the history without emitting them on this
+   * feed. If such a node leaves, even cleanly, the feed must run a fetch round, or it might never
+   * emit those entries.
    */
   readonly repairsOnLeave = new Set<Pid>()
   /**
-   * The nodes that were last wanted only to check on prefetched entries. Maps do not wait for them.
+   * The nodes that are being queried only to check whether already fetched entries will still
+   * arrive live. Retained maps do not wait for these answers.
    */
   readonly #rechecked = new Set<Pid>()
-  /**
-   * The nodes that the running fetch round asks. The set is defined exactly while the feed is in a
-   * fetch round.
-   */
+  /** The nodes that the running fetch round queries. Undefined if no round is running. */
   #asked: ReadonlySet<Pid> | undefined
   readonly #host: TargetsHost
   readonly #progress: Pick<Progress, 'silent'>
@@ -61,30 +61,29 @@ export class FetchTargets {
     return this.#asked !== undefined
   }
 
-  /** The keepers whose answer is outstanding. */
+  /** The nodes that retain the topic, and have yet to answer this feed. */
   get unanswered(): Pid[] {
     return [...this.#host.keepers.keys()].filter((pid) => this.awaits(pid))
   }
 
   /**
-   * Returns whether the feed still awaits a node's answer: it is to be asked, is being asked, or
-   * has failed to answer. A fetch that only rechecks prefetched entries does not count, so that
-   * maps stay complete.
+   * Returns whether the feed still needs a node's answer: a fetch from it is planned, is running,
+   * or has failed. A fetch started by `recheck` is ignored, so that retained maps stay `complete`.
    */
   awaits(pid: Pid): boolean {
     const isAsked = this.wanted.has(pid) || this.#asked?.has(pid) === true
     return (isAsked && !this.#rechecked.has(pid)) || this.#progress.silent.has(pid)
   }
 
-  /** Takes over the outstanding fetches of the feed that this one is copied from. */
+  /** Inherits the outstanding fetches of the feed from which this feed is copied. */
   copyFrom(wider: FetchTargets): void {
     for (const pid of [...wider.wanted, ...(wider.#asked ?? []), ...wider.unanswered])
       this.wanted.add(pid)
   }
 
   /**
-   * Makes the next fetch round ask a node. With this node's own pid, the fetch round only reads the
-   * local history.
+   * Schedules a fetch from a node. With this node's own pid, the fetch only reads the local
+   * history.
    */
   want(pid: Pid): void {
     this.#rechecked.delete(pid)
@@ -93,8 +92,8 @@ export class FetchTargets {
   }
 
   /**
-   * Schedules a fetch round for a reported gap. A lost publisher is asked only if it is still a
-   * keeper.
+   * Schedules a fetch to fill a reported gap. A lost publisher is queried only if it is still known
+   * to retain the topic.
    */
   interrupted({ pid, reason }: Missed): void {
     if (this.#host.keepers.has(pid) || reason === 'dropped') this.wanted.add(pid)
@@ -102,7 +101,10 @@ export class FetchTargets {
     this.#scheduleFetchRound()
   }
 
-  /** Makes the next fetch round ask a node whether prefetched entries will still come live. */
+  /**
+   * Schedules a fetch from a node, to check whether the entries that were fetched early will still
+   * arrive live.
+   */
   recheck(pid: Pid): void {
     if (this.awaits(pid)) return
     this.want(pid)
@@ -110,8 +112,8 @@ export class FetchTargets {
   }
 
   /**
-   * Returns the other nodes that a fetch round would ask now, ascending. A first fetch round asks
-   * all keepers.
+   * Returns the peers that a fetch round would query now, in ascending order. The first round
+   * queries every node that retains the topic.
    */
   toAsk(isFirstFetchRound: boolean): Pid[] {
     const { keepers, self } = this.#host
@@ -128,7 +130,7 @@ export class FetchTargets {
     this.#asked = undefined
   }
 
-  /** For tests: names each invariant of the fields that does not hold. */
+  /** For tests: yields a description of each violated invariant. */
   *violations(fetchRound: FetchRoundState): Iterable<string> {
     if ((fetchRound === 'running') !== this.isInFetchRound) yield 'it asks outside a round'
   }

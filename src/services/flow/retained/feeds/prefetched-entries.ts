@@ -1,28 +1,33 @@
 /**
- * The entries that a fetch has brought to the history while they are still on their way live.
+ * Tracks *prefetched* entries: those that a fetch has added to the history while their live copies
+ * are still in transit from the publisher.
  *
- * A fetch passes the queues in which a publisher's live entries wait. If a feed emitted what it
- * brings, running listeners would have to skip all those. If the feed ignored it, maps would lag by
- * the whole queue. So these entries go to the history alone, and the feed remembers them until they
- * have come live, or a later fetch round finds that they will not.
+ * A fetch overtakes the queues in which live entries wait. If a feed emitted the fetched entries,
+ * existing listeners would have to skip all the queued ones. If the feed ignored them, maps would
+ * lag by the whole queue. So these entries go only to the history. The feed remembers them until
+ * they arrive live, or until a later fetch shows that they never will.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Entry } from '../history/entry.ts'
 import { Watermarks } from './watermarks.ts'
 
-/** The prefetched entries of one feed. */
+/** The entries that one feed has fetched ahead of their live delivery. */
 export class PrefetchedEntries {
   /**
-   * Maps each entry to whether it was surely sent, because its publisher knew the feed's pattern.
+   * Maps each entry to whether its publisher is certain to have sent it live, which is so if the
+   * publisher already knew the feed's pattern.
    */
   readonly entries = new Map<Entry, boolean>()
   /**
-   * The highest prefetched stamps. They remain if the history drops the entries, until nothing is
-   * prefetched.
+   * The highest prefetched timestamp for each publisher and subject. The timestamps are kept even
+   * if the history drops those entries, until `entries` is empty.
    */
   kept: Watermarks | undefined
-  /** By publisher, the last stamp that has come live since the first entry was prefetched. */
+  /**
+   * Maps each publisher to the last timestamp that arrived live since the first entry was
+   * prefetched.
+   */
   #arrived = new Map<Incarnation, number>()
 
   get isEmpty(): boolean {
@@ -45,18 +50,16 @@ export class PrefetchedEntries {
   }
 
   /**
-   * Returns the publishers whose prefetched entries are lost to the listeners: they have not come
-   * live, will not come, and are no longer retained.
-   *
-   * @param isUnderWay whether an entry may still come live
+   * Returns the publishers of prefetched entries that the listeners will never get: entries that
+   * have not arrived live, are no longer in transit, and are no longer retained.
+   * @param isUnderWay returns whether an entry may still arrive live
    */
   lostPublishers(retained: readonly Entry[], isUnderWay: (entry: Entry) => boolean): Set<Pid> {
     const overdue = [...this.entries.keys()].filter(
       (entry) => entry.stamp > (this.#arrived.get(entry.incarnation) ?? 0) && !isUnderWay(entry),
     )
     if (overdue.length === 0) return new Set()
-    // A subject that is still retained needs no report here, because its next entry reveals the
-    // gap.
+    // Skip subjects that are still retained, because their next entry will reveal the gap.
     const subjects = new Set(retained.map(({ subject }) => subject))
     const lost = overdue.filter(
       ({ subject, isTombstone }) => !isTombstone && !subjects.has(subject),

@@ -1,46 +1,55 @@
 /**
- * How far the fetches of one feed have come with each publisher.
+ * Tracks how far one feed (the ordered entries of one pattern) has fetched each publisher's
+ * entries.
  *
- * An answer is a snapshot, and entries keep coming live while it travels. Each entry must reach the
- * listeners by one of the two ways. The dividing line is the publisher's clock at its snapshot,
- * lowered to a *limit* below the first entry that still waits in a queue.
+ * A fetch returns a snapshot, and live entries keep arriving while it travels. Each entry must
+ * reach the listeners either from the fetch or live. The dividing line is the publisher's clock at
+ * its snapshot. If entries are still waiting in a queue, the line is lowered to a *limit* just
+ * below the first of them.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
 import type { Entry, Origin } from '../history/entry.ts'
 
-/** What one fetch round has brought. */
+/** The result of one round of fetches from peers. */
 export interface FetchRound {
-  /** The fetched entries, merged with those of this node's history, in their order. */
+  /** The fetched entries merged with this node's own history, in timestamp order. */
   readonly entries: readonly Entry[]
-  /** By process that has answered, its logical clock at the time of its snapshot. */
+  /** Maps each process that answered to its logical clock at the time of its snapshot. */
   readonly clocks: ReadonlyMap<Incarnation, number>
-  /**
-   * The nodes that the fetch round has asked. Those that have not answered are also in `failed`.
-   */
+  /** The nodes that were queried. Any that did not answer are also in `failed`. */
   readonly asked: ReadonlySet<Pid>
   readonly failed: ReadonlySet<Pid>
-  /** Returns the stamp from which a publisher's entries may still be on their way, or Infinity. */
+  /**
+   * Returns the timestamp from which a publisher's entries may still be in transit, or Infinity if
+   * none are.
+   */
   liveFrom?(origin: Origin): number
 }
 
-/** Returns whether a fetch round has found a publisher silent, or replaced by another process. */
+/**
+ * Returns whether a publisher was queried in a fetch round, but did not answer or was replaced by
+ * another process.
+ */
 export function isOutOfReach({ asked, clocks }: FetchRound, { pid, incarnation }: Origin): boolean {
   return asked.has(pid) && !clocks.has(incarnation)
 }
 
-/** Divides each publisher's entries into those that a fetch brings, and those that come live. */
+/**
+ * Divides each publisher's entries into those to take from a fetch, and those to await live from
+ * the publisher.
+ */
 export class Progress {
   /** The nodes that did not answer when they were last asked. */
   silent = new Set<Pid>()
   /**
-   * By publisher, the stamp up to which the feed has fetched its entries. Later ones are to come
-   * live.
+   * Maps each publisher to the timestamp up to which its entries have been fetched. Later entries
+   * are expected to arrive live.
    */
   fetched = new Map<Incarnation, number>()
   /**
-   * By publisher, its clock in the first fetch round. Older entries precede the feed, so lacking
-   * one is no gap.
+   * Maps each publisher to its clock at the feed's first fetch. Older entries predate the feed, so
+   * a missing one is not reported as a gap.
    */
   began: FetchRound['clocks'] | undefined
   readonly #self: Origin
@@ -55,7 +64,7 @@ export class Progress {
     this.fetched.set(self.incarnation, clock)
   }
 
-  /** The publishers that are known to run: this node, and the keepers. */
+  /** The processes that are known to be running: this node, and the peers that retain the topic. */
   get running(): Set<Incarnation> {
     return new Set([this.#self.incarnation, ...this.#keepers.values()])
   }
@@ -67,8 +76,8 @@ export class Progress {
   }
 
   /**
-   * Returns the highest stamp that a fetch round may pass, for each publisher that still has
-   * entries under way.
+   * Returns the highest timestamp that may be emitted from this fetch, for each publisher that
+   * still has live entries in transit.
    */
   limitsOf(
     fetchRound: FetchRound,
@@ -90,8 +99,8 @@ export class Progress {
   }
 
   /**
-   * Counts each publisher's entries as fetched only up to its limit, the last stamp before those
-   * that are under way. So later fetch rounds also leave the rest to come live.
+   * Lowers each publisher's `fetched` timestamp to its limit, the last timestamp before its entries
+   * in transit. Later fetches then also leave those entries to arrive live.
    */
   limitTo(limits: ReadonlyMap<Incarnation, number>): void {
     for (const [incarnation, clock] of this.fetched)
@@ -99,16 +108,14 @@ export class Progress {
   }
 
   /**
-   * Records who has answered in a fetch round, and with which clock.
-   *
-   * @param buffered the live entries that have waited for the fetch round
+   * Records which nodes answered in a fetch round, and their clocks.
+   * @param buffered the live entries that were buffered until this round ended
    */
   advance(fetchRound: FetchRound, buffered: readonly Entry[]): void {
     const { fetched, silent, running } = this
     const isFirst = this.began === undefined
     this.began ??= new Map([
-      // For a publisher that has closed without an answer, the feed begins with its first live
-      // entry.
+      // If a publisher closed without answering, use its first live entry as the starting point.
       ...buffered.toReversed().map(({ incarnation, stamp }) => [incarnation, stamp] as const),
       ...fetchRound.clocks,
       [this.#self.incarnation, this.#ownClock],
@@ -127,9 +134,9 @@ export class Progress {
   }
 
   /**
-   * Returns whether a fetched entry is left to come live, because it is later than its publisher's
-   * own answer. A third node may have supplied it, and passing it would overtake earlier ones that
-   * are on their way.
+   * Returns whether to wait for the live copy of a fetched entry, because the entry is newer than
+   * its publisher's own snapshot. A third node may have supplied it, and emitting it now would
+   * overtake earlier entries in transit.
    */
   comesLive({ pid, incarnation, stamp }: Entry): boolean {
     const isSending =

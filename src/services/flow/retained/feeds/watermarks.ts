@@ -1,21 +1,21 @@
 /**
- * How far a feed has come in each publisher's entries of each subject. A *watermark* is the stamp
- * of the last entry that has passed, so a fetched entry at or below it is a repeat.
+ * Deduplicates the entries of a feed. A *watermark* is the timestamp of the last entry emitted for
+ * one publisher and subject, so a fetched entry at or below it is a duplicate.
  *
- * Every restart is a new publisher, so a watermark for each pair would grow without a limit. A
- * watermark is therefore *retired* once its publisher has gone and later entries have replaced its
- * own. Two upper bounds then stand for it: one per subject, and one per publisher. Neither would do
- * alone. The first would hide a new publisher with a slow clock, and the second a subject that has
- * yet to be fetched.
+ * Every restart is a new publisher, so the number of watermarks would grow without limit. A
+ * watermark is therefore *retired* once its publisher has gone and later entries have replaced that
+ * publisher's entries. Two upper bounds then stand in for it: one per subject, and one per
+ * publisher. Both are needed. The first alone would hide a new publisher with a slow clock, and the
+ * second alone would hide a subject that has yet to be fetched.
  *
- * A watermark takes about 70 bytes, outside `retainBytes`.
+ * A watermark takes about 70 bytes, which are not charged to `retainBytes`.
  */
 import type { Incarnation } from '../../../../common/model/envelope.ts'
 import { type Entry, compareEntries } from '../history/entry.ts'
 
 /**
- * The most publishers for which a bound of former watermarks is kept, in about 70 kB. The oldest go
- * first.
+ * The most publishers for which to keep an upper bound on their discarded watermarks (about 70 kB
+ * in all). The oldest are evicted first.
  */
 const PUBLISHERS_MAX = 1_024
 
@@ -23,24 +23,24 @@ type Stamps = Map<Incarnation, number>
 
 interface SubjectWatermarks {
   readonly stamps: Stamps
-  /** The highest of the subject's retired watermarks, or 0. */
+  /** The highest of this subject's watermarks that `retire` has discarded, or 0. */
   retired: number
   /**
-   * The subject's latest entry that has passed, of any publisher. It is needed only with `retain:
-   * 1`.
+   * The latest entry emitted for this subject, from any publisher. It is needed only with
+   * `retain: 1`.
    */
   latest: Entry | undefined
 }
 
 /**
- * The watermarks of one feed. They outlive their entries, so that a fetch does not bring back an
- * evicted one.
+ * The last timestamp that one feed has emitted for each publisher and subject. These watermarks
+ * outlive their entries, so that a fetch does not bring back an evicted entry.
  */
 export class Watermarks {
   readonly #subjects = new Map<string, SubjectWatermarks>()
-  /** By publisher, the highest watermark that it had in any subject which has left the history. */
+  /** Maps each publisher to its highest watermark among the subjects that have left the history. */
   #floor: Stamps | undefined
-  /** By publisher, the highest of its retired watermarks. */
+  /** Maps each publisher to the highest of its watermarks that `retire` has discarded. */
   #retired: Stamps | undefined
 
   get subjects(): string[] {
@@ -58,8 +58,8 @@ export class Watermarks {
   }
 
   /**
-   * Returns the watermark for an entry's publisher and subject. If that was retired or forgotten,
-   * it returns an upper bound.
+   * Returns the watermark (last emitted timestamp) for an entry's publisher and subject, or an
+   * upper bound if the exact value was discarded.
    */
   of({ subject, incarnation }: Entry): number {
     const watermarks = this.#subjects.get(subject)
@@ -69,14 +69,14 @@ export class Watermarks {
     return Math.max(retired, this.#floor?.get(incarnation) ?? 0)
   }
 
-  /** For tests: the number of publishers that have a watermark of their own for a subject. */
+  /** For tests: returns how many publishers have an exact watermark for a subject. */
   sizeOf(subject: string): number {
     return this.#subjects.get(subject)?.stamps.size ?? 0
   }
 
   /**
-   * Raises the watermark to an entry's stamp. @returns whether a further publisher now has a
-   * watermark for the subject
+   * Raises the watermark for an entry's publisher and subject to the entry's timestamp.
+   * @returns whether this publisher is new to a subject that already had another publisher
    */
   set({ subject, incarnation, stamp }: Entry): boolean {
     const { stamps } = this.#open(subject)
@@ -89,7 +89,10 @@ export class Watermarks {
     return compareEntries(entry, this.#subjects.get(entry.subject)?.latest ?? entry) >= 0
   }
 
-  /** Notes an entry as its subject's latest. @returns false if a later one has passed */
+  /**
+   * Records an entry as the latest of its subject. @returns false if a later entry is already
+   * recorded
+   */
   setLatest(entry: Entry): boolean {
     if (!this.isLatest(entry)) return false
     this.#open(entry.subject).latest = entry
@@ -97,8 +100,8 @@ export class Watermarks {
   }
 
   /**
-   * Replaces the watermarks below a subject's oldest retained entry by upper bounds, unless their
-   * publisher still runs.
+   * Frees the watermarks that are older than a subject's oldest retained entry, and keeps only
+   * upper bounds for them. Publishers that are still running are exempt.
    */
   retire(oldest: Entry, running: ReadonlySet<Incarnation>): void {
     const watermarks = this.#open(oldest.subject)

@@ -1,4 +1,7 @@
-/** Asks other nodes for the entries of any number of patterns that this node may lack. */
+/**
+ * Fetches from other nodes the retained entries that this node may lack, for any number of
+ * patterns.
+ */
 import {
   type Observable,
   concatMap,
@@ -23,19 +26,22 @@ import { type Entry, entryOf } from '../history/entry.ts'
 import { type Fetched, type FetchRequest, entriesOfAll, fineSumsOf, sumsOf } from './fetch.ts'
 
 /**
- * How long a fetch waits for a node that sends nothing. The fetch round then goes on, and asks that
- * node again later.
+ * The inactivity timeout of a fetch. After it, the fetch round continues without that node, and
+ * retries it later.
  */
 const SILENCE_MS = GRACE_MS
-/** The bytes that a request needs besides its patterns: the topic's name, and 64 checksums. */
+/**
+ * The bytes reserved in a request for everything but its patterns: the topic's name, and 64
+ * checksums.
+ */
 const REQUEST_BYTES = 1_024
 /**
- * The most requests that a node of 0.5.0 gets at a time, one per pattern. That release has the
- * same limit for its own requests.
+ * The most concurrent requests to a peer on release 0.5.0, which needs one request per pattern.
+ * That release applies the same limit to its own requests.
  */
 const REQUESTS_MAX = 32
 
-/** What an exchange needs of its topic. */
+/** What `Exchange` needs from its retained topic. */
 export interface ExchangeHost {
   readonly name: string
   entriesOf(pattern: string): readonly Entry[]
@@ -48,8 +54,8 @@ export interface ExchangeHost {
  */
 export class Exchange {
   /**
-   * The entries of this node that the checksums of the requests cover, and that answers may
-   * therefore omit.
+   * The local entries that the requests' checksums cover. Peers may therefore omit them from their
+   * answers.
    */
   readonly described = new Set<Entry>()
   readonly #host: ExchangeHost
@@ -72,8 +78,8 @@ export class Exchange {
   }
 
   /**
-   * Asks how many entries a peer would send. A count of 0 means that nothing differs, so no fetch
-   * is needed. Any other count is a lower bound, which is always 1 from a node before 0.7.0.
+   * Asks a peer how many entries a fetch would return. A count of 0 means that nothing differs, so
+   * no fetch is needed. Any other count is a lower bound, and is always 1 from a peer before 0.7.0.
    */
   count(pid: Pid): Observable<{ readonly head: Fetched; readonly count: number }> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
@@ -91,10 +97,9 @@ export class Exchange {
   }
 
   /**
-   * Fetches all patterns from a peer, and gives each entry to `onEntry`. It then emits the head of
-   * the first answer.
-   *
-   * @param headTimeoutMs how long to wait for that head to arrive
+   * Fetches all patterns from a peer, and calls `onEntry` for each entry. It then emits the head
+   * (the first value, with the peer's clock) of the first answer.
+   * @param headTimeoutMs how long to wait for that head
    */
   ask(pid: Pid, headTimeoutMs: number = SILENCE_MS): Observable<Fetched> {
     const [first = [], ...others] = batchesOf(this.#patterns, this.#roomAt(pid))
@@ -114,7 +119,10 @@ export class Exchange {
     )
   }
 
-  /** Sends one request, reads the entries of the answer, and then emits its head. */
+  /**
+   * Sends one request, and reads the entries of the answer. It then emits the answer's first value,
+   * which has the peer's clock.
+   */
   #fetch(pid: Pid, patterns: readonly string[], first = SILENCE_MS): Observable<Fetched> {
     let head: Fetched | undefined
     return defer(() => this.#host.fetch(pid, this.#requestOf(pid, patterns))).pipe(
@@ -127,7 +135,10 @@ export class Exchange {
     )
   }
 
-  /** Returns how many bytes a request to a peer may spend on its patterns and its `fineSums`. */
+  /**
+   * Returns how many bytes a request to a peer may use for its patterns and its fine-grained
+   * checksums (`fineSums`).
+   */
   #roomAt(pid: Pid): number {
     return (this.#mesh.peers.get(pid) ?? this.#mesh).limits.maxMessageBytes - REQUEST_BYTES
   }

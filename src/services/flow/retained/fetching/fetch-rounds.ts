@@ -1,9 +1,10 @@
 /**
- * Decides when the feeds of one topic fetch, and runs their fetch rounds (anti-entropy).
+ * Schedules and runs the fetch rounds (anti-entropy) of one retained topic.
  *
- * One lost publisher interrupts all feeds at once, and a node may have thousands. A fetch for each
- * would flood the keepers. So the feeds that want the same nodes share a fetch round, which asks
- * each of those nodes once for all their patterns.
+ * The topic has one feed (an ordered sequence of entries) per pattern, and there may be thousands.
+ * One lost publisher interrupts them all at once, and a separate fetch for each would flood the
+ * peers. So feeds that need the same nodes share a fetch round, which queries each of those nodes
+ * once for all their patterns.
  */
 import { Subject, Subscription, from, mergeMap, timer } from 'rxjs'
 import { messageOf } from '../../../../common/base/thrown-text.ts'
@@ -21,31 +22,32 @@ import { fetchOneCopy, outcomeOf } from './one-copy.ts'
 import type { Rechecks } from './rechecks.ts'
 
 /**
- * The most fetch rounds that run at a time. It bounds their memory, since each may hold
- * `retainBytes` of answers.
+ * The most concurrent fetch rounds. This bounds memory, since each round may hold `retainBytes` of
+ * answers.
  */
 const FETCH_ROUNDS_MAX = 32
 const RETRY_MS = 1_000
 const RETRY_MS_MAX = 8_000
 
-/** What fetch rounds need of their topic. */
+/** What `FetchRounds` needs from its retained topic. */
 export interface FetchRoundsHost extends FeedHost, ExchangeHost {
   readonly losses: Pick<Losses, 'evicted'>
-  /** Returns the feeds that match all subjects of a pattern, including the pattern's own. */
+  /**
+   * Returns the feeds whose pattern matches every subject that `pattern` matches, including the
+   * feed of `pattern` itself.
+   */
   feedsCovering(pattern: string): readonly Feed[]
   readonly rechecks?: Pick<Rechecks, 'hiddenSince'>
   /**
-   * Returns the oldest stamp among a node's messages in the backlog here. It is slow, since it
-   * scans them.
+   * Returns the oldest timestamp among the messages from node `pid` that wait in the local backlog.
+   * This is slow, because it scans the backlog.
    */
   waitingSince?(pid: Pid): number | undefined
-  /** Advances this node's logical clock to a stamp that it has received. */
+  /** Advances this node's logical clock to a timestamp that it has received. */
   witness(stamp: number): void
   /**
-   * Called after a feed's fetch round.
-   *
-   * @param mustAnnounce whether it has got entries that other nodes
-   * may lack
+   * Called when a feed's fetch round has ended.
+   * @param mustAnnounce whether the feed received entries that other nodes may lack
    */
   onFinished(feed: Feed, mustAnnounce: boolean): void
 }
@@ -57,8 +59,8 @@ interface Participant {
   isInFetchRound: boolean
   retryMs: number
   /**
-   * By keeper, the head of its answer in the feed's last fetch round, which has the keeper's
-   * version.
+   * The first value of each peer's answer in the feed's last fetch round. It carries the version of
+   * that peer's history.
    */
   heads: ReadonlyMap<Pid, Fetched>
 }
@@ -66,8 +68,8 @@ interface Participant {
 /** The fetch rounds of one topic. Each feed is in at most one of them at a time. */
 export class FetchRounds {
   /**
-   * Emits when a fetch round has ended. It emits once for all its feeds, because each subscriber
-   * looks at all feeds.
+   * Emits when a fetch round has ended. It emits once per round, not per feed, because each
+   * subscriber checks all feeds.
    */
   readonly finished = new Subject<void>()
   readonly #host: FetchRoundsHost
@@ -105,8 +107,7 @@ export class FetchRounds {
   }
 
   /**
-   * Returns whether a feed's last fetch round has already fetched the version that a keeper
-   * announces.
+   * Returns whether a feed's last fetch already covered the history version that a peer announces.
    */
   hasFetched(feed: Feed, pid: Pid, version: number): boolean {
     const [, incarnation, , , fetched = -1] = this.#participants.get(feed)?.heads.get(pid) ?? []
@@ -130,8 +131,8 @@ export class FetchRounds {
     if (!slicer.spend()) return slicer.defer(this.#startNext)
     this.#isScheduled = false
     const due = [...this.#due]
-    // A feed that is loading goes first, because its listeners get nothing until its fetch round
-    // has ended.
+    // Prefer a feed that is still loading, because its listeners get nothing until its first fetch
+    // ends.
     const first = due.find(({ feed }) => feed.state === 'loading') ?? due[0]
     if (first === undefined) return
     const pids = pidsToAsk(first)
@@ -163,8 +164,8 @@ export class FetchRounds {
     const merged = (): History =>
       this.#merge(patterns, found, new Set(exchanges.flatMap(({ described }) => [...described])))
     const renew = (): Exchange => {
-      // The new checksums include the buffered live entries, or the other keepers would send those
-      // again.
+      // Include the buffered live entries in the new checksums, or the remaining peers would send
+      // them again.
       for (const { feed } of participants)
         for (const entry of feed.bufferedEntries) found.add(entry)
       const known = merged()
@@ -198,7 +199,7 @@ export class FetchRounds {
     })
   }
 
-  /** Returns the patterns of a fetch round, without those that another of them covers. */
+  /** Returns the patterns to fetch, omitting any that a wider pattern in the same round covers. */
   #widestPatterns(participants: readonly Participant[]): string[] {
     const feeds = new Set(participants.map(({ feed }) => feed))
     const isCovered = (feed: Feed): boolean =>
@@ -207,8 +208,8 @@ export class FetchRounds {
   }
 
   /**
-   * Returns a history of the fetched entries and this node's own. It includes those that the
-   * checksums have covered and that were evicted since, because the answers omit them.
+   * Returns a history that merges the fetched entries with the local ones. It also includes entries
+   * that were evicted after the request's checksums covered them, because the answers omit those.
    */
   #merge(patterns: readonly string[], found: History, described: ReadonlySet<Entry>): History {
     const { history, retention } = this.#host
@@ -232,8 +233,7 @@ export class FetchRounds {
       [...heads.values()].map(([, incarnation, clock]) => [incarnation, clock]),
     )
     const failed = new Set([...asked].filter((pid) => !heads.has(pid)))
-    // This caches `waitingSince` by pid, because many short-lived publishers may have had the same
-    // pid.
+    // Cache `waitingSince` per pid, because many short-lived publishers may have had the same pid.
     const waiting = new Map<Pid, number>()
     const liveFrom = (origin: Origin): number => {
       const { pid, incarnation } = origin
@@ -268,13 +268,13 @@ export class FetchRounds {
   }
 
   /**
-   * Warns once of a fetch that will keep failing. A node that is only away or busy needs no
-   * warning, since presence and `missed` show that.
+   * Warns once about a fetch that will keep failing. A peer that is only unreachable or busy causes
+   * no warning, since presence and `missed` already show that.
    */
   #warnOf(pid: Pid, error: unknown): void {
     const isLasting = isClusterError(error, 'REMOTE_ERROR', 'REPLY_INVALID', 'NOT_DELIVERED')
     if (!isLasting || this.#hasWarned || !this.#host.keepers.has(pid)) return
-    // A member that has just left a bus gets no warning. It is still listed as a keeper for a
+    // Do not warn about a member that has just left a NATS cluster. It stays in `keepers` for a
     // moment.
     if (this.#mesh.busRoster !== undefined && !this.#mesh.listen().isPeer(pid)) return
     this.#hasWarned = true

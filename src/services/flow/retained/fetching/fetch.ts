@@ -1,9 +1,10 @@
 /**
- * The wire format of fetching retained entries, and the presence by which keepers find each other.
+ * The wire format for fetching retained entries, and the presence through which the nodes that
+ * retain a topic (keepers) find each other.
  *
  * Histories are mostly equal, so sending them whole would be wasteful. A request therefore hashes
- * the subjects into *buckets*, and has a checksum for each. The answer has only the entries of the
- * buckets that differ.
+ * the subjects into *buckets*, and carries a checksum for each. The answer contains only the
+ * entries of the buckets that differ.
  */
 import { isBytes } from '../../../../common/base/built-ins.ts'
 import { isCount } from '../../../../common/base/fields.ts'
@@ -21,25 +22,30 @@ import type { Entry } from '../history/entry.ts'
 
 const BUCKETS_MAX = 64
 /**
- * The sizes of the finer checksums, which a large history sends too. One changed subject makes the
- * answer repeat its whole bucket, so buckets should be small. They cost half a byte for each entry,
- * and up to 16 KiB.
+ * Sizing of the fine-grained checksums that a request adds for a large history. One changed subject
+ * resends its whole bucket, so buckets should be small. The checksums cost half a byte per entry,
+ * and at most 16 KiB.
  */
 const FINE = { entriesMin: 16 * BUCKETS_MAX, entriesPerBucket: 8, bucketsMax: 4_096 }
-/** The bytes that an answer adds to each entry's cell, such as its publisher and its age. */
+/**
+ * The bytes that a fetch answer adds to each encoded entry, for fields such as its publisher and
+ * age.
+ */
 const FETCHED_EXTRA_BYTES = 96
 /**
- * Caches of each entry's hash, and of each list's last checksums. Entries and their lists never
- * change.
+ * Caches for each entry's hash, and for the last checksums of each list of entries. Entries and
+ * lists are immutable, so the caches never go stale.
  */
 const HASHES = new WeakMap<Entry, number>()
 const SUMS = new WeakMap<readonly Entry[], readonly number[]>()
 
 /**
- * The request of a fetch. `sums` has the checksums of what the caller has, so that equal parts are
- * not sent. `more` has further patterns, separated by spaces, which a node of 0.5.0 ignores.
- * `fineSums` replaces `sums`, and `isCounting` asks for a head alone; nodes before 0.7.0 ignore
- * both.
+ * A fetch request.
+ *
+ * - `sums`: checksums of the caller's entries, so that matching buckets are not sent.
+ * - `more`: further patterns, separated by spaces. Release 0.5.0 ignores it.
+ * - `fineSums`: finer checksums, which replace `sums`. Releases before 0.7.0 ignore it.
+ * - `isCounting`: asks only for the number of entries that differ. Releases before 0.7.0 ignore it.
  */
 export type FetchRequest = readonly [
   topic: string,
@@ -50,10 +56,12 @@ export type FetchRequest = readonly [
   isCounting?: true,
 ]
 /**
- * The first value of an answer is its head, which has the provider's clock and no cell. A head with
- * a `version`, as in `KEEPERS`, tells that `more` was understood. `count` answers `isCounting` with
- * the number of entries that differ. `queuedSince` is the first stamp that the provider has yet to
- * send live to the caller. The other values are entries.
+ * One value of the answer to a fetch. The first value is the *head*, which has the responder's
+ * clock and no `cell`. All later values are entries. A head may also have:
+ *
+ * - `version`: the responder's version, as in `KEEPERS`. It also shows that `more` was understood.
+ * - `count`: the number of entries that differ, if the request set `isCounting`.
+ * - `queuedSince`: the first timestamp that the responder has yet to send live to the caller.
  */
 export type Fetched = readonly [
   Pid,
@@ -66,8 +74,8 @@ export type Fetched = readonly [
 ]
 
 /**
- * The presence of the keepers. The key is a topic, and the value is a version, which a keeper
- * raises when it may have entries that others lack.
+ * The presence that lists the nodes that retain each topic. The key is the topic. The value is a
+ * version, which a node increments when it may have entries that others lack.
  */
 export const KEEPERS: PresenceDefinition<TypeGuard<number>> = {
   kind: 'presence',
@@ -101,8 +109,8 @@ export const FETCH: StreamDefinition<TypeGuard<FetchRequest>, TypeGuard<Fetched>
 }
 
 /**
- * Encodes the fields of an entry, or says why it cannot. It must stay so small that an answer can
- * carry it.
+ * Encodes the fields of an entry, or returns why they cannot be sent. The size limit leaves room
+ * for the fields that a fetch answer adds.
  */
 export function retainableCell(
   { codec, limits }: Mesh,
@@ -148,8 +156,8 @@ export function sumsOf(
 }
 
 /**
- * Returns the finer checksums for a large history, or undefined if the entries are few or the room
- * is too small.
+ * Returns the fine-grained checksums for a large history, or undefined if there are too few entries
+ * or `roomBytes` is too small.
  */
 export function fineSumsOf(entries: readonly Entry[], roomBytes: number): Uint8Array | undefined {
   const wanted = Math.ceil(entries.length / FINE.entriesPerBucket)

@@ -1,9 +1,10 @@
 /**
- * Tracks which peers keep a topic, which do not, and which are unknown.
+ * Tracks which peers are keepers of a topic (nodes that retain it), which are not, and which are
+ * unknown.
  *
- * Keepers list themselves in a presence. But a silent keeper is missing there, like a peer that
- * keeps nothing, so a map could not tell whether it is complete. While a map is open, each unlisted
- * peer is therefore *probed* with a fetch.
+ * Keepers list themselves in a presence. But an unresponsive keeper is missing there, just like a
+ * peer that retains nothing, so a retained map could not know whether it is complete. While a map
+ * is open, each unlisted peer is therefore *probed* with a fetch.
  */
 import { BehaviorSubject, ReplaySubject, type Subscription, count, merge, take } from 'rxjs'
 import { ClusterError, isClusterError } from '../../../../common/model/cluster-error.ts'
@@ -17,17 +18,23 @@ import type { Origin } from '../history/entry.ts'
 import type { RetainedContext } from '../retained-context.ts'
 import { FETCH, KEEPERS } from './fetch.ts'
 
-/** The delay of an announcement, so that one announcement covers all changes within this time. */
+/**
+ * How long to delay announcing a new version, so that one announcement covers all changes in this
+ * time.
+ */
 const ANNOUNCE_MS = 500
 const SURVEY_MS = 1_000
 
 /**
- * A keeper whose presence entry has gone, with the last version that it has announced.
- * `isWithdrawn` is true if it has removed that itself, and was not lost.
+ * A node that has disappeared from a topic's `KEEPERS` presence, with the last version that it
+ * announced. `isWithdrawn` is true if it removed its entry itself, and false if it was lost.
  */
 export type Leave = Origin & { readonly version: number; readonly isWithdrawn: boolean }
 
-/** The keepers that have joined, announced a version, or left in one update of the presence. */
+/**
+ * The nodes that began retaining the topic, announced a new version, or left, in one presence
+ * update.
+ */
 export interface KeepersChange {
   readonly joined: Pid[]
   readonly announced: [Pid, version: number][]
@@ -35,17 +42,17 @@ export interface KeepersChange {
 }
 
 /**
- * A peer is *present* while it has an entry in the presence `KEEPERS`, and *empty* once it has
- * closed or has answered that it has nothing. Any other peer is *unknown*: a silent keeper has no
- * entry either.
+ * Classifies the peers by whether they retain a topic. A peer is *present* while it has an entry in
+ * the `KEEPERS` presence. It is *empty* once it has closed, or has answered that it has no entries.
+ * Any other peer is *unknown*, since it may retain the topic but be unresponsive.
  */
 export class Keepers {
   readonly present = new Map<Pid, Incarnation>()
-  /** Emits once the reachable keepers are known. */
+  /** Emits once it is known which reachable peers retain the topic. */
   readonly listed = new ReplaySubject<void>()
   /**
-   * Since when a keeper has been lost, or Infinity. An orderly leave resets it, if no lost process
-   * may still run.
+   * Since when a node that retains the topic has been lost, or Infinity if none is. A clean leave
+   * also resets it, provided that no lost process may still be running.
    */
   lostSinceMs = Infinity
   readonly #context: RetainedContext
@@ -53,20 +60,26 @@ export class Keepers {
   readonly #name: string
   readonly #empty = new Set<Pid>()
   /**
-   * The keepers that have vanished without closing, each with the time until which it is expected
-   * back.
+   * The nodes that retained the topic and vanished without closing, each with the time until which
+   * it may still return.
    */
   readonly #lost = new Map<Pid, number>()
   readonly #probing = new Set<Pid>()
   readonly #surveyors = new Set<() => void>()
   readonly #announced = new BehaviorSubject(0)
   #version = 0
-  /** Whether a peer may have seen the present version, so that the next change must raise it. */
+  /**
+   * Whether a peer may have seen the current version, in which case the next change must increment
+   * it.
+   */
   #isRevealed = true
   #isListed = false
   #isSurveyDue = false
 
-  /** Lists this node as a keeper. @throws ClusterError `OVERLOADED` if it has too many records */
+  /**
+   * Announces that this node retains the topic.
+   * @throws ClusterError `OVERLOADED` if the node has too many records
+   */
   constructor(
     context: RetainedContext,
     lifetime: Subscription,
@@ -107,14 +120,16 @@ export class Keepers {
   }
 
   /**
-   * Whether the first state of the presence has arrived, so that `present` has the reachable
-   * keepers.
+   * Whether the initial presence state has arrived, so that `present` lists the reachable peers
+   * that retain the topic.
    */
   get isListed(): boolean {
     return this.#isListed
   }
 
-  /** Whether `present` has all keepers, so none was lost recently. */
+  /**
+   * Whether `present` lists every node that retains the topic, meaning that none was lost recently.
+   */
   get areAllPresent(): boolean {
     for (const [pid, untilMs] of this.#lost)
       if (untilMs <= this.#context.flow.mesh.slicer.nowMs) this.#lost.delete(pid)
@@ -122,17 +137,19 @@ export class Keepers {
   }
 
   /**
-   * Keeps probing the unknown peers, and calls back whenever the unknown peers or the unreached
-   * members may have changed.
-   *
-   * @returns a function that stops this
+   * Keeps probing the peers that may or may not retain the topic. Calls `onChanged` whenever that
+   * set, or the set of unreached cluster members, may have changed.
+   * @returns a function that stops the probing and the callbacks
    */
   survey(onChanged: () => void): () => void {
     if (this.#surveyors.add(onChanged).size === 1) this.#context.later(() => this.#survey())
     return () => void this.#surveyors.delete(onChanged)
   }
 
-  /** Tells the other keepers soon that this node may have entries which they lack. */
+  /**
+   * Announces a new version after a short delay, so that peers fetch the entries that they may
+   * lack.
+   */
   announce(): void {
     if (this.#version === this.#announced.value)
       this.#context.after(this.#lifetime, ANNOUNCE_MS, () =>
@@ -143,8 +160,8 @@ export class Keepers {
   }
 
   /**
-   * Returns this node's version, to be told to a peer. Once a peer has seen it, the next change
-   * must raise it.
+   * Returns this node's version for sending to a peer, and ensures that the next change increments
+   * it.
    */
   revealVersion(): number {
     this.#isRevealed = true
@@ -204,8 +221,8 @@ export class Keepers {
   }
 
   /**
-   * Asks an unknown peer whether it has any entry. A peer that has one also tracks itself in the
-   * keepers' presence, so only an empty answer needs handling here.
+   * Asks a peer that is not listed in the `KEEPERS` presence whether it has any entries. Only an
+   * empty answer is handled here, because a peer with entries will also appear in that presence.
    */
   probe(pid: Pid): void {
     const [{ node, flow }, lifetime] = [this.#context, this.#lifetime]
@@ -224,7 +241,8 @@ export class Keepers {
     this.#probing.add(pid)
     const answer = observe(node, pid, FETCH, [this.#name, '>', []], { graceMs: 0, demand: 2 })
     const probe = answer.pipe(take(2), count()).subscribe({
-      // The first value of an answer is its head, so a peer without entries sends only one.
+      // An answer always starts with a header value, so fewer than two values mean that the peer
+      // has no entries.
       next: (values) => end(values < 2),
       error: (error: unknown) => end(isClusterError(error, 'NOT_SERVED')),
     })

@@ -1,9 +1,11 @@
 /**
- * Fetches about one copy of a history from several keepers.
+ * Loads a history from several keepers (nodes that retain the topic), while transferring only about
+ * one copy of it.
  *
- * A node that has nothing yet would get everything from each of them. So it asks all for a count,
- * fetches from the one that has most, and then asks the others with the checksums of that. Just
- * taking any keeper first would not do: it may be a newcomer too, or keep only a few subjects.
+ * A node with an empty history would get everything from each keeper. So it asks them all for a
+ * count, fetches from the one with the most entries, and then queries the others with the resulting
+ * checksums. An arbitrary keeper would be a poor first choice: it may be new too, or retain only a
+ * few subjects.
  */
 import { EMPTY, type Observable, type SchedulerLike, TimeoutError, catchError } from 'rxjs'
 import { concat, concatMap, delay, filter, from, map, merge, mergeMap } from 'rxjs'
@@ -13,17 +15,17 @@ import type { Exchange } from './exchange.ts'
 import type { Fetched } from './fetch.ts'
 
 /**
- * How long a first fetch waits for one silent keeper before it turns to others. Far above a round
- * trip between regions.
+ * How long the initial fetch waits for one unresponsive peer before it moves on to others. It is
+ * far longer than a round trip between regions.
  */
 const SILENT_KEEPER_TIMEOUT_MS = 1_000
 
-/** The result of asking one keeper: the head of its answer, or the error. */
+/** The result of fetching from one peer: the first value of its answer, or the error. */
 export type Outcome = { readonly pid: Pid } & (
   { readonly head: Fetched } | { readonly error: unknown }
 )
 
-/** Fetches from one keeper all entries that differ, and emits the outcome. */
+/** Fetches all entries that differ from one peer, and emits the outcome. */
 export function outcomeOf(
   exchange: Exchange,
   pid: Pid,
@@ -36,9 +38,9 @@ export function outcomeOf(
 }
 
 /**
- * Fetches from all these keepers, the fullest first, and emits one outcome for each.
- *
- * @param renew returns an exchange whose checksums include what has been fetched so far
+ * Fetches from all of `pids`, starting with the peer that has the most entries, and emits one
+ * outcome for each.
+ * @param renew returns a new `Exchange`, whose checksums include what has been fetched so far
  */
 export function fetchOneCopy(
   pids: ReadonlySet<Pid>,
@@ -60,8 +62,8 @@ export function fetchOneCopy(
     toArray(),
     map((all) => all.sort((one, other) => other.count - one.count).slice(0, 2)),
     mergeMap((two) => two.map(({ pid }) => ({ pid, isLast: pid === two.at(-1)?.pid }))),
-    // Of the two fullest keepers, the last gets all the time that it needs. Otherwise a slow link
-    // would time out twice, and then fetch a copy from every keeper.
+    // Try the two peers with the most entries, and do not apply the short timeout to the last one.
+    // Otherwise a slow link would time out twice, and then fetch a full copy from every peer.
     concatMap(({ pid, isLast }) =>
       hasCopy ? EMPTY : outcomeOf(exchange, pid, isLast ? undefined : SILENT_KEEPER_TIMEOUT_MS),
     ),
@@ -80,8 +82,8 @@ export function fetchOneCopy(
 }
 
 /**
- * Returns whether a keeper has sent nothing within `SILENT_KEEPER_TIMEOUT_MS`. It is then asked
- * again with the others.
+ * Returns whether a peer timed out before sending anything. Such a peer is retried together with
+ * the remaining ones.
  */
 function isTooSlow(outcome: Outcome): boolean {
   return (

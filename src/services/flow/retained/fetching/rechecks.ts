@@ -1,9 +1,10 @@
 /**
- * Finds out whether prefetched entries are still on their way live.
+ * Checks whether prefetched entries (those fetched ahead of their live delivery) are still in
+ * transit from their publisher.
  *
- * Running listeners wait for such an entry, but its publisher may never send it: it may not have
- * known the pattern yet, or may have left. No gap is reported then. So the publisher is asked again
- * what it has queued, and a fetch round passes the entries that will not come.
+ * Existing listeners wait for the live copy, but the publisher may never send it: it may not have
+ * known the pattern yet, or it may have left. No gap is reported in that case. So the publisher is
+ * asked again what it has queued, and a fetch round emits the entries that will not arrive.
  */
 import { type Subscription, first } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'
@@ -14,7 +15,7 @@ import type { RetainedContext } from '../retained-context.ts'
 import type { ExchangeHost } from './exchange.ts'
 import { mayBeSending } from './under-way.ts'
 
-/** What the rechecks need of their topic. */
+/** What `Rechecks` needs from its retained topic. */
 export interface RechecksHost extends ExchangeHost, Pick<FeedHost, 'self' | 'keepers'> {
   readonly context: RetainedContext
   readonly lifetime: Subscription
@@ -22,16 +23,17 @@ export interface RechecksHost extends ExchangeHost, Pick<FeedHost, 'self' | 'kee
 }
 
 /**
- * A keeper is rechecked in a fetch round. A publisher that is no keeper may be closing or cut off,
- * and would hold up the feed's only fetch round. So it is *probed* outside the fetch rounds, and
- * the fetch round that follows asks no other node.
+ * Asks publishers whether they will still send entries that were fetched early. A publisher that is
+ * listed as retaining the topic is asked in a normal fetch round. Any other may be closing or cut
+ * off, and would block the feed's only fetch round. So it is probed separately, and the following
+ * round reads only the local history.
  */
 export class Rechecks {
   readonly #host: RechecksHost
   readonly #probing = new Set<Pid>()
   /**
-   * For each publisher that was asked outside a fetch round, the stamp from which it may still
-   * send. The map is empty while nothing is prefetched.
+   * Maps each separately probed publisher to the timestamp from which it may still send entries.
+   * The map is cleared once no fetched entry is expected to arrive live.
    */
   readonly #sendsFrom = new Map<Incarnation, number>()
 
@@ -40,8 +42,9 @@ export class Rechecks {
   }
 
   /**
-   * Returns the stamp from which a connected publisher that is not listed as a keeper may still
-   * send, as one does at its start and while it closes. Returns undefined for any other.
+   * Returns the timestamp from which a publisher may still send entries, if it is connected but not
+   * listed as retaining the topic. That happens while it starts or closes. Returns undefined for
+   * any other publisher.
    */
   hiddenSince(origin: Origin): number | undefined {
     const { keepers, context } = this.#host
@@ -51,8 +54,8 @@ export class Rechecks {
   }
 
   /**
-   * Rechecks the publishers of all entries that may be lost. @returns whether any entry is still
-   * prefetched
+   * Checks on every publisher whose entries were fetched early, but may never arrive live.
+   * @returns whether any fetched entry is still expected to arrive live
    */
   run(): boolean {
     const { feeds, keepers, self, context } = this.#host
@@ -69,8 +72,8 @@ export class Rechecks {
   }
 
   /**
-   * Asks a publisher only for the head of an answer, which says what it has queued. If it fails to
-   * answer, its entries are no longer waited for.
+   * Asks a publisher what it still has queued, by reading only the first value of a fetch. If the
+   * request fails, this node stops waiting for that publisher's entries.
    */
   #probe({ pid, incarnation, subject }: Entry): void {
     const host = this.#host

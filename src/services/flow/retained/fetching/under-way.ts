@@ -1,10 +1,10 @@
 /**
- * Finds the oldest entry that is *under way*: published for a listening node, but not yet given to
- * its feeds.
+ * Finds the oldest entry that is *under way*: published for a listening node, but not yet processed
+ * by that node's retained topic.
  *
- * Such an entry waits in the publisher's queue, or in the listener's backlog. A fetch is a stream,
- * and so passes both. If a feed emitted all that the fetch brings, it would have to skip the
- * waiting messages.
+ * Such an entry waits in the publisher's queue, or in the listening node's backlog. A fetch uses a
+ * separate stream, so it overtakes both. If everything fetched were emitted, listeners would have
+ * to skip the waiting messages.
  */
 import { isCount } from '../../../../common/base/fields.ts'
 import type { Pid } from '../../../../common/model/pid.ts'
@@ -16,8 +16,8 @@ import { stampIn, topicMatcher, tryFieldsOf } from '../../topics/topic-cell.ts'
 import type { Origin } from '../history/entry.ts'
 
 /**
- * At the publisher: returns the oldest stamp among a topic's messages that have yet to leave for a
- * peer.
+ * On the publishing node: returns the oldest timestamp among a topic's messages that have yet to be
+ * sent to a peer.
  */
 export function queuedSince(flow: Flow, topic: string, to: Association): number | undefined {
   if ((to.features & FEATURE.queued) === 0) return undefined
@@ -29,15 +29,16 @@ export function queuedSince(flow: Flow, topic: string, to: Association): number 
 }
 
 /**
- * At the listener: returns the oldest stamp among a topic's messages in one publisher's backlog.
+ * On the listening node: returns the oldest timestamp among a topic's messages in one publisher's
+ * backlog.
  */
 export function waitingSince(flow: Flow, topic: string, pid: Pid): number | undefined {
-  // The backlog of a publisher before 0.14.0 is not waited for. That publisher obeys a `hold`
-  // message while it closes, so slow listeners would prolong its close.
+  // Ignore the backlog of a publisher older than 0.14.0. Such a publisher obeys backpressure
+  // (`hold`) even while closing, so slow listeners would delay its close.
   return isOlder(flow, pid) ? undefined : firstStamp(flow, topic, flow.listeners.waitingFrom(pid))
 }
 
-/** Returns whether a process is connected, and could be asked what it has queued. */
+/** Returns whether a process is connected, and its release can report what it has queued. */
 export function mayBeSending(flow: Flow, { pid, incarnation }: Origin): boolean {
   const link = flow.mesh.listen().link(pid)
   const isConnected = link?.incarnation === incarnation && link.isMainUp && link.state !== 'away'
@@ -45,7 +46,7 @@ export function mayBeSending(flow: Flow, { pid, incarnation }: Origin): boolean 
 }
 
 /**
- * Returns whether a peer runs a release before 0.14.0. It is false until the peer has named its
+ * Returns whether a peer runs a release before 0.14.0. It is false until the peer has announced its
  * features.
  */
 function isOlder({ mesh }: Flow, pid: Pid): boolean {
@@ -53,7 +54,10 @@ function isOlder({ mesh }: Flow, pid: Pid): boolean {
   return features !== 0 && (features & FEATURE.queued) === 0
 }
 
-/** Returns the stamp of the first retained cell of a topic. It decodes only that topic's cells. */
+/**
+ * Returns the timestamp of a topic's first retained message in `cells`. It decodes only that
+ * topic's messages.
+ */
 function firstStamp({ mesh }: Flow, topic: string, cells: Iterable<Bytes>): number | undefined {
   const isOfTopic = topicMatcher(mesh.codec, topic)
   for (const cell of cells) {

@@ -1,9 +1,9 @@
 /**
- * A doubly linked list, for the order of eviction. A `Map` would not do: moving one key of a large
- * map to its end again and again takes linear time.
+ * A doubly linked list that keeps the eviction order. A `Map` is unsuitable: repeatedly moving one
+ * key of a large map to its end takes linear time.
  */
 
-/** The place of an item in a chain. */
+/** A node of the linked list, which holds one item. */
 export class Link<T> {
   readonly item: T
   before: Link<T | undefined> = this
@@ -20,7 +20,7 @@ export class Link<T> {
   }
 }
 
-/** A ring of links, closed by one link without an item. */
+/** A circular doubly linked list with a sentinel node. */
 export class Chain<T> {
   readonly #end = new Link<T | undefined>(undefined)
 

@@ -14,9 +14,7 @@ import {
   subjectIn,
 } from '../../topics/topic-cell.ts'
 
-/**
- * The bytes that an entry is counted as against `retainBytes`, in addition to its encoded message.
- */
+/** The overhead in bytes that each entry adds to its encoded size, for the `retainBytes` limit. */
 const ENTRY_BYTES = 512
 
 /** The process that has published a message. */
@@ -29,16 +27,23 @@ export interface Origin {
 export type Stamped = Pick<Entry, 'pid' | 'incarnation' | 'stamp'>
 
 /**
- * A retained message or a tombstone. It never changes, so a history and its feeds share the object.
+ * A retained message or a tombstone. It is immutable, so the history and its readers can share the
+ * object.
  */
 export interface Entry extends Origin {
   readonly subject: string
-  /** The time of the publisher's hybrid logical clock; 0 for a message that is not retained. */
+  /**
+   * The timestamp from the publisher's hybrid logical clock, or 0 for a message that is not
+   * retained.
+   */
   readonly stamp: number
-  /** The stamp of the publisher's former entry of this subject; 0 if it knows none. */
+  /** The timestamp of the publisher's previous entry for this subject, or 0 if it knows of none. */
   readonly previous: number
   readonly isTombstone: boolean
-  /** Whether a tombstone was fetched from another keeper's history, and did not come live. */
+  /**
+   * Whether this tombstone was fetched from another node's history, rather than received from its
+   * publisher.
+   */
   readonly isFetched?: boolean
   /** When the message was published, on this node's monotonic clock. */
   readonly bornMs: number
@@ -46,8 +51,8 @@ export interface Entry extends Origin {
 }
 
 /**
- * Makes an entry of a published cell and its decoded fields. Returns undefined if they are
- * malformed.
+ * Creates an entry from an encoded message and its decoded fields. Returns undefined if the fields
+ * are malformed.
  */
 export function entryOf(
   { pid, incarnation }: Origin,
@@ -73,14 +78,16 @@ export function entryOf(
   }
 }
 
-/** Compares two entries by stamp, then by publisher, which gives the same order on all nodes. */
+/**
+ * Compares two entries by timestamp, then by publisher, which gives the same order on all nodes.
+ */
 export function compareEntries(one: Stamped, other: Stamped): number {
   const difference = one.stamp - other.stamp || one.pid - other.pid
   if (difference !== 0 || one.incarnation === other.incarnation) return difference
   return one.incarnation < other.incarnation ? -1 : 1
 }
 
-/** Returns the bytes that an entry is counted as against `retainBytes`. */
+/** Returns the size of an entry for the `retainBytes` limit. */
 export function sizeOf({ cell }: Entry): number {
   return ENTRY_BYTES + cell.end - cell.start
 }

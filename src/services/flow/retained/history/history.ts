@@ -1,25 +1,27 @@
 /**
- * The last entries of each subject of one retained topic.
+ * Stores the latest entries of each subject of one retained topic.
  *
- * Entries arrive in any order, live and from fetches. A history sorts them by stamp, so two nodes
- * that have got the same entries have the same history, within its limits of size and age. A
- * tombstone stays as an entry, because a fetch would otherwise bring back what it has removed.
+ * Entries arrive in any order, from publishers and from fetches. A history sorts them by timestamp,
+ * so two nodes that received the same entries have the same history, within its size and age
+ * limits. A tombstone is kept as an entry, because a fetch would otherwise bring back the messages
+ * that it removed.
  */
 import { remember } from '../../../../common/base/remember.ts'
 import { Chain, Link } from './chain.ts'
 import { type Entry, compareEntries, sizeOf } from './entry.ts'
 import { SubjectIndex } from './subject-index.ts'
 
-/** The bytes that a subject is counted as against `retainBytes`, in addition to its entries. */
+/** The overhead in bytes that each subject adds to its entries, for the `retainBytes` limit. */
 const SUBJECT_BYTES = 768
 /**
- * The share of `retainBytes` above which confirmed tombstones are dropped. The rest is room for a
- * node of 0.6.0, which keeps the tombstones that it fetches until it has confirmed them itself.
+ * The fraction of `retainBytes` above which tombstones that no peer needs are dropped. The rest is
+ * headroom for peers on release 0.6.0, which keep fetched tombstones until they have checked that
+ * themselves.
  */
 const TOMBSTONES_SHARE = 0.75
 /**
- * How many patterns have their list of entries cached, at 8 bytes per entry. The instances of an
- * application ask for the same few patterns.
+ * The most patterns whose list of entries is cached, at 8 bytes per entry. The instances of an
+ * application tend to request the same few patterns.
  */
 const LISTS_MAX = 8
 
@@ -31,33 +33,33 @@ export interface Retention {
   readonly ageMs: number
 }
 
-/** Why the last entry of a subject has changed or gone. */
+/** Why the last entry of a subject was replaced or removed. */
 export type Cause = 'added' | 'expired' | 'evicted'
 
 /**
- * How much a tombstone is still needed, which decides when the history may drop it:
- * - `unconfirmed`: a reachable keeper may lack it, so it is as valuable as a message.
- * - `spare`: only a lost keeper may lack it, or it was fetched from a keeper that keeps it until
- *   the others have it. It goes only when the history is full.
- * - `confirmed`: no keeper has the messages that it removes.
+ * How much a tombstone is still needed, which decides when the history may drop it. A keeper is a
+ * node that retains the topic.
+ *
+ * - `unconfirmed`: a reachable keeper may lack the tombstone, so it is as valuable as a message.
+ * - `spare`: only a lost keeper may lack it, or it was fetched from a keeper that stores it until
+ *   the others have it. It is dropped only when the history is full.
+ * - `confirmed`: no keeper still has the messages that it removes.
  */
 type Need = 'unconfirmed' | 'spare' | 'confirmed'
 
-/** Watches a history, and must not change it. */
+/** Callbacks for changes to a history. They must not modify the history. */
 export interface HistoryObserver {
   changed?(subject: string, last: Entry | undefined, former: Entry | undefined, cause: Cause): void
   /** Called when the history has no room for an entry that is still needed. */
   evicted?(entry: Entry, isTooLarge: boolean): void
 }
 
-/** The entries of one subject, in their order. A tombstone can only be the first. */
+/** The entries of one subject, in timestamp order. Only the first can be a tombstone. */
 class Slot {
   readonly subject: string
   readonly entries: Entry[] = []
   readonly written: Link<Slot> = new Link(this)
-  /**
-   * If the subject has a tombstone, its place in the list of the tombstones with the same `Need`.
-   */
+  /** If the subject has a tombstone, its link in the eviction list for that tombstone's `Need`. */
   cleared: Link<Slot> | undefined
 
   constructor(subject: string) {
@@ -66,8 +68,8 @@ class Slot {
 }
 
 /**
- * The entries of one topic. When it is full, it drops the confirmed and spare tombstones first, and
- * then the subjects that were written least recently.
+ * The retained entries of one topic. When it is full, it first drops the tombstones that no
+ * reachable peer needs, and then the least recently written subjects.
  */
 export class History {
   bytes = 0
@@ -75,11 +77,14 @@ export class History {
   nextExpiryMs = Infinity
   readonly #slots = new Map<string, Slot>()
   /**
-   * The index of the subjects. It is built for the first pattern with a wildcard, since most topics
-   * have none.
+   * The index of the subjects. It is built lazily for the first wildcard pattern, since most topics
+   * use none.
    */
   #index: SubjectIndex | undefined
-  /** A cache of the results of `of`, by pattern. In a repair, every peer asks for the same ones. */
+  /**
+   * Caches the results of `of` by pattern, because all peers request the same patterns during a
+   * resync.
+   */
   readonly #lists = new Map<string, readonly Entry[]>()
   readonly #written = new Chain<Slot>()
   readonly #tombstones: Record<Need, Chain<Slot>> = {
@@ -123,7 +128,7 @@ export class History {
     return this.#slots.get(subject)?.entries.at(-1)
   }
 
-  /** Returns the entries that match a pattern and have not expired, in their order. */
+  /** Returns the unexpired entries that match a pattern, in timestamp order. */
   of(pattern: string, nowMs: number): readonly Entry[] {
     const known = this.#lists.get(pattern)
     const isYoung = (entry: Entry): boolean => this.#expiryOf(entry) > nowMs
@@ -137,7 +142,10 @@ export class History {
     return found.sort(compareEntries)
   }
 
-  /** Adds an entry, unless it is there, later ones have replaced it, or it can never fit. */
+  /**
+   * Adds an entry, unless it is a duplicate, later entries have replaced it, or it is too large to
+   * ever fit.
+   */
   add(entry: Entry): void {
     const { subject } = entry
     if (SUBJECT_BYTES + sizeOf(entry) > this.#retention.bytes)
@@ -169,9 +177,9 @@ export class History {
   }
 
   /**
-   * Notes that no reachable keeper has what a tombstone removes.
-   *
-   * @param byAll whether all keepers are reachable
+   * Records that no reachable peer still has the messages that a tombstone removes, so that the
+   * tombstone may be dropped.
+   * @param byAll whether every node that retains the topic was reachable
    */
   confirm(tombstone: Entry, byAll: boolean): void {
     const slot = this.#slots.get(tombstone.subject)
@@ -184,8 +192,8 @@ export class History {
     this.nextExpiryMs = Infinity
     for (const slot of this.#slots.values()) {
       const { subject, entries } = slot
-      // A subject goes as a whole when its last entry expires. An earlier entry may look younger,
-      // because it has arrived late, and must not become the current value again.
+      // Remove the whole subject when its last entry expires. An earlier entry that arrived late
+      // may look younger, and must not become the current value again.
       if (!isYoung(entries.at(-1) as Entry)) this.forget(subject, 'expired')
       for (let at = entries.length - 1; at >= 0; at--) {
         const entry = entries[at] as Entry

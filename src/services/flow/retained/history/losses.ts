@@ -1,4 +1,4 @@
-/** The warnings and metrics that tell when a retained topic loses a value, or is about to. */
+/** Warnings and metrics for when a retained topic loses a value, or is about to. */
 import { type Tallies, Tally } from '../../../../common/ports/facilities/tallies.ts'
 import { servicesOf } from '../../../../common/ports/node-services.ts'
 import { simulation } from '../../../../common/ports/stand-ins.ts'
@@ -11,17 +11,17 @@ import type { Entry } from './entry.ts'
 import type { Cause, History, Retention } from './history.ts'
 
 /**
- * Two messages that are published within this time count as concurrent, because fetches round their
- * ages.
+ * Two messages published within this interval are treated as concurrent, because fetches round
+ * their ages.
  */
 const CONCURRENT_MS = 100
 /**
- * The kinds of warnings given in simulations, by topic. All nodes share them, because `explore`
- * starts thousands.
+ * The kinds of warning already logged in simulations, per topic. All simulated nodes share this
+ * state, because `explore` starts thousands of them.
  */
 const SIMULATED = new WeakMap<TopicDefinition, Set<string>>()
 
-/** Counts the size and the evictions of one topic, and gives each kind of warning once. */
+/** Updates the size and eviction metrics of one topic, and logs each kind of warning once. */
 export class Losses {
   readonly #context: RetainedContext
   readonly #definition: TopicDefinition
@@ -65,22 +65,25 @@ export class Losses {
     this.#warn(isTooLarge ? 'size' : 'bytes', `${problem}: raise retainBytes`)
   }
 
-  /** Notes that an entry is no longer the last one of its subject. */
+  /**
+   * Called when an entry is no longer the last of its subject. Warns if the cause is the default
+   * expiry or clock skew.
+   */
   replaced(former: Entry, last: Entry | undefined, cause: Cause): void {
     if (cause === 'expired' && !former.isTombstone && this.#definition.retainMs === undefined) {
       const problem = `has dropped the only value of subject "${former.subject}" after the default of 24 hours`
       this.#warn('age', `${problem}: set retainMs to Infinity, or to the age that you want`)
     }
-    // If an older entry of another node replaces this node's own, the clocks differ. The age of a
-    // remote entry is never overestimated, so it really is older.
+    // Warn of clock skew if an older entry from another node replaces this node's own. The age of a
+    // remote entry is never overestimated, so that entry really is older.
     const isOwn = former.incarnation === this.#context.flow.mesh.incarnation
     if (isOwn && last !== undefined && last.bornMs < former.bornMs - CONCURRENT_MS)
       this.#warnOfClock(former, last)
   }
 
   /**
-   * Warns if a live entry is ignored because its publisher's clock is far behind. The receiver must
-   * do that, since the publisher may be a script that ends before it could notice.
+   * Warns if an incoming entry is ignored because its publisher's clock is far behind. The receiver
+   * has to warn, since the publisher may be a script that exits before it could notice.
    */
   arrived(entry: Entry, last: Entry | undefined): void {
     if (last === undefined || entry.stamp === 0 || entry.stamp >= last.stamp) return
@@ -89,8 +92,8 @@ export class Losses {
   }
 
   /**
-   * Warns at a close if this node may have the only copy of some of its writes: a keeper is
-   * missing, and no reachable one follows their subjects.
+   * Warns on close if this node may have the only copy of some of its writes. That is the case if a
+   * node that retains the topic is lost or away, and no reachable one listens to those subjects.
    */
   closing(history: History, { present, lostSinceMs }: Keepers): void {
     const { mesh, publishers } = this.#context.flow
@@ -110,10 +113,10 @@ export class Losses {
   }
 
   #warnOfClock(ignored: Entry, kept: Entry): void {
-    // A simulation gets no such warning, because it injects wrong clocks on purpose.
+    // Do not warn in a simulation, which injects wrong clocks on purpose.
     if (this.#retention.count > 1 || this.#isSimulated) return
-    // A value that has waited while either node was frozen or cut off is late, and no sign of a
-    // wrong clock.
+    // Do not warn if either node was recently stalled or cut off. The value was then merely
+    // delayed, which is no sign of a wrong clock.
     const { clock, peers } = this.#context.flow.mesh
     if (clock.explainsLoss || peers.get(ignored.pid)?.wasSilent === true) return
     this.#warn(
@@ -125,8 +128,8 @@ export class Losses {
   }
 
   /**
-   * Gives a warning once. A simulation gives it too, because the application would reach the same
-   * limit in production.
+   * Logs each kind of warning once. It also logs in a simulation, because the application would hit
+   * the same limit in production.
    */
   #warn(kind: string, text: string): void {
     if (this.#warned.has(kind)) return

@@ -4,15 +4,15 @@
 import { covers } from '../../topics/subjects.ts'
 
 /**
- * The subjects that have one token. A single one is stored as a string: most tokens are ids, and a
- * `Set` for each would take much memory.
+ * The subjects that share a given token. A single subject is stored as a plain string: most tokens
+ * are ids, and a `Set` for each would waste memory.
  */
 type Subjects = string | Set<string>
 
 /** The subjects that have the same number of tokens. */
 interface Group {
   readonly all: Set<string>
-  /** For each position, the subjects by their token there. */
+  /** For each token position, a map from token to the subjects that have it at that position. */
   readonly byToken: readonly Map<string, Subjects>[]
 }
 

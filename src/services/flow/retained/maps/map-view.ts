@@ -14,20 +14,20 @@ interface Reader {
   readonly subscriber: Subscriber<RetainedUpdate>
   readonly asyncContext: Context
   /**
-   * By subject, the change for the next update, and whether the subscriber has been told of the
-   * subject before.
+   * The changes for the next update, keyed by subject. `isKnown` is whether the subscriber already
+   * has a value for that subject.
    */
   readonly pending: Map<string, { readonly change: RetainedChange; readonly isKnown: boolean }>
   /**
-   * The last update's `waitingFor`, `unreached` and count of rejections, as text for comparing. It
-   * is undefined before the first update.
+   * The last update's `waitingFor`, `unreached` and rejection count, as a string for detecting
+   * changes. Undefined before the first update.
    */
   told: string | undefined
 }
 
 /**
- * The map of one pattern. Its values change with the history at once, and its subscribers are told
- * later.
+ * The retained map of one pattern. Its values change synchronously with the history, and its
+ * subscribers are notified asynchronously.
  */
 export class MapView implements Watcher {
   readonly values = new Map<string, unknown>()
@@ -40,7 +40,7 @@ export class MapView implements Watcher {
   /** The subscribers for which no update is queued. */
   readonly #idle = new Set<Reader>()
   readonly #stop: () => void
-  /** How often `rejected` has changed. */
+  /** How many times `rejected` has changed. */
   #rejections = 0
 
   /**
@@ -59,7 +59,7 @@ export class MapView implements Watcher {
     this.#stop = topic.watch(pattern, this)
   }
 
-  /** Whether the map has subscribers. It ends with the last of them. */
+  /** Whether the map has subscribers. It stops updating when the last one unsubscribes. */
   get isOpen(): boolean {
     return this.#readers.size > 0
   }

@@ -1,4 +1,4 @@
-/** Waits, up to a time limit, until a map has heard from all peers. */
+/** Waits, with a timeout, until all peers have answered for a retained map. */
 import { type Observable, defaultIfEmpty, defer, filter, map, take, takeUntil, tap } from 'rxjs'
 import { A_SIGNAL, untilAborted } from '../../../../common/handlers/call-signal.ts'
 import { checkOptions, numberFrom } from '../../../../common/model/check-arguments.ts'
@@ -9,8 +9,8 @@ import type { Mesh } from '../../association/mesh.ts'
 import type { RetainedUpdate } from './map-update.ts'
 
 /**
- * The default timeout. A map waits for a crashed instance until `joinCluster` forgets it, after
- * about 22 s, and CoreDNS caches its address for 30 s.
+ * The default timeout. It covers two delays: a map waits for a crashed instance until `joinCluster`
+ * forgets it, after about 22 s, and CoreDNS caches the instance's address for 30 s.
  */
 const TIMEOUT_MS = 30_000
 const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }), signal: A_SIGNAL } }
