@@ -1,4 +1,4 @@
-/** Checks maps of peers, and finds the endpoint of a peer that is given by its pid alone. */
+/** Validates peers, and looks up a peer's endpoint in the config by its pid. */
 import { type Peer, type Peers, frozenPeer } from '../../common/model/peer.ts'
 import { PID_MAX, type Pid, isPid, textPidAdvice } from '../../common/model/pid.ts'
 import {
@@ -20,40 +20,45 @@ import { describeValue, formatPath } from '../../common/base/describe-value.ts'
 import { unknownKeys } from '../../common/base/unknown-keys.ts'
 import { mixedSchemes } from './scheme-problems.ts'
 
-/** What to do where a node without keys would be reached, or would reach other machines. */
+/**
+ * Returns the advice for the error that a node without keys would accept or open remote
+ * connections.
+ */
 export function withoutKeysAdvice({ addressing }: Pick<NodeConfig, 'addressing'>): string {
-  // A config with computed addresses has no place for a key per node.
+  // Suggest a shared secret if addresses are computed, because such a config cannot list a key per
+  // node.
   const keys = addressing
     ? 'give all nodes one secret (rx-cluster keygen --shared)'
     : 'create keys for every node (rx-cluster keygen)'
   return `${keys}, use 127.0.0.1 or ipc://, or set "insecure": true if every machine on that network is trusted`
 }
 
-/** What a node knows about itself, by which its peers are checked. */
+/** The settings of the local node that its peers are validated against. */
 export type PeerRules = Pick<
   NodeConfig,
   'pid' | 'bind' | 'members' | 'insecure' | 'hardened' | 'keys' | 'addressing'
 >
 
-/** A member of a config has `bind`, too: where the peer itself listens. */
+/** The allowed properties of a peer. `bind` is included because members from a config have it. */
 const PEER_KEYS = ['pid', 'endpoint', 'publicKey', 'bind', 'occasional']
 
-/** What other peers have already. */
+/** The endpoints and public keys that other peers already use, for uniqueness checks. */
 export interface TakenByPeers {
-  /** Pids by `endpointKey`. */
+  /** Maps each normalized endpoint (see `endpointKey`) to the pid that uses it. */
   readonly pidByEndpoint: ReadonlyMap<string, Pid>
-  /** Pids by the text of a public key. */
+  /** Maps each public key, in text form, to the pid that uses it. */
   readonly pidByKey: ReadonlyMap<string, Pid>
 }
 
-/** The valid pids, for messages. */
+/** Describes the valid pids in error messages. */
 export const PID_RANGE = `an integer from 0 to ${PID_MAX}`
 
 /**
- * Returns every problem of a map of peers, each as `peers[4].endpoint: expected …, got …`.
+ * Validates a map of peers. Returns every problem, formatted as
+ * `peers[4].endpoint: expected …, got …`.
  *
- * @param peers from the application: no type is assumed
- * @param rules of the node, whose pid must not be among its peers
+ * @param peers unchecked input from the application, whose entries may have any type
+ * @param rules the local node's settings. Its own pid must not be among the peers
  */
 export function checkPeers(peers: Peers, rules: PeerRules): readonly string[] {
   const pidByEndpoint = new Map<string, Pid>()
@@ -81,23 +86,23 @@ export function checkPeers(peers: Peers, rules: PeerRules): readonly string[] {
 }
 
 /**
- * Chooses the peers that a node can have from what others say. Of two with the same pid, endpoint
- * or key, the first one counts. What is said about the node itself is left out.
+ * Builds a valid set of peers from unchecked candidates. If two candidates share a pid, endpoint or
+ * key, the first wins. An entry for the local node is skipped.
  */
 export class PeerChoice {
-  /** Why candidates are left out. */
+  /** The reasons why candidates were rejected. */
   readonly problems: string[] = []
   readonly #rules: PeerRules
   readonly #peers = new Map<Pid, Peer>()
   readonly #taken = { pidByEndpoint: new Map<string, Pid>(), pidByKey: new Map<string, Pid>() }
 
-  /** @param present peers whose endpoints and keys no other pid can have */
+  /** @param present existing peers, whose endpoints and keys are reserved for their pids */
   constructor(rules: PeerRules, present: Iterable<Peer> = []) {
     this.#rules = rules
     for (const peer of present) this.#take(peer)
   }
 
-  /** Adds those that can be peers. Checking one takes up to 0.1 ms. */
+  /** Adds the valid candidates, and skips the rest. Validation takes up to 0.1 ms per candidate. */
   add(candidates: Iterable<Peer>): this {
     for (const peer of candidates) {
       if (peer.pid === this.#rules.pid || this.#peers.has(peer.pid)) continue
@@ -110,7 +115,7 @@ export class PeerChoice {
     return this
   }
 
-  /** Returns those that were added. */
+  /** Returns the accepted candidates. */
   toPeers(): Peers {
     return frozenMap(this.#peers)
   }
@@ -122,9 +127,9 @@ export class PeerChoice {
 }
 
 /**
- * Returns every problem of one peer among others.
+ * Validates one peer, including that its endpoint and keys are unique. Returns every problem.
  *
- * @param peer from the application: only its pid is one for certain
+ * @param peer input from the application, of which only the pid has been validated
  */
 export function checkPeer(peer: Peer, rules: PeerRules, taken: TakenByPeers): readonly string[] {
   const { pid } = peer
@@ -134,9 +139,10 @@ export function checkPeer(peer: Peer, rules: PeerRules, taken: TakenByPeers): re
 }
 
 /**
- * Returns every problem of an address to connect to whose pid may be unknown, and of its keys.
+ * Validates the endpoint and keys of a seed (a node to ask for members, whose pid may be unknown).
+ * Returns every problem.
  *
- * @param seed from the application: no type is assumed
+ * @param seed unchecked input from the application
  */
 export function seedProblems(seed: unknown, rules: PeerRules): readonly string[] {
   if (typeof seed !== 'object' || seed === null) {
@@ -146,13 +152,16 @@ export function seedProblems(seed: unknown, rules: PeerRules): readonly string[]
   return listenerProblems('seed', seed as Listener, rules, taken)
 }
 
-/** Returns whether a node may connect to an endpoint: without keys, only to a local one. */
+/**
+ * Returns whether the node may connect to an endpoint. A ZeroMQ node without keys may only connect
+ * locally, unless `insecure` is set.
+ */
 export function mayDial(endpoint: string, rules: PeerRules): boolean {
   const mayBeRemote = rules.keys !== undefined || rules.insecure || provesPids(rules.bind)
   return mayBeRemote || isLoopback(endpoint)
 }
 
-/** A peer, or an address whose pid is unknown. */
+/** A node to connect to: a peer, or a seed address whose pid is unknown. */
 type Listener = Omit<Peer, 'pid'> & { readonly pid?: Pid }
 
 function listenerProblems(
@@ -189,11 +198,17 @@ export function isSamePeer(one: Peer, other: Peer): boolean {
   return keys.length === otherKeys.length && keys.every((key, index) => key === otherKeys[index])
 }
 
-/** No error shows the text. */
+/**
+ * The error text for the node's own secret key given as a peer's public key. It never quotes the
+ * key.
+ */
 const OWN_SECRET_FOUND =
   'the secret key of this node: pass the public key of the peer, which rx-cluster keygen prints'
 
-/** Returns problems of a key as `: expected …` or `[1]: expected …`. */
+/**
+ * Validates a peer's `publicKey`. Each problem is a suffix for the field's path: `: expected …` or
+ * `[1]: expected …`.
+ */
 function describeKeyProblems(
   pid: Pid | undefined,
   publicKey: unknown,
@@ -223,12 +238,16 @@ function describeKeyProblems(
   return []
 }
 
-/** Returns a text that is equal for the same address. */
+/**
+ * Returns a peer's normalized endpoint, so that different spellings of one address compare equal.
+ */
 export function endpointKey({ endpoint }: Peer): string {
   return checkEndpoint(endpoint).normalized
 }
 
-/** Returns the endpoint of a pid that the config names or computes; undefined without either. */
+/**
+ * Returns the endpoint that the config lists or computes for a pid, or undefined if there is none.
+ */
 export function configuredEndpoint(config: NodeConfig, pid: Pid): string | undefined {
   if (!isPid(pid)) return undefined
   const member = config.members.get(pid)
@@ -239,10 +258,9 @@ export function configuredEndpoint(config: NodeConfig, pid: Pid): string | undef
 }
 
 /**
- * Returns the peer with this pid.
+ * Builds the peer with this pid from the config.
  *
- * @throws ClusterError `PEER_ADDRESS_UNKNOWN` where the config neither names nor computes its
- *   endpoint
+ * @throws ClusterError `PEER_ADDRESS_UNKNOWN` if the config has no endpoint for the pid
  */
 export function resolvePeer(config: NodeConfig, pid: Pid): Peer {
   const endpoint = configuredEndpoint(config, pid)
@@ -251,7 +269,10 @@ export function resolvePeer(config: NodeConfig, pid: Pid): Peer {
   throw new ClusterError('PEER_ADDRESS_UNKNOWN', message)
 }
 
-/** The result of a check, cached because all nodes of a process have the same peers. */
+/**
+ * The result of validating an endpoint. It is cached, because all nodes in a process have the same
+ * peers.
+ */
 interface CheckedEndpoint {
   readonly error: EndpointError | undefined
   readonly normalized: string
@@ -292,12 +313,15 @@ function describeEndpointError(
   return `expected a unique endpoint, ${got}`
 }
 
-/** Returns whether a valid endpoint is one where the node listens. */
+/** Returns whether the local node listens at `endpoint`, which must be valid. */
 export function listensAt(endpoint: string, rules: PeerRules): boolean {
   return isOwnEndpoint(checkEndpoint(endpoint).normalized, rules)
 }
 
-/** Returns whether the node listens at an endpoint: at its own one, or at any address of it. */
+/**
+ * Returns whether an endpoint is the local node's own: its advertised endpoint, its bind address,
+ * or a loopback address covered by a wildcard bind.
+ */
 function isOwnEndpoint(normalized: string, { pid, bind, members }: PeerRules): boolean {
   const own = members.get(pid)?.endpoint
   if (own !== undefined && checkEndpoint(own).normalized === normalized) return true

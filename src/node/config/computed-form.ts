@@ -1,4 +1,4 @@
-/** The computed form of a config: the address of every member follows from its pid. */
+/** The "computed" config format, in which each member's address is derived from its pid. */
 import * as t from 'io-ts'
 import type { ComputedAddresses, Member } from './config.ts'
 import { COMMON_FIELDS, PidCodec, integerCodec } from './config-codecs.ts'
@@ -8,7 +8,7 @@ import { describeValue, formatPath } from '../../common/base/describe-value.ts'
 import { strictObject } from './strict-object.ts'
 import { isRight } from 'fp-ts/lib/Either.js'
 
-/** `"1, 2"`, `"1,2,"` or `[1, 2]`: at least one pid, each once. */
+/** The codec for a non-empty list of unique pids, written as `"1, 2"`, `"1,2,"` or `[1, 2]`. */
 const PidList: t.Type<readonly Pid[], unknown> = new t.Type(
   'comma-separated pids, such as "1,2"',
   (value): value is readonly Pid[] => Array.isArray(value) && value.every(isPid),
@@ -42,7 +42,9 @@ function pidItems(input: unknown): readonly unknown[] {
   return input.trim().replace(/,$/, '').split(',')
 }
 
-/** The codec of an address without its number. */
+/**
+ * Creates the codec for an address prefix such as `tcp://*:`, to which a number is appended later.
+ */
 function addressPrefix(use: EndpointUse): t.Type<string, unknown> {
   const example = use === 'bind' ? 'tcp://*:' : 'tcp://127.0.0.1:'
   const name = `an address prefix without the port, such as ${JSON.stringify(example)}`
@@ -63,7 +65,7 @@ function addressPrefix(use: EndpointUse): t.Type<string, unknown> {
   )
 }
 
-/** The fields that only the computed form has. */
+/** The fields specific to a config with computed addresses. */
 export const COMPUTED_FIELDS = {
   selfHandle: addressPrefix('bind'),
   peersPid: PidList,
@@ -71,17 +73,20 @@ export const COMPUTED_FIELDS = {
   startAddress: integerCodec(0, Number.MAX_SAFE_INTEGER),
 }
 
-/** The codec of a file in the computed form. */
+/** The codec for a whole config with computed addresses. */
 export const ComputedForm = strictObject('an object', COMPUTED_FIELDS, COMMON_FIELDS)
 
-/** Computes the endpoints of a pid. */
+/** Computes the endpoint and bind address of a pid. */
 export function memberFor(addresses: ComputedAddresses, pid: Pid): Member {
   const number = addresses.startAddress + pid
   const { selfHandle, peersHandle } = addresses
   return { pid, endpoint: `${peersHandle}${number}`, bind: `${selfHandle}${number}` }
 }
 
-/** Returns the errors of the computed addresses: ports out of range, paths that are too long. */
+/**
+ * Validates the address computed for each pid. Returns errors such as a port out of range or a
+ * socket path that is too long.
+ */
 export function addressErrors(config: Readonly<Record<string, unknown>>): string[] {
   const { selfHandle, peersPid, peersHandle, startAddress } = COMPUTED_FIELDS
   const pids = peersPid.decode(config['peersPid'])

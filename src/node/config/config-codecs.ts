@@ -1,4 +1,7 @@
-/** The io-ts codecs of the fields of a config. Messages name them after "expected". */
+/**
+ * The io-ts codecs for config fields. Each codec's name appears in error messages, after
+ * "expected".
+ */
 import * as t from 'io-ts'
 import { EXPECTED_ENDPOINT, type EndpointUse, endpointError } from '../../common/model/endpoint.ts'
 import type { Hardening } from '../../common/model/hardening.ts'
@@ -10,11 +13,11 @@ import { hostOfServer, webSocketAdvice } from '../../common/model/nats.ts'
 import type { TlsConfig } from '../../common/model/tls.ts'
 import { isIdentityPattern } from '../../common/keys/certificate-names.ts'
 
-/** The longest delay of a timer: 24 days. */
+/** The longest delay that a Node.js timer supports: about 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 const COUNT_MAX = 2 ** 31 - 1
 const GIB = 2 ** 30
-/** V8 cannot hold an object of four times as many keys, and ends the process. */
+/** The upper bound of `maxMessageValues`. An object with four times as many keys would crash V8. */
 const MESSAGE_VALUES_MAX = 2 ** 24
 const CLUSTER_LENGTH_MAX = 200
 
@@ -50,10 +53,9 @@ export function endpointCodec(use: EndpointUse): t.Type<string, unknown> {
   )
 }
 
-/** The codec of pids. */
 export const PidCodec = refinement<Pid>(`an integer from 0 to ${PID_MAX}`, isPid)
 
-/** The limits of a node. All are optional in a config. */
+/** The codec for each node limit. All limits are optional in a config. */
 export const LIMIT_FIELDS = {
   startMsgId: integerCodec(0, Number.MAX_SAFE_INTEGER),
   bufSize: integerCodec(1, COUNT_MAX),
@@ -80,10 +82,10 @@ export const LIMIT_FIELDS = {
   maxTurnMs: integerCodec(1, TIMER_MS_MAX),
 } satisfies Record<keyof Limits, unknown>
 
-/** The names of all limits. `DEFAULT_LIMITS` lacks the optional ones. */
+/** The names of all limits, including those that have no entry in `DEFAULT_LIMITS`. */
 export const LIMIT_KEYS = Object.keys(LIMIT_FIELDS) as readonly (keyof Limits)[]
 
-/** Whether nodes may bind and connect beyond this machine without keys. */
+/** The codec for `insecure`, which allows connections to and from other machines without keys. */
 export const INSECURE_FIELD = refinement<boolean>(
   'true or false',
   (value) => typeof value === 'boolean',
@@ -95,7 +97,10 @@ const HardeningCodec = strictObject(
   {},
 )
 
-/** Whether nodes check connections before libzmq reads them, or the limits with which they do. */
+/**
+ * The codec for `hardened`, which makes a node check and limit incoming connections. It accepts a
+ * boolean, or an object with the limits.
+ */
 export const HARDENED_FIELD = new t.Type<boolean | Hardening, unknown>(
   HardeningCodec.name,
   (value): value is boolean | Hardening => typeof value === 'boolean' || HardeningCodec.is(value),
@@ -104,7 +109,7 @@ export const HARDENED_FIELD = new t.Type<boolean | Hardening, unknown>(
   t.identity,
 )
 
-/** The codec of the `publicKey` of a peer: one key, or a list. */
+/** The codec for a peer's `publicKey`: one key, or a list of keys. */
 export const PUBLIC_KEY_FIELD: t.Type<string | readonly string[], unknown> = new t.Type(
   'a public key, or a list of them',
   (value): value is string | readonly string[] => publicKeyProblems(value).length === 0,
@@ -127,7 +132,7 @@ const PEM_PATH = refinement<string>(
   (value) => typeof value === 'string' && value !== '' && !value.includes('-----BEGIN'),
 )
 
-/** The fields of the setting `tls`. All are optional. */
+/** The codecs for the fields of the `tls` setting, which are all optional. */
 export const TLS_FIELDS = {
   caFile: PEM_PATH,
   certFile: PEM_PATH,
@@ -141,7 +146,9 @@ export const TLS_FIELDS = {
   ),
 }
 
-/** As `refinement`, but does not repeat a wrong value, which may hold a password. */
+/**
+ * Like `refinement`, but its error never quotes the invalid value, which may contain a password.
+ */
 function discreet<A>(
   name: string,
   is: (value: unknown) => boolean,
@@ -155,7 +162,6 @@ function discreet<A>(
   return new t.Type<A, unknown>(name, guard, validate, t.identity)
 }
 
-/** The codec of `nats.servers`. */
 const NATS_SERVERS = discreet<readonly string[]>(
   'a list of addresses such as ["tls://nats-1:4222"], without a user or password, and with no final slash',
   (value) =>
@@ -187,7 +193,7 @@ const NatsCodec = discreet<unknown>(NATS_OBJECT, isRecord).pipe(
   NATS_OBJECT,
 )
 
-/** The fields of every form of the file. */
+/** The fields that all three config formats share. */
 export const COMMON_FIELDS = {
   ...LIMIT_FIELDS,
   $schema: refinement<string>('a string', (value) => typeof value === 'string'),

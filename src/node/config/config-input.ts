@@ -1,4 +1,4 @@
-/** The types of the content of a config file, in any form. */
+/** The types that describe the contents of a config file, in each supported format. */
 import type { Hardening } from '../../common/model/hardening.ts'
 import type { LimitOptions } from '../../common/model/limits.ts'
 import type { Pid } from '../../common/model/pid.ts'

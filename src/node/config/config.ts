@@ -1,4 +1,4 @@
-/** The types of a decoded config: of the whole cluster, and of the part for one node. */
+/** The types of a decoded config: `Config` for the whole cluster, and `NodeConfig` for one node. */
 import type { KeyRing } from '../../common/keys/key-ring.ts'
 import type { PreSharedKeyOf } from '../../common/keys/pre-shared-keys.ts'
 import type { Hardening } from '../../common/model/hardening.ts'
@@ -53,8 +53,14 @@ export interface NodeConfig extends Limits {
   readonly nats?: NatsConfig | undefined
   /** The keys of the node and its peers. Undefined if the cluster does not use keys. */
   readonly keys?: KeyRing | undefined
-  /** @internal Replaces `keys` for a `tls://` node that has the cluster secret. */
+  /**
+   * @internal The TLS pre-shared keys, set instead of `keys` if a `tls://` node has a cluster
+   *   secret.
+   */
   readonly preSharedKeyOf?: PreSharedKeyOf | undefined
-  /** Of the cluster secret in use, and of the one that is only accepted. */
+  /**
+   * The fingerprints of the cluster secrets: first the secret in use, then the one that is also
+   * accepted during a rotation.
+   */
   readonly secretFingerprints?: readonly string[] | undefined
 }

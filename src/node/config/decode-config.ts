@@ -1,4 +1,4 @@
-/** Decodes every form of a config file to one `Config`, or reports every problem in it. */
+/** Decodes a config in any supported format into a `Config`, or reports all of its problems. */
 import { COMPUTED_FIELDS, ComputedForm, memberFor, addressErrors } from './computed-form.ts'
 import type { Config, Member } from './config.ts'
 import { LIST_FIELDS, ListForm } from './list-form.ts'
@@ -14,7 +14,7 @@ import { isLeft } from 'fp-ts/lib/Either.js'
 import { currentLimits } from '../../common/compat/names.ts'
 import { schemeProblems } from './scheme-problems.ts'
 
-/** Names the whole file in messages. */
+/** The path that error messages use for the config as a whole. */
 const ROOT_PATH = 'config'
 const COMPUTED_KEYS = Object.keys(COMPUTED_FIELDS)
 
@@ -23,7 +23,7 @@ interface Form {
   readonly decode: (json: Readonly<Record<string, unknown>>) => Config
 }
 
-/** A file has the keys of one form. */
+/** The supported config formats, each recognized by its keys. A config must match exactly one. */
 const FORMS: readonly Form[] = [
   { keys: Object.keys(LIST_FIELDS), decode: decodeListForm },
   { keys: COMPUTED_KEYS, decode: decodeComputedForm },
@@ -33,7 +33,10 @@ const EXPECTED_FORMS =
   `exactly one of "peers" (a list of nodes), computed addresses (${COMPUTED_KEYS.join(', ')}) ` +
   'or "endpoint" (for a node that discovers its peers)'
 
-/** For a file with the fields of several forms, or of none: checks each field alone. */
+/**
+ * The fallback codec for a config that matches several formats or none. It validates each field on
+ * its own, so that those problems are reported too.
+ */
 const AnyForm = strictObject(
   'an object',
   {},
@@ -50,10 +53,10 @@ type CommonFields = Partial<Omit<Config, 'members' | 'addressing' | 'self'>> & {
 }
 
 /**
- * Decodes the content of a config file, in any form.
+ * Decodes the contents of a config file, in any supported format.
  *
  * @param json the result of `JSON.parse`, or an object of the same shape
- * @throws ClusterError `CONFIG_INVALID`; its `issues` hold every problem, each as
+ * @throws ClusterError `CONFIG_INVALID`, whose `issues` list every problem as
  *   `path: expected …, got …`
  */
 export function decodeConfig(json: unknown): Config {
@@ -71,7 +74,9 @@ export function decodeConfig(json: unknown): Config {
   ])
 }
 
-/** Creates a `CONFIG_INVALID` error. Its message lists up to 20 problems, its `issues` all. */
+/**
+ * Creates a `CONFIG_INVALID` error. The message lists up to 20 problems, and `issues` has them all.
+ */
 export function invalidConfig(issues: readonly string[]): ClusterError {
   const count = issues.length === 1 ? '1 problem' : `${issues.length} problems`
   const lines = issues.slice(0, 20).map((issue) => `  ${issue}`)

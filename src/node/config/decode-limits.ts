@@ -1,4 +1,4 @@
-/** Checks the limits that are passed to `simulate` or `explore`, and returns every problem. */
+/** Validates the node limits that are passed to `simulate` or `explore`. */
 import { LIMIT_FIELDS } from './config-codecs.ts'
 import type { Limits } from '../../common/model/limits.ts'
 import type { OptionalFields } from '../../common/base/defined.ts'
@@ -8,7 +8,7 @@ import { strictObject } from './strict-object.ts'
 
 const AnyLimits = strictObject('an object of node limits', {}, LIMIT_FIELDS)
 
-/** Returns every problem of limits, as `limits.ttlMs: expected …, got …`. */
+/** Validates node limits. Returns every problem, formatted as `limits.ttlMs: expected …, got …`. */
 export function limitIssues(limits: OptionalFields<Limits>): readonly string[] {
   const decoded = AnyLimits.decode(limits)
   return isLeft(decoded) ? formatIssues(decoded.left, { root: 'limits', whole: 'limits' }) : []

@@ -1,19 +1,21 @@
-/** Finds keys that occur twice in one object of a JSON text. */
+/** Finds duplicate object keys in JSON text. */
 import { describeValue } from '../../common/base/describe-value.ts'
 import { positionText } from '../../common/base/text-position.ts'
 
-/** A string, with the colon behind it if it is a key; or the start or the end of an object. */
+/** Matches a brace or a JSON string. If the string is a key, the colon after it is captured too. */
 const TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|[{}]/g
 
 /**
- * Returns a line for each key that its object has already: `line 3, column 5: expected each key
- * once, got "peers" again (first seen at line 1, column 3)`.
+ * Returns one message for each duplicate key, such as `line 3, column 5: expected each key once,
+ * got "peers" again (first seen at line 1, column 3)`.
  *
  * @param text valid JSON
  */
 export function duplicateKeys(text: string): readonly string[] {
   const issues: string[] = []
-  /** The offsets of the keys of each open object. */
+  /**
+   * A stack with one map per enclosing object, from each key seen so far to its offset in the text.
+   */
   const objects: Map<string, number>[] = []
   for (const { 0: token, 1: literal, 2: colon, index } of text.matchAll(TOKEN)) {
     if (token === '{') objects.push(new Map())

@@ -1,13 +1,13 @@
-/** Describes an error of `JSON.parse` with its line and column. */
+/** Adds the line and column to `JSON.parse` errors. */
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { positionText } from '../../common/base/text-position.ts'
 import { escapeText } from '../../common/base/escape-text.ts'
 
 /**
- * Describes an error of `JSON.parse` as `line 3, column 5: Unexpected token ']'`.
+ * Formats a `JSON.parse` error as `line 3, column 5: Unexpected token ']'`.
  *
- * The wording is V8's, and differs between versions. Where no position can be found, the message of
- * the error is returned as it is.
+ * The wording comes from V8, and differs between versions. If no position can be found, returns
+ * just the error's message.
  *
  * @param text the text that was parsed
  */
@@ -15,7 +15,7 @@ export function describeJsonError(text: string, error: unknown): string {
   const message = escapeText(messageOf(error))
   const position = errorPosition(text, error)
   if (position === undefined) return message
-  // The line and column replace V8's position, and its excerpt of the text.
+  // Strip V8's own position and text excerpt, since the line and column replace them.
   const reason = message.replace(/ in JSON at position .*|, (?:\.{3})?".* is not valid JSON$/, '')
   const hint = /\p{Zs}/u.test(text.charAt(position).replace(' ', ''))
     ? ' (a no-break or other special space)'
@@ -24,8 +24,8 @@ export function describeJsonError(text: string, error: unknown): string {
 }
 
 /**
- * V8 gives no position for an unexpected token. It is found by bisection: a prefix of the text that
- * ends before the error fails at its own end, a longer one fails earlier.
+ * Returns the offset of a syntax error. V8 reports none for an unexpected token, so a binary search
+ * finds the longest prefix that is valid JSON or merely incomplete.
  */
 function errorPosition(text: string, error: unknown): number | undefined {
   const reported = reportedPosition(text, error)

@@ -1,4 +1,4 @@
-/** The list form of a config: every peer with its pid and its endpoint. */
+/** The "list" config format, which lists every peer with its pid and endpoint. */
 import * as t from 'io-ts'
 import {
   COMMON_FIELDS,
@@ -18,14 +18,16 @@ import { publicKeyProblems, publicKeyTexts } from '../../common/keys/peer-keys.t
 
 const FLAG = refinement<boolean>('true or false', (value) => typeof value === 'boolean')
 
-/** `bind` defaults to the endpoint. */
+/** The codec for one entry of `peers`. If `bind` is omitted, it defaults to the endpoint. */
 const MemberCodec = strictObject(
   'an object { pid, endpoint, bind?, publicKey? }',
   { pid: PidCodec, endpoint: endpointCodec('connect') },
   { bind: endpointCodec('bind'), publicKey: PUBLIC_KEY_FIELD, occasional: FLAG },
 )
 
-/** The codec of the list: at least one member, and each pid and each endpoint once. */
+/**
+ * The codec for the `peers` list. It requires at least one member, and unique pids and endpoints.
+ */
 export const MEMBERS_CODEC: t.Type<readonly Member[], unknown> = new t.Type(
   'a non-empty list of { pid, endpoint, bind?, publicKey? }',
   (value): value is readonly Member[] => Array.isArray(value) && value.every(MemberCodec.is),
@@ -34,7 +36,7 @@ export const MEMBERS_CODEC: t.Type<readonly Member[], unknown> = new t.Type(
     const items: readonly unknown[] = input
     const errors: t.Errors = []
     const members: Member[] = []
-    // `entries()` and an index reach holes, too, which are reported as undefined.
+    // Loop by index, so that holes in a sparse array are reported as undefined instead of skipped.
     for (let index = 0; index < items.length; index++) {
       const item = items[index]
       const result = MemberCodec.validate(
@@ -50,17 +52,17 @@ export const MEMBERS_CODEC: t.Type<readonly Member[], unknown> = new t.Type(
   t.identity,
 )
 
-/** The fields that only the list form has. */
+/** The fields specific to a config that lists its peers. */
 export const LIST_FIELDS = { peers: MEMBERS_CODEC }
 
-/** The codec of a file in the list form. */
+/** The codec for a whole config that lists its peers. */
 export const ListForm = strictObject('an object', LIST_FIELDS, COMMON_FIELDS)
 
 function memberOf({ bind, ...peer }: t.TypeOf<typeof MemberCodec>): Member {
   return { ...frozenPeer(peer), bind: bind ?? peer.endpoint }
 }
 
-/** Reports keys of two members, and members without a key where others have one. */
+/** Reports duplicate public keys, and members that lack a key although another member has one. */
 function keyErrors(items: readonly unknown[], context: t.Context): t.Errors {
   const errors: t.Errors = []
   const indexByKey = new Map<unknown, number>()
@@ -89,7 +91,7 @@ function keyErrors(items: readonly unknown[], context: t.Context): t.Errors {
   return errors
 }
 
-/** Reports repeated pids and endpoints, also of members that have other errors. */
+/** Reports duplicate pids and endpoints, even in members that have other errors. */
 function duplicates(items: readonly unknown[], context: t.Context): t.Errors {
   const errors: t.Errors = []
   const pids = new Map<unknown, number>()

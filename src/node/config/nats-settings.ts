@@ -1,4 +1,4 @@
-/** Finds the NATS servers and the credential of one node. */
+/** Resolves a node's NATS servers and credentials from the environment and the config. */
 import { withPid } from '../../common/keys/certificate-names.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import {
@@ -16,9 +16,11 @@ import { invalidConfig } from './decode-config.ts'
 type Variables = Readonly<Record<string, string | undefined>>
 
 /**
- * Takes each field from the environment, else from the config. There may be no servers.
+ * Returns a node's NATS settings. Environment variables override the config. The server list may be
+ * empty.
  *
- * @throws ClusterError `INSECURE_CONNECT`, `CONFIG_INVALID`; `INVALID_ARGUMENT` for a variable
+ * @throws ClusterError `INSECURE_CONNECT`, `CONFIG_INVALID`, or `INVALID_ARGUMENT` for an invalid
+ *   variable
  */
 export function natsAccessOf(
   { pid, nats = {}, insecure }: Pick<NodeConfig, 'pid' | 'nats' | 'insecure'>,
@@ -37,7 +39,8 @@ export function natsAccessOf(
     servers,
     password: variable('password'),
     token: variable('token'),
-    // An instance without a fixed pid logs in before it has drawn one, with 0 in its place.
+    // Without a fixed pid, `joinCluster` logs in as pid 0 before it picks one. Keep the user name's
+    // placeholder, to explain a refused login.
     userPlaceholder: pid === 0 ? variable('user')?.match(/\{(pid|ordinal)\}/)?.[0] : undefined,
   }
   const problem = problemOf(access)
@@ -47,7 +50,11 @@ export function natsAccessOf(
   return access
 }
 
-/** @throws ClusterError `CONFIG_INVALID` */
+/**
+ * Checks that at least one NATS server is configured.
+ *
+ * @throws ClusterError `CONFIG_INVALID`
+ */
 export function requireServers({ servers }: NatsAccess): void {
   if (servers.length > 0) return
   const advice =
@@ -57,7 +64,12 @@ export function requireServers({ servers }: NatsAccess): void {
   ])
 }
 
-/** @throws ClusterError `INVALID_ARGUMENT`, which quotes no entry because it may hold a password */
+/**
+ * Parses the value of `RX_CLUSTER_NATS_SERVERS`.
+ *
+ * @throws ClusterError `INVALID_ARGUMENT`. It does not quote the entry, which may contain a
+ *   password
+ */
 function parseServers(text: string): readonly string[] {
   const entries = text.match(/[^\s,]+/g) ?? ['']
   const servers = entries.map((entry) => entry.replace(/\/$/, ''))

@@ -1,4 +1,4 @@
-/** Returns the part of a config that one node needs: its address, its peers and its limits. */
+/** Derives one node's config (its address, peers, keys and limits) from the cluster's config. */
 import type { Config, Member, NodeConfig } from './config.ts'
 import { type Peer, type Peers, frozenPeer } from '../../common/model/peer.ts'
 import { defined } from '../../common/base/defined.ts'
@@ -17,21 +17,21 @@ import type { Secrets } from '../../common/keys/read-secrets.ts'
 const PIDS_LISTED_MAX = 20
 const ENDPOINTS_LISTED_MAX = 3
 
-/** Settings of one node: those that replace settings of the config, and its secret. */
+/** A node's secret, and its own settings that override the cluster's config. */
 export interface ConfigOverrides extends LimitOptions, Secrets {
   readonly insecure?: boolean | undefined
   readonly hardened?: boolean | Hardening | undefined
 }
 
 /**
- * Returns the share of node `pid` in a config.
+ * Builds the config of node `pid` from the cluster's config.
  *
- * @param clusterConfig a config that names no members is one of any pid
- * @param overrides replace limits of the config; `undefined` counts as left out. They were checked
- *   before, and the files of secrets were read
- * @throws ClusterError `INVALID_ARGUMENT` for a pid that is none; `PID_NOT_IN_CONFIG`; those of
- *   `nodeKeys`; without keys and `insecure`, `INSECURE_BIND` where other machines could connect,
- *   and `INSECURE_CONNECT` where the node would connect to other machines
+ * @param clusterConfig the cluster's config. If it lists no members, any pid is accepted
+ * @param overrides settings that override the config, unless `undefined`. The caller must have
+ *   validated them, and read any secret files
+ * @throws ClusterError `INVALID_ARGUMENT` for an invalid pid, `PID_NOT_IN_CONFIG`, or any error of
+ *   `nodeKeys`. If the node has neither keys nor `insecure`: `INSECURE_BIND` if other machines
+ *   could connect to it, or `INSECURE_CONNECT` if it would connect to them
  */
 export function nodeConfig(
   clusterConfig: Config,
@@ -65,7 +65,10 @@ function fingerprintsOf(text: string | undefined): Pick<NodeConfig, 'secretFinge
   return { secretFingerprints: Object.freeze(secretsOf(text).map(fingerprintOfSecret)) }
 }
 
-/** Makes `pid` the only member of a config that names none. Its key follows from its secret. */
+/**
+ * If the config has only this node's address (`self`), makes `pid` its sole member. The public key
+ * defaults to the one derived from `secretKey`.
+ */
 function withMember(config: Config, pid: Pid, { secretKey }: Secrets): Config {
   const { self, ...others } = config
   if (self === undefined) return config
@@ -74,7 +77,11 @@ function withMember(config: Config, pid: Pid, { secretKey }: Secrets): Config {
   return { ...others, members: frozenMap([[pid, member]]) }
 }
 
-/** @throws ClusterError `INSECURE_BIND`, `INSECURE_CONNECT` */
+/**
+ * Throws unless the bind address and all peers are local. Called for a node without keys.
+ *
+ * @throws ClusterError `INSECURE_BIND`, `INSECURE_CONNECT`
+ */
 function refuseExposure({ pid, bind }: Member, peers: Peers, advice: string): void {
   if (!isLoopback(bind)) throw insecureBindError(pid, bind, advice)
   const others = [...peers.values()].filter(({ endpoint }) => !isLoopback(endpoint))
@@ -95,12 +102,12 @@ function peersExcept({ members }: Config, self: Member): Peers {
   return frozenMap(peers)
 }
 
-/** All nodes of one config in a process share the peer objects of its members. */
+/** Caches the `Peer` object of each member, so that nodes opened from one config share it. */
 const peerCache = new WeakMap<Member, Peer>()
 
 function peerOf(member: Member): Peer {
   const cached = peerCache.get(member)
-  // A config that was not decoded may be mutable.
+  // Check that the cached peer still matches, because a config built by hand may have been mutated.
   if (cached?.pid === member.pid && isSamePeer(cached, member)) return cached
   const peer = frozenPeer(member)
   peerCache.set(member, peer)

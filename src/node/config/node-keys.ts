@@ -1,4 +1,4 @@
-/** Chooses the keys of a node from its secret and its config, which must belong together. */
+/** Builds a node's keys from its secret, and checks that the secret matches the config. */
 import type { Config, Member } from './config.ts'
 import { type Secrets, givenSources, requireOne } from '../../common/keys/read-secrets.ts'
 import { clusterSecretProblem, secretKeyProblem } from '../../common/keys/secret-problems.ts'
@@ -26,13 +26,13 @@ export function listsKeys({ members }: Pick<Config, 'members'>): boolean {
 }
 
 /**
- * Returns the public key of a node whose config lists none: it follows from the secret key.
+ * Derives a node's public key from its secret key, for a config that has no `publicKey`.
  *
- * A public key that is passed by mistake would be accepted, and everyone knows it. So the secret
- * key must have the form that `keygen` gives to secret keys alone. Other programs write random
- * bytes: a node with such a key needs its `publicKey` in the config.
+ * A public key passed by mistake would work as a secret key, although everyone knows it. So the key
+ * must be clamped (X25519), as the secret keys from `keygen` are. Other tools write unclamped
+ * random bytes, so a node with such a key needs its `publicKey` in the config.
  *
- * @param text undefined, or no key at all, has no public key
+ * @param text the secret key. If it is undefined or malformed, the result is undefined
  * @throws ClusterError `KEY_IS_PUBLIC`
  */
 export function publicKeyOf(pid: Pid, text: string | undefined): string | undefined {
@@ -47,7 +47,8 @@ export function publicKeyOf(pid: Pid, text: string | undefined): string | undefi
 }
 
 /**
- * Returns the keys of a node; undefined where neither the config nor the options have any.
+ * Returns a node's ZeroMQ keys, or undefined if it has no secret and the config lists no public
+ * keys.
  *
  * @throws ClusterError `KEYS_CONFLICT`, `KEYS_MISSING`, `KEY_INVALID`, `KEY_IS_PUBLIC`,
  *   `KEY_MISMATCH`, `CLUSTER_SECRET_INVALID`
@@ -80,7 +81,8 @@ function fromClusterSecret(config: Config, { pid }: Member, text: string): KeyRi
 }
 
 /**
- * Returns the pre-shared keys of a node that is given a secret, and does not use ZeroMQ.
+ * Derives the TLS pre-shared keys from the cluster secret. Called for any non-ZeroMQ node with a
+ * secret, so it also rejects secrets that the transport cannot use.
  *
  * @throws ClusterError `KEYS_CONFLICT`, `CLUSTER_SECRET_INVALID`
  */
@@ -101,7 +103,11 @@ export function tlsKeys(config: Config, { pid, bind }: Member, secrets: Secrets)
   return Object.assign(preSharedKeys(used, config.cluster), { accepted })
 }
 
-/** @throws ClusterError `CLUSTER_SECRET_INVALID` */
+/**
+ * Parses the `clusterSecret` option, which has one secret, or two during a rotation.
+ *
+ * @throws ClusterError `CLUSTER_SECRET_INVALID`
+ */
 export function secretsOf(text: string): ClusterSecrets {
   const secrets = parseClusterSecrets(text)
   if (secrets !== undefined) return secrets
@@ -131,7 +137,12 @@ function fromSecretKey(config: Config, self: Member, peers: Peers, text: string)
   throw mismatchError(config, self, pair.publicKey)
 }
 
-/** @param isSecret whether the text is certainly the secret key: a public key looks the same */
+/**
+ * Creates the error for a secret key that also appears as a public key in the config.
+ *
+ * @param isSecret whether the key is known to be the node's real secret key. Otherwise it may be a
+ *   public key, since the two look alike
+ */
 function isPublicError(pid: number, pidOfKey: number, isSecret: boolean): ClusterError {
   const exposed =
     `the config has the secret key of node ${pid} as the publicKey of pid ${pidOfKey}: ` +

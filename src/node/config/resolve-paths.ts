@@ -6,7 +6,7 @@ import { NATS_FILES } from '../../common/model/nats.ts'
 import { TLS_FILES } from '../../common/model/tls.ts'
 import type { Config } from './config.ts'
 
-/** Resolves the paths under `tls` and `nats` against the folder of the config's file. */
+/** Resolves the paths in the `tls` and `nats` settings relative to the config file's folder. */
 export function resolvePaths(config: Config, file: string | URL): Config {
   const folder = dirname(isUrl(file) ? fileURLToPath(file) : file)
   const [tls, nats] = [{ ...config.tls }, { ...config.nats }]

@@ -1,16 +1,19 @@
-/** Checks that one transport can serve all endpoints of a config. */
+/** Checks that all endpoints in a config use the same transport. */
 import { describeValue } from '../../common/base/describe-value.ts'
 import { transportOf } from '../../common/model/endpoint.ts'
 import type { Config } from './config.ts'
 
-/** Returns why an endpoint cannot be in one cluster with another; undefined where it can. */
+/** Returns an error message if two endpoints need different transports, or else undefined. */
 export function mixedSchemes(endpoint: string, other: string): string | undefined {
   if (transportOf(endpoint) === transportOf(other)) return undefined
   const found = `got ${describeValue(endpoint)}: a cluster cannot mix these schemes`
   return `expected the same scheme as ${describeValue(other)}, ${found}`
 }
 
-/** Returns the problems of a decoded config, each as `path: expected …, got …`. */
+/**
+ * Checks that a config's addresses, keys and `tls` or `nats` settings all fit one transport.
+ * Returns each problem as `path: expected …, got …`.
+ */
 export function schemeProblems({
   members,
   self,

@@ -1,4 +1,4 @@
-/** Strict objects: an io-ts codec that refuses every unknown key. */
+/** An io-ts codec for objects that rejects unknown keys. */
 import * as t from 'io-ts'
 import { isLeft } from 'fp-ts/lib/Either.js'
 import { unknownKeys } from '../../common/base/unknown-keys.ts'
@@ -11,18 +11,21 @@ const PASSWORD_MISPLACED =
   'unknown key. Keep a password or token in a file or a variable: use nats.user with ' +
   'nats.passwordFile or RX_CLUSTER_NATS_PASSWORD, or else nats.tokenFile or RX_CLUSTER_NATS_TOKEN'
 
-/** The type that a strict object decodes to. */
+/**
+ * The type that a `strictObject` codec decodes to, with required fields `R` and optional fields
+ * `O`.
+ */
 export type StrictObject<R extends t.Props, O extends t.Props> = {
   readonly [K in keyof R]: t.TypeOf<R[K]>
 } & { readonly [K in keyof O]?: t.TypeOf<O[K]> }
 
 /**
- * Creates a codec for objects with exactly these keys.
+ * Creates a codec for objects with the given required and optional keys, and no others.
  *
- * Reports every problem, not only the first; `undefined` counts as left out. Decodes to a new
- * object that holds the known keys and nothing else, so a `__proto__` in the input has no effect.
+ * The codec reports every problem, not only the first, and treats `undefined` as absent. It decodes
+ * to a new object with only the known keys, so a `__proto__` in the input has no effect.
  *
- * @param name stands in messages after "expected"
+ * @param name describes the object in error messages, after "expected"
  */
 export function strictObject<R extends t.Props, O extends t.Props>(
   name: string,
@@ -51,7 +54,7 @@ export function strictObject<R extends t.Props, O extends t.Props>(
   return new t.Type<StrictObject<R, O>, unknown>(name, is, validate, t.identity)
 }
 
-/** Returns whether a value is an object, but no array. */
+/** Returns whether a value is an object other than null or an array. */
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -1,4 +1,4 @@
-/** Finds the certificate files of one node. */
+/** Resolves a node's TLS certificate files from its options, the environment and the config. */
 import { resolve } from 'node:path'
 import { defined } from '../../common/base/defined.ts'
 import {
@@ -13,7 +13,7 @@ import type { TLS_FILES, TlsOptions } from '../../common/model/tls.ts'
 import type { NodeConfig } from './config.ts'
 import { TLS_FIELDS } from './config-codecs.ts'
 
-/** The variables that override the setting `tls`. */
+/** The environment variables that override the fields of the config's `tls` setting. */
 export const TLS_VARIABLES = {
   caFile: 'RX_CLUSTER_TLS_CA_FILE',
   certFile: 'RX_CLUSTER_TLS_CERT_FILE',
@@ -22,9 +22,10 @@ export const TLS_VARIABLES = {
 } as const
 
 /**
- * Takes each field from the options, else from the environment, else from the config.
+ * Returns a node's certificate paths and identity settings. Options override environment variables,
+ * which override the config.
  *
- * @throws ClusterError `KEYS_MISSING`; `INVALID_ARGUMENT` for a variable
+ * @throws ClusterError `KEYS_MISSING`, or `INVALID_ARGUMENT` for an invalid variable
  */
 export function credentialSourceOf(
   { pid, cluster, tls }: Pick<NodeConfig, 'pid' | 'cluster' | 'tls'>,
@@ -55,7 +56,11 @@ export function credentialSourceOf(
   }
 }
 
-/** @throws ClusterError `KEYS_CONFLICT` if a node with the cluster secret would ignore a setting */
+/**
+ * Rejects certificate settings on a node that has a cluster secret, which would ignore them.
+ *
+ * @throws ClusterError `KEYS_CONFLICT`
+ */
 export function refuseCertificates(
   { pid, tls }: Pick<NodeConfig, 'pid' | 'tls'>,
   options: TlsOptions | undefined,
