@@ -1,4 +1,7 @@
-/** Topics with `via: 'bus'`: a message leaves once, and the server passes it to the listeners. */
+/**
+ * Topics with `via: 'bus'`: each message is sent once, and the NATS server fans it out to the
+ * listeners.
+ */
 import { noop } from 'rxjs'
 import { countIn } from '../../../common/base/count-in.ts'
 import { isCount } from '../../../common/base/fields.ts'
@@ -23,30 +26,42 @@ import {
 
 interface Member {
   readonly listener: Listener
-  /** The number of this node's last message before it subscribed. */
+  /**
+   * The sequence number of this node's last message when the listener subscribed. The listener
+   * skips local messages up to that number.
+   */
   readonly ownNumber: number
 }
 
-/** The listeners with one pattern share a subscription. */
+/** The listeners of one pattern, which share one bus subscription. */
 interface Group {
   readonly members: Set<Member>
-  /** The members as a list that never changes, for messages that wait. */
+  /** A cached, immutable snapshot of `members`, which queued messages refer to. */
   list: readonly Member[] | undefined
   stop: () => void
 }
 
-/** Both ends. Neither knows the other, so no session is opened. */
+/**
+ * Publishes and listens directly on the bus. Publishers and listeners do not know each other, so no
+ * session is opened.
+ */
 export class BusTopics implements TopicCarrier {
   readonly #mesh: Mesh
   readonly #bus: Bus
   readonly #counters: FlowCounters
   readonly #backlog: Backlog
-  /** The calls of `ready`, which need not wait for messages. */
+  /**
+   * The pending `ready` callbacks. They have their own queue, because they need not wait behind
+   * messages.
+   */
   readonly #notices: Backlog
   readonly #groups = new Map<string, Group>()
-  /** By topic, the number of listeners. */
+  /** The number of listeners per topic. */
   readonly #listened = new Map<string, number>()
-  /** Numbers the messages of the topics that this node listens to. */
+  /**
+   * The last sequence number given to a message that this node published on a topic it also listens
+   * to.
+   */
   #ownNumber = 0
 
   constructor(mesh: Mesh, bus: Bus, counters: FlowCounters) {
@@ -84,7 +99,7 @@ export class BusTopics implements TopicCarrier {
     if (detail !== undefined) reportUnsent(this.#mesh, { reason: 'queue-full', detail }, msg)
   }
 
-  /** @returns stops listening */
+  /** Adds a listener for a pattern. @returns a function that removes the listener */
   listen(topic: string, pattern: string, listener: Listener): () => void {
     const subject = subjectOf(topic, pattern)
     this.#mesh.connect()
@@ -128,7 +143,10 @@ export class BusTopics implements TopicCarrier {
     return group
   }
 
-  /** The server may be away although the group was subscribed, so each listener asks anew. */
+  /**
+   * Calls a listener's `ready` once the server confirms a new subscription. An earlier confirmation
+   * for the same pattern is not enough, because the server may have gone down since.
+   */
   #awaitServer(subject: string, listener: Listener): () => void {
     const subscribed = (): void => {
       stop()

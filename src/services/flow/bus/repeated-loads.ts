@@ -1,9 +1,9 @@
 /**
- * Warns of a presence or a retained topic that a member on a bus loads again and again.
+ * Warns when an instance on NATS keeps reloading the same presence or retained topic.
  *
- * The member forgets a definition with its last subscriber. So a program that subscribes once for
- * each read asks all owners each time, and waits for their answers. Keeping the definition for a
- * while would end those waits, but a read would then also list the entries of a crashed owner.
+ * An instance drops its copy when the last subscriber leaves. So a program that subscribes once per
+ * read queries all peers each time, and waits for their answers. Caching the copy for a while would
+ * avoid those waits, but a read could then list the entries of a crashed node.
  */
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
@@ -13,14 +13,17 @@ import { isLibraryCall } from '../call-meters.ts'
 import type { Definition } from '../directory/lookup.ts'
 
 const MINUTE_MS = 60_000
-/** A load waits 250 ms, so a program with this many spends 5 s of each minute on them. */
+/**
+ * The loads per minute that trigger the warning. Each load waits 250 ms, so at this rate a program
+ * spends 5 s of every minute waiting.
+ */
 const LOADS_PER_MINUTE_MAX = 20
 
 /** Counts the loads of each definition in the last minute, and warns once for each definition. */
 export class RepeatedLoads {
   readonly #mesh: Mesh
   readonly #reports: ErrorReports
-  /** The loads of the last minute, the oldest first. `what` names the definition. */
+  /** The loads in the last minute, oldest first. `what` describes the presence or topic. */
   readonly #loads = new RingQueue<{ readonly what: string; readonly atMs: number }>()
   /** How often each definition occurs in `#loads`. */
   readonly #counts = new Map<string, number>()
@@ -30,7 +33,7 @@ export class RepeatedLoads {
     this.#reports = new ErrorReports(mesh.environment)
   }
 
-  /** Counts a load of a presence, or else of the publishers of a retained topic. */
+  /** Counts one load. Any `kind` other than `presence` stands for a retained topic. */
   add({ kind, name }: Definition): void {
     if (isLibraryCall(name)) return
     const nowMs = this.#mesh.environment.monotonicMs()
