@@ -9,9 +9,9 @@ const A_RECORDING: Rule = {
 }
 
 /**
- * Checks an argument.
+ * Throws unless `recording` looks like a recording.
  *
- * @param call the name of the function, which stands in the message
+ * @param call the calling function's name, for the error message
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function checkRecording(call: string, recording: unknown): void {

@@ -1,4 +1,4 @@
-/** Records the last events of a node in a bounded ring. */
+/** Records a node's most recent events in a bounded ring buffer. */
 import type { DeadReason, Outcome } from '../../common/model/dead-letter.ts'
 import { optionalFields, toReplyError } from '../../common/model/envelope.ts'
 import type {
@@ -25,29 +25,36 @@ import { systemDate } from '../../common/runtime/system.ts'
 import type { Watchers } from '../../common/ports/node-services.ts'
 import { FLOW_CHANNEL, channelField } from '../../common/model/channel.ts'
 
-/** The streams of a node that are recorded beside its envelopes. */
+/** The node's streams that are recorded in addition to its envelopes. */
 export interface RecordedStreams {
   readonly events: Observable<NodeEvent>
   readonly peers: Observable<Peers> & { readonly value: Peers }
 }
 
-/** An event, and the encoded message in it: `recording()` decodes it. */
+/**
+ * An entry in the ring buffer. Its message stays encoded in `body` until `recording()` is called.
+ */
 interface RecordedEvent {
   readonly atMs: number
   readonly data: EventData
   readonly body: Uint8Array | undefined
-  /** Whether the body is the error of a handler. */
+  /** Whether `body` is an error reply instead of a message. */
   readonly isError: boolean
-  /** Bytes that are freed with this event. The last event that shares a body owns its bytes. */
+  /**
+   * The bytes freed when this event is dropped. If events share a `body`, only the last is charged
+   * for it.
+   */
   bytes: number
 }
 
-/** An event without the fields that the recorder adds. */
+/** A trace event without its time, pid and payload, which `recording()` fills in. */
 type EventData<E = NodeTraceEvent> = E extends unknown
   ? Omit<E, 'atMs' | 'pid' | 'msg' | 'error'>
   : never
 
-/** Keeps up to `recordEvents` events, with up to `recordBytes` of messages. */
+/**
+ * Keeps a node's latest events: at most `recordEvents` events, and `recordBytes` bytes of messages.
+ */
 export class Recorder implements Probe {
   readonly #environment: Environment
   readonly #config: NodeConfig
@@ -57,7 +64,10 @@ export class Recorder implements Probe {
   readonly #startedAt = systemDate()
   readonly #startedMs: number
   readonly #ring = new RingQueue<RecordedEvent>()
-  /** The peers and their links before the first event in the ring. */
+  /**
+   * The peers as they were before the oldest event in the buffer. `#links` has their link states at
+   * that time.
+   */
   #peers: Peers
   readonly #links = new Map<Pid, LinkState>()
   #last: RecordedEvent | undefined
@@ -65,7 +75,7 @@ export class Recorder implements Probe {
   #bytes = 0
   #dropped = 0
 
-  /** @param next is called after this recorder */
+  /** @param next another probe, to which each call is forwarded after it is recorded */
   constructor(
     environment: Environment,
     config: NodeConfig,
@@ -83,7 +93,10 @@ export class Recorder implements Probe {
     this.#record({ type: 'started', incarnation }, { atMs: 0 })
   }
 
-  /** Subscribes to the streams. Must come before any other subscriber, so that the order holds. */
+  /**
+   * Subscribes to the node's streams. Call it before anything else subscribes, so that events are
+   * recorded in their true order.
+   */
   attach({ events, peers }: RecordedStreams, watchers?: Watchers): void {
     this.#watchers = watchers
     events.subscribe((event) => {
@@ -120,7 +133,7 @@ export class Recorder implements Probe {
 
   received(envelope: Envelope, bytes: () => Uint8Array, channel?: string): void {
     const { pid: from, incarnation, msgId, re, error } = envelope
-    // A copy: the application may change its own.
+    // Copy the headers, because the application may mutate them later.
     const headers = envelope.headers === undefined ? undefined : { ...envelope.headers }
     const optional = { ...optionalFields({ re, headers }), ...channelField(channel) }
     const data = { type: 'received', from, incarnation, msgId, ...optional } as const
@@ -128,7 +141,10 @@ export class Recorder implements Probe {
     this.#next?.received(envelope, bytes, channel)
   }
 
-  /** Decodes every message in the ring: costs time in proportion to their bytes. */
+  /**
+   * Returns the recording. It decodes every buffered message, so the cost grows with their total
+   * size.
+   */
   recording(): Recording {
     const { pid, cluster, bind } = this.#config
     const events: NodeTraceEvent[] = []
@@ -176,18 +192,20 @@ export class Recorder implements Probe {
     while (this.#ring.length > recordEvents || this.#bytes > recordBytes) this.#dropOldest()
   }
 
-  /** Rounded to the microsecond. */
+  /** Returns the milliseconds since recording began, rounded to the microsecond. */
   #elapsedMs(): number {
     return Math.round((this.#environment.monotonicMs() - this.#startedMs) * 1000) / 1000
   }
 
-  /** A message to several receivers is copied once. */
+  /**
+   * Copies an encoded message. Consecutive sends of one message to several receivers share a copy.
+   */
   #copyBody(data: EventData, borrowed: Uint8Array): Uint8Array {
     const last = this.#last
     const previous = last?.body
     const isRepeated =
       data.type === 'sent' && last?.data.type === 'sent' && last.data.msgId === data.msgId
-    // A user may have given the same msgId to another message.
+    // Compare the bytes too, because the application may reuse a `msgId` for a different message.
     if (!isRepeated || previous === undefined || Buffer.compare(previous, borrowed) !== 0) {
       return copyBytes(borrowed)
     }
@@ -196,7 +214,7 @@ export class Recorder implements Probe {
     return previous
   }
 
-  /** Applies the oldest event to the state before the ring, and drops it. */
+  /** Drops the oldest event, and applies it to the recording's initial peers and link states. */
   #dropOldest(): void {
     const { data, bytes } = this.#ring.shift() as RecordedEvent
     this.#bytes -= bytes
@@ -207,18 +225,21 @@ export class Recorder implements Probe {
   }
 }
 
-/** Returns whether an event belongs to the streams of a dashboard. */
+/**
+ * Returns whether an event is stream traffic to or from a connected dashboard, which is not
+ * recorded.
+ */
 export function isFlowWith(watchers: Watchers | undefined, event: EventData): boolean {
   if (!('channel' in event) || event.channel !== FLOW_CHANNEL || event.type === 'link') return false
   return watchers?.has(event.type === 'received' ? event.from : event.to) === true
 }
 
-/** The format has no keys, and a replay runs without them. */
+/** Strips the peers' public keys: recordings do not store keys, and a replay runs without them. */
 function withoutKeys(peers: Peers): Peer[] {
   return [...peers.values()].map((peer) => frozenPeer({ ...peer, publicKey: undefined }))
 }
 
-/** Creates the recorder of a node; undefined where `recordEvents` is 0. */
+/** Creates a node's recorder, or returns undefined if `recordEvents` is 0. */
 export function createRecorder(
   environment: Environment,
   config: NodeConfig,
@@ -230,14 +251,17 @@ export function createRecorder(
   return new Recorder(environment, config, incarnation, codec, next)
 }
 
-/** Returns the bytes of all keys and values. */
+/** Returns the total UTF-8 size of the header names and values. */
 function headerBytes(headers: EnvelopeHeaders | undefined): number {
   let bytes = 0
   for (const text of Object.entries(headers ?? {}).flat()) bytes += Buffer.byteLength(text)
   return bytes
 }
 
-/** Small copies share the pool of `Buffer` with copies of the same age, dropped together. */
+/**
+ * Copies bytes. Small copies can safely use `Buffer`'s shared pool, because they are dropped at
+ * about the same time as their neighbours in it.
+ */
 function copyBytes(borrowed: Uint8Array): Uint8Array {
   const { buffer, byteOffset, length } = Buffer.from(borrowed)
   return new Uint8Array(buffer, byteOffset, length)

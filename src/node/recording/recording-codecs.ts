@@ -1,4 +1,4 @@
-/** The io-ts codecs of the lines of a recording; error messages quote their names. */
+/** The io-ts codecs for the lines of a recording file. Error messages quote the codecs' names. */
 import * as t from 'io-ts'
 import { LIMIT_FIELDS, PidCodec, integerCodec, refinement } from '../config/config-codecs.ts'
 import type { DeadReason, Outcome } from '../../common/model/dead-letter.ts'
@@ -8,14 +8,18 @@ import { strictObject } from '../config/strict-object.ts'
 import { isMsgId } from '../../common/model/envelope.ts'
 import { problemOfHeaders } from '../../common/codec/bytes/headers.ts'
 
-/** The `format` of the first line. */
+/** The value of the `format` field in a recording's first line. */
 export const RECORDING_FORMAT = 'rx-cluster recording'
 /**
- * The latest version; earlier ones are migrated. It goes up when a former reader would read a file
- * wrongly; one that finds a field it does not know refuses that line.
+ * The latest version of the file format. Earlier versions are migrated when read. Increase it only
+ * if an older reader would misread a file. A new field needs no increase, because older readers
+ * reject lines with unknown fields.
  */
 export const RECORDING_VERSION = 3
-/** Up to this version, the `data` of an error is plain JSON, without forms such as `$bigint`. */
+/**
+ * The last format version that stores an error's `data` as plain JSON, without tags such as
+ * `$bigint`.
+ */
 export const PLAIN_DATA_VERSION = 2
 
 const COUNT = integerCodec(0, Number.MAX_SAFE_INTEGER)
@@ -30,7 +34,10 @@ const MSG_ID = refinement<MsgId>('an integer from 0 to 2^53 - 1', isMsgId)
 const DATE = refinement<string>('a time such as "2026-01-31T12:00:00.000Z"', (value) => {
   return typeof value === 'string' && !Number.isNaN(new Date(value).getTime())
 })
-/** A message as JSON. That of `undefined` is an object, so the key is always present. */
+/**
+ * The codec for a message in JSON form. The field is required, because even the message `undefined`
+ * is written as an object.
+ */
 const MESSAGE = refinement<unknown>('a message', (value) => value !== undefined)
 const HEADERS = refinement<EnvelopeHeaders>('up to 32 strings, 8 KiB in total', (value) => {
   return typeof value === 'object' && problemOfHeaders(value) === undefined
@@ -42,7 +49,7 @@ const LINK_STATE = refinement<LinkState>('connecting, up, unresponsive, down or 
 const PEER_OPTIONS = { occasional: t.boolean }
 const PEER = strictObject('{ pid, endpoint }', { pid: PidCodec, endpoint: TEXT }, PEER_OPTIONS)
 
-/** The first line, without its format and version. */
+/** The codec for a recording's first line, excluding its `format` and `version` fields. */
 export const RecordingHeader = strictObject(
   'the first line of a recording',
   {
@@ -51,7 +58,7 @@ export const RecordingHeader = strictObject(
     cluster: TEXT,
     bind: TEXT,
     startedAt: DATE,
-    // Each is optional: a recording may be older than a limit.
+    // Every limit is optional, because a recording may predate the release that added it.
     limits: strictObject('the limits of a node', {}, LIMIT_FIELDS),
     dropped: COUNT,
     /** The number of lines that follow, to detect a truncated file. */
@@ -91,7 +98,7 @@ const ERROR_FIELDS = {
 }
 const RECEIVED_FIELDS = { from: PidCodec, incarnation: INCARNATION }
 
-/** The codecs of the lines after the first, by event type. */
+/** The codec for each type of event line. Every line after the header is an event. */
 export const RECORDED_EVENTS = {
   started: strictObject('an event', { ...EVENT_FIELDS, incarnation: INCARNATION }, {}),
   sent: strictObject('an event', { ...MESSAGE_FIELDS, to: PidCodec }, OPTIONAL_FIELDS),
@@ -110,13 +117,15 @@ export const RECORDED_EVENTS = {
   closed: strictObject('an event', EVENT_FIELDS, {}),
 } as const
 
-/** The codecs of events with `error`, which have no message. */
+/** The codecs for sent and received error replies, which have `error` instead of `msg`. */
 export const RECORDED_ERROR_REPLIES = {
   sent: strictObject('an event', { ...ERROR_FIELDS, to: PidCodec }, ENVELOPE_FIELDS),
   received: strictObject('an event', { ...ERROR_FIELDS, ...RECEIVED_FIELDS }, ENVELOPE_FIELDS),
 } as const
 
-/** Accepts reasons of other releases: they are only shown. */
+/**
+ * Accepts any string, so that reasons from other releases can be read. Reasons are only displayed.
+ */
 function deadReasonCodec(): t.Type<DeadReason, unknown> {
   return refinement('a dead letter reason', (value) => typeof value === 'string')
 }

@@ -1,4 +1,4 @@
-/** Recordings as JSON lines: a header, and then one line per event. */
+/** Writes and parses recordings as JSON Lines: a header, and then one line per event. */
 import { isCount } from '../../common/base/fields.ts'
 import { isTooDeep, jsonText } from '../../common/codec/json-message.ts'
 import {
@@ -31,7 +31,7 @@ const A_TEXT: Rule = {
 
 const TAGGED = /\{"\$/
 
-/** Further problems are not listed: the file is not a recording. */
+/** The most problems to report. A file with more is presumably not a recording at all. */
 const PROBLEMS_MAX = 20
 
 /**
@@ -46,7 +46,7 @@ export function renderRecording(recording: Recording): string {
   const { events, ...rest } = recording
   const header = {
     format: RECORDING_FORMAT,
-    // Earlier releases can read a recording that needs nothing of the latest version.
+    // Write the older version number if possible, so that earlier releases can read the file.
     version: events.some(hasTaggedData) ? RECORDING_VERSION : PLAIN_DATA_VERSION,
     ...rest,
     events: events.length,
@@ -98,7 +98,11 @@ export function parseRecording(text: string): Recording {
   return { ...rest, limits, startedAt: new Date(rest.startedAt), events }
 }
 
-/** @throws ClusterError `RECORDING_INVALID` unless the text is the first line of a recording */
+/**
+ * Parses the first line of a recording.
+ *
+ * @throws ClusterError `RECORDING_INVALID` if the line is not a valid header
+ */
 export function parseHeader(
   text: string,
 ): typeof RecordingHeader._A & { readonly version: number } {
@@ -120,7 +124,7 @@ export function parseHeader(
     throw invalidRecording(
       formatIssues(decoded.left, { whole: 'it' }).map((one) => `line 1: ${one}`),
     )
-  // Not the decoded object: this one keeps the order of the keys.
+  // Return the input instead of the decoded object, to preserve the order of its keys.
   return { ...(rest as typeof decoded.right), version }
 }
 
@@ -129,7 +133,7 @@ function versionHint(version: unknown): string {
   return isNewer ? ': a newer rx-cluster wrote it; read it with that release' : ''
 }
 
-/** @returns the event, or its problems */
+/** @returns the parsed event, or a list of problems if the line is invalid */
 function parseEvent(line: string, pid: Pid, version: number): NodeTraceEvent | readonly string[] {
   const parsed = parseJson(line)
   if (!isRecord(parsed)) return [`expected an event as JSON, got ${preview(line)}`]

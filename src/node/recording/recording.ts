@@ -1,4 +1,4 @@
-/** The type of a recording: the last events of one incarnation of a node. */
+/** The `Recording` type: the most recent events of one run of a node. */
 import type { LinkState, Peer } from '../../common/model/peer.ts'
 import type { Incarnation } from '../../common/model/envelope.ts'
 import type { Limits } from '../../common/model/limits.ts'

@@ -1,4 +1,4 @@
-/** Trace events: what happens in a simulated cluster, or to a node that records itself. */
+/** The types of the events in a simulation's trace and in a node's recording. */
 import type { DeadReason, Outcome } from '../../common/model/dead-letter.ts'
 import type {
   EnvelopeHeaders,
@@ -18,7 +18,10 @@ export type NodeTraceEvent<Output = unknown> = { readonly atMs: number; readonly
       readonly isReopened?: true | undefined
     }
   | { readonly type: 'crashed' | 'paused' | 'resumed' | 'closed' }
-  /** An envelope entered its receiver's queue. A broadcast produces one event per receiver. */
+  /**
+   * An envelope was queued for sending to its receiver. A broadcast produces one event per
+   * receiver.
+   */
   | {
       readonly type: 'sent'
       /** The name of the channel. Absent for the main inbox and outbox. */
@@ -55,7 +58,9 @@ export type NodeTraceEvent<Output = unknown> = { readonly atMs: number; readonly
       readonly msgId?: MsgId | undefined
       readonly reason: DeadReason
       readonly outcome: Outcome
-      /** In a simulation, why the envelope could not be encoded. It then has no `msgId`. */
+      /**
+       * In a simulation, why the envelope could not be encoded. Such an envelope has no `msgId`.
+       */
       readonly detail?: string | undefined
     }
   /**
@@ -81,7 +86,7 @@ export type NodeTraceEvent<Output = unknown> = { readonly atMs: number; readonly
 
 /** The trace events of one type. */
 export type TraceEventOf<T extends TraceEvent['type']> = Extract<TraceEvent, { readonly type: T }>
-/** An envelope entered its receiver's queue. */
+/** An envelope was queued for sending to its receiver. */
 export type SentEvent = TraceEventOf<'sent'>
 /** An envelope was delivered by the inbox. */
 export type ReceivedEvent = TraceEventOf<'received'>
@@ -97,7 +102,10 @@ export type TraceEvent<Output = unknown> =
       readonly atMs: number
       readonly type: 'fault'
       readonly fault: string
-      /** The envelope that the fault dropped, duplicated or delayed, or that `isolate` kept out. */
+      /**
+       * The envelope that the fault dropped, duplicated or delayed, or that an `isolate` fault
+       * blocked.
+       */
       readonly envelope?:
         | {
             readonly from: Pid
@@ -107,25 +115,28 @@ export type TraceEvent<Output = unknown> =
           }
         | undefined
     }
-  /** In an async simulation, a call of a fake has taken effect. */
+  /** In an async simulation, a method call on a fake service took effect. */
   | {
       readonly atMs: number
       readonly pid: Pid
       readonly type: 'call'
-      /** The fake and its method, such as `db.insert`. */
+      /** The name of the fake service and its method, such as `db.insert`. */
       readonly name: string
       readonly args: readonly unknown[]
-      /** What the method returned. The process may never learn it. */
+      /** The method's return value. The calling process may never receive it. */
       readonly result?: unknown
       /** What the method threw, as text. */
       readonly error?: string | undefined
     }
-  /** In an async simulation, a fake has called a process back. */
+  /** In an async simulation, a fake service invoked a callback that a process had passed to it. */
   | {
       readonly atMs: number
       readonly pid: Pid
       readonly type: 'callback'
-      /** The fake and the method that was given the callback, such as `queue.subscribe`. */
+      /**
+       * The name of the fake service and the method that received the callback, such as
+       * `queue.subscribe`.
+       */
       readonly name: string
       readonly args: readonly unknown[]
     }

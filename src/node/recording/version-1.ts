@@ -1,4 +1,7 @@
-/** Migrates the lines of a version 1 recording, which differs from version 2 only in names. */
+/**
+ * Migrates a recording from format version 1 to version 2, which only renamed some fields and
+ * values.
+ */
 import { isRecord } from '../config/strict-object.ts'
 
 type Line = Readonly<Record<string, unknown>>
@@ -12,7 +15,10 @@ const DEAD_REASONS = new Map<unknown, string>([
   ['withdrawn', 'cancelled'],
 ])
 
-/** Migrates the first line. Malformed fields pass through, for the codec to report. */
+/**
+ * Migrates the header line. Leaves malformed fields unchanged, so that validation reports them
+ * later.
+ */
 export function migrateHeader(header: Line): Line {
   const { limits, peers } = header
   if (!isRecord(limits) || !Array.isArray(peers)) return header
@@ -27,7 +33,7 @@ export function migrateHeader(header: Line): Line {
   }
 }
 
-/** Migrates any later line. */
+/** Migrates an event line. */
 export function migrateEvent(event: Line): Line {
   if (event['state'] === 'busy') return { ...event, state: 'unresponsive' }
   const reason = DEAD_REASONS.get(event['reason'])

@@ -1,10 +1,11 @@
-/** A check for calls of `subscribe` that have no observer. */
+/** Detects `subscribe()` calls that pass no observer. */
 
 /**
  * Returns whether the arguments of `subscribe` contain an observer.
  *
- * `tap(observer)` also calls `observer.subscribe()`, in case the observer counts subscriptions. If
- * the observer is a Subject, that is a subscriber that never leaves. It must not be one.
+ * RxJS's `tap(observer)` calls `observer.subscribe()` without arguments, as a lifecycle hook. A
+ * Subject passed to `tap` must ignore that call, or it would gain a subscriber that never
+ * unsubscribes.
  */
 export function hasObserver(subscribeArguments: readonly unknown[]): boolean {
   return subscribeArguments.some((argument) => argument !== undefined && argument !== null)

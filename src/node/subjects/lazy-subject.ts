@@ -1,13 +1,16 @@
-/** A BehaviorSubject whose value is computed only for a reader or subscriber. */
+/** A BehaviorSubject whose value is computed only when it is read or subscribed to. */
 import { BehaviorSubject, Observable, type Observer, Subscription } from 'rxjs'
 import { hasObserver } from './has-observer.ts'
 import { SUBSCRIBE_BARE, inSubscriberContext } from '../../common/runtime/subscriber-context.ts'
 
-/** Refreshes its value at each read and subscription while it has no subscriber. */
+/**
+ * A BehaviorSubject that may go stale while it has no subscribers. In that state, it calls
+ * `refresh` before each read or subscription.
+ */
 export class LazySubject<T> extends BehaviorSubject<T> {
   readonly #refresh: () => void
 
-  /** @param refresh must call `next` where the value is out of date */
+  /** @param refresh a callback that must call `next` if the value is out of date */
   constructor(value: T, refresh: () => void) {
     super(value)
     this.#refresh = refresh
@@ -19,7 +22,7 @@ export class LazySubject<T> extends BehaviorSubject<T> {
   }
 
   override subscribe(observer?: Partial<Observer<T>> | ((value: T) => void)): Subscription
-  /** @deprecated as in RxJS: pass an observer */
+  /** @deprecated Pass an observer instead of separate callbacks, as RxJS recommends. */
   override subscribe(
     next?: ((value: T) => void) | null,
     error?: ((error: unknown) => void) | null,

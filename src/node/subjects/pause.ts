@@ -1,12 +1,20 @@
-/** Creates a Subscription for a pause of the inbox: unsubscribing ends the pause. */
+/** The handle that `pause()` returns: a Subscription that resumes the inbox when unsubscribed. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Subscription } from 'rxjs'
 import { type FormerResume, callableSubscription } from '../../common/compat/node.ts'
 
-/** Resumes when it is unsubscribed, or at the end of the block of a `using` declaration. */
+/**
+ * A pause of the inbox. It ends when unsubscribed, or when its `using` declaration goes out of
+ * scope.
+ */
 export type Pause = Subscription & Disposable & FormerResume
 
-/** @param resume called once; no class of its own, for the reason given in `common/runtime/runtime.ts` */
+/**
+ * Creates a `Pause` without subclassing `Subscription`, because another subclass would slow down
+ * all subscriptions (see `common/runtime/runtime.ts`).
+ *
+ * @param resume called once, when the pause ends
+ */
 export function createPause(resume: () => void): Pause {
   const pause = callableSubscription(resume)
   return Object.assign(pause, { [Symbol.dispose]: () => pause.unsubscribe() })
