@@ -1,22 +1,22 @@
 /**
- * Lets the calls of a returning peer start while other nodes of its side are still missing.
+ * Starts serving a returning peer's calls while other nodes from its side of a partition are still
+ * missing.
  *
- * A missing node may be frozen, or may run and write behind a link that returns late. It and this
- * node would then miss each other's writes. So each call waits for a fetch from the peer that has
- * begun after the call arrived. Once either node turns out to write, the calls wait for the missing
- * node instead.
+ * A missing node may be stalled, or it may be running and writing behind a link that reconnects
+ * late. In the second case, it and this node would miss each other's writes. So each call waits for
+ * a fetch of retained values from the peer, started after the call arrived. As soon as either node
+ * turns out to be writing, the calls wait for the missing node instead.
  */
 import { type Observable, Subject, concatMap, defer, finalize, takeUntil, tap } from 'rxjs'
 import type { Association } from '../association/association.ts'
 import type { Flow } from '../flow.ts'
 
 /**
- * Shows the peer this node's offers of the services that are not in `contested`, and starts the
+ * Advertises this node's services to a returning peer, except those in `contested`, and serves the
  * peer's calls to them until the result is unsubscribed.
- *
- * @param contested the services that the peer's side offers too
- * @param fetch fetches from the peer at each subscription
- * @param hasWriter returns whether this node or a missing one writes
+ * @param contested the services that the peer's side of the partition also provides
+ * @param fetch fetches retained values from the peer on each subscription
+ * @param hasWriter returns whether this node or a missing node is writing retained values
  */
 export function serveEarly(
   { directory, providers, mesh }: Flow,
@@ -34,7 +34,7 @@ export function serveEarly(
      * one.
      */
     let waiting: Set<number> | undefined
-    /** By call id, whether the fetch of retained values for which that call waits has ended. */
+    /** Maps each call id to whether the fetch that the call waits for has finished. */
     const isFetched = new Map<number, boolean>()
     gate.setEarlyRule(association, (service, id) => {
       if (contested.has(service)) return false

@@ -1,10 +1,12 @@
 /**
- * While two nodes are apart, each side gives the other's keys to interim owners, which write them
- * in retained maps. If a key returned at once, its owner would go on from its old value, and undo
- * those writes. No node can tell which side was cut off, so both follow one rule:
+ * Catches up on retained values before serving a peer that returns after a partition.
  *
- * **A node shows its offers to a peer that it had lost only once it has fetched from that peer's
- * side.**
+ * During a partition, each side assigns the other side's `oneOf` keys to interim owners, which
+ * write to retained maps. If a key moved back at once, its owner would continue from a stale value,
+ * and undo those writes. No node can know which side was cut off, so both follow one rule:
+ *
+ * **A node shows its service offers to a peer that it had lost only once it has fetched from that
+ * peer's side.**
  *
  *     absent ── association ──▶ greeting ── "I was frozen" ─────────────────────────────┐
  *                                  │ "I reach these nodes"                              ▼
@@ -12,18 +14,19 @@
  *                               fetching ── it and they have answered ──▶ offering ─────┘
  *                                                                       until they confirm
  *
- * The peer sees the offers from `offering` on, and its calls start at `served`. A further loss
- * leads back to `absent`. A peer that was frozen has written nothing, and catches up by itself: see
- * `WakeUp`. It waits only if it has already joined nodes that this one has lost.
+ * The peer sees the offers from `offering` on, and its calls start at `served`. Losing it again
+ * leads back to `absent`. A peer that was frozen (stalled) has written nothing, and catches up by
+ * itself: see `WakeUp`. It has to wait only if it has already reconnected to nodes that this node
+ * has lost.
  *
- * A peer that follows all subjects of this node has the writes of its side. Once it has answered,
- * only the services that are also offered on that side wait for the other nodes, unless one of
- * those or this node writes: see `serveEarly`.
+ * A peer that retains all of this node's subjects has all the writes of its side. Once it has
+ * answered, only the services that its side also offers wait for the other nodes, unless one of
+ * those nodes or this node is writing: see `serveEarly`.
  *
- * Holding calls is not enough. `open` carries no key, so a node would have to hold all calls, and
- * on a slow link they would time out although the interim owner could answer them. And the first
- * peer to return may be a gateway without the map, whose calls would start before the values have
- * come.
+ * Delaying calls would not be enough. An `open` message carries no key, so a node would have to
+ * delay all calls, and on a slow link they would time out although the interim owner could answer
+ * them. Also, the first peer to return may be a gateway without the map, whose calls would start
+ * before the values had arrived.
  */
 import { type Observable, Subject, concat, defer, exhaustMap, filter, finalize } from 'rxjs'
 import { forkJoin, from, ignoreElements, merge, mergeMap, race, startWith } from 'rxjs'
@@ -38,33 +41,37 @@ import { CATCH_UP_MS, HIDE_MS, LOSS_MS, PAUSE_MS, PING_MS, STRAGGLER_MS } from '
 import { serveEarly } from './early-calls.ts'
 import type { Topic } from './wake-up.ts'
 
-/**
- * Takes back the peers that a node had lost: it fetches their retained values before it serves
- * them.
- */
+/** Handles lost peers that return: it fetches their retained values before serving their calls. */
 export class PeerRejoin {
   readonly #context: RetainedContext
   readonly #topics: ReadonlyMap<string, Topic>
-  /** Emits when a condition of `#when` may have come true. */
+  /** Emits when a condition that `#when` waits for may have become true. */
   readonly #changes = new Subject<void>()
-  /** Emits an association whenever a message arrives on it while its calls are held. */
+  /**
+   * Emits a peer's association (session) whenever a message arrives on it while that peer's calls
+   * are being delayed.
+   */
   readonly heard = new Subject<Association>()
   readonly #fetchesBegun = new Subject<void>()
   /**
-   * The returning peers from which this node has yet to fetch, with what is known of their loss.
+   * The returning peers from which this node has yet to fetch, each with the state saved when it
+   * was lost.
    */
   readonly #unfetched = new Map<Association, LostProcess>()
   /** The returning peers from which this node is fetching now. */
   readonly #fetching = new Set<Association>()
-  /** By association, the lost process that has returned with it. That lists its former offers. */
+  /**
+   * Maps each returning peer's new association (session) to the state saved when it was lost, which
+   * lists the services it offered then.
+   */
   readonly #returns = new WeakMap<Association, LostProcess>()
 
   constructor(context: RetainedContext, topics: ReadonlyMap<string, Topic>) {
     const { directory, providers, mesh } = context.flow
     this.#context = context
     this.#topics = topics
-    // Calls pause briefly during a fetch, because callers on this node's side still see its offers.
-    // Only one pause runs at a time, so that pauses do not add up.
+    // Pause all calls briefly during a fetch, because callers on this node's side of the partition
+    // can still reach its services. Run only one pause at a time, so that pauses do not add up.
     const pause = providers.gate.pause.pipe(
       takeUntil(this.#when(() => this.#fetching.size === 0)),
       takeUntil(mesh.clock.after(PAUSE_MS)),
@@ -86,7 +93,8 @@ export class PeerRejoin {
     const { mesh, directory, providers } = this.#context.flow
     const lostProcess = mesh.lostProcesses.of(association)
     if (lostProcess === undefined || this.#topics.size === 0) return
-    // A member on a bus that was never given up needs no rejoin, because its keys have not moved.
+    // Skip the catch-up if neither node dropped the other from the NATS cluster, because no `oneOf`
+    // keys have moved.
     if (mesh.busRoster?.wasApartFrom(association.pid) === false) return
     providers.gate.holdReturning(association)
     this.#unfetched.set(association, lostProcess)
@@ -106,10 +114,12 @@ export class PeerRejoin {
   }
 
   /**
-   * Holds the calls of a peer that has fallen silent, until it confirms this node's records. The
-   * peer may have given this node up meanwhile. Its old calls would arrive before this node learns
-   * of that, and their handlers would write from old values. The wait has a time limit, since the
-   * peer may fall silent again.
+   * Delays the calls of a peer that has gone silent, until it confirms this node's directory
+   * records.
+   *
+   * The peer may have declared this node lost in the meantime. Its old calls would arrive before
+   * this node finds that out, and their handlers would write from stale values. The wait has a
+   * timeout, since the peer may go silent again.
    */
   changed(pid: Pid): void {
     const { mesh, providers } = this.#context.flow
@@ -140,19 +150,19 @@ export class PeerRejoin {
   #catchUp(association: Association, { wasAlone }: LostProcess): Observable<unknown> {
     const { mesh, directory, offlineQueues } = this.#context.flow
     const { reachablePeers: named = [], wasFrozen = false } = association.greeting ?? {}
-    // This node waits only for the nodes that the peer says it reaches. Waiting for a dead one
-    // would prolong the time in which a key has two owners.
+    // Wait only for the nodes that the peer reports as reachable. Waiting for a dead node would
+    // prolong the time in which a key has two owners.
     const reachablePeers = mesh.isOnDemand ? [] : named
     if (wasFrozen) {
       this.#endFetch(association)
       return this.#whenBack(reachablePeers).pipe(takeUntil(this.#limits(association)))
     }
     mesh.lostProcesses.noteCatchUp(this.#unfetched.values())
-    // A node that had lost every peer catches up as after a stall. For a member on a bus, the
-    // roster starts that instead.
+    // If this node had lost every peer, catch up in the same way as after a stall. With
+    // `joinCluster` on NATS, the membership roster triggers that instead.
     if (wasAlone && mesh.busRoster === undefined) this.#context.wakeUp.beginAlone()
-    // A peer that is no keeper has no values, so this node fetches from the keepers which that peer
-    // reaches. They may have restarted, and then have no rejoin of their own.
+    // If the peer does not retain a topic, fetch from the nodes that it reaches and that do retain
+    // it. Those nodes may have restarted, in which case their return triggers no fetch of its own.
     const behindGateway = defer(() => [...this.#topics.values()]).pipe(
       filter(({ keepers }) => !keepers.has(association.pid)),
       mergeMap((topic) =>
@@ -163,8 +173,8 @@ export class PeerRejoin {
     )
     const isOfOtherSide = (pid: Pid): boolean =>
       mesh.isOnDemand || pid === association.pid || reachablePeers.includes(pid)
-    // The offers are shown last. Once the other side has confirmed them, it has stopped writing
-    // this node's keys.
+    // Advertise this node's services last. Once the other side has confirmed that, it has stopped
+    // writing this node's keys.
     const offering = defer(() => {
       directory.showOffers(association)
       return this.#confirmedBy(isOfOtherSide)
@@ -177,8 +187,8 @@ export class PeerRejoin {
       this.#when(() => this.#fetching.size === 0),
     )
     const early = answered.pipe(
-      // The peer may now send the replay of its offline queue, if a node of its side is still
-      // absent. Its live messages queue behind that replay, and must not wait for that node.
+      // Let the peer start replaying its queued messages now if a node from its side is still
+      // absent. Its live messages queue behind that replay, and must not wait for the absent node.
       tap(
         () =>
           reachablePeers.some((pid) => mesh.lostProcesses.all.has(pid)) &&
@@ -205,8 +215,8 @@ export class PeerRejoin {
   }
 
   /**
-   * Returns whether this node has ever written a retained message, or any of `pids` has done so
-   * lately.
+   * Returns whether this node has ever written a retained message, or any of `pids` has written one
+   * recently.
    */
   #hasWriter(pids: readonly Pid[]): boolean {
     const { lostProcesses, slicer } = this.#context.flow.mesh
@@ -217,7 +227,9 @@ export class PeerRejoin {
     )
   }
 
-  /** Returns those of `pids` that were lost, and from which this node has not fetched since. */
+  /**
+   * Returns the nodes among `pids` that were lost, and from which this node has not fetched since.
+   */
   #stragglersAmong(pids: readonly Pid[]): readonly Pid[] {
     const { lostProcesses } = this.#context.flow.mesh
     const unfetched = new Set([...this.#unfetched.keys()].map(({ pid }) => pid))
@@ -234,7 +246,7 @@ export class PeerRejoin {
     return [...(lostProcess?.offers ?? []), ...present.map(({ name }) => name)]
   }
 
-  /** Returns whether a peer keeps every subject that this node follows. */
+  /** Returns whether a peer retains every subject that this node retains. */
   #followsAll(association: Association): boolean {
     const listeners = this.#context.flow.directory.recordsOf(association, 'listener')
     return [...this.#topics].every(([topic, { keepers, patterns }]) => {
@@ -247,9 +259,9 @@ export class PeerRejoin {
   }
 
   /**
-   * Completes once the reachable peers have confirmed this node's records, and so their earlier
-   * writes have arrived. A peer that is neither asked nor returning gets only `PAUSE_MS`, because
-   * it may be frozen.
+   * Completes once the reachable peers have confirmed this node's directory records, which proves
+   * that their earlier writes have arrived. A peer that is not returning, and that `isAsked` does
+   * not select, gets only `PAUSE_MS` to confirm, because it may be stalled.
    */
   #confirmedBy(isAsked: (pid: Pid) => boolean): Observable<unknown> {
     const { mesh, directory } = this.#context.flow
@@ -264,8 +276,8 @@ export class PeerRejoin {
   }
 
   /**
-   * Completes once this node has fetched from the nodes of the other side, except those that stay
-   * absent.
+   * Completes once this node has fetched from the nodes on the other side of the partition, except
+   * any that stay absent.
    */
   #whenBack(reachablePeers: readonly Pid[]): Observable<unknown> {
     const { pid: own, lostProcesses, clock, environment } = this.#context.flow.mesh
@@ -290,8 +302,8 @@ export class PeerRejoin {
     const { isOnDemand } = this.#context.flow.mesh
     this.#fetching.add(association)
     this.#fetchesBegun.next()
-    // On a bus, all keepers are asked, because one without an association has no rejoin of its
-    // own.
+    // On NATS, fetch from every node that retains the topic, because a node without a session to
+    // this one triggers no fetch of its own.
     return from([...this.#topics.values()]).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => isOnDemand || pid === association.pid)),
       finalize(() => this.#endFetch(association)),
@@ -309,8 +321,9 @@ export class PeerRejoin {
   }
 
   /**
-   * The time limits of a rejoin. After `CATCH_UP_MS`, the peer gets the services that its side
-   * lacks. After `HIDE_MS`, the result emits, which ends the rejoin.
+   * Applies the timeouts for catching up with a returning peer. After `CATCH_UP_MS`, the peer may
+   * call the services that its own side does not provide. After `HIDE_MS`, the result emits, which
+   * ends the catch-up.
    */
   #limits(association: Association): Observable<unknown> {
     const { mesh, directory } = this.#context.flow

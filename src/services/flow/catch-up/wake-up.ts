@@ -1,12 +1,14 @@
 /**
- * After a long stall, or an outage in which it had lost every peer, the keys of a node may have had
- * other owners. A handler that read its maps now would overwrite what those have written. So the
- * node starts no call until these steps are done:
+ * Catches up on retained topics after a long stall, or after an outage in which the node lost every
+ * peer.
  *
- * 1. Each peer has confirmed its association, or has begun a new one. If a peer has given the node
- *    up, the node withholds its offers, so that its keys stay where they are.
+ * Other nodes may have owned this node's `oneOf` keys in the meantime. A handler that used the
+ * stale maps would overwrite their writes. So the node starts no call until these steps are done:
+ *
+ * 1. Each peer has confirmed its association (session), or has begun a new one. If a peer had
+ *    declared the node lost, the node hides its services, so that its keys stay where they are.
  * 2. Each topic has fetched from those peers.
- * 3. The peers know the offers again, and so have stopped writing the node's keys themselves.
+ * 3. The peers see the services again, and so have stopped writing the node's keys themselves.
  */
 import { EMPTY, type Observable, Subject, type Subscription, concat, defer, from } from 'rxjs'
 import { endWith, ignoreElements, merge, mergeMap, startWith, switchMap } from 'rxjs'
@@ -17,7 +19,7 @@ import type { Flow } from '../flow.ts'
 import type { Entry } from '../retained/history/entry.ts'
 import { CATCH_UP_MS } from '../tuning.ts'
 
-/** What the catch-up needs of a retained topic. */
+/** What the catch-up needs from a retained topic. */
 export interface Topic {
   readonly keepers: ReadonlyMap<Pid, unknown>
   readonly patterns: readonly string[]
@@ -26,14 +28,19 @@ export interface Topic {
   refreshAll(): void
 }
 
-/** Lets a node that was frozen or cut off catch up on its retained topics before it serves. */
+/**
+ * Makes a node that was stalled or cut off catch up on its retained topics before it serves calls.
+ */
 export class WakeUp {
   /** Emits when the state of a peer has changed. */
   readonly changes = new Subject<void>()
   readonly #flow: Flow
   readonly #topics: ReadonlyMap<string, Topic>
   readonly #stalls = new Subject<void>()
-  /** The peers that had an association at the stall. Undefined unless the node is catching up. */
+  /**
+   * The peers that had a session with this node when it stalled. Undefined unless the node is
+   * catching up.
+   */
   #known: Set<Pid> | undefined
   #awaited: readonly Pid[] = []
 
@@ -44,7 +51,7 @@ export class WakeUp {
     lifetime.add(flow.mesh.busRoster?.returns.subscribe(() => this.#onGivenUp()))
   }
 
-  /** The peers that have yet to confirm their association since the stall. */
+  /** The peers that have yet to confirm that their session with this node survived the stall. */
   get awaited(): readonly Pid[] {
     this.#flow.mesh.noticeStall()
     return this.#awaited
@@ -65,11 +72,11 @@ export class WakeUp {
 
   lost(association: Association, { reason, isByPeer }: Loss): void {
     const { directory, providers, mesh } = this.#flow
-    // A peer that ends a new association on a bus is no sign of a stall: that is common after an
-    // outage.
+    // With `joinCluster` on NATS, ignore a peer that ends a newly opened session. That is common
+    // after an outage, and is no sign of a stall.
     const isNewOnBus = mesh.busRoster !== undefined && !directory.hasConfirmed(association, 0)
-    // A peer that has given this node up starts the catch-up even after a short stall, since slow
-    // links can prolong the absence.
+    // If a peer has declared this node lost, catch up even after a short stall, since slow links
+    // can prolong the absence.
     if (!this.#known && isByPeer && !isNewOnBus && directory.isInDoubt(association))
       this.begin([association])
     if (reason === 'closed') this.#known?.delete(association.pid)
@@ -77,8 +84,8 @@ export class WakeUp {
   }
 
   /**
-   * Begins the catch-up of a node that had lost all its peers. None of them depends on its services
-   * now, so pausing those harms nobody.
+   * Starts the catch-up after this node had lost all its peers. No peer depends on its services at
+   * this point, so pausing them is harmless.
    */
   beginAlone(): void {
     if (this.#known !== undefined) return
@@ -87,8 +94,8 @@ export class WakeUp {
   }
 
   /**
-   * Begins the catch-up after the members on a bus have given this node up, and so have dropped its
-   * offers.
+   * Starts the catch-up after the other cluster members on NATS have declared this node lost, and
+   * so have dropped its service offers.
    */
   #onGivenUp(): void {
     if (this.#topics.size === 0) return
@@ -96,7 +103,10 @@ export class WakeUp {
     this.begin()
   }
 
-  /** Runs the three steps of the catch-up, and emits when they are done or their time is over. */
+  /**
+   * Waits for the peers to confirm, fetches from them, and advertises the services again. Emits
+   * when that is done, or at the timeout.
+   */
   #catchUp(): Observable<unknown> {
     const { mesh, directory, providers } = this.#flow
     const confirmations = merge(this.changes, directory.answers).pipe(
@@ -107,13 +117,14 @@ export class WakeUp {
     const fetches = defer(() => from([...this.#topics.values()])).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => mesh.isOnDemand || this.#counts(pid))),
     )
-    // On a bus, members that have joined meanwhile are no keepers until their records arrive.
+    // On NATS, wait for the directory to load and then fetch again. Members that joined in the
+    // meantime are not known to retain a topic until their records arrive.
     const newcomers = defer(() => (mesh.busRoster ? concat(directory.synced(), fetches) : EMPTY))
-    // With `maxStallMs`, the peers confirm twice. A replay slows the link, so the write of a peer's
-    // last handler could otherwise arrive after the next call for its key.
+    // With `maxStallMs`, wait for two rounds of confirmations. A replay slows the link, so a peer's
+    // last write could otherwise arrive after the next call for the same key.
     const confirmed = defer(() => directory.confirmed()).pipe(repeat(mesh.hasOfflineQueues ? 2 : 1))
     const offers = defer(() => (providers.offerAgain() ? confirmed : EMPTY))
-    // The time limit also checks for a further stall, which starts the steps again.
+    // At the timeout, also check for another stall, which restarts the steps.
     const limit = timer(CATCH_UP_MS, mesh.environment.scheduler).pipe(tap(() => mesh.noticeStall()))
     const steps = concat(confirmations, fetches, newcomers, offers).pipe(
       ignoreElements(),
@@ -132,8 +143,8 @@ export class WakeUp {
   }
 
   /**
-   * Returns whether the catch-up waits for a peer. One that was associated at the stall counts
-   * although it is away, because the links of a woken node are down at first.
+   * Returns whether the catch-up waits for a peer. It also waits for an unreachable peer that was
+   * connected before the stall, because all links are down just after a stall.
    */
   #counts(pid: Pid): boolean {
     const peer = this.#flow.mesh.peers.get(pid)
@@ -156,7 +167,7 @@ export class WakeUp {
     this.#known = undefined
     this.#await([])
     providers.offerAgain()
-    // Calls resume in a microtask, because the stall may have been noticed while a call was about
+    // Resume calls in a microtask, because the stall may have been detected while a call was about
     // to start.
     mesh.environment.microtask(() => providers.gate.setBehind(this.#known !== undefined))
   }
