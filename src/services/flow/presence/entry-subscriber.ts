@@ -1,4 +1,4 @@
-/** Turns records into the updates that one subscriber of `presence` gets. */
+/** Converts directory records into the updates for one subscriber of `presence`. */
 import type { Subscriber } from 'rxjs'
 import type { Decode } from '../../../common/handlers/decode-with.ts'
 import { type Sink, emitOrFail } from '../../../common/handlers/sink.ts'
@@ -13,23 +13,29 @@ import { type SlicedWork, eachInSlices } from '../time-slicer.ts'
 import type { PresenceChange, PresenceEntry, PresenceUpdate } from './presence-update.ts'
 import type { RecordChange, PresenceSubscriber } from './presence-subscribers.ts'
 
-/** What the subscribers of a record share. */
+/** The data cached for one presence record, shared by all subscribers. */
 interface Original {
   readonly ref: string
-  /** The value, unless it has nested parts. Copying it is much quicker than decoding. */
+  /**
+   * The decoded value, if it has no nested objects. Copying such a value is much faster than
+   * decoding it again.
+   */
   readonly flat: { readonly value: unknown } | undefined
 }
 
 const ORIGINALS = new WeakMap<DirectoryRecord, Original>()
 
-/** Keeps no entry: one that leaves is decoded again. */
+/**
+ * Builds the updates for one `presence` subscriber. It stores no entries: when an entry leaves, its
+ * record is decoded again.
+ */
 export class EntrySubscriber implements PresenceSubscriber {
   readonly #mesh: Mesh
   readonly #subscriber: Subscriber<PresenceUpdate>
   readonly #decode: Decode<unknown>
   readonly #rejected: Sink<RejectedMessage>
   readonly #context = currentContext()
-  /** The records that count as absent, because they do not match the schema. */
+  /** The records that are hidden from the subscriber, because they do not match the schema. */
   #absent: WeakSet<DirectoryRecord> | undefined
 
   constructor(
@@ -93,7 +99,8 @@ export class EntrySubscriber implements PresenceSubscriber {
   }
 
   /**
-   * The entry must leave even if the schema has changed its mind, as one that reads a clock may.
+   * Rebuilds an entry for its `leave` change. It falls back to the raw value if the schema now
+   * rejects it, as a schema that reads a clock may.
    */
   #showAgain(record: DirectoryRecord): PresenceEntry {
     const original = this.#originalOf(record)
@@ -125,7 +132,10 @@ function entryOf(record: DirectoryRecord, { ref }: Original, value: unknown): Pr
   return headers === undefined ? entry : { ...entry, headers: { ...headers } }
 }
 
-/** Spelt out, because a spread behind `type` takes longer than all the rest of a change. */
+/**
+ * Builds a change from an entry. The fields are listed explicitly for speed: a spread after `type`
+ * takes longer than all the other work for a change.
+ */
 function changeOf(type: PresenceChange['type'], entry: PresenceEntry): PresenceChange {
   const { key, pid, incarnation, ref, value, headers } = entry
   return headers === undefined ? { type, key, pid, incarnation, ref, value } : { type, ...entry }

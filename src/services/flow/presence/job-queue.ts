@@ -1,25 +1,27 @@
-/** The line of the nodes that want to run one job, after Lamport's bakery algorithm. */
+/** The queue of nodes that want to run one job, based on Lamport's bakery algorithm. */
 import { type PresenceDefinition, definePresence } from '../definitions.ts'
 import type { TypeGuard } from '../../../common/ports/schema.ts'
 import type { PresenceUpdate } from '../presence.ts'
 import { JOBS_PRESENCE } from './presences.ts'
 
-/** The place of one subscriber in the line. */
+/** One subscriber's place in the queue for a job. */
 export interface Place {
-  /** Higher than every ticket that the subscriber knew when it came. */
+  /**
+   * The position in the queue: higher than every ticket that the subscriber knew of when it joined.
+   */
   readonly ticket: number
-  /** Identifies the subscriber, and decides between equal tickets. */
+  /** Identifies the subscriber, and breaks ties between equal tickets. */
   readonly id: string
   readonly isRunning: boolean
   /**
-   * For each other running place, by its id: how long this job had run when it first saw that
-   * place. Durations need no common clock, and both sides compare the same two numbers. Absent on
-   * nodes of 0.4.0.
+   * Maps the id of each other subscriber that is also running the job to how long this one had been
+   * running when it first saw that rival. Durations need no shared clock, and both sides compare
+   * the same two numbers. Release 0.4.0 omits this field.
    */
   readonly ranMs?: Readonly<Record<string, number>>
 }
 
-/** The places of all jobs. The key is the name of the job. */
+/** The presence that holds the queue of every job. The key is the job's name. */
 export const PLACES: PresenceDefinition<TypeGuard<Place>> = definePresence({
   name: JOBS_PRESENCE,
   value: (value: unknown): value is Place => {
@@ -28,7 +30,7 @@ export const PLACES: PresenceDefinition<TypeGuard<Place>> = definePresence({
   },
 })
 
-/** The places that one node knows. */
+/** One node's view of the queue for a job. */
 export class JobQueue {
   readonly #places = new Map<string, Place>()
 
@@ -43,13 +45,16 @@ export class JobQueue {
     return [...this.#places.values()].some(({ isRunning }) => isRunning)
   }
 
-  /** Returns the place at the end of the line. */
+  /** Returns a new place at the end of the queue. */
   nextPlace(id: string): Place {
     const tickets = [...this.#places.values()].map(({ ticket }) => ticket)
     return { ticket: Math.max(0, ...tickets) + 1, id, isRunning: false, ranMs: {} }
   }
 
-  /** Returns the running place with a time for each of its rivals, or itself if it has them. */
+  /**
+   * Returns `own` with a run time recorded for each other subscriber that is running the job.
+   * Returns the same object if nothing changed.
+   */
   withTimes(own: Place, ranMs: number): Place {
     const ids = this.#rivalsOf(own).map(({ id }) => id)
     const known = own.ranMs ?? {}
@@ -58,9 +63,11 @@ export class JobQueue {
   }
 
   /**
-   * A running job stays where it is. Of two, as after a partition, the one that has run longer
-   * stays, and both go on until both times are published. Beside a node of 0.4.0, the ticket
-   * decides.
+   * Returns whether a subscriber may start the job, or keep running it. A running job is never
+   * preempted by a waiting one.
+   *
+   * If two are running, as after a partition, the one that has run longer wins, and both continue
+   * until both run times are published. If a node on 0.4.0 is involved, the lower ticket wins.
    */
   mayRun(own: Place): boolean {
     if (!own.isRunning) {

@@ -1,4 +1,4 @@
-/** The creation function `onOneNode`. */
+/** Implements `onOneNode`, which runs a job on one node at a time. */
 import {
   BehaviorSubject,
   EMPTY,
@@ -26,7 +26,10 @@ import { JobQueue, PLACES, type Place } from './job-queue.ts'
 import { marked } from '../../../common/runtime/awaited-calls.ts'
 import { STOP_ADVICE, runJob } from '../../../common/handlers/run-job.ts'
 
-/** On NATS nothing confirms a presence entry, so a node waits for those that are on their way. */
+/**
+ * How long a node on NATS waits for other candidates' presence entries that may be in transit,
+ * because nothing confirms them there.
+ */
 const BUS_SETTLE_MS = 1_000
 
 /**
@@ -75,7 +78,9 @@ export function onOneNode<T>(
 
 type Job<T> = Parameters<typeof onOneNode<T>>[2]
 
-/** One subscription: takes a place in the queue, and runs the job while it is its turn. */
+/**
+ * One subscription of `onOneNode`. It joins the job's queue, and runs the job when its turn comes.
+ */
 class Candidate<T> {
   readonly #node: Mailbox<unknown, never>
   readonly #services: NodeServices
@@ -85,14 +90,23 @@ class Candidate<T> {
   readonly #subscriber: Subscriber<T>
   readonly #context = currentContext()
   readonly #queue = new JobQueue()
-  /** The presence entry. It outlives the subscriber until the job has ended. */
+  /**
+   * The subscription that holds this candidate's presence entry. It outlives the subscriber until
+   * the job has ended.
+   */
   readonly #entry = new Subscription()
-  /** Emits when it seems to be the turn of a candidate on a bus. */
+  /**
+   * Emits when it appears to be this candidate's turn on NATS. The job starts only once the server
+   * connection is confirmed.
+   */
   readonly #turns = new Subject<void>()
   #place: BehaviorSubject<Place> | undefined
-  /** Whether the candidate knows the places of all rivals that queued without seeing its own. */
+  /**
+   * Whether this candidate has seen every rival that joined the queue concurrently, without seeing
+   * this one.
+   */
   #isSettled = false
-  /** Stops the job; present until the job has ended. */
+  /** Unsubscribing this stops the job. It is defined until the job has ended. */
   #run: Subscription | undefined
   #startedMs = 0
   #isLeaving = false
@@ -148,7 +162,8 @@ class Candidate<T> {
     this.#place = new BehaviorSubject(this.#queue.nextPlace(`${mesh.pid} ${random()}`))
     const tracked = this.#place.pipe(track(this.#node, PLACES, this.#name))
     this.#entry.add(tracked.subscribe({ error: (error: unknown) => subscriber.error(error) }))
-    // Twice, because a confirmation may overtake the entry that its sender has just added.
+    // Wait for two rounds of confirmations, because a peer's confirmation may overtake the queue
+    // entry that it has just added.
     const confirmed = defer(() => directory.confirmed()).pipe(repeat(2))
     const settled = concat(confirmed, timer(mesh.isOnDemand ? BUS_SETTLE_MS : 0, scheduler))
     const complete = (): void => {
@@ -159,7 +174,9 @@ class Candidate<T> {
   }
 
   /**
-   * @param isConfirmed whether the queue is current. On a bus, it may date from before an outage
+   * Starts or stops the job according to the queue.
+   * @param isConfirmed whether the queue is known to be current. On NATS, it may date from before
+   *   an outage
    */
   #decide(isConfirmed = this.#flow.mesh.busRoster === undefined): void {
     const place = this.#place
@@ -172,7 +189,10 @@ class Candidate<T> {
     else this.#turns.next()
   }
 
-  /** A job that is only winding down has no claim to stay. */
+  /**
+   * Publishes how long the job has run, to decide between nodes that run it at the same time. A job
+   * that is already stopping reports 0, so that it does not win.
+   */
   #publishTimes(place: BehaviorSubject<Place>): void {
     const ranMs = this.#flow.mesh.environment.monotonicMs() - this.#startedMs
     const next = this.#queue.withTimes(place.value, this.#run?.closed ? 0 : Math.ceil(ranMs))

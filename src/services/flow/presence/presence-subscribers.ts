@@ -5,22 +5,28 @@ import { WAIT_MS_MAX } from '../association/arrivals.ts'
 import type { DirectoryRecord } from '../directory/record.ts'
 import { type TimeSlicer, SlicedQueue, type SlicedWork } from '../time-slicer.ts'
 
-/** A record before and after a change; undefined where there is none. */
+/**
+ * A record before and after a change. `before` is undefined for an addition, and `after` for a
+ * removal.
+ */
 export interface RecordChange {
   readonly before: DirectoryRecord | undefined
   readonly after: DirectoryRecord | undefined
 }
 
-/** One subscriber. It makes its copy of an update in the work that it returns. */
+/**
+ * One subscriber of a presence. Each method returns a resumable job, which builds the subscriber's
+ * own copy of the update.
+ */
 export interface PresenceSubscriber {
   showState(records: readonly DirectoryRecord[]): SlicedWork
   showChanges(changes: readonly RecordChange[]): SlicedWork
 }
 
-/** What `PresenceSubscribers` needs of the node's presences. */
+/** What `PresenceSubscribers` needs from the node's `Presences`. */
 export interface SubscribersHost {
   readonly slicer: TimeSlicer
-  /** Every subscriber has got all changes of this owner's records. */
+  /** Called once all of `subscribers` have received every change to the records of node `owner`. */
   onDelivered(owner: Pid, subscribers: PresenceSubscribers): void
 }
 
@@ -30,26 +36,28 @@ interface Change extends RecordChange {
 }
 
 /**
- * Serves the subscribers one after another, from one batch of changes. So only one copy exists at
- * a time, and a change costs nothing per subscriber until its batch is delivered.
+ * Delivers each batch of changes to the subscribers one after another. So only one copy of the
+ * batch exists at a time, and a change has no per-subscriber cost until its batch is delivered.
  */
 export class PresenceSubscribers {
   readonly #host: SubscribersHost
   readonly #records: ReadonlySet<DirectoryRecord>
-  /** Undefined if the subscribers do not wait for the time slice. */
+  /** The queue that spreads delivery over time slices. Undefined if delivery never yields. */
   readonly #queue: SlicedQueue | undefined
   readonly #newcomers = new Set<PresenceSubscriber>()
-  /** Each with the number of the last change that its state included. */
+  /** Maps each subscriber to the number of the last change included in its initial state. */
   readonly #subscribers = new Map<PresenceSubscriber, number>()
   readonly #pending = new Set<Change>()
-  /** By their result, the pending changes into which a later one may merge. */
+  /**
+   * The pending changes that a later change may be merged into, keyed by their resulting record.
+   */
   readonly #mergeable = new Map<DirectoryRecord | undefined, Change>()
   /** Emits the number of the last change of each batch, once that batch is delivered. */
   readonly #delivered = new Subject<number>()
   #owners = new Set<Pid>()
   #changes = 0
   #isDue = false
-  /** Set while it is serving subscribers. */
+  /** When the current delivery began. Undefined while nothing is being delivered. */
   #busySinceMs: number | undefined
 
   constructor(host: SubscribersHost, records: ReadonlySet<DirectoryRecord>, isSliced: boolean) {
@@ -73,8 +81,8 @@ export class PresenceSubscribers {
   }
 
   /**
-   * Keeps a change until `flush`. Slow subscribers get only the latest value, which bounds the
-   * list.
+   * Buffers a change until `flush`. If the subscribers are slow, changes to the same entry are
+   * merged, which bounds the buffer.
    */
   push(owner: Pid, { before, after }: RecordChange): void {
     this.#owners.add(owner)
@@ -92,7 +100,10 @@ export class PresenceSubscribers {
     this.#start()
   }
 
-  /** Emits once the subscribers have got the changes so far. Some must still be under way. */
+  /**
+   * Emits once the subscribers have received all changes so far. Call it only while some are
+   * undelivered, or it waits for the next batch.
+   */
   caughtUp(): Observable<unknown> {
     const changes = this.#changes
     return this.#delivered.pipe(first((last) => last >= changes))
@@ -111,7 +122,9 @@ export class PresenceSubscribers {
     else for (const _ of steps);
   }
 
-  /** Yields whenever the time is over. */
+  /**
+   * Delivers the pending changes and initial states, and yields whenever the time slice is used up.
+   */
   *#serve(): Generator<void> {
     try {
       while (this.#isDue || this.#newcomers.size > 0) {
@@ -130,7 +143,8 @@ export class PresenceSubscribers {
     this.#isDue = false
     const last = this.#changes
     for (const [subscriber, seen] of this.#subscribers) {
-      // The subscribers from here on have come during this batch.
+      // Stop here: the remaining subscribers joined during this batch, so their initial state
+      // already includes it.
       if (seen >= last) break
       const isWhole = seen < (changes[0]?.number ?? Infinity)
       yield* this.#run(

@@ -14,33 +14,41 @@ import {
   type PresenceSubscriber,
 } from './presence-subscribers.ts'
 
-/** The presence of `onOneNode`. Its subscribers decide by what has arrived, so they cannot lag. */
+/**
+ * The name of the presence that `onOneNode` uses. Its updates are never time-sliced, because the
+ * decision to run a job needs everything that has arrived.
+ */
 export const JOBS_PRESENCE = 'rx-cluster/jobs'
 /**
- * The patterns of NestJS servers. Calls are routed by them, so they cannot lag behind the offers.
+ * The name of the presence that lists the message patterns of NestJS servers. Its updates are never
+ * time-sliced, because call routing needs them as soon as the service offers.
  */
 export const PATTERNS_PRESENCE = 'rx-cluster/nestjs'
 
-/** The records of a definition, or of one of its keys. */
+/** The records and subscribers of one presence, or of one of its keys. */
 interface Room {
   readonly records: Set<DirectoryRecord>
   subscribers: PresenceSubscribers | undefined
 }
 
 /**
- * Gives subscribers the changes of one task together, so that a peer's snapshot arrives at once.
+ * Stores the presence records, and batches the changes of each task, so that subscribers get a
+ * peer's snapshot in one update.
  */
 export class Presences implements RecordIndex, SubscribersHost, Emitter {
   readonly slicer: TimeSlicer
-  /** Emits each record that a peer has removed itself, before subscribers see it leave. */
+  /** Emits each record that its own node has removed, before subscribers see it leave. */
   readonly withdrawn = new Subject<DirectoryRecord>()
   readonly #mesh: Mesh
   readonly #counters: FlowCounters
   readonly #rooms = new Map<string, Room>()
-  /** The definitions whose keys have rooms, too: those that were ever looked up by key. */
+  /**
+   * The presences whose records are also indexed by key, because they have been looked up by key at
+   * least once.
+   */
   readonly #indexed = new Set<string>()
   readonly #unflushed = new Set<PresenceSubscribers>()
-  /** By owner, the groups of subscribers that have not got all its changes. */
+  /** Maps each node to the groups of subscribers that have not yet received all its changes. */
   readonly #behind = new Map<
     Pid,
     { readonly sinceMs: number; readonly all: Set<PresenceSubscribers> }
@@ -52,7 +60,10 @@ export class Presences implements RecordIndex, SubscribersHost, Emitter {
     this.#counters = counters
   }
 
-  /** Shows the records of all keys or of one, and then their changes. @returns stops that */
+  /**
+   * Gives a subscriber the current records of one key, or of all keys, and then their changes.
+   * @returns a function that unsubscribes
+   */
   view(name: string, key: string | undefined, subscriber: PresenceSubscriber): () => void {
     if (key !== undefined) this.#index(name)
     const id = idOf(name, key)
@@ -67,7 +78,7 @@ export class Presences implements RecordIndex, SubscribersHost, Emitter {
     }
   }
 
-  /** Returns the refs of one node's entries for a key. */
+  /** Returns the record ids of one node's entries for a key. */
   refsOf(name: string, key: string, pid: Pid): number[] {
     this.#index(name)
     const records = this.#rooms.get(idOf(name, key))?.records ?? []
@@ -114,7 +125,10 @@ export class Presences implements RecordIndex, SubscribersHost, Emitter {
     if (this.#indexed.has(name)) this.#apply(idOf(name, key), owner.pid, change)
   }
 
-  /** @returns by how many records the room has grown */
+  /**
+   * Applies a change to the records under `id`, and queues it for their subscribers.
+   * @returns the change in the number of records
+   */
   #apply(id: string, owner: Pid, change: RecordChange): number {
     const room = this.#roomOf(id)
     const { before, after } = change
@@ -152,7 +166,10 @@ export class Presences implements RecordIndex, SubscribersHost, Emitter {
   }
 }
 
-/** The length keeps a name with a key apart from a longer name. A key is never empty. */
+/**
+ * Returns the map key for a presence, or for one of its keys. The length prefix prevents a name
+ * plus key from colliding with a longer name. A presence key is never empty.
+ */
 function idOf(name: string, key = ''): string {
   return `${name.length} ${name}${key}`
 }
