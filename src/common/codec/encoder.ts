@@ -186,8 +186,7 @@ export class MessageEncoder {
     try {
       this.#plain(map, depth, false)
     } catch {
-      // The caller then sends the result of `toJSON` instead, or reports why that cannot be
-      // encoded.
+      // The object cannot be encoded by its fields, so the caller falls back to its `toJSON`.
       isEncodable = false
     }
     this.#isTrial = false

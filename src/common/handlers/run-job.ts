@@ -47,8 +47,8 @@ export interface Job<T> {
    */
   readonly hasResult?: boolean
   /**
-   * The end of the warning for a close that times out on this job. It states the consequence, and
-   * what to do.
+   * The last part of the warning that is printed if `close` times out while this job runs. It
+   * states the consequence, and what to do.
    */
   readonly ifAbandoned: string
   readonly warn: ((message: string) => void) | undefined

@@ -144,9 +144,9 @@ export function keepNode<M extends object>(view: M, mailbox: object): M {
 }
 
 /**
- * Returns the mailbox that a Raft group runs on. A wrapper of a channel is treated as a user-made
- * mailbox, which carries the group's traffic itself, because members on older releases listen on
- * that channel.
+ * Returns the mailbox that a Raft group should use, which is normally `mailbox` itself. For a
+ * `withSelf` or `typed` wrapper of a channel, it returns the wrapper without its node services. The
+ * group's traffic then stays on that channel, where members on older releases listen.
  */
 export function mailboxOfGroup<M extends object>(mailbox: M): M {
   return (BARE_VIEWS.get(mailbox) as M | undefined) ?? mailbox

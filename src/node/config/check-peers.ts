@@ -21,8 +21,8 @@ import { unknownKeys } from '../../common/base/unknown-keys.ts'
 import { mixedSchemes } from './scheme-problems.ts'
 
 /**
- * Returns the advice for the error that a node without keys would accept or open remote
- * connections.
+ * Returns the advice to add to an error about missing keys. That error occurs if a node without
+ * keys would accept or open remote connections.
  */
 export function withoutKeysAdvice({ addressing }: Pick<NodeConfig, 'addressing'>): string {
   // Suggest a shared secret if addresses are computed, because such a config cannot list a key per

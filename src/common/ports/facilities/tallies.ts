@@ -10,41 +10,41 @@ import { JobSubscribers } from './job-subscribers.ts'
 import { textProperty } from '../../base/thrown-text.ts'
 
 /**
- * The kinds of counters. A counter is identified by its type and a name, and each comment below
- * says what the name is.
+ * The types of counters. Each type has one counter per `name`, and the comments below say what that
+ * name is.
  */
 export type TallyType =
-  /** Named after the type of a `NodeEvent`. */
+  /** Has one counter per type of `NodeEvent`. */
   | 'event'
-  /** Named after the pid of the peer. */
+  /** These types have one counter per peer, whose `name` is the peer's pid. */
   | 'peer-restarted'
   | 'link-lost'
-  /** Named after the topic. */
+  /** These types have one counter per topic. */
   | 'published'
   | 'heard'
   | 'missed'
   | 'evicted'
-  /** Named after the topic. These two are gauges, so their totals can also decrease. */
+  /** These two types have one gauge per topic. Unlike a counter, a gauge can also decrease. */
   | 'retained-bytes'
   | 'retained-subjects'
   /**
-   * Named after the owner of the schema: `topic orders`, `presence users`, `store stock` or
+   * Has one counter per owner of a schema: `topic orders`, `presence users`, `store stock` or
    * `mailbox inbox`.
    */
   | 'rejected'
   /**
-   * Named after the stream that failed: `outbox`, or a function and its definition, such as
+   * Has one counter per stream, whose `name` is `outbox`, or a function and its definition, such as
    * `handle price`.
    */
   | 'stream-failed'
   /**
-   * Named after the job of `singleton`, `onOneNode` or `whileLeader`. All jobs of `withLock` share
-   * the name `withLock`.
+   * These types have one counter per job of `singleton`, `onOneNode` or `whileLeader`. All jobs of
+   * `withLock` share the name `withLock`.
    */
   | 'job-started'
   | 'job-ended'
   | 'job-failed'
-  /** Named after the Raft group. */
+  /** These types have one counter per Raft group. */
   | 'leader-changed'
   | 'election'
   | 'message-ignored'

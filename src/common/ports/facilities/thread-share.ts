@@ -54,11 +54,11 @@ export class ThreadShare {
   /** How many of the waiting backlogs have yet to run in the current cycle. */
   #due = 0
   /**
-   * The kind of cycle that is running. It is `none` during other work.
+   * The kind of cycle that is running, where a cycle gives each waiting backlog one time slice. It
+   * is `none` during the application's other work.
    *
-   *     none ── a backlog runs ──► usual ── all have run, after long other work ──► extra
-   *      ▲                           │ all have run, otherwise                        │
-   *      └───────────────────────────┴──────────── no backlog or extra time is left ──┘
+   * The `usual` cycle starts when the first backlog of a turn runs. If the other work took long,
+   * `extra` cycles follow it, until no backlog or no extra time is left.
    */
   #cycle: 'none' | 'usual' | 'extra' = 'none'
   /** How long the application's other work took in the latest event-loop turn. */

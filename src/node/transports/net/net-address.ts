@@ -35,10 +35,11 @@ export function netAddressOf(endpoint: Endpoint): NetAddress {
 }
 
 /**
- * Returns the address at which libzmq would listen. A name that no network interface has is looked
- * up as a host name, for its IPv4 address.
+ * Returns the address at which libzmq would listen. If the host is not the name of a network
+ * interface, it is resolved to an IPv4 address.
  *
- * @throws Error with the code `ENODEV` if that fails, and those of `netAddressOf`
+ * @throws Error with the code `ENODEV` if the host cannot be resolved, or any error of
+ *   `netAddressOf`
  */
 export async function listenAddressOf(endpoint: Endpoint): Promise<NetAddress> {
   if (!('host' in endpoint)) return netAddressOf(endpoint)

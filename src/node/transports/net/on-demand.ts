@@ -3,8 +3,8 @@ import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Connection, ConnectionHandler, Transport } from '../../../common/ports/transport.ts'
 
 /**
- * The traits of the ZeroMQ transport, available before it is loaded. Hardening adds one event-loop
- * turn in each direction.
+ * The traits of the ZeroMQ transport, available before it is loaded. A hardened round trip takes
+ * three event-loop turns: the usual one, and one more in each direction.
  */
 export const ZMQ_TRAITS = { proves: 'keys', hardenedTurns: 3 } as const
 
