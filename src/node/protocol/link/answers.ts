@@ -302,8 +302,8 @@ export function onAcknowledged(
 
 /**
  * Retransmits after the receiver reports a gap, normally once per PING round trip, because each
- * retransmission adds up to a window of data. A few more are allowed in case the PING or PONG is
- * lost, but a receiver that never reads cannot trigger them endlessly.
+ * retransmission adds up to a window of data to what is still in flight. A few more are allowed in
+ * case the PING or PONG is lost, but a receiver that never reads cannot trigger them endlessly.
  */
 function rewindForGap(
   link: Link,

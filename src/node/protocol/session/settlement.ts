@@ -155,7 +155,10 @@ function beginGeneration(session: OutboundSession): void {
   session.rttSequence = 0
 }
 
-/** Moves the unacked entries back to the front of the queue, to be sent as new. */
+/**
+ * Moves the unacked entries back to the front of the queue, to be sent as new. They must be known
+ * not to have arrived, or be marked as in doubt.
+ */
 export function requeue(session: OutboundSession): void {
   for (let index = 0; index < session.buffer.unacked; index++) {
     const entry = session.buffer.at(index) as Entry

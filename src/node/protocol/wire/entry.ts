@@ -235,7 +235,7 @@ export class EntryCursor {
 
   /**
    * Copies the entries between two positions; `to` defaults to the end of the batch. Large parts,
-   * which we already own, are reused. The copy shares no memory with other entries.
+   * which the transport has handed over, are reused. The copy shares no memory with other entries.
    */
   copyRange(from: CursorPosition, to?: CursorPosition): EntryRange {
     const { offset, partIndex } = to ?? { offset: this.#limit, partIndex: this.#partsEnd }

@@ -222,7 +222,9 @@ export interface SessionRef {
   readonly epoch: number
 }
 
-/** Accepts offered sessions, and reports the state of each. Rejected offers get REFUSED instead. */
+/**
+ * Accepts offered sessions, and reports the state of each. The other offers get REFUSED instead.
+ */
 export interface WelcomeFrame {
   readonly type: 'welcome'
   readonly nonce: number
