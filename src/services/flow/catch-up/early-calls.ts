@@ -4,8 +4,8 @@
  *
  * A missing node may be stalled, or it may be running and writing behind a link that reconnects
  * late. In the second case, it and this node would miss each other's writes. So each call waits for
- * a fetch of retained values from the peer, started after the call arrived. As soon as either node
- * turns out to be writing, the calls wait for the missing node instead.
+ * a fetch of retained values from the peer, started after the call arrived. As soon as this node or
+ * the missing one turns out to be writing, the calls wait for the missing node instead.
  */
 import { type Observable, Subject, concatMap, defer, finalize, takeUntil, tap } from 'rxjs'
 import type { Association } from '../association/association.ts'

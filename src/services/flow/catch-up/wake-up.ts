@@ -117,8 +117,8 @@ export class WakeUp {
     const fetches = defer(() => from([...this.#topics.values()])).pipe(
       mergeMap((topic) => topic.fetchAll((pid) => mesh.isOnDemand || this.#counts(pid))),
     )
-    // On NATS, wait for the directory to load and then fetch again. Members that joined in the
-    // meantime are not known to retain a topic until their records arrive.
+    // With `joinCluster` on NATS, wait for the directory to load and then fetch again. Members that
+    // joined in the meantime are not known to retain a topic until their records arrive.
     const newcomers = defer(() => (mesh.busRoster ? concat(directory.synced(), fetches) : EMPTY))
     // With `maxStallMs`, wait for two rounds of confirmations. A replay slows the link, so a peer's
     // last write could otherwise arrive after the next call for the same key.

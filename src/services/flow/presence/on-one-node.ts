@@ -96,14 +96,14 @@ class Candidate<T> {
    */
   readonly #entry = new Subscription()
   /**
-   * Emits when it appears to be this candidate's turn on NATS. The job starts only once the server
-   * connection is confirmed.
+   * Emits when it appears to be this candidate's turn, with `joinCluster` on NATS. The job then
+   * starts only once the server connection is confirmed.
    */
   readonly #turns = new Subject<void>()
   #place: BehaviorSubject<Place> | undefined
   /**
-   * Whether this candidate has seen every rival that joined the queue concurrently, without seeing
-   * this one.
+   * Whether this candidate has seen all concurrent rivals: those that joined the queue before they
+   * saw this candidate's entry.
    */
   #isSettled = false
   /** Unsubscribing this stops the job. It is defined until the job has ended. */

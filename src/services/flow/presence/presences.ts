@@ -21,7 +21,8 @@ import {
 export const JOBS_PRESENCE = 'rx-cluster/jobs'
 /**
  * The name of the presence that lists the message patterns of NestJS servers. Its updates are never
- * time-sliced, because call routing needs them as soon as the service offers.
+ * time-sliced, because calls are routed by them, so they must not lag behind the announcements of
+ * services.
  */
 export const PATTERNS_PRESENCE = 'rx-cluster/nestjs'
 
@@ -37,7 +38,7 @@ interface Room {
  */
 export class Presences implements RecordIndex, SubscribersHost, Emitter {
   readonly slicer: TimeSlicer
-  /** Emits each record that its own node has removed, before subscribers see it leave. */
+  /** Emits each record that its owner has explicitly removed, before subscribers see it leave. */
   readonly withdrawn = new Subject<DirectoryRecord>()
   readonly #mesh: Mesh
   readonly #counters: FlowCounters

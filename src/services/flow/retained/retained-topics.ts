@@ -52,7 +52,8 @@ class RetainedTopics implements RetainedContext, Emitter, Feature {
   readonly #later: (() => void)[] = []
 
   /**
-   * Begins to answer fetches. @throws ClusterError `OVERLOADED` if the node has too many records
+   * Begins to answer fetches.
+   * @throws ClusterError `OVERLOADED` if the node has too many records
    */
   constructor(node: Mailbox<unknown, never>, flow: Flow) {
     this.node = node

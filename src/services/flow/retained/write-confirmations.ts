@@ -118,7 +118,7 @@ export class WriteConfirmations {
   }
 
   /**
-   * Returns whether it is known which peers retain which subjects. It is not while a newly
+   * Returns whether it is known which peers retain which subjects. That is unknown while a newly
    * connected peer has yet to send its patterns.
    */
   #knowsFollowers(): boolean {

@@ -17,8 +17,9 @@ import { TopicQueue } from './topic-queue.ts'
 import { Confirmations } from './when-published/confirmations.ts'
 
 /**
- * The most idle topics for which this node stays announced as a publisher. Programs often create a
- * new publisher for each message, and each new announcement would cost a message to every peer.
+ * The maximum number of idle topics for which this node stays announced as a publisher. Programs
+ * often create a new publisher for each message, and each new announcement would cost a message to
+ * every peer.
  */
 const IDLE_TOPICS_MAX = 1_000
 

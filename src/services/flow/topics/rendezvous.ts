@@ -77,8 +77,8 @@ export interface Rendezvous {
    */
   isBlind?(topic: string): boolean
   /**
-   * Buffers a message while its topic's listener lookup is running. @returns false if the buffer is
-   * full
+   * Buffers a message while its topic's listener lookup is running.
+   * @returns false if the buffer is full
    */
   keep(message: Published): boolean
   /**

@@ -51,7 +51,8 @@ export class Replays {
   }
 
   /**
-   * Records that a listener has a gap despite the replays, so that `complete` never emits for them.
+   * Records that a listener has a gap despite the replays, so that `complete` never emits for this
+   * session with the peer.
    */
   noteGap(association: Association): void {
     this.#awaited.set(association, Infinity)

@@ -11,8 +11,8 @@
  *
  * `stamp` is the publisher's hybrid logical clock (HLC) timestamp, and `previous` is its previous
  * timestamp for that subject. A tombstone begins with an empty name, so a node that retains nothing
- * ignores it. Any array with a seventh field is read as a tombstone, so no field can be appended to
- * a retained message.
+ * ignores it. An array whose seventh field is defined is read as a tombstone, so a retained message
+ * cannot use that field.
  *
  * The accessor functions take the decoded array and allocate nothing. A peer may send anything, so
  * a caller must validate what they return as `unknown`.

@@ -3,8 +3,8 @@
  *
  * The leaving keeper's last entries may have reached only some nodes, so all the others would have
  * to fetch from each other. A closing node avoids that with a `farewell` message, which lists the
- * keepers that have all its entries. It withdraws its presence entry before sending it, so the
- * resync waits briefly for the `farewell`.
+ * keepers that have all its entries. The node withdraws its presence entry first, so the resync
+ * waits briefly for the `farewell`.
  */
 import { type Subscription, noop } from 'rxjs'
 import type { Incarnation } from '../../../../common/model/envelope.ts'

@@ -418,8 +418,8 @@ export class Feed {
   }
 
   /**
-   * Adds an entry to the history and emits it, unless it is a duplicate. @returns whether it was
-   * new
+   * Adds an entry to the history and emits it, unless it is a duplicate.
+   * @returns whether it was new
    */
   #pass(entry: Entry, isReplayed: boolean): boolean {
     const host = this.#host

@@ -90,8 +90,8 @@ export class Watermarks {
   }
 
   /**
-   * Records an entry as the latest of its subject. @returns false if a later entry is already
-   * recorded
+   * Records an entry as the latest of its subject.
+   * @returns false if a later entry is already recorded
    */
   setLatest(entry: Entry): boolean {
     if (!this.isLatest(entry)) return false

@@ -61,7 +61,7 @@ export class Keepers {
   readonly #empty = new Set<Pid>()
   /**
    * The nodes that retained the topic and vanished without closing, each with the time until which
-   * it may still return.
+   * it is expected back.
    */
   readonly #lost = new Map<Pid, number>()
   readonly #probing = new Set<Pid>()

@@ -44,7 +44,8 @@ export class MapView implements Watcher {
   #rejections = 0
 
   /**
-   * Begins to watch the topic. @throws ClusterError `OVERLOADED` if the node has too many records
+   * Begins to watch the topic.
+   * @throws ClusterError `OVERLOADED` if the node has too many records
    */
   constructor(
     topic: RetainedTopic,

@@ -9,8 +9,8 @@ import type { Mesh } from '../../association/mesh.ts'
 import type { RetainedUpdate } from './map-update.ts'
 
 /**
- * The default timeout. It covers two delays: a map waits for a crashed instance until `joinCluster`
- * forgets it, after about 22 s, and CoreDNS caches the instance's address for 30 s.
+ * The default timeout. It covers the longer of two delays: a map waits for a crashed instance until
+ * `joinCluster` forgets it, after about 22 s, and CoreDNS caches the instance's address for 30 s.
  */
 const TIMEOUT_MS = 30_000
 const OPTIONS = { optional: { timeoutMs: numberFrom({ min: 0 }), signal: A_SIGNAL } }

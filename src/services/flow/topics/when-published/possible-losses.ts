@@ -24,8 +24,8 @@ export class PossibleLosses {
   }
 
   /**
-   * Records that a listener may have missed a message. @returns false if the topic already had an
-   * unreported loss
+   * Records that a listener may have missed a message.
+   * @returns false if the topic already had an unreported loss
    */
   add(topic: string): boolean {
     if (this.#topics.get(topic) === false) return false
