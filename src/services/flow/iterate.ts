@@ -34,8 +34,8 @@ export function iterate<Request extends AnySchema, Value extends AnySchema>(
 ): AsyncIterableIterator<OutputOf<Value>> {
   checkOptions('iterate', options, ITERATE)
   const valve = new OpenValve()
-  // Do not pass `signal` on: the loop may outlive the signal's handler, so must not inherit its
-  // deadline.
+  // Do not pass `signal` on. The loop may outlive the handler that owns the signal, so it must not
+  // inherit that handler's deadline.
   const { signal, ...rest } = options
   const values = streamOf('iterate', node, target, definition, request, { ...rest, valve })
   return new StreamIterator(values, valve, signal)

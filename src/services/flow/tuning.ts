@@ -20,7 +20,7 @@ export const TICK_MS = 1_000
 export const STALL_MS = PING_MS
 /**
  * How long to wait for a busy peer on NATS that sends nothing. This is the longest that its event
- * loop can block before its `BusRoster` treats that as a stall.
+ * loop can block before its `BusRoster` may treat that as a stall.
  */
 export const BUSY_MS = STALL_MS + TICK_MS
 /** The silence after which a peer is considered away. A healthy link would have sent two PINGs. */
@@ -72,7 +72,7 @@ export const PAUSE_MS = 400
 export const RESET_MS = 300
 
 /**
- * How long a node waits for its peers after a stall. They must notice that it is back, and
+ * How long after a stall a node expects its peers to return. They must notice that it is back, and
  * reconnect.
  */
 export const RETURN_MS = 2 * GRACE_MS

@@ -72,7 +72,8 @@ export interface ReplySink {
    */
   hold?(): () => void
   /**
-   * Converts a handler's result to its replies. @param onLateError receives errors from its cleanup
+   * Converts a handler's result to its replies.
+   * @param onLateError receives errors from its cleanup
    */
   repliesOf(result: unknown, onLateError: (error: unknown) => void): Observable<unknown>
   /**

@@ -10,8 +10,8 @@ export const WAIT_MS_MAX = 150
 export interface ArrivalHost {
   readonly slicer: TimeSlicer
   /**
-   * Emits the messages that must precede `message`. Returns when the oldest one still pending
-   * arrived, or Infinity if none is.
+   * Emits the messages that must precede `message`. Returns the arrival time of the oldest one that
+   * is still pending, or Infinity if none is.
    */
   catchUp(message: Message): number
   handle(message: Message): void

@@ -174,7 +174,8 @@ export class CellQueue {
 
   /**
    * Adds an immutable cell without copying it, so that several queues can share its memory. Only
-   * the last run of adjacent cells may pin a mostly unused buffer: earlier runs are copied out.
+   * the last run of adjacent cells may pin a mostly unused buffer: an earlier small run that would
+   * do so is copied out.
    */
   share(cell: Bytes): void {
     const { memory, start, end } = cell

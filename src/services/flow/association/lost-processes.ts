@@ -46,8 +46,8 @@ export class LostProcesses {
   readonly #all = new Map<Pid, Entry>()
   readonly all: ReadonlyMap<Pid, LostProcess> = this.#all
   /**
-   * Counts this node's writes to retained topics, except while it holds all calls to catch up after
-   * an outage.
+   * Counts this node's writes to retained topics. Writes are not counted while the node is catching
+   * up after an outage, when it starts no calls.
    */
   writes = 0
   readonly #pid: Pid
@@ -117,7 +117,8 @@ export class LostProcesses {
   }
 
   /**
-   * Forgets a lost process once its records have loaded again. @returns its entry, if it was lost
+   * Forgets a lost process once its records have loaded again.
+   * @returns its entry, if it was lost
    */
   end(association: Association): LostProcess | undefined {
     const lostProcess = this.of(association)

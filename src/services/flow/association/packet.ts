@@ -18,9 +18,9 @@ import {
 /** The message types. Each comment lists the fields that follow the type on the wire. */
 export const MESSAGE = {
   /**
-   * Starts a call. Fields: id, limit, byteLimit, service, graceMs, headers. Then follow either the
-   * channel (for a call to the node itself), or the milliseconds left (if the call may be shed) and
-   * true for a retry. The value is the request.
+   * Starts a call. Fields: id, limit, byteLimit, service, graceMs, headers. The next field is
+   * either the channel (for a call to the node itself) or the milliseconds left (if the call may be
+   * shed). A retry adds `true` after the milliseconds. The value is the request.
    */
   open: 0,
   /**

@@ -42,8 +42,7 @@ export class RecordSender implements OrderedWriter {
   /** The ids of the service offers that are still hidden from a returning peer. */
   readonly #hidden = new Set<number>()
   /**
-   * The services whose offers are hidden from a returning peer, until this node has caught up with
-   * it.
+   * The services whose offers are hidden from a returning peer, while this node catches up with it.
    */
   #hides: 'all' | ReadonlySet<string> | undefined
   /** The greeting to send with the first `mark` message. Cleared afterwards. */

@@ -63,8 +63,8 @@ export const [DEMAND, DEMAND_BYTES] = [1_024, 2 ** 20]
 const A_TARGET = anyOf(A_PID, { expected: 'oneOf()', accepts: isOneOf })
 
 /**
- * Creates the Observable behind `observe` and `iterate`. @param call the function name for error
- * messages
+ * Creates the Observable behind `observe` and `iterate`.
+ * @param call the function name for error messages
  */
 export function streamOf<Value extends AnySchema>(
   call: string,

@@ -238,7 +238,8 @@ export class Call {
   }
 
   /**
-   * Emits or buffers received values. @returns false if the provider sent more than was requested
+   * Emits or buffers received values.
+   * @returns false if the provider sent more than was requested
    */
   receive(cells: readonly Bytes[]): boolean {
     // Check against the current limits. Emitting may raise them, but the provider cannot have known

@@ -297,8 +297,8 @@ class Comparison {
   }
 
   /**
-   * Adds a call that is already included in `totals`. @returns the verdict, or undefined if
-   * undecided
+   * Adds a call that is already included in `totals`.
+   * @returns the verdict, or undefined if undecided
    */
   add(value: number, isBad: boolean, result: CallResult): 'outlier' | 'alike' | undefined {
     const [own, totals, before, criterion] = [

@@ -115,8 +115,8 @@ export class Router implements RecordIndex {
   }
 
   /**
-   * Removes a call from its queue or its provider. @param refusal the provider's reason for
-   * refusing it
+   * Removes a call from its queue or its provider.
+   * @param refusal the provider's reason for refusing it
    */
   release(call: Call, outcome: Outcome, refusal?: string): void {
     this.#dequeue(call)

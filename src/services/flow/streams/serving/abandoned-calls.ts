@@ -13,7 +13,8 @@ import { ABANDONED_ADVICE } from './slots.ts'
 const WARNING_MS = 10_000
 
 /**
- * Frees the slots of cancelled but running handlers after `abandonAfterMs`. Without it, warns once.
+ * Frees the slots of cancelled but running handlers after `abandonAfterMs`. Without that option,
+ * warns once.
  */
 export class AbandonedCalls {
   readonly #service: Service

@@ -7,7 +7,7 @@
  * `release`.
  *
  *     a call is held while        until                                       opened by
- *     this node has stalled       the caller confirms the association         `Directory`
+ *     this node has just stalled  the caller confirms the association         `Directory`
  *     this node is catching up    it has caught up after its stall            `WakeUp`
  *     new calls are paused        a fetch from a returning peer ends          `PeerRejoin`
  *     its caller is returning     `welcome`, or an `EarlyRule` lets it start  `PeerRejoin`
@@ -43,8 +43,8 @@ export class CallGate {
   readonly #mesh: Mesh
   readonly #directory: Directory
   /**
-   * The wire names of the library's own services. Their calls are not held, because the node needs
-   * them to catch up.
+   * The wire names of the services whose calls are not held, because nodes need them to catch up on
+   * retained topics.
    */
   readonly #lasting: ReadonlySet<string>
   readonly #earlyRules = new WeakMap<Association, EarlyRule | undefined>()

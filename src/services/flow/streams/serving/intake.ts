@@ -34,7 +34,8 @@ export class Intake {
   }
 
   /**
-   * Counts an arriving call. @returns its estimated wait in the socket behind a blocking handler
+   * Counts an arriving call.
+   * @returns its estimated wait in the socket behind a blocking handler
    */
   arrived(nowMs: number): number {
     this.#arrivals++

@@ -212,7 +212,7 @@ export class Providers implements Feature {
         for (const stream of provider.streams) this.#awaited.add(stream)
         continue
       }
-      // Stop streams now, because they may never end. Only a service with `until` is drained.
+      // Stop streams now, because they may never end. A stream service drains only through `until`.
       this.#withdraw(provider)
       for (const stream of provider.streams) stream.stopSource('it is closing')
     }

@@ -31,7 +31,8 @@ import { OpenValve } from '../shared/valve.ts'
  */
 const SMALL_BYTES = 8 * 1024
 /**
- * While fewer bytes are buffered for a peer, the next value to send is queued without being copied.
+ * While fewer than this many bytes are buffered for a peer, the next value to send is queued
+ * without being copied.
  */
 const UNCOPIED_BYTES_MAX = 4 * 1024
 

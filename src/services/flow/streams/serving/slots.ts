@@ -53,11 +53,17 @@ export function freeSlot(slots: CallSlots): void {
   slots.onFreed?.()
 }
 
-/** Advice for messages about handlers that keep their slots after their caller has cancelled. */
+/**
+ * Advice for errors and warnings about handlers that keep their slots after their caller has
+ * cancelled.
+ */
 export const ABANDONED_ADVICE =
   "stop a handler's work when its `signal` is aborted, or set the option abandonAfterMs"
 
-/** Advice for messages about handlers that keep their slots by emitting after their first reply. */
+/**
+ * Advice for errors and warnings about handlers that keep their slots by staying open after their
+ * first reply.
+ */
 export const FOLLOWED_ADVICE = 'end them with take(1), or set the option endAtFirstReply to true'
 
 /**

@@ -249,8 +249,8 @@ export class Starts {
   }
 
   /**
-   * Starts waiting calls while time allows. @param arrived a call that has just arrived, and so has
-   * not waited
+   * Starts waiting calls while time allows.
+   * @param arrived a call that has just arrived, and so has not waited
    */
   #run(arrived: Start | undefined, extraUntilMs = -Infinity): void {
     let extra = 0

@@ -56,8 +56,8 @@ export function valvesOf(
 }
 
 /**
- * Returns advice for a `BUFFER_FULL` error. @param isRelay whether the stream has paused an
- * upstream `observe`
+ * Returns advice for a `BUFFER_FULL` error.
+ * @param isRelay whether the stream has paused an upstream `observe`
  */
 export function adviceForFullBuffer(isRelay: boolean): string {
   if (isRelay) {

@@ -18,9 +18,7 @@ export const AT_DEADLINE = 0.99
 const byHandler = new WeakMap<CallContext, Map<string, ChildCalls>>()
 
 /**
- * Returns the `ChildCalls` of the handler that owns `signal`, or undefined unless it is a handler
- * with a deadline.
- *
+ * Returns the `ChildCalls` of the handler that owns `signal`, if that handler has a deadline.
  * @param timeoutMs the child call's own timeout
  */
 export function childCallsOf(

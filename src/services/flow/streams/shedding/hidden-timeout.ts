@@ -2,8 +2,8 @@
  * Detects a timeout that the library cannot see, such as RxJS's `timeout`, from the ages of calls.
  *
  * Callers with a timeout all unsubscribe at the same age, and no call is answered later than that.
- * `switchMap` on a steady source also unsubscribes at one age, but the calls that it keeps get
- * older.
+ * `switchMap` on a steady source also unsubscribes at one age, but the calls that it keeps are
+ * answered later.
  */
 import { SAME_AGE } from './shedding.ts'
 

@@ -26,7 +26,7 @@ const WASTE_MAX = 0.2
 const CUT = 0.75
 /**
  * How fast the time that a call must have left (`reserveMs`) decays, as a fraction of elapsed time.
- * This undoes one `CUT` in about ten timeouts.
+ * This undoes one `CUT` in about ten times the timeout.
  */
 const REGAIN = 0.025
 /**
