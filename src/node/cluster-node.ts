@@ -55,8 +55,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * maps, to open and close links. An entry for this node is ignored. If any peer in the map is
    * invalid, nothing changes and the node emits an event; if nothing is subscribed to `events`,
    * `next` throws instead. A change made inside a subscriber of `peers` takes effect only after the
-   * subscriber returns. There, use `addPeer`, and send to the new peer only once `peers` has
-   * emitted it.
+   * subscriber returns. In such a subscriber, use `addPeer`, and send to the new peer only once
+   * `peers` has emitted it.
    */
   readonly peers: BehaviorSubject<Peers>
   /**

@@ -1,7 +1,4 @@
-/**
- * Warns if a node listens on loopback only because its host name resolves there, as with Debian's
- * 127.0.1.1.
- */
+/** Warns if a node's own host name makes it listen on loopback, as with Debian's 127.0.1.1. */
 import { concatMap, distinct, filter, map, mergeMap, take, takeUntil } from 'rxjs'
 import { isLoopback, parseHostEndpoint } from '../common/model/endpoint.ts'
 import type { ClusterNode } from './cluster-node.ts'

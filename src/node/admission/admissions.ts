@@ -113,8 +113,8 @@ export class Admissions {
   ): readonly WireMember[] | string {
     const { pid, endpoint } = requester
     const { config, greeter, endpointOf } = this.#parts
-    // List this node under the endpoint that the requester connected to, because the others may be
-    // unreachable for it.
+    // List this node under the endpoint that the requester connected to, because it may be unable
+    // to reach this node's other endpoints.
     if (greeter !== undefined)
       return (
         greeter().onMemberRequest({ pid, endpoint }, profile) ??
@@ -136,7 +136,8 @@ export class Admissions {
   }
 
   /**
-   * Calls `admit`, and adds the peer if it returns `add`. @returns the reason for refusing, if any
+   * Calls `admit`, and adds the peer if `admit` returns `add`.
+   * @returns the reason for refusing, if any
    */
   #refusalOf(peer: Peer): string | undefined {
     const { admit, peers } = this.#parts
@@ -192,8 +193,8 @@ export class Admissions {
     const members: WireMember[] = []
     for (const peer of [...(self === undefined ? [] : [self]), ...peers.current.values()]) {
       if (members.length === MEMBERS_MAX) break
-      // Omit occasional clients too: the list cannot mark them, so the requester would treat them
-      // as regular members.
+      // Omit occasional clients: the list cannot mark them, so the requester would treat them as
+      // regular members.
       if (peer.occasional || isGone(peer)) continue
       members.push({ pid: peer.pid, endpoint: peer.endpoint, publicKeys: publicKeysOf(peer) })
     }

@@ -1,6 +1,6 @@
 /**
  * The pipeline of a channel. It dials a peer at first use, and only while the main link to that
- * peer is up.
+ * peer is connected.
  */
 import type { NodeConfig } from '../config/config.ts'
 import { GROUP_CHANNELS } from '../../common/model/channel.ts'

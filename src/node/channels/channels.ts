@@ -60,8 +60,8 @@ export class Channels {
   }
 
   /**
-   * Returns a channel's pipeline, and opens it if needed. @param config used only if the channel is
-   * new
+   * Returns a channel's pipeline, and opens it if needed.
+   * @param config used only if the channel is new
    */
   get(name: string, config: NodeConfig = this.#shared.config): ChannelPipeline {
     const known = this.#open.get(name)

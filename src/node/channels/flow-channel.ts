@@ -21,8 +21,9 @@ export function openFlowChannel(
   const { outboxes } = dispatcher
   const { lazy } = channels
   const isPeer = (pid: Pid): boolean => (lazy?.members ?? outboxes).has(pid)
-  // Give envelopes to occasional clients, such as dashboards, their own descending ids. They must
-  // not shift the application's `msgId`s, which replaying a recording uses to match replies.
+  // Use separate, descending ids when sending to occasional clients, such as dashboards. These
+  // envelopes must not shift the application's `msgId`s, because the replay of a recording matches
+  // replies by `msgId`.
   let clientMsgId = Number.MAX_SAFE_INTEGER
   const idle = {
     state: 'idle',

@@ -1,4 +1,4 @@
-/** Validates the node limits that are passed to `simulate` or `explore`. */
+/** Validates the limits that are passed to `node.channel`, `simulate` or `explore`. */
 import { LIMIT_FIELDS } from './config-codecs.ts'
 import type { Limits } from '../../common/model/limits.ts'
 import type { OptionalFields } from '../../common/base/defined.ts'

@@ -30,7 +30,7 @@ export interface ConfigOverrides extends LimitOptions, Secrets {
  * @param overrides settings that override the config, unless `undefined`. The caller must have
  *   validated them, and read any secret files
  * @throws ClusterError `INVALID_ARGUMENT` for an invalid pid, `PID_NOT_IN_CONFIG`, or any error of
- *   `nodeKeys`. If the node has neither keys nor `insecure`: `INSECURE_BIND` if other machines
+ *   `nodeKeys`. If a ZeroMQ node has neither keys nor `insecure`: `INSECURE_BIND` if other machines
  *   could connect to it, or `INSECURE_CONNECT` if it would connect to them
  */
 export function nodeConfig(

@@ -43,8 +43,8 @@ export class FlushScheduler<Context> {
   }
 
   /**
-   * Schedules a flush for a newly queued envelope. @param awaited whether its sender awaits a
-   * receipt or reply
+   * Schedules a flush for a newly queued envelope.
+   * @param awaited whether its sender awaits a receipt or reply
    */
   enqueued(awaited: boolean): void {
     this.schedule()

@@ -6,8 +6,8 @@ import { isEqual } from '../protocol/proof.ts'
 
 /**
  * Cycles through the keys that a link can connect with. A connection uses one local node's key
- * pair, and the other nodes authenticate in the handshake. The peer may admit only some local
- * nodes, and has several keys during a rotation, so each failure advances to the next key.
+ * pair, and every local node proves its own key in the handshake. The peer may admit only some
+ * local nodes, and has several keys during a rotation, so each failure advances to the next key.
  */
 export class LinkKeys {
   #pairIndex = 0

@@ -11,7 +11,7 @@ const CONNECTIONS_MAX = 4_096
 /** A rate limit with a burst allowance. */
 export interface Rate {
   readonly perSecond: number
-  /** The burst size, as the time that the rate takes to accumulate it. */
+  /** The burst size, in milliseconds of allowance at this rate. */
   readonly burstMs: number
 }
 

@@ -56,8 +56,8 @@ export class EndedRequests {
   }
 
   /**
-   * Counts a late reply without decoding it, unless the diagnostics channel has subscribers. @returns
-   * whether the reply can be dropped
+   * Counts a late reply without decoding it, unless the diagnostics channel has subscribers.
+   * @returns whether the reply can be dropped
    */
   dropUnread(): boolean {
     if (CHANNELS.lateReply.hasSubscribers) return false

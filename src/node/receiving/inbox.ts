@@ -384,8 +384,8 @@ export class Inbox implements BatchConsumer {
   }
 
   /**
-   * Delivers the entry at `cursor` if it is a decodable reply to a request. @returns whether the
-   * entry was consumed
+   * Delivers the entry at `cursor` if it is a decodable reply to a request.
+   * @returns whether the entry was consumed
    */
   #takeReply(session: InboundSession, cursor: EntryCursor): boolean {
     const { re } = cursor

@@ -259,7 +259,10 @@ export class ReceiverDriver {
     this.#queue.run({ type: 'members', pids })
   }
 
-  /** Disconnects the senders that authenticated with a key that has since been removed. */
+  /**
+   * Requires a new HELLO from each sender that authenticated with a key that has since been
+   * removed, and accepts no entries from it until then.
+   */
   keysChanged(): void {
     this.#queue.run({ type: 'keys' })
   }

@@ -83,8 +83,8 @@ export class Outbox extends Subject<OutgoingEnvelope> {
   }
 
   /**
-   * Does nothing. RxJS calls this when a stream with `tap(node.outbox)` ends, mistaking it for a
-   * `tap` hook.
+   * Does nothing. RxJS calls this when a stream with `tap(node.outbox)` is unsubscribed, mistaking
+   * it for a `tap` hook.
    */
   override unsubscribe(): void {
     // The outbox must stay open after a source stream ends.

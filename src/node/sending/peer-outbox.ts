@@ -73,7 +73,7 @@ export class PeerOutbox implements SessionObserver {
   #receiver: Incarnation | undefined
   /** For an occasional client: whether it has not connected yet, or has shut down. */
   #isAbsent = true
-  /** Whether the peer has ever connected to this node. */
+  /** Whether the peer has connected to this node since this outbox was created. */
   hasCalled = false
   /** When the peer last connected to this node. */
   #calledMs = -Infinity
@@ -230,8 +230,8 @@ export class PeerOutbox implements SessionObserver {
   }
 
   /**
-   * Handles a new incoming session from the peer: detects a restart, and prompts the outgoing link
-   * to reconnect.
+   * Handles a new incoming session from the peer: detects a restart, and prompts the main link to
+   * reconnect unless it has already reached this incarnation.
    */
   senderAccepted(incarnation: Incarnation): void {
     const isNew = incarnation !== this.#incarnation
