@@ -42,7 +42,7 @@ export function heartbeat<T extends { readonly type: K }, K extends string>(
   project: (index: number) => T,
   scheduler?: SchedulerLike,
 ): Observable<T>
-/** The overload for messages without a `type` field whose literal type must be preserved. */
+/** The overload for messages that have no literal `type` field. */
 export function heartbeat<T>(
   everyMs: number,
   project: (index: number) => T,

@@ -70,7 +70,8 @@ export interface Changes {
 }
 
 /**
- * The services that a file uses from its node. With a user-made mailbox, only `warn` is available.
+ * The services that a file uses from its node. If the mailbox cannot be traced to a node, only
+ * `warn` is available.
  */
 type Owner = Pick<Environment, 'warn'> & Partial<Pick<NodeServices, 'work'>>
 

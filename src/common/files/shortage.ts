@@ -18,7 +18,8 @@ export function lacksSpace({ code }: FilesError): boolean {
 }
 
 /**
- * Returns whether an error is a temporary shortage, so that the call can safely be retried later.
+ * Returns whether an error is a temporary shortage. The failed call has then changed nothing, and
+ * may succeed later.
  */
 export function isShortage(error: FilesError): boolean {
   return lacksSpace(error) || lacksDescriptor(error)

@@ -42,8 +42,8 @@ export interface Job<T> {
   /** Whether the run started while the node was already closing. */
   readonly isLate?: boolean
   /**
-   * Whether the job's promise resolves with a result for the caller. If so, no value causes a
-   * warning.
+   * Whether the job's promise resolves with a result for the caller. If so, `checkJobResult` is
+   * skipped, so that any value is allowed.
    */
   readonly hasResult?: boolean
   /**

@@ -84,7 +84,7 @@ export function privateKeyObject(secretKey: Uint8Array): KeyObject {
 /**
  * Returns the 32-byte Diffie-Hellman shared secret.
  *
- * @throws an OpenSSL error if `publicKey` fails `isPublicKey`
+ * @throws an OpenSSL error if `publicKey` is a point of small order, which `isPublicKey` rejects
  */
 export function x25519(privateKey: KeyObject, publicKey: Uint8Array): Uint8Array {
   // Import the key as a JWK, which takes OpenSSL 3 only 7 µs, against 90 µs for DER.

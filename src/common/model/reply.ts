@@ -15,7 +15,7 @@ export function reply<T extends { readonly type: K }, K extends string>(
   envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
   msg: T,
 ): OutgoingEnvelope<T>
-/** Creates a reply, for a message without a `type` field whose literal type must be preserved. */
+/** Creates a reply. This overload is for messages that have no literal `type` field. */
 export function reply<T>(
   envelope: Pick<Envelope, 'pid' | 'msgId'> & Partial<Pick<Envelope, 'incarnation'>>,
   msg: T,

@@ -43,8 +43,9 @@ export interface Files {
   /** @internal Reports the free and total bytes of the disk, or `Infinity` if they are unknown. */
   space?(done: (freeBytes: number, totalBytes: number) => void): void
   /**
-   * @internal Returns an error if the locked folder, or a file that is being written in it, has
-   *   been moved or deleted. Syncs and calls that use the path fail with the same error.
+   * @internal Returns an error if the locked folder is no longer at its path, or a file that is
+   *   being written in it has been deleted. Syncs and calls that use the path fail with the same
+   *   error.
    */
   findMissing?(): FilesError | undefined
   /**

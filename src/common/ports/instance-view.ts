@@ -35,8 +35,9 @@ export interface InstanceView {
   missing(): readonly MissingMember[]
   lookUp(): LookUpFailure | undefined
   /**
-   * The sorted addresses that cannot be reached: those from `missing`, and those that have never
-   * answered.
+   * The sorted addresses where a member may be running that this node has not reached. They are
+   * those of `missing` except closed ports, plus silent addresses that `missing` does not report
+   * yet.
    */
   readonly unreached: BehaviorSubject<readonly string[]>
 }

@@ -101,8 +101,8 @@ export interface NodeServices {
   /** Keeps the promise of `close` pending until `released` has completed. */
   awaitRelease(released: Observable<unknown>): void
   /**
-   * Runs `work` at once. But if `close` is only waiting for `awaitRelease` by now, `work` runs
-   * after `close` has resolved.
+   * Runs `work` at once, unless the node has closed and the promise of `close` is only held up by
+   * `awaitRelease`. In that case `work` runs after the promise has resolved.
    */
   afterReleases(work: () => void): void
 }
@@ -173,10 +173,7 @@ export function otherCopyAdvice(value: unknown): string {
   )
 }
 
-/**
- * Like `servicesOf`, but also finds the node behind a user-made mailbox without `channel`. It is
- * meant for error reports.
- */
+/** Like `servicesOf`, but also finds the node behind a user-made mailbox without `channel`. */
 export function servicesBehind(mailbox: object): NodeServices | undefined {
   return SERVICES.get(mailbox) ?? servicesOfParts(mailbox)
 }

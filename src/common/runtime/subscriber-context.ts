@@ -3,8 +3,8 @@
  * `subscribe` to the subscriber's callbacks.
  *
  * Before Node.js 24, a store is a property of the running `AsyncResource`, and `enterWith`
- * overwrites it. Whatever runs next in that resource would inherit the store, so user code always
- * runs in a copy of the captured resource.
+ * overwrites it. Whatever runs next in that resource would inherit the store, so user code runs in
+ * a copy of the captured resource.
  */
 import { AsyncResource } from 'node:async_hooks'
 import {

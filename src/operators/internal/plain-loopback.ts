@@ -54,8 +54,8 @@ export class PlainLoopback implements Loopback {
 }
 
 /**
- * Clones an envelope, or returns undefined if that fails. The underlying mailbox then reports the
- * envelope as invalid.
+ * Clones an envelope, or returns undefined if that fails. The envelope then goes to the underlying
+ * mailbox, which reports it.
  */
 function cloneOf(envelope: Envelope): Envelope | undefined {
   try {

@@ -13,8 +13,8 @@
 import { TASK_MS_MAX } from '../environment.ts'
 
 /**
- * The most handlers to start in one time slice. A time limit alone is not enough, because a
- * handler's work after its first `await` cannot be measured when it starts.
+ * The most handlers or subscriber callbacks to start in one time slice. A time limit alone is not
+ * enough, because their work after the first `await` cannot be measured when they start.
  */
 export const STARTS_PER_SLICE = 32
 /**
@@ -35,8 +35,8 @@ const LIMIT_MS = 450
  */
 const GROWTH_MAX = 0.75
 /**
- * The interval at which the limit on handler starts per turn may double. Most database queries
- * return within this time.
+ * The interval at which the limit on calls and replies started per turn may double. Most database
+ * queries return within this time.
  */
 const QUERY_MS = 1_000
 
@@ -60,8 +60,8 @@ export class ExtraTime {
   readonly limits = new Set<() => number>()
   #cyclesMax = 0
   /**
-   * The limit on handler starts per turn (`max`), and the highest number seen in a turn (`most`)
-   * since that limit was set (`sinceMs`).
+   * The most calls and replies that a turn may start (`max`), and the most that a turn has started
+   * (`most`) since that limit was set (`sinceMs`).
    */
   #starts = { max: 0, most: 0, sinceMs: -Infinity }
   /** When the extra time from the last call of `grant` runs out. */
@@ -87,7 +87,8 @@ export class ExtraTime {
   }
 
   /**
-   * Returns whether another extra slice may run, given the number of handler starts in this turn.
+   * Returns whether another extra slice may run, given the number of calls and replies that this
+   * turn has started.
    */
   allows(starts: number, nowMs: number): boolean {
     this.#starts.most = Math.max(this.#starts.most, starts)

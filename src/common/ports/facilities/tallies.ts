@@ -95,7 +95,10 @@ export class Tallies {
   readonly nowMs: () => number
   /** Emits each occurrence that `add` counts. */
   readonly added = new Subject<{ readonly type: TallyType; readonly name: string }>()
-  /** The error codes that `expectErrors` has declared, which are not counted as failures. */
+  /**
+   * The error codes that `expectErrors` has declared. A job or stream that ends with such a code is
+   * not counted as failed.
+   */
   readonly expected = new Set<string>()
   readonly jobs = new JobSubscribers()
   /**

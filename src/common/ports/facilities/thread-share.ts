@@ -42,7 +42,10 @@ export function threadShareOf(environment: ThreadEnvironment): ThreadShare {
  * `defer` just schedules a task.
  */
 export class ThreadShare {
-  /** The number of handlers started in this event-loop turn that may continue after an `await`. */
+  /**
+   * The number of handlers and subscriber callbacks that this event-loop turn has started, and that
+   * may continue after an `await`.
+   */
   starts = 0
   readonly #environment: ThreadEnvironment
   readonly #extra = new ExtraTime()
