@@ -192,8 +192,8 @@ export class Broker {
   explainOutage(server: string, error: unknown): void {
     const cause = toSystemError(error).message.trim()
     this.outage = `no connection to the NATS server ${server} (${cause})`
-    // Do not warn of a refused connection or of an error that the server sent, because both were
-    // already reported.
+    // Do not warn again if the server is simply down, or has sent this error itself, because both
+    // were already reported.
     if (cause !== 'connection refused' && cause !== this.#serverError) this.warn(this.outage)
   }
 

@@ -23,8 +23,8 @@ const STALL_PROBE_MS = 1_000
  */
 const PREFERRED_MS = 250
 /**
- * Up to this many queued bytes bypass the uplink's window, because they may be a link's PING or
- * PONG.
+ * A circuit with at most this many bytes to send bypasses the uplink's window, because they may be
+ * a link's PING or PONG.
  */
 const UNPACED_BYTES_MAX = 4 * 1024
 /** The most bytes that one connection may send in total, because stream offsets have 48 bits. */
@@ -48,8 +48,8 @@ export interface CircuitHost {
 }
 
 /**
- * A virtual connection over NATS. It closes as soon as a message is lost, and the session above it
- * then retransmits.
+ * A virtual connection over NATS. It closes at the first gap in its stream, and the session above
+ * it then retransmits.
  */
 export class Circuit {
   /** The suffix of the NATS subject on which this end receives. */

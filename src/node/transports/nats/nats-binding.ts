@@ -31,7 +31,7 @@ const SERVER_TIMEOUT_MS = 10_000
 const CLOSE_FLUSH_MS = 2_000
 /**
  * The interval of the check for idle connections. A crashed caller sends no close packet, whereas a
- * live one pings every few seconds.
+ * live one pings at least every 45 s.
  */
 const SWEEP_MS = 30_000
 const SILENT_SWEEPS_MAX = 3

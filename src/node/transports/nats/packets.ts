@@ -17,8 +17,8 @@ export const HEAD_BYTES = 11
 /** The largest NATS message to send. A larger one would delay the connection's other traffic. */
 export const PIECE_BYTES_MAX = 256 * 1024
 /**
- * The smallest `max_payload` that the server may have, because the service directory sends messages
- * of this size.
+ * The smallest `max_payload` that the server may have, because the service directory needs room for
+ * messages of this size.
  */
 export const PAYLOAD_BYTES_MIN = 16 * 1024
 

@@ -4,8 +4,8 @@ import { TokenBucket } from '../../../common/base/token-bucket.ts'
 import { remember } from '../../../common/base/remember.ts'
 
 /**
- * The most concurrent handshakes per address. A queued connection uses one file descriptor, but
- * four once its handshake starts.
+ * The most concurrent handshakes per address. With ZeroMQ, a queued connection uses one file
+ * descriptor, but four once its handshake starts.
  */
 const HANDSHAKES_PER_ADDRESS_MAX = 8
 /** The most connections, from all addresses together, that have not sent a frame yet. */
@@ -66,8 +66,8 @@ export class AddressLimits {
   refusal(address: string, nowMs: number): string | undefined {
     const max = this.#connectionsMax
     const use = this.#uses.get(address)
-    // Allow extra connections from an address that has already sent a frame, as only peers can.
-    // Whether a connection is really exempt shows only in its first frame.
+    // Allow extra connections if an open one from this address has sent a frame, because only peers
+    // get that far. Whether a connection is really exempt shows only in its first frame.
     const extra = use !== undefined && use.counted.size > 0 ? this.#exemptMax : 0
     const allowed = max + Math.max(extra, use?.exempt.size ?? 0)
     if (use !== undefined && use.open.size >= allowed)
@@ -136,7 +136,7 @@ export class AddressLimits {
 
   /**
    * Evicts the oldest handshake of the network that has the most. It evicts nothing if the
-   * newcomer's network would then have more, because no handshake would ever finish when a large
+   * newcomer's network would then have more. Otherwise, no handshake would ever finish when a large
    * cluster starts at once.
    */
   #evict(ownNetwork: string): boolean {

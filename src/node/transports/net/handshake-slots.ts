@@ -1,8 +1,8 @@
 /**
- * Limits the number of concurrent CURVE handshakes in a transport.
+ * Limits the number of concurrent outgoing handshakes, for CURVE and TLS.
  *
- * A handshake takes about 1 ms of an I/O thread at each end. If hundreds start together, they all
- * time out, their work is lost, and they start again.
+ * A CURVE handshake takes about 1 ms of an I/O thread at each end. If hundreds start together, they
+ * all time out, their work is lost, and they start again.
  */
 import { Slots } from './slots.ts'
 

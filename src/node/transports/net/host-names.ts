@@ -54,8 +54,8 @@ export class HostNames {
     this.#hasSeveralHosts ||= host !== (this.#firstHost ??= host)
     const pending = this.#pending.get(host)
     if (pending === undefined) return undefined
-    // Repeat an overdue look-up only if no other names are in use, because it takes the last
-    // resolver thread.
+    // Repeat an overdue look-up only if no other name has ever been used, because the repeat takes
+    // the last resolver thread.
     if (this.#hasSeveralHosts || runtime.nowMs() < pending.repeatAtMs) return pending.addresses
     const first = Promise.any([pending.addresses, this.#ask(host)])
     const addresses = first.catch(({ errors }: AggregateError) => Promise.reject(errors[1]))

@@ -41,7 +41,10 @@ export interface FramedSocketHandler {
   failed(failure: string): void
 }
 
-/** Frames are handled as they are read, so unread bytes wait in the kernel, not in this process. */
+/**
+ * A socket that carries frames. They are handled as they are read, so unread bytes wait in the
+ * kernel, not in this process.
+ */
 export class FramedSocket {
   readonly #socket: Socket
   readonly #limits: SocketLimits

@@ -95,8 +95,9 @@ export class TlsCaller implements Accepted {
   }
 
   /**
-   * Records a handshake failure for the report. A wrong secret is ignored during a rotation or if
-   * strangers are expected, because callers try both secrets, and report the failure themselves.
+   * Records a handshake failure, to be reported on close. A wrong secret is not reported if another
+   * cluster's nodes are expected, or during a rotation, when callers try both secrets and report it
+   * themselves if neither fits.
    */
   #onHandshakeError(error: Error): void {
     const { authenticator, options } = this.#parts

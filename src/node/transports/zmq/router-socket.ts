@@ -36,8 +36,8 @@ export class RouterSocket implements BoundSocket {
     const router = this.#router
     const address = formatAddress(endpoint)
     try {
-      // Fail early without netlink. libzmq lists the network interfaces for any host except `*`,
-      // and aborts the process if it cannot.
+      // Fail early if netlink sockets are unavailable. libzmq lists the network interfaces for any
+      // host except `*`, and aborts the process if it cannot.
       if ('host' in endpoint && endpoint.host !== '*' && lacksNetlink())
         throw systemError('EAFNOSUPPORT', NETLINK_ADVICE)
       await bindRouter(router, address)
@@ -51,9 +51,9 @@ export class RouterSocket implements BoundSocket {
   }
 
   /**
-   * Sends a frame without waiting, because the session's credit limits the frames in flight, not a
-   * high-water mark. If sending fails, the frame is lost, so the connection is reported as
-   * disconnected.
+   * Sends a frame without waiting, because the frames in flight are limited by the session's credit
+   * rather than by a high-water mark. If sending fails, the frame is lost, so the connection is
+   * reported as disconnected.
    */
   send(connection: ConnectionId, frame: Frame): void {
     const onFailed = (): void => this.#handler.disconnected(connection)
@@ -96,9 +96,9 @@ export class RouterSocket implements BoundSocket {
 }
 
 /**
- * Waits until a closed socket is released, unless there are too few descriptors for a monitor. They
- * are checked first, because a half-opened monitor would block the I/O thread of all sockets for
- * ever at its next event.
+ * Waits until a closed socket is released, unless there are too few descriptors for a monitor. The
+ * descriptors are checked first: if only a monitor's reading end fails to open, its next event
+ * blocks the I/O thread of all sockets for ever.
  */
 async function waitUntilReleased(sockets: Sockets, router: Router): Promise<void> {
   try {

@@ -23,8 +23,8 @@ import { runtime } from '../../../../common/runtime/runtime.ts'
  */
 const TICKS = 9
 /**
- * The minimum time for which the receive window may stay full. The time that a slow machine needs
- * to decrypt its content is added.
+ * How long the receive window may stay full, in addition to the time that a slow machine needs to
+ * decrypt its content.
  */
 const FULL_MS_MIN = 1_000
 const DECRYPTED_BYTES_PER_MS = 40_000
