@@ -13,8 +13,9 @@
  *
  * `stepLink` has this type. `stepReceiver` needs neither time nor randomness, and has no context.
  *
- * A step never runs while the effects of another step are being performed. The only state that is
- * also changed outside a step is an outbound session, which has two owners:
+ * A step never runs while the effects of another step of the same link or receiver are being
+ * performed. The receiver's driver sets `hasUnhurriedAcks` outside a step. An outbound session is
+ * also changed outside a step, because it has two owners:
  *
  * - The node owns its queue: `enqueue`, `cancel` and, once the session has left its link,
  *   `failAll`.

@@ -162,8 +162,9 @@ export function servicesOf(mailbox: object): NodeServices | undefined {
 }
 
 /**
- * Returns advice to append to an error message if `value` is a node from another copy of this
- * package, and '' otherwise.
+ * Returns advice to append to an error message about a `value` for which `servicesOf` found
+ * nothing. If that value is a node all the same, it comes from another copy of this package. For
+ * any other value, the result is ''.
  */
 export function otherCopyAdvice(value: unknown): string {
   if (!isObject(value) || typeof value['askMembers'] !== 'function') return ''
@@ -181,8 +182,8 @@ export function servicesBehind(mailbox: object): NodeServices | undefined {
 /**
  * Declares per-node state of a higher layer, which is created on first use.
  *
- * @returns a function that finds the state, given any mailbox of the node. A user-made mailbox gets
- *   its own state
+ * @returns a function that finds the state, given any mailbox of the node. A mailbox that
+ *   `servicesOf` cannot trace to a node gets its own state
  */
 export function nodePart<T, M extends object = object>(
   create: (mailbox: M) => T,

@@ -27,8 +27,8 @@ export interface LoggedMembers {
   /** Returns whether the replica is running, and `replica.peers` has a subscriber. */
   isFollowed(): boolean
   /**
-   * Notifies the replica that the node has removed one of `members` from its peers, and will not
-   * add it again.
+   * Notifies the replica that the operator has removed one of `members` from the node's peers, so
+   * that the log's member list does not add it again.
    *
    * @param hasReturned whether the group has since re-added the member with the same public key
    */

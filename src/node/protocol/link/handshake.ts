@@ -256,7 +256,8 @@ export function onKeysChanged(
 }
 
 /**
- * Closes the connection if no local node trusts the listener's key. @returns whether it was closed
+ * Closes the connection if no local node trusts the listener's key.
+ * @returns whether it was closed
  */
 export function disconnectUnknown(
   link: Link,

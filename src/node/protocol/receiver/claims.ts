@@ -16,7 +16,8 @@ import {
 } from '../session/succession.ts'
 
 /**
- * Refuses a process while a newer one with its pid is connected. @returns whether it was refused
+ * Refuses a process while a newer one with its pid is connected.
+ * @returns whether it was refused
  */
 export function refuseOlder(
   receiver: Receiver,
@@ -43,8 +44,8 @@ export function refuseOlder(
 
 /**
  * Asks a process to repeat its session offer before it may displace a connected process with the
- * same pid. A delayed offer from a dead process could otherwise lock out its successor. @returns
- * whether it asked
+ * same pid. A delayed offer from a dead process could otherwise lock out its successor.
+ * @returns whether it asked
  */
 export function askAgain(
   { sessions }: Receiver,

@@ -134,8 +134,8 @@ function writeEntries(
 }
 
 /**
- * Writes an entry whose large binary values travel as separate frame parts. @returns the next
- * offset
+ * Writes an entry whose large binary values travel as separate frame parts.
+ * @returns the next offset
  */
 function writeWithBinaries(
   head: Uint8Array,
