@@ -104,8 +104,8 @@ function updatesOf<Value extends AnySchema>(
     })
     flow.directory.noteRead(definition)
     subscriber.add(flow.directory.follow('presence', definition.name, flow.presences))
-    // Wait longer on NATS: entries are sent only on request, so a busy member cannot have sent them
-    // earlier.
+    // Wait longer with `joinCluster` on NATS: entries are sent only on request, so a busy member
+    // cannot have sent them earlier.
     const syncTimeoutMs =
       definition.syncTimeoutMs && flow.mesh.busRoster ? BUSY_MS : definition.syncTimeoutMs
     const timeout = syncTimeoutMs

@@ -24,8 +24,9 @@ import { WAIT_OPTIONS, WAIT_TIMEOUT_MS, checkTopic } from './wait-arguments.ts'
  * `unheard` counts the messages, of any topic of this node, that no node listened to.
  *
  * If delivery is uncertain, it emits false, although the messages may have arrived: at the timeout,
- * if this node closes, after a dead letter of the topic, and in the events below. Calls stay false
- * until one has reported the uncertainty and this node publishes again.
+ * if this node closes, after a dead letter of the topic, and in the events below. After a dead
+ * letter or such an event, calls stay false until one has reported the uncertainty and this node
+ * publishes again.
  *
  * | Event | Calls are false | With `maxStallMs` |
  * | --- | --- | --- |

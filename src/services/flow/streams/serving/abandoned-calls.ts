@@ -8,7 +8,8 @@ import { quoteService } from '../shared/service-id.ts'
 import { ABANDONED_ADVICE } from './slots.ts'
 
 /**
- * How long a handler may keep its slot after its caller has cancelled, before a warning is logged.
+ * How long a handler may keep its slot after its caller has cancelled or been lost, before a
+ * warning is logged.
  */
 const WARNING_MS = 10_000
 

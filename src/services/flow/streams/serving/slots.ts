@@ -14,7 +14,7 @@ export interface CallSlots {
   readonly concurrency: number
   /** The number of slots in use. A cancelled call keeps its slot until its handler settles. */
   running: number
-  /** The number of running calls whose caller has cancelled. */
+  /** The number of running calls whose caller has cancelled or been lost. */
   abandoned?: number
   /**
    * How long a cancelled call keeps its slot. If undefined, until its handler settles, with a
