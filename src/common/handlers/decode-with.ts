@@ -35,8 +35,9 @@ export const A_SCHEMA: Rule = anyOf(
  * Returns the function that decodes with a schema.
  *
  * @param where the names of the public function and of its schema argument, for error messages
- * @throws ClusterError `INVALID_ARGUMENT` if `schema` is not a schema, or is asynchronous. If it is
- *   asynchronous only for some values, those values are rejected
+ * @throws ClusterError `INVALID_ARGUMENT` if `schema` is not a schema, or is found to be
+ *   asynchronous. That is not detected for zod, or if only some values are checked asynchronously;
+ *   such values are rejected instead
  */
 export function decodeWith<S extends AnySchema>(
   [name, argument]: readonly [string, string],

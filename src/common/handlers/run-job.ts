@@ -35,11 +35,14 @@ const STOPPING = new WeakMap<RunningWork, Map<string, Set<Subscription>>>()
 export interface Job<T> {
   readonly mailbox: object
   readonly work: RunningWork
-  /** Identifies the job. A run starts only after aborted runs with the same key have finished. */
+  /**
+   * Identifies the job. A run starts only after aborted runs with the same key have finished, or
+   * `closeTimeoutMs` has passed.
+   */
   readonly key: string
   /** A phrase that names the job in messages, such as `the job "mail"`. */
   readonly what: string
-  /** Whether the run started while the node was already closing. */
+  /** Whether the run started while its store or node was already closing. */
   readonly isLate?: boolean
   /**
    * Whether the job's promise resolves with a result for the caller. If so, `checkJobResult` is
@@ -70,7 +73,8 @@ export function workWithin(mailbox: object, scheduler = defaultScheduler): Runni
 
 /**
  * Runs a job until `run` is unsubscribed, which aborts the job's signal and silences the observer.
- * The job starts once its previous runs on this node have finished, and `close` waits for it.
+ * The job starts once its aborted runs on this node have finished or timed out, and `close` waits
+ * for it.
  */
 export function runJob<T>(job: Job<T>, run: Subscription, observer: Observer<T>): void {
   const { mailbox, work, what, warn } = job

@@ -101,7 +101,7 @@ export function isNodeStream(result: unknown): result is { destroy(): void } {
 /**
  * Returns whether a handler's result is a source of replies, rather than a single reply. Sources
  * are what RxJS's `from` accepts: Observables (also of other RxJS versions), promises, iterables
- * and readable streams.
+ * and readable streams. A string, a byte array or a Map is a single reply, though.
  */
 export function isInput(result: unknown): result is ObservableInput<unknown> {
   if (typeof result === 'function') return true

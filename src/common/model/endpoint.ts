@@ -41,7 +41,7 @@ export const PORT_MAX = 65_535
 export const EXPECTED_ENDPOINT =
   'an endpoint such as "tcp://10.0.0.1:5000", "ipc:///tmp/node-1" or "inproc://node-1"'
 
-/** The longest path that fits in a Unix socket address. */
+/** The longest path that fits in a Unix socket address on Linux. */
 const IPC_PATH_BYTES_MAX = 107
 const INPROC_NAME_BYTES_MAX = 255
 const SHOWN_LENGTH_MAX = 80

@@ -1,6 +1,6 @@
 /**
- * The `hardened` setting, with which a node screens incoming connections before libzmq reads from
- * them.
+ * The `hardened` setting, which limits incoming connections. On ZeroMQ, the node checks them before
+ * libzmq reads from them.
  */
 import { isLoopback, provesPids, transportOf } from './endpoint.ts'
 

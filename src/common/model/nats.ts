@@ -40,8 +40,8 @@ export interface NatsAccess extends NatsConfig {
   readonly password?: string | undefined
   readonly token?: string | undefined
   /**
-   * The placeholder (`{pid}` or `{ordinal}`) in `RX_CLUSTER_NATS_USER`, if any. It is mentioned in
-   * the error when a login is refused.
+   * The placeholder (`{pid}` or `{ordinal}`) in `RX_CLUSTER_NATS_USER`, for the error of a refused
+   * login. Set only for pid 0, which `joinCluster` uses before it has chosen a pid.
    */
   readonly userPlaceholder?: string | undefined
 }

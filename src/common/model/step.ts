@@ -18,13 +18,13 @@
  * also changed outside a step, because it has two owners:
  *
  * - The node owns its queue: `enqueue`, `cancel` and, once the session has left its link,
- *   `failAll`.
+ *   `failAll`. The node also sets `successor`, `mainReceiver` and `wantsRoundTrip`.
  * - The link that carries the session owns everything else. After the node has added entries, it
  *   notifies the link with a `flush` event.
  *
- * An inbound session is changed only by the receiver's step, with one exception: the link back to
- * the sender reads the session to piggyback an acknowledgement on DATA, and writes its field
- * `carried`.
+ * An inbound session is changed only by the receiver's step, with two exceptions. The link back to
+ * the sender writes `carried` when it piggybacks an acknowledgement on DATA, and `PeerOutbox` adds
+ * to `predecessors`.
  */
 export type Step<State, Event, Effect> = (
   state: State,

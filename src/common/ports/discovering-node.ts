@@ -30,15 +30,21 @@ export interface DiscoveringNode {
   readonly links: { readonly value: Links }
   /** Emits when the node begins to close, so that the source can stop. */
   readonly closing: Observable<unknown>
-  /** Emits the event on the node, and also prints a warning unless the node has a logger. */
+  /**
+   * Emits the event on the node. It also prints a warning, unless a logger or the CLI shows the
+   * event.
+   */
   report(event: DiscoveryEvent): void
-  /** Marks these pids as discovered. A source calls it just before it emits them. */
+  /**
+   * Marks these pids as discovered, except those that are already peers or in the config. A source
+   * calls it just before it emits them.
+   */
   found(pids: Iterable<Pid>): void
   /** Returns the node's present peers. */
   current(): Peers
   /**
-   * Returns whether `removePeer` or a source has removed this member, so that a Raft log's member
-   * list must not add it again.
+   * Returns whether a removal by `removePeer` or a source still keeps a Raft log from adding this
+   * member again.
    */
   isDropped(member: Peer): boolean
   /**

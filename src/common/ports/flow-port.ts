@@ -12,8 +12,8 @@ import type { Pid } from '../model/pid.ts'
 export type MessageLimits = Pick<Limits, 'maxMessageBytes' | 'maxMessageValues'>
 
 /**
- * How long an acknowledgement may be delayed, in the hope of piggybacking it on a reply or on a
- * topic's next message.
+ * How long an acknowledgement of Raft, store or topic traffic may be delayed, so that it can be
+ * piggybacked on outgoing data, or cover further messages.
  */
 export const LATE_ACK_DELAY_MS = 25
 
@@ -35,12 +35,12 @@ export interface FlowLink {
   readonly isUnresponsive: boolean
   readonly isMainUp: boolean
   /**
-   * Whether the main link to a regular peer was connected before, and is no longer up although the
-   * peer sent no BYE.
+   * Whether a peer that this node has met is unreachable on the main link, and has sent no BYE.
+   * Always false for an occasional client.
    */
   readonly isMainLost: boolean
   /**
-   * Whether the peer is absent from the main link or refuses its session. A silent peer does not
+   * Whether the peer is not listening, or refuses the main link's session. A silent peer does not
    * count, since it may still be running.
    */
   readonly isMainRefused: boolean
@@ -104,7 +104,7 @@ export interface FlowChannel {
   /** Returns the peers that have sent any frame since the last call. */
   takeHeard(): ReadonlySet<Pid>
   /**
-   * Counts and reports a dead letter.
+   * Counts and reports a dead letter, unless `to` is an occasional client.
    * @param envelope builds the envelope, and is called only if dead letters have a subscriber. If
    *   undefined, the dead letter is only counted
    * @param isKept whether the message may still be delivered, in which case there is no warning
@@ -141,8 +141,8 @@ export interface HandlerContext {
 }
 
 /**
- * The arguments of a call that opens a stream. A request is sent this way too, as a stream with one
- * value.
+ * The arguments of a call that opens a stream. A request to `oneOf` or to the node's own pid is
+ * sent this way too, as a stream with one value.
  */
 export interface FlowRequest {
   readonly target: Pid | OneOf

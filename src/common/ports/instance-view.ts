@@ -7,7 +7,7 @@ import type { Pid } from '../model/pid.ts'
 import type { Hosts } from './facilities/hosts.ts'
 
 /**
- * An address that is listed by DNS, the seeds or another member, but where no peer has been found.
+ * An address that is listed by DNS, the seeds or another member, but where this node has no peer.
  */
 export interface MissingMember {
   readonly endpoint: string
@@ -24,7 +24,8 @@ export interface LookUpFailure {
   readonly reason: string
   readonly advice: string
   /**
-   * True if no name server answered, and false if a server answered that the name has no records.
+   * False if a name server answered that the name has no records, and true for any other failure,
+   * such as a timeout.
    */
   readonly isUnanswered: boolean
   readonly ageMs: number

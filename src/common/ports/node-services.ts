@@ -49,11 +49,12 @@ export interface NodeServices {
   /** Whether `joinCluster` chose the pid, in which case a later process may reuse it. */
   readonly hasChosenPid: boolean
   /**
-   * Returns whether a peer was added by DNS, a seed or `admit`, and is not listed in the config.
+   * Returns whether a peer was added by DNS, a seed, a heartbeat on NATS or `admit`, and is not
+   * listed in the config.
    */
   isDiscovered(pid: Pid): boolean
   /**
-   * Measures the round-trip time with the next batch to each peer. Steady traffic gives no
+   * Measures the round-trip time with the next batch to each peer. Steady traffic may give no
    * measurement by itself, because it needs no PINGs and its ACKs are delayed.
    */
   measureRoundTrips(): void
@@ -98,7 +99,10 @@ export interface NodeServices {
    * `owner`.
    */
   holdLinks(owner: object, pids: readonly Pid[]): void
-  /** Keeps the promise of `close` pending until `released` has completed. */
+  /**
+   * Keeps the promise of `close` pending until `released` has completed, for at most 5 s after the
+   * node has closed.
+   */
   awaitRelease(released: Observable<unknown>): void
   /**
    * Runs `work` at once, unless the node has closed and the promise of `close` is only held up by
@@ -153,8 +157,8 @@ export function mailboxOfGroup<M extends object>(mailbox: M): M {
 }
 
 /**
- * Returns the node services behind a mailbox, or undefined for a user-made mailbox without a
- * `channel` method.
+ * Returns the node services behind a mailbox, if any. A user-made mailbox has them only if it has a
+ * `channel` method, and passes through one of the node's `PARTS`.
  */
 export function servicesOf(mailbox: object): NodeServices | undefined {
   const hasChannels = (mailbox as Partial<Mailbox>).channel !== undefined
@@ -197,8 +201,8 @@ export function nodePart<T, M extends object = object>(
 }
 
 /**
- * Returns the mailbox that carries a Raft group's traffic: a dedicated channel for a node, or the
- * mailbox itself if it is user-made.
+ * Returns the mailbox that carries a Raft group's traffic: a dedicated channel if `servicesOf`
+ * finds the node, and otherwise the mailbox itself.
  */
 export function groupChannel<M extends object>(
   mailbox: M,

@@ -27,8 +27,8 @@ export interface LoggedMembers {
   /** Returns whether the replica is running, and `replica.peers` has a subscriber. */
   isFollowed(): boolean
   /**
-   * Notifies the replica that the operator has removed one of `members` from the node's peers, so
-   * that the log's member list does not add it again.
+   * Lets the replica warn that the node keeps one of `members` out of its peers, because the
+   * operator has removed it.
    *
    * @param hasReturned whether the group has since re-added the member with the same public key
    */

@@ -19,7 +19,8 @@ const sharedKeys = new WeakMap<object, Map<string, true>>()
 /** Reports the errors and warnings of one node. */
 export class ErrorReports {
   /**
-   * Emits the handler failures that are not counted in any call metrics. Only loggers subscribe.
+   * Emits the errors that look like bugs, from handlers without call metrics. Only loggers
+   * subscribe.
    */
   readonly unmetered = new Subject<{ readonly name: string; readonly error: unknown }>()
   readonly #environment: Pick<Environment, 'warn'>

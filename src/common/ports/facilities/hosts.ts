@@ -11,8 +11,8 @@ import type { Pid } from '../../model/pid.ts'
 export const REMEMBERED_MEMBERS_MAX = 1_024
 
 /**
- * Maps pids to host names, because the pid of an instance is a hash and means nothing to an
- * operator.
+ * Maps pids to host names, because a hashed or random pid means nothing to an operator. Pids up to
+ * `PORT_MAX` are left out.
  */
 export class Hosts {
   readonly #places = new Map<Pid, { readonly host: string; readonly suffix: string }>()

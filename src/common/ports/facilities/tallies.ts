@@ -33,13 +33,13 @@ export type TallyType =
    */
   | 'rejected'
   /**
-   * Has one counter per stream, whose `name` is `outbox`, or a function and its definition, such as
+   * Has one counter per kind of stream. Examples of `name` are `outbox`, `replyWith` and
    * `handle price`.
    */
   | 'stream-failed'
   /**
-   * These types have one counter per job of `singleton`, `onOneNode` or `whileLeader`. All jobs of
-   * `withLock` share the name `withLock`.
+   * These types have one counter per job of `singleton` or `onOneNode`. All jobs of `withLock`
+   * share the name `withLock`. For `whileLeader`, only `job-failed` is counted, per Raft group.
    */
   | 'job-started'
   | 'job-ended'
