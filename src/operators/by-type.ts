@@ -6,8 +6,8 @@ import { warnOnce } from './internal/warn-once.ts'
 type Fields = Readonly<Record<string, unknown>>
 
 /**
- * Other common names for a union's discriminant field. A message that uses one of them instead of
- * `type` causes a warning.
+ * Other common names for a union's discriminant field. A message without `type` causes a warning if
+ * one of these fields has a wanted value.
  */
 const OTHER_TAGS = ['kind', 'tag', '_tag']
 

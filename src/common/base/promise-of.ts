@@ -1,4 +1,4 @@
-/** Creates the promises that the `close()` methods return. */
+/** Creates promises that the simulator allows, such as those that the `close()` methods return. */
 
 /** The part of an Observable that reports completion or an error. */
 interface Work {
@@ -14,9 +14,9 @@ type Executor = (resolve: () => void, reject: (error: unknown) => void) => void
 export const CLOSE_PROMISE = 'rxClusterClosePromise'
 
 /**
- * Creates a promise that is exempt from the simulator's ban on promises, because the library never
- * awaits it. In bundled code, the simulator can recognise the exemption only by this function's
- * name.
+ * Creates a promise that is exempt from the simulator's ban on promises, because a node, replica or
+ * store only returns it from `close()`, and never awaits it. In bundled code, the simulator can
+ * recognise the exemption only by this function's name.
  */
 export const closePromise: (start: Executor) => Promise<void> = Object.defineProperty(
   (start: Executor) => new Promise<void>(start),

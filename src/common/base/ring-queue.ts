@@ -1,6 +1,8 @@
 /** A first-in-first-out queue whose `shift` takes constant time, unlike the `shift` of an array. */
 
-/** The empty array that all empty queues share, because a large process has 100,000 queues. */
+/**
+ * The shared array of all queues that have no slots, because a large process has 100,000 queues.
+ */
 const NO_SLOTS: never[] = []
 /** The initial capacity. Every capacity is a power of two, because indexes wrap with a bit mask. */
 const SLOTS_MIN = 4

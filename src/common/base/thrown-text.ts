@@ -22,8 +22,8 @@ export function toText(value: unknown): string {
 /** Returns a property if it is a string, and undefined otherwise. Never throws. */
 export function textProperty(value: unknown, name: string): string | undefined {
   try {
-    // Use `?.` although there is a `catch`: most callers pass undefined, and catching a `TypeError`
-    // costs more than a whole request.
+    // Use `?.` although there is a `catch`: callers often pass undefined, and catching a
+    // `TypeError` costs more than a whole request.
     const property = (value as Readonly<Record<string, unknown>> | undefined)?.[name]
     return typeof property === 'string' ? property : undefined
   } catch {

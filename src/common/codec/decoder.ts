@@ -41,7 +41,8 @@ const SPARSE_INDEX_END = 5_000
  *
  * Keys and values are counted before memory is allocated for them. Memory use depends on the bytes
  * that are present, never on a length that a header claims. The result shares no memory with the
- * input, unless the input is `owned`. If a key is repeated, the last value wins.
+ * input, unless the input is `owned` or `lendsBinaries` is set. If a key is repeated, the last
+ * value wins.
  */
 export class MessageDecoder {
   readonly #reader = new MessageReader()

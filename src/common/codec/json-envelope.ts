@@ -28,10 +28,7 @@ export function contentFromJson<E extends { readonly msg?: unknown; readonly err
   return { ...json, error: mapData(json.error, fromJson), msg: undefined }
 }
 
-/**
- * Converts the `data` of an error. Its other fields are strings and finite numbers, which need no
- * conversion.
- */
+/** Converts the `data` of an error. Its other fields are already plain JSON. */
 function mapData(error: unknown, convert: (data: unknown) => unknown): unknown {
   const hasData = isObject(error) && error['data'] !== undefined
   return hasData ? { ...error, data: convert(error['data']) } : error

@@ -46,8 +46,8 @@ export class MessageReader {
   #start = 0
 
   /**
-   * Starts reading a message. The method `bytes` may return views of the input if it is `owned`,
-   * and of `binaries`.
+   * Starts reading a message. The method `bytes` may return views of `binaries`, and of the input
+   * if it is `owned` or `lendsBinaries` is set.
    */
   begin(
     bytes: Uint8Array,
@@ -124,8 +124,8 @@ export class MessageReader {
   }
 
   /**
-   * Reads `length` bytes as a copy, or as a view if the input is `owned` and they make up at least
-   * half of it.
+   * Reads `length` bytes. The result is a view if they were sent separately, if `lendsBinaries` is
+   * set, or if they make up at least half of an `owned` input. Otherwise it is a copy.
    */
   bytes(length: number): Uint8Array {
     if (this.offset === this.#binaryAt) return this.#separateBytes(length)

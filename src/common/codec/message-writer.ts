@@ -10,7 +10,8 @@ import { BufferPool } from './buffer-pool.ts'
  */
 const SLAB_BYTES = 16 * 1024
 /**
- * The largest outgrown buffer that is pooled for reuse, which bounds the memory of an idle writer.
+ * The largest outgrown buffer that is pooled for reuse. It limits how much outgrown memory an idle
+ * writer keeps.
  */
 const OUTGROWN_BYTES_MAX = 512 * 1024
 /** Strings of at least this length are encoded natively, which is then faster than a loop. */
@@ -18,7 +19,10 @@ const NATIVE_WRITE_LENGTH_MIN = 24
 /** The longest header of a value. */
 const HEADER_BYTES_MAX = 5
 
-/** Writes one message at a time, and never overwrites the bytes of a finished message. */
+/**
+ * Writes one message at a time. The bytes of a finished message are not overwritten until its
+ * buffer is passed to `recycle`.
+ */
 export class MessageWriter {
   #memory: Buffer = Buffer.allocUnsafeSlow(SLAB_BYTES)
   #view = viewOf(this.#memory)
@@ -87,8 +91,8 @@ export class MessageWriter {
     const start = this.#start
     const end = this.#offset
     if (memory.length <= SLAB_BYTES) return { memory, start, end, values }
-    // A large message has its own buffer. Copy it to one of the exact size if much of that buffer
-    // is unused.
+    // A large message has its own buffer. If much of that is unused, copy the message to a buffer
+    // of the exact size.
     this.#returnToSlab()
     if (end - start > memory.length * 0.6) return { memory, start, end, values }
     // Avoid `Buffer.from`, which since Node.js 24 takes buffers of up to 32 KiB from a shared 64

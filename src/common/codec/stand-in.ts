@@ -59,7 +59,7 @@ export function standIn(instance: object): unknown {
 
 /**
  * Marks a library object that wraps the user's value in its `value` field. If that value is an
- * Observable, encoding then fails instead of silently omitting the field.
+ * Observable without data fields, encoding then fails instead of silently omitting the field.
  */
 export function asWrapper<T extends { readonly value: unknown }>(wrapper: T): T {
   if (isBareObservable(wrapper.value)) wrappers.add(wrapper)

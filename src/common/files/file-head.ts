@@ -11,7 +11,7 @@ const FORMAT = 1
 
 /** Identifies the node, and the state or log, that a file belongs to. */
 export interface FileOwner {
-  /** The cluster's name, or undefined for a user-made mailbox. */
+  /** The cluster's name, or undefined if `servicesOf` finds no node for the mailbox. */
   readonly cluster: string | undefined
   readonly pid: Pid
   readonly name: string

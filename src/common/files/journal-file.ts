@@ -39,7 +39,7 @@ const NO_LINES: End = { bytes: LINES_START, checksum: 0 }
 /** An append-only file of lines. No line may start with `=`, or contain a newline. */
 export class JournalFile {
   readonly #place: FilePlace
-  /** The open file. Undefined until the first write has created it. */
+  /** The open file. Undefined until `read` has found it, or the first write has created it. */
   #file: OpenFile | undefined
   #end = NO_LINES
   /**
@@ -96,8 +96,8 @@ export class JournalFile {
   }
 
   /**
-   * Replaces the file with the given equivalent but shorter lines. It does nothing if the disk has
-   * no room.
+   * Replaces the file with the given equivalent but shorter lines. It does nothing if disk space or
+   * file descriptors are lacking.
    */
   *compact(lines: Iterable<string>): Steps<void> {
     let written: readonly [OpenFile, End]

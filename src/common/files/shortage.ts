@@ -1,10 +1,10 @@
 /**
- * Recognises the temporary shortages that a log waits out: a full disk, and a lack of file
- * descriptors.
+ * Recognises the temporary shortages that a replica's log waits out: a full disk, and a lack of
+ * file descriptors.
  */
 import type { FilesError } from '../ports/files.ts'
 
-/** How long a log waits before it retries after a shortage. */
+/** How long a replica's log waits before it retries after a shortage. */
 export const RETRY_MS = 1_000
 
 /** Returns whether no file descriptor is free, in this process or in the system. */
@@ -18,8 +18,8 @@ export function lacksSpace({ code }: FilesError): boolean {
 }
 
 /**
- * Returns whether an error is a temporary shortage. The failed call has then changed nothing, and
- * may succeed later.
+ * Returns whether an error is a temporary shortage. Unless the failed call was a sync, it has lost
+ * no data, and may be repeated later.
  */
 export function isShortage(error: FilesError): boolean {
   return lacksSpace(error) || lacksDescriptor(error)

@@ -46,8 +46,8 @@ const PAUSE_MS_MAX = 100
 const EXIT_MS_MAX = 1_000
 
 /**
- * `node:fs`, except that on Windows its callback functions retry while another program has the file
- * open.
+ * `node:fs`, except that on Windows the functions listed here retry while another program has the
+ * file open.
  */
 export const fs: typeof nodeFs = IS_WINDOWS
   ? waitingCalls(['open', 'rename', 'unlink', 'read', 'writev', 'ftruncate'])

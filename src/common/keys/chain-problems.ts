@@ -1,6 +1,6 @@
 /**
- * Finds out why OpenSSL refused a certificate chain. It only produces error messages: OpenSSL alone
- * decides what is trusted.
+ * Reconstructs a certificate chain, to find when it expires or why OpenSSL refused it. OpenSSL
+ * alone decides what is trusted.
  */
 import type { X509Certificate } from 'node:crypto'
 import { describeText } from '../base/describe-value.ts'

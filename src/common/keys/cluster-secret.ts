@@ -10,8 +10,8 @@ const PREFIX = 'rxcs1_'
 const SECRET_TEXT = /^rxcs1_([\w-]{43})$/
 const CLUSTERS_MAX = 16
 /**
- * The most derived key pairs to cache. It exceeds any cluster's size, but a limit is needed because
- * a member can claim any pid.
+ * The most derived key pairs to cache. It exceeds any realistic cluster size, but a limit is needed
+ * because a member can claim any pid.
  */
 const PAIRS_MAX = 4_096
 

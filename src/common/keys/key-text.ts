@@ -22,8 +22,7 @@ const parsedKeys = new Map<string, Uint8Array>()
 
 /**
  * Parses and validates a public key. Returns its 32 bytes, which must not be modified, or undefined
- * if it is invalid. Results are cached, because all nodes of a process have the same peers, and
- * validation takes 50 µs.
+ * if it is invalid. Results are cached, because all nodes of a process have the same peers.
  */
 export function parsePublicKey(text: string): Uint8Array | undefined {
   const known = parsedKeys.get(text)

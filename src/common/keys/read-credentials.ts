@@ -28,8 +28,8 @@ export interface CredentialSource {
 export type Credentials = Pems & Omit<CertificateStats, 'reloadError'>
 
 /**
- * Reads and validates a node's TLS files. OpenSSL decides whether the chain is valid, and the
- * checks here only explain why it is not.
+ * Reads and validates a node's TLS files. OpenSSL decides whether the chain is valid, and the chain
+ * checks here only explain a refusal.
  *
  * @param known the credentials in use, which are returned if the files are unchanged and nothing
  *   has expired

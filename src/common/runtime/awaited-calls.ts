@@ -1,7 +1,7 @@
 /**
  * Detects the mistake of awaiting one of the library's Observables (a *call*) instead of
- * subscribing to it. `await` never starts a call. It only waits for a durable change that has
- * already begun.
+ * subscribing to it. `await` does not start a call, unless `awaitable` has wrapped it. It does wait
+ * for a durable change that has already begun.
  *
  * A `then` method that ran the call would also run each call that an async function merely returns,
  * and give its caller a value instead of the Observable. So a call has no `then`, but is *marked*:

@@ -58,8 +58,9 @@ export class Deadlines {
   }
 
   /**
-   * Returns the start time for a new deadline. Returns undefined in virtual time, where timers are
-   * not shared because traces show each one.
+   * Returns the start time for a new deadline, or undefined if it needs a timer of its own. That is
+   * the case on a custom scheduler, and in virtual time, where traces show each timer. The node's
+   * own scheduler always shares timers.
    */
   #startOn(scheduler: SchedulerLike, nowMs: number | undefined): number | undefined {
     if (scheduler === this.#own) return nowMs ?? scheduler.now()

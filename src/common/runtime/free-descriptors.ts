@@ -15,7 +15,8 @@ export function requireDescriptors(count: number): void {
     while (held.length < count) held.push(openSync(devNull, 'r'))
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
-    // Ignore other errors, which only mean that a sandbox denies or lacks the null device.
+    // Ignore other errors, which say nothing about descriptors: a sandbox may deny or lack the null
+    // device.
     if (code !== 'EMFILE' && code !== 'ENFILE') return
     const limit = code === 'EMFILE' ? 'the limit (ulimit -n)' : "the system's limit of open files"
     const message = `fewer than ${count} file descriptors are left: raise ${limit}`

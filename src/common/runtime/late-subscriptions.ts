@@ -9,8 +9,8 @@ import type { LateEnds } from '../ports/late-ends.ts'
  */
 const PROBE_EVERY = 100
 /**
- * The most late subscriptions to end in one task. This catches a loop through promises, whose stack
- * never gets deep.
+ * The most subscriptions to a closed node that are ended in one task. This catches a loop through
+ * promises, whose stack never gets deep.
  */
 const PER_TASK_MAX = 1_000
 /**
@@ -109,7 +109,8 @@ export interface LateGuard {
 
 /**
  * Creates a `LateGuard`.
- * @param late undefined for a user-made mailbox, which gets no protection
+ * @param late undefined if `servicesOf` finds no node for the mailbox, which then gets no
+ *   protection
  * @param hasEnded returns whether the stream has ended for good
  */
 export function lateGuard(late: LateEnds | undefined, hasEnded: () => boolean): LateGuard {

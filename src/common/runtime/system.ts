@@ -9,7 +9,10 @@ export function systemRandom(): number {
   return Math.random()
 }
 
-/** Returns the wall-clock time, for display only: no behaviour may depend on it. */
+/**
+ * Returns the wall-clock time, for calendar dates. It can jump, so never measure a duration with
+ * it.
+ */
 export function systemDate(): Date {
   return new Date()
 }

@@ -62,8 +62,8 @@ export function siteOfRead(depth: number): Site {
 }
 
 /**
- * Starts the grace period within which an awaited call or operator must be used. It is called from
- * the proxy trap that detects a read of `then`.
+ * Starts the grace period within which an awaited call or operator must be used. Without `given`,
+ * it must be called from the callback of the proxy trap that detects a read of `then`.
  */
 export function suspectCall(call: object, name: string, given?: Site): void {
   if (warnedCalls.size >= PLACES_MAX || suspects.has(call)) return

@@ -1,6 +1,6 @@
 /**
- * The loopback that `withSelf` uses for a user-made mailbox, which has no node to deliver envelopes
- * to itself.
+ * The loopback that `withSelf` uses if a mailbox's outbox is not that of a node or a channel, so
+ * that no node can deliver the envelopes.
  */
 import { Observable, Subject, asapScheduler, shareReplay } from 'rxjs'
 import type { Envelope, Incarnation, MsgId, OutgoingEnvelope } from '../../common/model/envelope.ts'
