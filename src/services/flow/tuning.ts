@@ -57,8 +57,8 @@ export const LOST_PROCESS_MS = 600_000
  */
 export const CATCH_UP_MS = GRACE_MS
 /**
- * How long a node that is catching up may hide a service that other nodes also provide. Enough to
- * fetch a full retained history at 10 Mbit/s.
+ * How long a node that catches up with a returning peer may hide the services that the peer's side
+ * provides too. Enough to fetch a full retained history at 10 Mbit/s.
  */
 export const HIDE_MS = 6 * CATCH_UP_MS
 /**

@@ -40,9 +40,9 @@ export interface AttemptOptions {
 }
 
 /**
- * Sends a request and waits for its reply. While the peer process that may have received the
- * request is alive, all attempts share one delivery, so no process gets it twice. After a restart,
- * the request is resent, at most once per attempt.
+ * Sends a request and waits for its reply. While the peer process that may be running the request
+ * is alive, all attempts share one delivery, so no process runs it twice. After a restart or a
+ * refusal, the request is resent, at most once per attempt.
  */
 export class RequestAttempts implements Requester, PeerWatcher {
   readonly #subscriber: Subscriber<Envelope>

@@ -17,7 +17,10 @@ export interface ArrivalHost {
   handle(message: Message): void
 }
 
-/** Delays an incoming call until earlier topic messages and presence changes have been emitted. */
+/**
+ * Delays an incoming message, such as a call, until earlier topic messages and presence changes
+ * have been emitted, for up to `WAIT_MS_MAX`.
+ */
 export class Arrivals {
   readonly #host: ArrivalHost
   readonly #waiting = new RingQueue<{ readonly message: Message; readonly atMs: number }>()

@@ -47,7 +47,7 @@ export class LostProcesses {
   readonly all: ReadonlyMap<Pid, LostProcess> = this.#all
   /**
    * Counts this node's writes to retained topics. Writes are not counted while the node is catching
-   * up after an outage, when it starts no calls.
+   * up after a stall or an outage, when it starts no calls.
    */
   writes = 0
   readonly #pid: Pid

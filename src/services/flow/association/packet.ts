@@ -19,8 +19,9 @@ import {
 export const MESSAGE = {
   /**
    * Starts a call. Fields: id, limit, byteLimit, service, graceMs, headers. The next field is
-   * either the channel (for a call to the node itself) or the milliseconds left (if the call may be
-   * shed). A retry adds `true` after the milliseconds. The value is the request.
+   * either the channel (for a request to the sender's own pid) or the milliseconds left (if the
+   * provider may shed the call). A retry adds `true` after the milliseconds. The value is the
+   * request.
    */
   open: 0,
   /**
@@ -84,7 +85,9 @@ export const MESSAGE = {
   part: 16,
   /**
    * Resumes topics after a loss: see `OfflineQueues`. Fields: series, messages received, first
-   * message kept, last listener ref, whether the sender stalled.
+   * message kept, last listener ref, whether the sender stalled, whether to delay the replay,
+   * whether the sender can resume after a partition. Without fields, it announces the end of the
+   * sender's replay.
    */
   resume: 17,
   /**
@@ -93,8 +96,8 @@ export const MESSAGE = {
    */
   receipt: 18,
   /**
-   * Sent by a closing node for a retained topic. Fields: topic, version, pids of the retaining
-   * nodes that have all its messages.
+   * Announces that the sender stops retaining a topic, usually because it is closing. Fields:
+   * topic, version, pids of the retaining nodes that have all its messages.
    */
   farewell: 19,
   /** Reports a slow event loop. Field: the milliseconds that it adds to a round trip. */

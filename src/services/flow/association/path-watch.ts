@@ -37,7 +37,8 @@ export class PathWatch {
   }
 
   /**
-   * Clears the failure when a large message arrives: the peer seemed silent only while sending it.
+   * Handles a received message. If the peer was only silent, a large message explains that, and
+   * clears the failure.
    */
   received(bytes: number): void {
     if (bytes > LARGE_BYTES && this.#isOnlySilent) this.failedSeconds = 0

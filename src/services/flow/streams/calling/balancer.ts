@@ -31,8 +31,8 @@ export class Balancer {
   }
 
   /**
-   * Whether calls may be shed. One provider with `shed: false` disables all shedding and
-   * reordering.
+   * Whether this node may shed its waiting calls, or move those of a handler ahead. False if any
+   * provider has `shed: false`.
    */
   get allowsShedding(): boolean {
     for (const offer of this.offers.values()) if (!offer.allowsShedding) return false
@@ -66,9 +66,10 @@ export class Balancer {
   /**
    * Chooses the provider with the least load, rotating among ties.
    *
-   * A slow provider gets a call only if the others are full, and a failing provider only if no
-   * other is reachable. A provider that this call has already tried is used only if no other is
-   * free. A provider that rejected the request is used only if no other could take it later.
+   * Except for occasional test calls, a slow provider gets a call only if the others are full, and
+   * a failing provider only if no other is reachable. A provider that this call has already tried
+   * is used only if no other is free. A provider that rejected the request is used only if no other
+   * could take it later.
    *
    * @param silent the first choice, if it has stopped answering. Providers that are quicker than it
    *   then lose their slow or suspect rank
@@ -101,8 +102,8 @@ export class Balancer {
       bestLoad = load
     }
     if (best === undefined) return undefined
-    // Choose again if the best provider is silent. Only answers lower a reputation, so a dead
-    // provider would keep ranking first.
+    // Choose again if the best provider is silent. A dead provider would otherwise keep its good
+    // rank until its calls fail.
     if (silent === undefined && this.results.isSilent(best, setup, nowMs))
       return this.choose(availability, nowMs, setup, best)
     // Allow a probe (a test call to an ejected provider) based on time alone. While the other

@@ -58,11 +58,14 @@ export class Router implements RecordIndex {
    * connections, the key '' covers all services.
    */
   readonly #isSynced = new Map<string, boolean>()
-  /** The services whose provider list is still incomplete on NATS. Their keys have no owner yet. */
+  /**
+   * With `joinCluster` on NATS, the services whose provider list is still incomplete. Their keys
+   * have no owner yet.
+   */
   readonly #partial = new Set<string>()
   /**
-   * The subscriptions by which a local provider on NATS tracks the other providers of its service.
-   * Maps the id of the local offer to the function that unsubscribes.
+   * With `joinCluster` on NATS, a local provider tracks the other providers of its service. Maps
+   * the id of the local offer to the function that stops this tracking.
    */
   readonly #ownOffers = new Map<number, () => void>()
   /** The providers of each service before this node's last long stall. */
@@ -582,8 +585,8 @@ export class Router implements RecordIndex {
 
   readonly #availability: Availability = (offer) => {
     const { pid, busRoster } = this.#mesh
-    // During a NATS outage, avoid remote providers if this node offers the service itself. Idle
-    // links are slow to detect a hanging server.
+    // With `joinCluster`, during a NATS outage, avoid remote providers if this node offers the
+    // service itself. Idle links are slow to detect a hanging server.
     const isInOutage = busRoster?.reception.outage !== undefined && offer.pid !== pid
     if (isInOutage && this.#balancers.get(offer.record.name)?.offers.has(pid)) return 'away'
     const association = this.#connectionTo(offer)

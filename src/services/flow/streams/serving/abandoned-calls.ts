@@ -15,7 +15,7 @@ const WARNING_MS = 10_000
 
 /**
  * Frees the slots of cancelled but running handlers after `abandonAfterMs`. Without that option,
- * warns once.
+ * warns once if `concurrency` is limited.
  */
 export class AbandonedCalls {
   readonly #service: Service

@@ -8,7 +8,7 @@
  *
  *     a call is held while        until                                       opened by
  *     this node has just stalled  the caller confirms the association         `Directory`
- *     this node is catching up    it has caught up after its stall            `WakeUp`
+ *     this node is catching up    it has caught up after a stall or outage    `WakeUp`
  *     new calls are paused        a fetch from a returning peer ends          `PeerRejoin`
  *     its caller is returning     `welcome`, or an `EarlyRule` lets it start  `PeerRejoin`
  *
@@ -36,7 +36,7 @@ export interface GatedCall {
  */
 export type EarlyRule = (service: string, id: number) => boolean
 
-/** Holds back the calls to all services of a node while its retained values may be out of date. */
+/** Holds back a node's incoming calls while its retained values may be out of date. */
 export class CallGate {
   /** Starts the held calls that may start now. */
   readonly release: () => void
@@ -74,8 +74,8 @@ export class CallGate {
   }
 
   /**
-   * Holds all peers' calls while this node catches up after a stall (true), or releases them
-   * (false).
+   * Holds all peers' calls while this node catches up after a stall or an outage (true), or
+   * releases them (false).
    */
   setBehind(isBehind: boolean): void {
     this.#isBehind = isBehind

@@ -77,8 +77,8 @@ export class Providers implements Feature {
   readonly #callers = new Map<Association, Caller>()
   /**
    * The providers that take new calls, keyed by service name, with the one offered to `oneOf`
-   * first. While the node closes, they take only local requests, which its running handlers may
-   * need.
+   * first. While the node closes, only the `lasting` streams and the request handlers remain. Those
+   * handlers then take only local requests, which running handlers may need.
    */
   readonly #active = new Map<string, readonly Provider[]>()
   readonly #all = new Set<Provider>()
@@ -87,7 +87,10 @@ export class Providers implements Feature {
   /** The requests that were running when the node began to close. */
   readonly #awaited = new Set<ServedStream>()
   readonly #unaccepted: ServedStream[] = []
-  /** The providers whose offers are withdrawn until the node has caught up after a stall. */
+  /**
+   * The providers whose offers are withdrawn until the node has caught up after a stall or an
+   * outage.
+   */
   readonly #withheld = new Set<Provider>()
   #isClosing = false
   #onDrained: (() => void) | undefined
@@ -202,7 +205,9 @@ export class Providers implements Feature {
     return withheld.length > 0
   }
 
-  /** Refuses new calls, and calls back once requests and draining services have finished. */
+  /**
+   * Stops offering the services, and calls back once requests and draining services have finished.
+   */
   close(onDrained: () => void): void {
     this.#isClosing = true
     for (const provider of [...this.#active.values()].flat()) {

@@ -94,7 +94,10 @@ export class ServedStream implements Writer, Demand {
    * notified.
    */
   onFailed: ((error: unknown, isLate: boolean) => void) | undefined
-  /** How the stream ended. Stays `cancelled` unless the source completes or fails. */
+  /**
+   * How the stream ended. Stays `cancelled` unless the source completes or fails, or the call is
+   * shed.
+   */
   outcome: 'cancelled' | 'succeeded' | { readonly error: unknown } = 'cancelled'
   readonly context = new CallContext()
   readonly setup: ServedSetup

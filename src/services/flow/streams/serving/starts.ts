@@ -119,8 +119,8 @@ export class Starts {
   /** The callers' queues, in round-robin order. Invariant: none is empty or listed twice. */
   readonly #queues = new RingQueue<Queue>()
   /**
-   * The retried calls of all callers. They start last, because they would otherwise prolong an
-   * overload.
+   * The retries of shed or timed-out calls, from all callers. They start last, because they would
+   * otherwise prolong an overload.
    */
   readonly #retries: Queue = new RingQueue()
   /** The calls taken out of their queues because `isHeld` returned true, in order. */
