@@ -42,8 +42,8 @@ interface Group {
 }
 
 /**
- * Publishes and listens directly on the bus. Publishers and listeners do not know each other, so no
- * session is opened.
+ * Publishes and listens directly on the bus. Publishers and listeners do not know each other, so
+ * they need no session.
  */
 export class BusTopics implements TopicCarrier {
   readonly #mesh: Mesh

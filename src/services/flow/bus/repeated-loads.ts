@@ -2,8 +2,8 @@
  * Warns when an instance on NATS keeps reloading the same presence or retained topic.
  *
  * An instance drops its copy when the last subscriber leaves. So a program that subscribes once per
- * read queries all peers each time, and waits for their answers. Caching the copy for a while would
- * avoid those waits, but a read could then list the entries of a crashed node.
+ * read sends a new query each time, and waits for the peers' answers. Caching the copy for a while
+ * would avoid those waits, but a read could then list the entries of a crashed node.
  */
 import { countIn } from '../../../common/base/count-in.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'

@@ -70,7 +70,7 @@ export class PeerRejoin {
     const { directory, providers, mesh } = context.flow
     this.#context = context
     this.#topics = topics
-    // Pause all calls briefly during a fetch, because callers on this node's side of the partition
+    // Pause new calls briefly during a fetch, because callers on this node's side of the partition
     // can still reach its services. Run only one pause at a time, so that pauses do not add up.
     const pause = providers.gate.pause.pipe(
       takeUntil(this.#when(() => this.#fetching.size === 0)),
@@ -215,8 +215,8 @@ export class PeerRejoin {
   }
 
   /**
-   * Returns whether this node has ever written a retained message, or any of `pids` has written one
-   * recently.
+   * Returns whether this node has ever written a retained message outside a catch-up, or any of
+   * `pids` has written one recently.
    */
   #hasWriter(pids: readonly Pid[]): boolean {
     const { lostProcesses, slicer } = this.#context.flow.mesh

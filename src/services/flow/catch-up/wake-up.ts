@@ -3,7 +3,8 @@
  * peer.
  *
  * Other nodes may have owned this node's `oneOf` keys in the meantime. A handler that used the
- * stale maps would overwrite their writes. So the node starts no call until these steps are done:
+ * stale maps would overwrite their writes. So the node delays calls to its services, for up to
+ * `CATCH_UP_MS`, until these steps are done:
  *
  * 1. Each peer has confirmed its association (session), or has begun a new one. If a peer had
  *    declared the node lost, the node hides its services, so that its keys stay where they are.

@@ -38,7 +38,7 @@ interface Room {
  */
 export class Presences implements RecordIndex, SubscribersHost, Emitter {
   readonly slicer: TimeSlicer
-  /** Emits each record that its owner has explicitly removed, before subscribers see it leave. */
+  /** Emits each record that a peer has explicitly removed, before subscribers see it leave. */
   readonly withdrawn = new Subject<DirectoryRecord>()
   readonly #mesh: Mesh
   readonly #counters: FlowCounters

@@ -40,7 +40,7 @@ import { TOPICS_SHARE, type TopicQueue, topicBufBytesOf } from './topic-queue.ts
 const OFFLINE_QUEUES_SHARE = 2 * TOPICS_SHARE
 /**
  * The last field of the `resume` message. It signals that this release also replays messages after
- * a partition in which both nodes kept running.
+ * a partition in which both nodes still reached other peers.
  */
 const RESUMES_SPLITS = true
 
@@ -65,7 +65,7 @@ interface OfflineQueue {
   /**
    * Whether this node stalled, was cut off from all peers, or stayed a cluster member on NATS
    * during the loss. If this is false on both nodes, they treat the loss as a partition (a
-   * "split"). The value is fixed in the state `offered`.
+   * "split"). The value does not change while `state` is `offered`.
    */
   hasStalled: boolean
   /**
@@ -208,8 +208,8 @@ export class OfflineQueues implements Feature {
     const { pid, carrier, canResume } = association
     if (reason !== 'peer-timeout' && reason !== 'peer-removed') return this.#end(pid, message)
     const { explainsLoss, expectsPeersBack } = this.#mesh.clock
-    // Keep no offline queue for a crashed process. A crash shows as a connection that ends without
-    // first going silent.
+    // Keep no offline queue if the connection ended without first going silent, which is the sign
+    // of a crash.
     const mayReturn = isByPeer === true || carrier.wasSilent || explainsLoss
     const offline =
       this.#all.get(pid) ?? (canResume && mayReturn ? this.#add(association) : undefined)

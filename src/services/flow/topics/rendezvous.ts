@@ -56,7 +56,7 @@ export interface TopicSender {
 export interface Rendezvous {
   /**
    * Starts looking up a topic's listeners.
-   * @returns a function that ends the lookup as soon as it has no buffered messages
+   * @returns a function that stops tracking them. A lookup that is still running finishes first
    */
   findListeners(topic: string): () => void
   /**
@@ -66,7 +66,7 @@ export interface Rendezvous {
   findPublishers(topic: string): { readonly found: Observable<void>; readonly stop: () => void }
   isFinding(topic: string): boolean
   /**
-   * Makes a topic's listener lookup query every running peer, because a `whenPublished` call is
+   * Lets a topic's listener lookup query every running peer, because a `whenPublished` call is
    * waiting for the topic.
    * @returns a function to call once when that call stops waiting. It may end the lookup
    */
@@ -78,7 +78,8 @@ export interface Rendezvous {
   isBlind?(topic: string): boolean
   /**
    * Buffers a message while its topic's listener lookup is running.
-   * @returns false if the buffer is full
+   * @returns false if the caller must report the message as a dead letter, because the buffer is
+   *   full
    */
   keep(message: Published): boolean
   /**

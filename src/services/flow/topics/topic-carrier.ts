@@ -52,7 +52,7 @@ export interface Listener {
   /** Whether the application passed no `missed` sink, and so is not notified of gaps. */
   readonly ignoresGaps?: boolean
   /**
-   * Whether this is the internal listener of a retained topic. It receives only gap notifications,
+   * Whether this is the internal listener of a retained topic. It handles only gap notifications,
    * because a retained topic gets its messages through `Listeners.taps`.
    */
   readonly isFeed?: boolean

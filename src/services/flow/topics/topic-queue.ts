@@ -235,8 +235,9 @@ export class TopicQueue implements OrderedWriter {
    * Pauses a replay until the peer asks for it, so that the peer can fetch retained values first.
    *
    * A replay that fits in one packet is sent at once, to stay ahead of later calls. After a
-   * partition, even that is paused: both sides are serving calls, and on a slow link the replay
-   * would delay their fetch while they write from stale values.
+   * partition in which both nodes still reached other peers, even that is paused: both sides are
+   * serving calls, and on a slow link the replay would delay their fetch while they write from
+   * stale values.
    */
   holdReplay(): void {
     const unheldBytesMax = this.#association.hasResumedSplit ? 0 : PACKET_BYTES

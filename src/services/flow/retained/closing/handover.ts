@@ -149,8 +149,8 @@ export class Handover {
   }
 
   /**
-   * The peers that retain any of this node's topics. Closing flushes their queues first, because
-   * their retained maps wait for the `farewell` message.
+   * The peers that retain any of this node's topics. Their retained maps wait for the `farewell`
+   * message, so a closing node sends it without waiting for the queues of other peers.
    */
   get keepers(): ReadonlySet<Pid> {
     return new Set([...this.#topics.values()].flatMap(({ keepers }) => [...keepers.keys()]))

@@ -26,7 +26,10 @@ export interface ListenersHost {
   readonly retention: Retention
   /** Queues an entry in the backlog, for delivery to `listeners`. */
   emit(listeners: readonly Listener[], entry: Entry, isReplayed: boolean, priority?: Priority): void
-  /** Calls `visit` for each listener, once all previously emitted entries have been delivered. */
+  /**
+   * Calls `visit` for each listener, once all previously emitted entries have been delivered. With
+   * `isJoining`, the calls may run ahead of slow listeners.
+   */
   tell(
     listeners: readonly Listener[],
     visit: (listener: Listener) => void,

@@ -236,8 +236,8 @@ export class Feed {
   }
 
   /**
-   * Ends a fetch round, and emits the fetched and the buffered entries in order. Fetched entries
-   * that are still in transit from their publisher go only to the history.
+   * Ends a fetch round, and emits the fetched and the buffered entries in order. After the first
+   * round, fetched entries that are still in transit from their publisher go only to the history.
    * @returns whether other nodes may lack some of these entries, so that this node must announce
    *   them
    */

@@ -43,8 +43,8 @@ export interface KeepersChange {
 
 /**
  * Classifies the peers by whether they retain a topic. A peer is *present* while it has an entry in
- * the `KEEPERS` presence. It is *empty* once it has closed, or has answered that it has no entries.
- * Any other peer is *unknown*, since it may retain the topic but be unresponsive.
+ * the `KEEPERS` presence. It is *empty* once it has withdrawn from that presence, or is found to
+ * retain nothing. Other peers are *unknown*, since they may retain the topic but be unresponsive.
  */
 export class Keepers {
   readonly present = new Map<Pid, Incarnation>()

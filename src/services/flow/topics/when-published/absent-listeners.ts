@@ -16,8 +16,8 @@ import { peerRecordsMaxOf } from '../../directory/record.ts'
  * How a lost listener affects `whenPublished`:
  *
  * - `new`: the listener has not yet made a result false.
- * - `counted`: it has made a result false, and does so again for each message that it misses.
- * - `dismissed`: it has been gone for too long, and is ignored.
+ * - `counted`: it has made a result false, and does so again while its node seems to be running.
+ * - `dismissed`: its node seems to be gone, so it is ignored unless the NATS server is down.
  * - `queued`: the messages that it misses are kept for it in an offline queue.
  */
 type ListenerState = 'new' | 'counted' | 'dismissed' | 'queued'
@@ -85,8 +85,8 @@ export class AbsentListeners {
 
   #counts(pid: Pid, state: ListenerState, isOfOutage: boolean): boolean {
     const mesh = this.#mesh
-    // Every lost listener makes `whenPublished` false at least once, so that a program that stops
-    // at the first false notices the loss.
+    // A lost listener that misses a message makes `whenPublished` false at least once, so that a
+    // program that stops at the first false notices the loss.
     if (state === 'new' || mesh.lacksServer) return true
     if (state === 'dismissed') return false
     // A listener whose messages are being kept matters while its node is a peer. It also matters
