@@ -16,7 +16,7 @@ const undetachable = new WeakSet<ArrayBufferLike>()
 
 /**
  * The buffers in one envelope's `transfer` list. They are detached only once the envelope is known
- * to be valid, so that the sender keeps them if it is refused.
+ * to be valid, so that the sender keeps them if it is refused as invalid.
  */
 export class Transfer implements BinaryTaker {
   readonly #buffers: readonly ArrayBufferLike[]

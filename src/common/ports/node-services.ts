@@ -136,7 +136,7 @@ export function provideServices(mailbox: Mailbox, services: NodeServices): void 
 
 /**
  * Makes sure that `servicesOf` finds the node of `mailbox` through its wrapper `view`, and returns
- * the wrapper to use. Only the wrapper of a channel needs this.
+ * the wrapper to use. The wrapper of a channel needs this, because it has no `channel` method.
  */
 export function keepNode<M extends object>(view: M, mailbox: object): M {
   const services = servicesOf(mailbox)
