@@ -54,8 +54,8 @@ export interface ClusterNode extends Mailbox, AsyncDisposable, FormerNode {
    * All peers, excluding this node. Call `next(map)`, or subscribe this subject to a stream of
    * maps, to open and close links. An entry for this node is ignored. If any peer in the map is
    * invalid, nothing changes and the node emits an event; if nothing is subscribed to `events`,
-   * `next` throws instead. A change made inside a subscriber of `peers` takes effect only after the
-   * subscriber returns. In such a subscriber, use `addPeer`, and send to the new peer only once
+   * `next` throws instead. A change made inside a subscriber of `peers` may take effect only after
+   * the subscriber returns. In such a subscriber, use `addPeer`, and send to the new peer only once
    * `peers` has emitted it.
    */
   readonly peers: BehaviorSubject<Peers>

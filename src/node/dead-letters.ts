@@ -88,7 +88,7 @@ export class DeadLetters extends OrderedSubject<DeadLetter> {
    *
    * @param isKnown true suppresses the warning: the sender expects the loss, or gets an error from
    *   `deliver`
-   * @param to the receiver, if the envelope was already queued
+   * @param to the receiver, to name in the warning
    * @returns whether dead letters have any subscriber
    */
   count(fate: Fate, isKnown: boolean, to?: Pid): boolean {

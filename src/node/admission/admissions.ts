@@ -34,17 +34,23 @@ const AN_ADMISSION = oneOf(...ADMISSIONS)
 export interface Greeter {
   /** The current address at which peers can reach this node. */
   readonly endpoint: string
-  /** @returns the reason for refusing the requester; undefined to admit it */
+  /** @returns the reason for refusing the requester; undefined to send it the member list */
   onMemberRequest(requester: Peer, profile: string | undefined): string | undefined
   profileFor(requester: Peer, profile: string): string
 }
 
 export interface AdmissionParts {
   readonly config: NodeConfig
-  /** The application's `admit` option. Without it, only existing peers get the member list. */
+  /**
+   * The application's `admit` option. Without it or `greeter`, only existing peers get the member
+   * list.
+   */
   readonly admit: Admit | undefined
   readonly greeter?: (() => Greeter) | undefined
-  /** Returns the local endpoint that accepted a connection, if the node has several. */
+  /**
+   * Returns the local endpoint that accepted a connection. May return undefined if the node has
+   * only one.
+   */
   readonly endpointOf?: (connection: ConnectionId) => string | undefined
   readonly peers: PeersSubject
   readonly links: { readonly value: Links }
@@ -53,7 +59,10 @@ export interface AdmissionParts {
   readonly isClosing: () => boolean
 }
 
-/** Answers the member list requests of authenticated nodes. */
+/**
+ * Answers member list requests. If the cluster uses authentication, the requester has already
+ * passed it.
+ */
 export class Admissions {
   readonly #parts: AdmissionParts
   readonly #limit: AskLimit
@@ -81,8 +90,8 @@ export class Admissions {
     connection: ConnectionId = '',
   ): readonly WireMember[] | string | undefined {
     if (!this.#limit.allows(this.#countedAs(requester))) return undefined
-    // Do not answer while closing. A joining node then waits until this node has closed, so their
-    // jobs do not overlap.
+    // With `joinCluster`, do not answer while closing. A joining node then waits until this node
+    // has closed, so their jobs do not overlap.
     if (this.#parts.greeter !== undefined && this.#parts.isClosing()) return undefined
     const answer = this.#decide(requester, profile, connection)
     if (typeof answer !== 'string') this.#limit.count(this.#countedAs(requester))
@@ -103,8 +112,9 @@ export class Admissions {
   }
 
   /**
-   * Returns the member list, or the reason for refusing. An existing peer always gets the list. If
-   * its address has changed, `admit` decides whether the link moves there.
+   * Returns the member list, or the reason for refusing. With `joinCluster`, the greeter decides.
+   * Otherwise an existing peer always gets the list, and if its address has changed, `admit`
+   * decides whether the link moves there.
    */
   #decide(
     requester: WireMember,

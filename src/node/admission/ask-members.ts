@@ -47,7 +47,10 @@ export type Seed = Pick<Peer, 'endpoint' | 'publicKey'>
 export interface Answer {
   /** The answering node first, then its peers. */
   readonly members: readonly WireMember[]
-  /** The answering node's incarnation; undefined in a cluster without keys. */
+  /**
+   * The answering node's incarnation; undefined without ZeroMQ keys, or if the request used an
+   * existing link.
+   */
   readonly incarnation: Incarnation | undefined
   readonly profile: string | undefined
   /**
@@ -99,7 +102,7 @@ export function askMembers(parts: MemberRequestParts, seed: Seed): Observable<Pe
 
 /**
  * Requests the member list from a node that admits non-members. The cluster's shared key pair
- * suffices there, so one connection is enough. The answer is not validated.
+ * suffices there, so this node's own pair is not tried. The answer is not validated.
  *
  * @returns an observable that may fail with `NOT_ADMITTED` or `NO_ANSWER`
  */

@@ -13,7 +13,7 @@ import { Pipeline, type SharedParts, receiverStateOf } from './pipeline.ts'
 import { LazyPeers } from './lazy-peers.ts'
 import { Subject } from 'rxjs'
 
-/** How long closing waits for BYE and LEAVE frames to be sent. */
+/** How long closing waits for BYE frames to be sent. */
 const LINGER_MS = 200
 
 /**
@@ -116,8 +116,8 @@ export class Channels {
   }
 
   /**
-   * Returns an error if there are too few file descriptors to connect every channel to these
-   * endpoints.
+   * Returns an error if there are too few file descriptors to connect to these endpoints, on the
+   * main link and on each channel in `names`.
    */
   descriptorShortage(endpoints: Iterable<string>, names = this.names): ClusterError | undefined {
     return this.#shared.pool.descriptorShortage(endpoints, this.#shared.config, names)

@@ -39,8 +39,8 @@ export function deadLetterWarning(
   if (reason === 'self')
     return `${problem}: to reach its own pid, send and receive through withSelf(node). To handle this node's losses, ${advice}`
   if (reason === 'queue-full' && detail !== undefined && channel === FLOW_CHANNEL) {
-    // Suggest pacing only if the queue is limited by `bufBytes`. A topic with `via: 'bus'` has no
-    // such setting, and its publisher cannot wait.
+    // Suggest pacing only if the queue is limited by `bufBytes` or `topicBufBytes`. A topic with
+    // `via: 'bus'` has no such setting, and its publisher cannot wait.
     const pacing = /bufBytes/i.test(detail)
       ? 'To pace a publisher, await whenPublished after each batch, or whenShared if the topic has retain. '
       : ''

@@ -1,7 +1,7 @@
 /**
  * Routes Raft and store messages to their groups, and hides them from the application. They
  * normally arrive on the library's channels. They arrive on the main link if the peer does not
- * support channels, or uses a custom mailbox.
+ * support channels, or uses a custom mailbox without channels.
  */
 import { Observable } from 'rxjs'
 import type { Fields } from '../../common/base/fields.ts'
@@ -35,8 +35,8 @@ export class GroupRouter {
     store: new Map(),
   }
   /**
-   * The requests that came from custom mailboxes, keyed by `pid msgId`. Their replies must use the
-   * main link, because those mailboxes read only the main inbox.
+   * The requests that came from custom mailboxes without channels, keyed by `pid msgId`. Their
+   * replies must use the main link, because those mailboxes read only the main inbox.
    */
   readonly #mainRequests = new Map<string, true>()
 
@@ -105,7 +105,7 @@ export class GroupRouter {
     const inbox = this.#inboxes[traffic].get(group)
     if (inbox === undefined) {
       // Drop messages for a group that is not open yet, since the sender repeats them. A group on a
-      // custom mailbox gets them through the main inbox instead.
+      // custom mailbox without channels gets them through the main inbox instead.
       if (!isHandMadeGroup(this.#services, this.#pid, group)) return true
       if (isOnChannel) this.#main.inbox.offer(envelope)
       return isOnChannel

@@ -26,7 +26,9 @@ interface Pipelines {
 /** Opens and closes a lazy node's sessions. Its single timer runs only while a session is open. */
 export class LazyPeers implements IdlePeers {
   members = new Map<Pid, Peer>()
-  /** Returns whether streams or the service directory still need a peer. */
+  /**
+   * Returns whether the `rx/flow` channel still needs a peer, for example for a stream or topic.
+   */
   isNeeded: ((pid: Pid) => boolean) | undefined
   readonly #shared: SharedParts
   readonly #pipelines: Pipelines

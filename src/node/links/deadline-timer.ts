@@ -3,7 +3,8 @@ import type { Environment } from '../../common/ports/environment.ts'
 import type { Subscription } from 'rxjs'
 
 /**
- * Deadlines at least this far away may be rounded up to `timerSlackMs`. Nearer deadlines are exact.
+ * Deadlines at least this far away may be rounded up to a multiple of `timerSlackMs`. Nearer
+ * deadlines are exact.
  */
 const SLACK_FROM_MS = 2_000
 
@@ -34,7 +35,7 @@ export class DeadlineTimer<Context> {
    * Replaces the deadline.
    *
    * Postponing is free: the running timer fires early, and then restarts itself. This matters
-   * because every frame postpones its link's deadline.
+   * because a link sets its deadline after every frame.
    */
   set(deadlineMs: number): void {
     this.#deadlineMs = deadlineMs

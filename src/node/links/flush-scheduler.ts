@@ -11,8 +11,8 @@ const EAGER_COUNT = 32
  * Flushes a link in a microtask, so that envelopes are batched.
  *
  * If 32 envelopes are queued whose sender awaits a receipt or reply, they are flushed at once, so
- * that the receiver can work in parallel. This happens at most once per task. Replies wait for the
- * microtask, so that their frame can carry the ACK.
+ * that the receiver can work in parallel. Later envelopes wait for the microtask. Replies wait too,
+ * so that their frame can carry the ACK.
  */
 export class FlushScheduler<Context> {
   readonly #environment: Environment

@@ -211,8 +211,7 @@ export class LinkDriver implements ConnectionHandler {
   }
 
   remove(session: OutboundSession, migrates: boolean): void {
-    // Bypass the event queue, so that the session's observer is never called after this method
-    // returns.
+    // Bypass the event queue, so that the session has left the link when this method returns.
     this.#removeAttaching(session)
     this.#applyEvent({ type: 'remove', session, migrates })
     this.#flusher.schedule()
@@ -249,7 +248,7 @@ export class LinkDriver implements ConnectionHandler {
     this.#queue.run({ type: 'main-link', session })
   }
 
-  /** Notifies the link that the session's local node has new keys for the peer. */
+  /** Notifies the link that the session's local node may have new keys for the peer. */
   keysChanged(session: OutboundSession): void {
     this.#queue.run({ type: 'keys', session })
   }

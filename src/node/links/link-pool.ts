@@ -1,5 +1,6 @@
 /**
- * The pool of links that all nodes in a process share: one per transport, address and expected pid.
+ * The pool of a transport's links, which the nodes of a process share: normally one link per
+ * address, expected pid and channel.
  */
 import type { SpareConnection } from './borrowed-connection.ts'
 import { LinkDriver, type LinkTarget } from './link-driver.ts'
@@ -19,11 +20,11 @@ const pools = new WeakMap<Transport, LinkPool>()
 
 /**
  * Shares links between local nodes, so that the socket count grows with the number of addresses,
- * not of node pairs.
+ * not of node pairs. Over TLS and NATS, each node has its own links.
  */
 export class LinkPool {
   readonly #transport: Transport
-  /** The links, keyed by endpoint. Nearly every endpoint has only one link. */
+  /** The links, keyed by endpoint. An endpoint usually has one link for each channel in use. */
   readonly #drivers = new Map<string, LinkDriver[]>()
   readonly #lagObservers = new Set<(lagMs: number) => void>()
   #lagReportedAtMs = -Infinity

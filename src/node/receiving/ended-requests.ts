@@ -49,7 +49,7 @@ export class EndedRequests {
    * Forgets an id that is being reused, which can happen if the application chooses its own ids.
    */
   delete(msgId: MsgId): void {
-    // Fast path: an id that the node assigns itself is always above `#highest`.
+    // Fast path: an id that the node assigns itself is normally above `#highest`.
     if (msgId > this.#highest || !this.has(msgId)) return
     const block = blockOf(msgId)
     this.#blocks.set(block, (this.#blocks.get(block) as number) & ~bitOf(msgId))

@@ -30,11 +30,11 @@ import { stepReceiver } from '../protocol/receiver/receiver.ts'
 import { LATE_ACK_DELAY_MS } from '../../common/ports/flow-port.ts'
 import { isGroupChannel } from '../../common/model/channel.ts'
 
-/** How long a non-urgent acknowledgement is delayed, so that it can be combined with others. */
+/** The default delay of a non-urgent acknowledgement, so that it can be combined with others. */
 const ACK_DELAY_MS = 5
 /**
- * The most unacknowledged traffic for which the longer ACK delay applies: half of the smallest send
- * window of topics.
+ * The most unacknowledged topic traffic for which the longer ACK delay applies: half of the
+ * smallest send window of topics.
  */
 const UNHURRIED_MAX = { entries: 32, bytes: 32 * 1024 }
 /** The minimum interval between scans for abandoned connections. */
@@ -287,7 +287,10 @@ export class ReceiverDriver {
     this.#queue.run({ type: 'pause', paused })
   }
 
-  /** Sends BYE to all senders, with each session's final position, and then calls `onClosed`. */
+  /**
+   * Sends BYE to all connected senders, with each session's final position, and then calls
+   * `onClosed`.
+   */
   close(onClosed: () => void): void {
     this.#onClosed = onClosed
     this.#discardNonMembers(NO_MEMBERS)

@@ -12,7 +12,7 @@ export class ReplyConsumers {
   readonly #consumers = new Map<Pid, readonly ReplyConsumer[]>()
   readonly #onlyEnded: readonly [EndedRequests]
   /**
-   * The last incarnation of each removed peer that consumers still wait for. That process has
+   * The last incarnation of each removed peer that consumers still wait for. That process may have
    * received their requests.
    */
   readonly #removed = new Map<Pid, Incarnation>()

@@ -19,7 +19,7 @@ export type NodeTraceEvent<Output = unknown> = { readonly atMs: number; readonly
     }
   | { readonly type: 'crashed' | 'paused' | 'resumed' | 'closed' }
   /**
-   * An envelope was queued for sending to its receiver. A broadcast produces one event per
+   * An envelope was submitted for sending to its receiver. A broadcast produces one event per
    * receiver.
    */
   | {
@@ -86,7 +86,7 @@ export type NodeTraceEvent<Output = unknown> = { readonly atMs: number; readonly
 
 /** The trace events of one type. */
 export type TraceEventOf<T extends TraceEvent['type']> = Extract<TraceEvent, { readonly type: T }>
-/** An envelope was queued for sending to its receiver. */
+/** An envelope was submitted for sending to its receiver. */
 export type SentEvent = TraceEventOf<'sent'>
 /** An envelope was delivered by the inbox. */
 export type ReceivedEvent = TraceEventOf<'received'>

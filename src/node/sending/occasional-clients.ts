@@ -1,6 +1,6 @@
 /**
  * The rules for occasional clients: peers that are usually absent, such as a CLI command. They get
- * broadcasts only while connected, and nothing waits for them.
+ * broadcasts only while connected, and neither `ready` nor `close` waits for an absent client.
  */
 import type { Pid } from '../../common/model/pid.ts'
 import type { Watchers } from '../../common/ports/node-services.ts'
@@ -68,7 +68,10 @@ export class OccasionalClients {
     if (!this.#parts.isOfLibrary) this.#parts.mainOutboxes.get(pid)?.attach()
   }
 
-  /** Returns whether a client is unreachable, so that `close` need not wait for its entries. */
+  /**
+   * Returns whether a client is unreachable on this channel, so that `close` need not wait for its
+   * entries.
+   */
   isGone({ pid, isUnopened }: PeerOutbox): boolean {
     const state = this.#parts.mainOutboxes.get(pid)?.link.state
     return state === 'down' || state === 'unresponsive' || isUnopened

@@ -51,7 +51,7 @@ export interface PeerOutboxParts {
   readonly settlements: SettlementHandler
   /**
    * The requests that wait for replies. Undefined on a channel, because only the main link notifies
-   * requests that a peer is gone.
+   * requests that a peer has restarted.
    */
   readonly replyConsumers: ReplyConsumers | undefined
 }
@@ -94,8 +94,8 @@ export class PeerOutbox implements SessionObserver {
   }
 
   /**
-   * Whether this is the main link to an occasional client. Such a link dials only while the client
-   * is running, or envelopes are queued for it.
+   * Whether this is the main link to an occasional client. Such a link dials only from the client's
+   * arrival until its graceful shutdown, or while envelopes are queued for it.
    */
   get #isOnDemand(): boolean {
     return this.#peer.occasional === true && this.#parts.channel === undefined
@@ -255,9 +255,7 @@ export class PeerOutbox implements SessionObserver {
       this.#link?.peerStarted(this.connectedTo !== undefined)
   }
 
-  /**
-   * Records that the peer has connected to this node, so that a link in back-off redials at once.
-   */
+  /** Records that the peer has connected to this node, so that a link in back-off redials early. */
   senderConnected(): void {
     this.#calledMs = this.#parts.environment.monotonicMs()
     this.#link?.peerStarted()
