@@ -185,8 +185,8 @@ export function boundedMergeMap<T, O extends ObservableInput<unknown>>(
       const queueing = source.pipe(
         tap({ next: enqueue, complete: onSourceComplete }),
         ignoreElements(),
-        // Resume the source only after unsubscribing from it, or its backlog would be delivered
-        // here and lost.
+        // End the pause only after unsubscribing. Otherwise the source would deliver its backlog to
+        // this closing subscription, where it would be lost.
         finalize(resumeSource),
       )
       return merge(started.pipe(mergeMap(run)), queueing)

@@ -16,13 +16,13 @@ const RUNS = /[\w.\-:+=^!/*?&<>()[\]{}@%$#]{40,}/g
  */
 const RARE_IN_PATHS = /[^a-z\d/._:-]/g
 /**
- * The most `RARE_IN_PATHS` characters that 40 characters with a slash may have and still count as a
- * path. Only one in a million such keys has this few.
+ * A run of 40 characters with a slash counts as a path if at most this many of them match
+ * `RARE_IN_PATHS`. Only one in a million such keys has this few.
  */
 const RARE_IN_PATH_MAX = 7
 /**
- * The most `RARE_IN_PATHS` characters that 40 characters without a slash may have and still count
- * as a directory or host name.
+ * A run of 40 characters without a slash counts as a directory or host name if at most this many of
+ * them match `RARE_IN_PATHS`.
  */
 const RARE_IN_NAME_MAX = 2
 

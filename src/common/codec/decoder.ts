@@ -31,7 +31,7 @@ const UNCOUNTED_SLOTS = 32
  */
 const SPARSE_SLOTS_MAX = 2 ** 16
 /**
- * Integer keys from this value on need no protection, because V8 then checks for sparse arrays
+ * Integer keys from this value on cannot waste memory, because V8 then avoids a sparse array by
  * itself.
  */
 const SPARSE_INDEX_END = 5_000

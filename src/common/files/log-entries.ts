@@ -1,4 +1,7 @@
-/** The entries of a durable log in memory, and the lines that change them. */
+/**
+ * Holds a durable log's entries in memory, and applies the lines of its file (append, truncate,
+ * drop) to them.
+ */
 
 /** The prefix of a line that appends an entry. The entry's JSON follows. */
 export const APPEND = '+'

@@ -83,7 +83,8 @@ export async function makeFolders(folder: string, mode?: number): Promise<string
     throw error
   })
   if (first === undefined) return undefined
-  // Cut the result out of `folder`, because Node.js may have prefixed it with `\\?\`.
+  // Return the matching prefix of `folder` instead of `first`, which Node.js may have prefixed with
+  // `\\?\`.
   const restLength = toNamespacedPath(folder).length - toNamespacedPath(first).length
   return folder.slice(0, folder.length - restLength)
 }

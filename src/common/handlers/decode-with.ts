@@ -36,8 +36,8 @@ export const A_SCHEMA: Rule = anyOf(
  *
  * @param where the names of the public function and of its schema argument, for error messages
  * @throws ClusterError `INVALID_ARGUMENT` if `schema` is not a schema, or is found to be
- *   asynchronous. That is not detected for zod, or if only some values are checked asynchronously;
- *   such values are rejected instead
+ *   asynchronous. A zod schema, or one that is asynchronous only for some values, does not cause
+ *   this error. The affected values are rejected instead
  */
 export function decodeWith<S extends AnySchema>(
   [name, argument]: readonly [string, string],

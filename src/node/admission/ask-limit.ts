@@ -5,7 +5,7 @@ import type { Pid } from '../../common/model/pid.ts'
 const WINDOW_MS = 1_000
 /** The most answers to one pid per window. */
 const ANSWERS_PER_PID_MAX = 8
-/** The most answers to all pids together per window. */
+/** The limit on answers per window, summed over all pids. */
 const ANSWERS_MAX = 256
 
 /**

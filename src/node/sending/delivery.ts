@@ -25,8 +25,8 @@ import { type Context, contextForOneRun } from '../../common/runtime/subscriber-
 /** The send queue that a `Delivery` puts its envelope into. */
 export interface DeliveryQueue {
   /**
-   * Set once the node is closing and the queue refuses all envelopes. It then ends new
-   * subscriptions in a way that keeps `repeat` from spinning.
+   * Set once the node is closing and the queue refuses all envelopes. New subscriptions are then
+   * ended through this object, which keeps `repeat` from looping endlessly.
    */
   readonly late: LateEnds | undefined
   /**

@@ -41,9 +41,9 @@ const GROWTH_MAX = 0.75
 const QUERY_MS = 1_000
 
 /**
- * Returns how long the first time slice of an inbox or of handlers may be, after waiting `waitedMs`
- * for the event loop. They get a tenth of the wait even without extra cycles, because their
- * senders' timeouts are running.
+ * Returns how long an inbox or a queue of handlers may run before it yields, after it has waited
+ * `waitedMs` for the event loop. It always gets at least a tenth of the wait, because the senders'
+ * timeouts are running.
  */
 export function sliceMsAfter(waitedMs: number): number {
   return Math.max(TASK_MS_MAX, waitedMs / 10)

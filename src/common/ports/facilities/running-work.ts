@@ -70,7 +70,10 @@ export class RunningWork {
     return [...new Set(all.flatMap(({ work }) => work.awaited?.() ?? []))]
   }
 
-  /** Whether the last stage has begun, so that no handler, job or write is waited for. */
+  /**
+   * Whether the close has reached its last stage, `releases`. It then no longer waits for any
+   * handler or job.
+   */
   get isReleasing(): boolean {
     return this.#stage === STAGES.length - 1
   }

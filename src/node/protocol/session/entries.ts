@@ -17,7 +17,7 @@ export const COUNTED_VALUES_MIN = 1_024
  * share one buffer.
  */
 export interface Entry extends EncodedEntry {
-  /** When the entry becomes an `expired` dead letter, if it is still queued. */
+  /** The time at which an entry that is still queued becomes an `expired` dead letter. */
   readonly expiresAtMs: number
   /**
    * Whether the envelope was sent with its own short `ttlMs`, so that its expiry is expected and

@@ -8,8 +8,8 @@
 import { SAME_AGE } from './shedding.ts'
 
 /**
- * The unsubscriptions at one age that prove a timeout. With 32, one of 1,000 `switchMap` workloads
- * in `bench -- shedding` loses a call.
+ * How many calls must be unsubscribed at the same age before a timeout is assumed. A value of 32 is
+ * too low: one of 1,000 `switchMap` workloads in `bench -- shedding` then loses a call.
  */
 const DEPARTURES = 48
 
