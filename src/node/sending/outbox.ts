@@ -13,8 +13,9 @@ const END = Symbol('end')
 /**
  * Passes envelopes to the dispatcher, and then to its own subscribers.
  *
- * The node must keep sending after a source such as `of(1,
- * 2).pipe(toPeer(2)).subscribe(node.outbox)` completes. So `complete()` and `unsubscribe()` do nothing, and `error(e)` becomes an event. If nothing subscribes to `events`, it throws `e`.
+ * The node must keep sending after a source such as
+ * `of(1, 2).pipe(toPeer(2)).subscribe(node.outbox)` completes. So `complete()` and `unsubscribe()`
+ * do nothing, and `error(e)` becomes an event. If nothing subscribes to `events`, it throws `e`.
  *
  * A re-entrant `next` call is queued, so that all subscribers see the same order.
  */
