@@ -9,5 +9,5 @@ it.each([
   [['down', 'unopened'], false],
 ])('with peers in the states %j, Isolation.reachesNobody is %s', (states, expected) => {
   const peers = new Map(states.map((state, at) => [2 + at, { state }]))
-  expect(new Isolation({ peers }).reachesNobody).toBe(expected)
+  expect(new Isolation({ peers } as never).reachesNobody).toBe(expected)
 })

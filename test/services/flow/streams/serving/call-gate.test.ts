@@ -3,14 +3,14 @@ import { NEVER } from 'rxjs'
 import { expect, it, vi } from 'vitest'
 import { CallGate } from '../../../../../src/services/flow/streams/serving/call-gate.ts'
 
-function pausedAt(nowMs) {
+function pausedAt(nowMs: number) {
   const mesh = { environment: { monotonicMs: () => nowMs }, noticeStall: () => {} }
   const directory = { answers: NEVER, isInDoubt: () => false }
   const release = vi.fn()
-  const gate = new CallGate(mesh, directory, new Set(['fetch']), release)
+  const gate = new CallGate(mesh as never, directory as never, new Set(['fetch']), release)
   const holds = ({ arrivedMs = nowMs, name = 'orders', offer = true, isToPid = false }) => {
     const service = { id: { wire: name }, offer }
-    return gate.holds({ association: {}, service, id: 1, arrivedMs, isToPid }, nowMs)
+    return gate.holds({ association: {}, service, id: 1, arrivedMs, isToPid } as never, nowMs)
   }
   return { holds, release, pause: gate.pause.subscribe() }
 }
