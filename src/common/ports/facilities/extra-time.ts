@@ -42,8 +42,8 @@ const QUERY_MS = 1_000
 
 /**
  * Returns how long an inbox or a queue of handlers may run before it yields, after it has waited
- * `waitedMs` for the event loop. It always gets at least a tenth of the wait, because the senders'
- * timeouts are running.
+ * `waitedMs` for the event loop. The result is at least a tenth of the wait, because the senders'
+ * timeouts are running. The inbox applies its own upper limit.
  */
 export function sliceMsAfter(waitedMs: number): number {
   return Math.max(TASK_MS_MAX, waitedMs / 10)

@@ -31,8 +31,8 @@ export class Balancer {
   }
 
   /**
-   * Whether this node may shed its waiting calls, or move those of a handler ahead. False if any
-   * provider has `shed: false`.
+   * Whether this node may shed its waiting calls in an overload, or move calls made by a running
+   * handler ahead in the queue. False if any provider has `shed: false`.
    */
   get allowsShedding(): boolean {
     for (const offer of this.offers.values()) if (!offer.allowsShedding) return false
