@@ -41,8 +41,8 @@ export type AskingEvent =
   { readonly type: 'opened' } | { readonly type: 'frame'; readonly frame: WireFrame }
 
 /**
- * The actions that the caller of `stepAsking` must perform. After `answered` or `refused`, it
- * closes the connection.
+ * The actions that the caller of `stepAsking` must perform. The request ends with `answered` or
+ * `refused`.
  */
 export type AskingEffect =
   | { readonly type: 'send'; readonly frame: Frame }

@@ -32,7 +32,7 @@ export function onPeerStarted(link: Link, context: StepContext, effects: LinkEff
   if (link.sessions.size === 0) return
   link.allDirty = true
   link.isPeerWaiting = true
-  // End the back-off of refused sessions too: the refusals came from before the peer's restart.
+  // End the back-off of refused sessions too: the peer may have restarted since it refused them.
   for (const session of link.sessions.values()) {
     session.retryAtMs = Math.min(session.retryAtMs, nowMs)
   }

@@ -5,8 +5,8 @@
  *            └───────────────── no keys ────────────────►
  *
  * A connection may make one request, and carries no sessions, unless both ends send a `joinCluster`
- * profile. A non-member always gets the same short REFUSED, unless it is authenticated and the
- * application admits it.
+ * profile. A non-member gets a short, generic REFUSED unless the application admits it. With keys,
+ * it must authenticate first.
  */
 import { describeSuperseded } from '../../../common/model/superseded.ts'
 import type { ConnectionId } from '../../../common/ports/transport.ts'

@@ -90,7 +90,9 @@ export interface Handshake {
   readonly endpoint: string
   /** The `FEATURE` bits that the caller supports. */
   readonly features: number
-  /** The pids that were accepted on this connection. */
+  /**
+   * The pids that were accepted on this connection, or were refused in favour of a newer process.
+   */
   pids: Pid[]
   /** When the last frame arrived on this connection. */
   heardMs: number
@@ -179,11 +181,11 @@ export type ReceiverEvent =
   /** The node is closing. */
   | { readonly type: 'bye' }
 
-/** An authenticated request for the member list. */
+/** A request for the member list. With keys, the requester is already authenticated. */
 export interface MemberRequest {
   readonly connection: ConnectionId
   readonly nonce: number
-  /** The requesting node, with the key that it authenticated with. */
+  /** The requesting node, with any key that it presented in PROOF. */
   readonly requester: WireMember
   readonly profile?: string | undefined
 }
@@ -198,7 +200,7 @@ export type ReceiverEffect =
       readonly hasRejections?: boolean
     }
   /**
-   * New entries for the inbox. Their bytes are valid only until the transport's frame callback
+   * New entries for the inbox. The transport may reuse their memory once its frame callback
    * returns.
    */
   | { readonly type: 'deliver'; readonly batch: InboundBatch }

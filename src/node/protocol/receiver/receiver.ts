@@ -32,7 +32,7 @@ import { recallFormer, refuse, refuseSessions } from './refuse.ts'
  *   (out of order), or `discarded` (all unsettled entries of the session, which the sender
  *   resends);
  * - apply `flush` if `pendingAcks` is not empty after a step: in the next microtask if `ackNow` is
- *   set, else within a few milliseconds;
+ *   set, else after a short delay;
  * - apply `bye` once, when it closes.
  */
 export function stepReceiver(

@@ -18,7 +18,7 @@ export class EndedEpochs {
   readonly #epochs = new Map<Pid, number>()
   #forgottenMax = 0
 
-  /** Returns an epoch larger than any that was used with this peer. */
+  /** Returns an epoch larger than that of any ended session with this peer. */
   next(to: Pid): number {
     return (this.#epochs.get(to) ?? this.#forgottenMax) + 1
   }

@@ -7,8 +7,8 @@ import type { Incarnation } from '../../../common/model/envelope.ts'
 import type { EncodedEntry } from '../wire/entry.ts'
 
 /**
- * An entry stores its `values` count only from this number on. The sender cannot check smaller
- * messages against `maxMessageValues`, so the receiver rejects them instead.
+ * An entry usually stores its `values` count only from this number on. The sender cannot check
+ * smaller messages against `maxMessageValues`, so the receiver rejects them instead.
  */
 export const COUNTED_VALUES_MIN = 1_024
 

@@ -1,6 +1,6 @@
 /**
- * Completes, requeues or fails the entries of an outbound session, as directed by `link/answers.ts`
- * and `link/timers.ts`.
+ * Completes, requeues or fails the entries of an outbound session, mostly as directed by
+ * `link/answers.ts` and `link/timers.ts`.
  */
 import { SEPARATE_PART_BYTES } from '../../../common/codec/bytes/parts.ts'
 import type { DeadReason } from '../../../common/model/dead-letter.ts'

@@ -1,6 +1,6 @@
 /** The features that two nodes negotiate in HELLO and WELCOME. */
 
-/** The feature bits. A feature is used only if both ends support it. */
+/** The feature bits. A session uses a feature only if both ends support it. */
 export const FEATURE = {
   /** Entries may carry headers. */
   headers: 1,

@@ -1,7 +1,4 @@
-/**
- * The interface of a binding's listening socket, which is a ZeroMQ ROUTER or a hardened node's
- * `Acceptor`.
- */
+/** The interface of a binding's listening socket, which is a ZeroMQ ROUTER or an `Acceptor`. */
 import type { Binding, BindingHandler } from '../../../common/ports/transport.ts'
 import type { Endpoint } from '../../../common/model/endpoint.ts'
 

@@ -5,8 +5,8 @@ import type { Frame } from '../../../common/ports/transport.ts'
 /** The listen backlog, which is large because a whole cluster may connect at once. */
 export const BACKLOG = 1024
 /**
- * The most bytes that a connection may send for its handshake and first frame. A HELLO for 1,024
- * nodes has 25 KB.
+ * The most bytes that a connection may send to a hardened node for its handshake and first frame. A
+ * HELLO for 1,024 nodes has 25 KB.
  */
 export const INITIAL_WINDOW_BYTES = 64 * 1024
 /**

@@ -20,7 +20,8 @@ const DESCRIPTORS_PER_CONNECTION = 2
 /**
  * Creates the transport of one node. It holds nothing open beyond its bindings and connections.
  *
- * @param warn is called if the certificate files cannot be reloaded
+ * @param warn is called if the certificate files cannot be reloaded, or a certificate is about to
+ *   expire
  * @returns rejects as `readCredentials` does
  */
 export async function tlsTransport(
