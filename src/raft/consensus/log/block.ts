@@ -1,4 +1,4 @@
-/** Blocks from their bytes: those of a record, or of a message. */
+/** Builds blocks (batches of log entries) from the bytes in a log file or a message. */
 import { invariant } from '../raft/invariant.ts'
 import type { EntryBlock, Index, Term } from '../raft/raft-log.ts'
 import { ENTRY_KIND, encodeEntries, visitEntries } from './entries.ts'
@@ -8,7 +8,7 @@ import type { Membership } from '../raft/membership.ts'
 /**
  * Returns a block whose only entry changes the membership.
  *
- * @throws InvariantViolation if other replicas would read another membership from it, or none
+ * @throws InvariantViolation if the encoded membership does not decode to the same roles
  */
 export function membershipBlock(term: Term, first: Index, membership: Membership): EntryBlock {
   const payload = encodeMembership(membership)
@@ -20,9 +20,8 @@ export function membershipBlock(term: Term, first: Index, membership: Membership
 }
 
 /**
- * Returns a block with the membership that its bytes contain.
- *
- * @returns undefined where the bytes are not `count` entries
+ * Decodes a block of entries, including the membership if the block changes it.
+ * @returns undefined if `bytes` are not exactly `count` valid entries
  */
 export function decodeBlock(
   term: Term,

@@ -1,28 +1,29 @@
 /**
- * Commands of clients in the log, so that one that is sent again is applied once (thesis, 6.3).
+ * The log format of client sessions and commands, which ensures that a retried command is applied
+ * only once (thesis, section 6.3).
  *
  *     session   u64 nonce
  *     command   u64 session | u64 number | u64 settled | the command
  *
- * A session begins with an entry of its own, and is named by the index of that entry plus the
- * number of the founding, if the group has one: no two have the same name,
- * whatever a client sends. Its client numbers its commands, and has the results of
- * all below `settled`. Numbers are big-endian.
+ * A session begins with an entry of its own. Its id is the index of that entry plus the group's
+ * random `founding` number, if there is one, so ids are unique whatever a client sends. The client
+ * numbers its commands, and has received the results of all commands below `settled`. Numbers are
+ * big-endian.
  */
 import { getUint64, setUint64 } from './uint64.ts'
 import type { Membership } from '../raft/membership.ts'
 import type { Index } from '../raft/raft-log.ts'
 
-/** Where the command itself begins in its payload. */
+/** The offset of the command's own bytes in the payload, after the header. */
 export const COMMAND_OFFSET = 24
 
 const NONCE_BYTES = 8
 
 /** Identifies a command of a client. */
 export interface CommandHeader {
-  /** The name of the session. */
+  /** The id of the client's session. */
   readonly session: Index
-  /** Counts the commands of the session, from 1. */
+  /** The command's sequence number in the session, from 1. */
   readonly number: number
   /** The client has the results of all commands below this number. */
   readonly settled: number
@@ -39,7 +40,7 @@ export function encodeCommandHeader(
   setUint64(view, 16, settled)
 }
 
-/** Returns the header of the payload at `start` of a block; undefined where it is none. */
+/** Decodes the header of the command at offset `start`. Returns undefined if it is invalid. */
 export function decodeCommand(
   view: DataView,
   start: number,
@@ -53,20 +54,21 @@ export function decodeCommand(
   return { session, number, settled }
 }
 
-/** Returns the name of the session that the entry at `index` begins. */
+/** Returns the id of the session that the entry at `index` opens. */
 export function sessionAt(index: Index, { founding = 0 }: Pick<Membership, 'founding'>): Index {
-  // A client that has outlived its group must not find its session in the next one.
+  // Add the group's random number, so that a client of an earlier group cannot match a session of
+  // this one.
   return index + founding
 }
 
-/** Returns the payload of the entry that begins a session. Its client knows it by the nonce. */
+/** Encodes the entry that opens a session. The client recognizes its own entry by the nonce. */
 export function encodeSession(nonce: number): Uint8Array {
   const payload = new Uint8Array(NONCE_BYTES)
   setUint64(new DataView(payload.buffer), 0, nonce)
   return payload
 }
 
-/** Returns the nonce of a session entry; undefined where it is none. */
+/** Returns the nonce of a session entry, or undefined if the payload is invalid. */
 export function decodeSession(view: DataView, start: number, end: number): number | undefined {
   return end - start === NONCE_BYTES ? getUint64(view, start) : undefined
 }

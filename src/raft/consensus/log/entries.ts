@@ -1,20 +1,23 @@
 /**
- * The bytes of log entries. A block, a message and a file have the same ones:
+ * The encoding of log entries, which is the same in memory, in messages and in files:
  *
  *     per entry: u32 length of the payload | u8 kind | payload
  *
  * Numbers are big-endian.
  */
 
-/** What an entry means to a replica. */
+/** The kinds of log entries. */
 export const ENTRY_KIND = {
-  /** The first one of a leader: it commits entries of former terms (thesis, section 3.6.2). */
+  /**
+   * A new leader's no-op entry. Committing it commits the entries of earlier terms (thesis, section
+   * 3.6.2).
+   */
   empty: 0,
   /** A command of the state machine. */
   command: 1,
   /** A new membership, the only entry of its block: see `membership-bytes.ts`. */
   membership: 2,
-  /** Begins a session of a client: see `command.ts`. */
+  /** Opens a client session: see `command.ts`. */
   session: 3,
 } as const
 
@@ -29,7 +32,7 @@ export interface LogEntry {
 
 const HEADER_BYTES = 5
 
-/** Returns the bytes of entries, in order. */
+/** Encodes entries in order. */
 export function encodeEntries(entries: readonly LogEntry[]): Uint8Array {
   const size = entries.reduce((sum, { payload }) => sum + HEADER_BYTES + payload.length, 0)
   const bytes = new Uint8Array(size)
@@ -45,10 +48,9 @@ export function encodeEntries(entries: readonly LogEntry[]): Uint8Array {
 }
 
 /**
- * Returns the number of entries in `bytes`; undefined where the lengths do not add up, or a kind is
- * unknown.
- *
- * @param visit gets the kind of each entry, and where its payload is
+ * Walks the entries in `bytes` and returns their number. Returns undefined if the lengths do not
+ * add up, or a kind is unknown.
+ * @param visit called with the kind of each entry and the byte range of its payload
  */
 export function visitEntries(
   bytes: Uint8Array,
@@ -67,7 +69,10 @@ export function visitEntries(
   return count
 }
 
-/** A `DataView` per block would take longer than the entries of a small one. */
+/**
+ * Reads a big-endian u32 by hand, because creating a `DataView` would take longer than walking a
+ * small block.
+ */
 function readLength(bytes: Uint8Array, offset: number): number {
   let length = 0
   for (let at = offset; at < offset + 4; at++) length = length * 256 + (bytes[at] as number)

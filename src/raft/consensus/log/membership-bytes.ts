@@ -3,9 +3,10 @@
  *
  *     per replica: u32 pid | u8 roles | u64 replica id | u64 incarnation | u16 length | address
  *
- * Roles add up: 1 voter, 2 outgoing voter, 4 learner, 8 learner after a joint change, 16 voter when
- * a change is done. Where a disk is not known, both numbers of it are 0. An address is an endpoint
- * and public keys, in lines of UTF-8; it is empty where the configs of the nodes have it.
+ * Roles are bit flags: 1 voter, 2 outgoing voter, 4 learner, 8 learner after a joint change, 16
+ * voter when a change is done. The replica id and the incarnation are 0 if the disk is unknown. An
+ * address is an endpoint and public keys, one per line in UTF-8. It is empty if it comes from the
+ * nodes' configs.
  *
  * From version 2 of the state machine on, a last row follows:
  *
@@ -21,7 +22,7 @@ const VERSION_ROW = 0xff_ff_ff_ff
 const ROLES = ['voters', 'outgoing', 'learners', 'learnersNext', 'target'] as const
 const ROLES_MAX = 2 ** ROLES.length - 1
 
-/** Returns the payload of a membership. */
+/** Encodes a membership as the payload of an entry. */
 export function encodeMembership(membership: Membership): Uint8Array {
   const encoder = new TextEncoder()
   const replicas = replicasOf(membership).map((pid) => {
@@ -55,7 +56,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
 
 const NO_DISK: RecordedIdentity = { replicaId: 0, incarnation: 0 }
 
-/** Returns the membership in a payload; undefined where it is not one. */
+/** Decodes a membership, or returns undefined if the payload is invalid. */
 export function decodeMembership(payload: Uint8Array): Membership | undefined {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.length)
   const pids = { voters: [], outgoing: [], learners: [], learnersNext: [], target: [] } as Record<

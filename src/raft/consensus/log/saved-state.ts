@@ -1,24 +1,24 @@
-/** What the algorithm gives to its storage, and gets back at a start. */
+/** What Raft writes to its storage, and what it loads from there at startup. */
 import type { EntryBlock, Index, LogPosition, RaftLog, Term } from '../raft/raft-log.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { ReplicaIdentity } from '../raft/identity.ts'
 import type { SnapshotHead } from './snapshot-bytes.ts'
 
-/** What the disk gets in one piece: the present term and vote, and changes of the log. */
+/** One write to the storage: the current term and vote, and the changes to the log. */
 export interface LogWrite {
   readonly number: number
   readonly term: Term
   readonly votedFor: Pid | undefined
-  /** Whether the log begins anew behind a snapshot, without anything that was written before. */
+  /** Whether to discard the whole log and restart it after an installed snapshot. */
   readonly isRestart: boolean
-  /** Removes this entry and all behind it, before `blocks` are appended. */
+  /** The first entry to delete, along with all later ones, before `blocks` are appended. */
   readonly truncateFrom: Index | undefined
   /** The term of the entry before the first block; 0 without blocks. */
   readonly previousTerm: Term
   /** See `Raft.recovering`. */
   readonly recovering: LogPosition | undefined
   readonly blocks: readonly EntryBlock[]
-  /** The last entry of the log afterwards. */
+  /** The last entry of the log after this write. */
   readonly last: LogPosition
 }
 
@@ -33,16 +33,16 @@ export interface SavedState {
   readonly identity: ReplicaIdentity
   readonly term: Term
   readonly votedFor: Pid | undefined
-  /** The replica goes on with this object. It begins at the snapshot, or before it. */
+  /** The loaded log, which the replica keeps using. It begins at or before the snapshot. */
   readonly log: RaftLog
-  /** What an earlier run has noted as committed. */
+  /** The commit index that an earlier run has saved. */
   readonly commitIndex?: Index | undefined
-  /** Whether the last run has closed with the state at `commitIndex`. */
+  /** Whether the last run shut down cleanly, with its state machine at `commitIndex`. */
   readonly wasClosed?: boolean
   /** See `Raft.isDisputed`. */
   readonly isDisputed?: boolean
   readonly snapshot?: SavedSnapshot | undefined
   readonly recovering: LogPosition | undefined
-  /** A file that the folder lacks, and that may have the lost entries. */
+  /** A file that is missing from the folder, and that may hold the lost entries. */
   readonly missingFile?: string | undefined
 }

@@ -1,5 +1,5 @@
 /**
- * The bytes of a snapshot: the same ones in the file of a replica and on their way to another one.
+ * The encoding of a snapshot, which is the same on disk and on the wire.
  *
  *     head   magic u32 | id u64 | last index u64 | last term u64 | length u32 | the membership
  *            checksum u32
@@ -7,7 +7,7 @@
  *     end    0 u32 | checksum u32
  *
  * Numbers are big-endian. Each checksum continues the one before it, so that a part that is missing
- * or repeated is noticed. The first one begins at 0.
+ * or repeated is noticed. The first checksum starts from 0.
  */
 import type { Checksum } from '../../../common/codec/bytes/checksum.ts'
 import type { LogPosition } from '../raft/raft-log.ts'
@@ -15,13 +15,15 @@ import type { Membership } from '../raft/membership.ts'
 import { decodeMembership, encodeMembership } from './membership-bytes.ts'
 import { getUint64, setUint64 } from './uint64.ts'
 
-/** What a snapshot contains. */
+/** The metadata of a snapshot. */
 export interface SnapshotHead {
-  /** A random number: two replicas have different snapshots of the same position. */
+  /**
+   * A random id, because the snapshots of two replicas can differ even at the same log position.
+   */
   readonly id: number
-  /** The last entry whose effect it has. */
+  /** The last entry that the snapshot includes. */
   readonly last: LogPosition
-  /** The membership in force at that entry. */
+  /** The membership in force at the entry `last`. */
   readonly membership: Membership
 }
 
@@ -29,7 +31,10 @@ const MAGIC = 0x72_78_73_31
 const FIXED_BYTES = 32
 const CHECKSUM_BYTES = 4
 const PART_HEAD_BYTES = 8
-/** A membership has some hundred bytes per replica; a damaged length could ask for gigabytes. */
+/**
+ * Maximum size of the head, so that a corrupt length cannot demand gigabytes. A membership takes a
+ * few hundred bytes per replica.
+ */
 const HEAD_BYTES_MAX = 1_048_576
 
 /** Encodes one snapshot, from its head to its end. */
@@ -57,7 +62,7 @@ export class SnapshotEncoder {
     return bytes
   }
 
-  /** Returns a part: its head, and its bytes, which are not copied. */
+  /** Encodes a part as two chunks: its header, and `bytes` without a copy. */
   part(bytes: Uint8Array): readonly Uint8Array[] {
     this.#previous = this.#checksum(bytes, this.#previous)
     return [this.#partHead(bytes.length), bytes]
@@ -79,9 +84,9 @@ export class SnapshotEncoder {
 /** Decodes a snapshot whose bytes arrive in pieces of any size. */
 export class SnapshotDecoder {
   head: SnapshotHead | undefined
-  /** Whether the end has arrived: nothing is missing. */
+  /** Whether the end marker has arrived, so the snapshot is complete. */
   isWhole = false
-  /** Whether the bytes are no snapshot. Nothing is decoded any more. */
+  /** Whether the bytes are corrupt. If so, decoding has stopped. */
   isDamaged = false
   readonly #checksum: Checksum
   #previous = 0
@@ -94,18 +99,24 @@ export class SnapshotDecoder {
     this.#checksum = checksum
   }
 
-  /** Takes the next bytes. Returns the parts that are whole now; they may be views of `piece`. */
+  /**
+   * Consumes the next bytes, and returns the parts that they complete. The parts may be views of
+   * `piece`.
+   */
   push(piece: Uint8Array): readonly Uint8Array[] {
     this.#pieces.push(piece)
     this.#bytes += piece.length
     const parts: Uint8Array[] = []
     while (!this.isDamaged && this.#step(parts)) continue
-    // Nothing may follow the end.
+    // Bytes after the end marker are corruption.
     if (this.isWhole && this.#bytes > 0) this.isDamaged = true
     return this.isDamaged ? [] : parts
   }
 
-  /** @returns whether more may follow */
+  /**
+   * Decodes the head or the next part.
+   * @returns whether to keep decoding
+   */
   #step(parts: Uint8Array[]): boolean {
     if (this.isWhole) return false
     if (this.head === undefined) return this.#readHead()
@@ -155,7 +166,7 @@ export class SnapshotDecoder {
     return true
   }
 
-  /** Returns the next bytes in one piece; undefined where they have not all arrived. */
+  /** Returns the next `length` bytes as one array, or undefined if they have not all arrived. */
   #peek(length: number): Uint8Array | undefined {
     if (this.#bytes < length) return undefined
     const [first = new Uint8Array()] = this.#pieces
@@ -166,7 +177,7 @@ export class SnapshotDecoder {
       const taken = piece.subarray(0, length - offset)
       joined.set(taken, offset)
       offset += taken.length
-      // What is behind stays a view.
+      // Put the rest of the piece back without copying it.
       if (taken.length < piece.length) this.#pieces.unshift(piece.subarray(taken.length))
     }
     this.#pieces.unshift(joined)

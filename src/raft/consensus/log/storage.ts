@@ -1,11 +1,11 @@
-/** The storage port: what a replica keeps on its disk. */
+/** The interface through which a replica persists its log and snapshots. */
 import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { EntryBlock, Index, LogPosition } from '../raft/raft-log.ts'
 import type { LogWrite, SavedSnapshot, SavedState } from './saved-state.ts'
 import type { Checksum } from '../../../common/codec/bytes/checksum.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** Whose disk it is. A storage that belongs to another replica is refused. */
+/** Identifies the owner of a storage. Opening a storage that belongs to another replica fails. */
 export interface ReplicaName {
   /** The name of the group. */
   readonly group: string
@@ -22,47 +22,56 @@ export interface ReplicaStorage {
 }
 
 /**
- * The log of one replica. Its calls return at once; the handler is called in later tasks, never
- * inside a call.
+ * The storage of one replica. Its methods return at once, and the handler is always called
+ * asynchronously.
  */
 export interface Storage extends ReplicaStorage {
-  /** That of snapshots: see `snapshot-bytes.ts`. */
+  /** The checksum function for snapshots: see `snapshot-bytes.ts`. */
   readonly checksum: Checksum
   /**
-   * Reads what is there, and begins a new incarnation. Calls `opened`, or `failed`.
-   *
+   * Loads the saved state and begins a new incarnation. Then calls the handler's `opened` or
+   * `failed`.
    * @param memoryBytesMax how many bytes of the latest blocks the log keeps in memory
    */
   open(owner: ReplicaName, memoryBytesMax: number, handler: StorageHandler): void
-  /** Writes behind all earlier writes. */
+  /** Queues a write after all earlier writes. */
   write(write: LogWrite): void
   /**
-   * Gives the blocks from the one that holds the entry `from`: at least one, and no more than
-   * `bytesMax` bytes; none where the entry is not on the disk.
+   * Reads blocks, starting with the one that holds the entry `from`. `done` receives at least one
+   * block, and otherwise at most `bytesMax` bytes. It receives none if the entry is not on the
+   * disk.
    */
   read(from: Index, bytesMax: number, done: (blocks: readonly EntryBlock[]) => void): void
-  /** Forgets the entries up to `index`, which the snapshot contains; later ones stay. */
+  /** Discards the entries up to `index`, which the snapshot includes. */
   compact(index: Index): void
-  /** Says how much the log grows between two snapshots. The storage sizes its files by that. */
+  /**
+   * Sets the expected growth of the log between two snapshots. The storage sizes its files
+   * accordingly.
+   */
   plan(logBytes: number): void
-  /** Gives the space of forgotten entries back to the disk, after earlier calls of `compact`. */
+  /** Frees the disk space of the entries that earlier calls of `compact` have discarded. */
   shrink(done: () => void): void
-  /** Lets `compact` remove all entries so far, also those that share a large file with later ones. */
+  /**
+   * Lets `compact` remove all current entries, even those in a large file that later entries would
+   * share.
+   */
   leaveSegment(done: () => void): void
   measure(done: (use: DiskUse) => void): void
-  /** What has become of the folder, while it is missing. The disk then counts as full. */
+  /**
+   * Describes what happened to the folder, while it is missing. The disk is then treated as full.
+   */
   readonly missing?: string | undefined
-  /** How long the results of writes and syncs have waited for a blocked event loop, in all. */
+  /** The total time that completed writes and syncs have waited for a blocked event loop. */
   readonly blockedMs?: number
   /**
-   * Gives the size of the disk and what is free of it, and looks for the folder. A simulated disk
-   * never answers.
+   * Reports the free and total size of the disk, and checks that the folder still exists. A
+   * simulated disk never calls `done`.
    */
   space?(done: (freeBytes: number, totalBytes: number) => void): void
   /**
-   * Writes bytes of a new snapshot behind those that were written. At offset 0 a new one begins,
-   * and one that is not finished is given up. `done` gets whether they are written: a full disk
-   * takes none, and what follows a gap is not written either.
+   * Appends bytes to the snapshot that is being written. Offset 0 starts a new snapshot and
+   * discards an unfinished one. `done` receives false if the disk is full, or if `offset` would
+   * leave a gap.
    */
   writeSnapshot(
     offset: number,
@@ -70,58 +79,73 @@ export interface Storage extends ReplicaStorage {
     done: (isWritten: boolean) => void,
   ): void
   /**
-   * Replaces the snapshot by the one that was written, once that is durable. `done` gets it, or
-   * undefined where its bytes are damaged.
+   * Makes the written snapshot durable, and replaces the current one with it. `done` receives the
+   * new snapshot, or undefined if it is corrupt.
    */
   finishSnapshot(done: (snapshot: SavedSnapshot | undefined) => void): void
-  /** Keeps these snapshots readable after they are replaced, and lets go of all others. */
+  /**
+   * Keeps these snapshots readable even after a newer one replaces them, and releases all other old
+   * ones.
+   */
   keepSnapshots(ids: readonly number[]): void
-  /** Gives bytes of the snapshot with this id: none where it was replaced and not kept. */
+  /**
+   * Reads bytes of the snapshot with this id. `done` receives no bytes if that snapshot was
+   * replaced and not kept.
+   */
   readSnapshot(id: number, offset: number, bytes: number, done: (bytes: Uint8Array) => void): void
   /** Finishes the writes, and releases the folder. `done` is called once, also after a failure. */
   close(done: () => void, shutdownState?: ShutdownState): void
 }
 
-/** What a replica leaves to its later runs. */
+/** What a replica saves at shutdown for its next start. */
 export interface ShutdownState {
   readonly committed: LogPosition
   /** Whether the next start may serve local reads from `committed`. */
   readonly hasState: boolean
-  /** The end of the log, if the replica has stopped to protect it. */
+  /**
+   * The end of the log, if the replica has stopped because a leader would overwrite committed
+   * entries.
+   */
   readonly disputed?: LogPosition | undefined
 }
 
-/** Learns what becomes of the calls. */
+/** The callbacks through which a storage reports results and failures. */
 export interface StorageHandler {
   opened(saved: SavedState): void
   /** All writes up to this number are durable. */
   written(number: number): void
   /**
-   * The disk is full, no file can be opened or the folder is missing, or that is over. Earlier
-   * writes wait, and become durable then.
+   * Called when writes become blocked or unblocked. They are blocked while the disk is full, no
+   * file can be opened or the folder is missing. Pending writes wait until that ends.
    */
   fullChanged(isFull: boolean): void
-  /** The storage has looked at the disk: at the start, and whenever its files grow or shrink. */
+  /** Reports the available space: at startup, and whenever the files grow or shrink. */
   measured?(report: SpaceReport): void
-  /** The log has grown by so many bytes that hold no entry. */
+  /** Reports that the log files have grown by `bytes` that hold no entry. */
   skipped?(bytes: number): void
-  /** The storage has ended: nothing is written any more, and what was not reported may be lost. */
+  /**
+   * The storage has failed for good. It writes nothing more, and writes that were not reported as
+   * durable may be lost.
+   */
   failed(error: ClusterError): void
 }
 
 /** How much room a storage has. */
 export interface SpaceReport {
-  /** What is left for a snapshot until the next report; `Infinity` if that is unknown. */
+  /** The space that a snapshot may use until the next report; `Infinity` if that is unknown. */
   readonly roomBytes: number
-  /** A snapshot after fewer bytes of log than this would free nothing; 0 if the log is blocked. */
+  /**
+   * How much the log must grow before a snapshot can free any space; 0 if writes to the log are
+   * blocked.
+   */
   readonly stepBytes: number
 }
 
-/** What a storage takes of its disk. */
+/** The disk usage of a storage. */
 export interface DiskUse {
   readonly folderBytes: number
   /** `Infinity` if that is unknown. */
   readonly freeBytes: number
-  /** What the log needs at least, however often it is compacted. */
+  /** The minimum size of the log, even when it is fully compacted. */
   readonly smallLogBytes: number
 }

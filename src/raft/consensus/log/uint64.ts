@@ -1,4 +1,7 @@
-/** Integers of 64 bits in a `DataView`, as numbers: a BigInt would take three times as long. */
+/**
+ * Reads and writes 64-bit integers as plain numbers, because a BigInt would take three times as
+ * long.
+ */
 
 const HIGH = 2 ** 32
 
@@ -8,7 +11,7 @@ export function setUint64(view: DataView, offset: number, value: number): void {
   view.setUint32(offset + 4, value % HIGH)
 }
 
-/** Returns an integer; undefined where it is too large to be a safe one. */
+/** Reads a big-endian integer, or returns undefined if it is not a safe integer. */
 export function getUint64(view: DataView, offset: number): number | undefined {
   const value = view.getUint32(offset) * HIGH + view.getUint32(offset + 4)
   return Number.isSafeInteger(value) ? value : undefined

@@ -1,12 +1,12 @@
 /**
- * Founds a group once, when all its members have an empty log.
+ * Bootstraps ("founds") a new group once, when all its members have an empty log.
  *
- *     replica 1   introduction to 2, 3 ─►   ◄─ introductions of 2, 3, who know 1 by now
- *                 all are acquainted: its log begins with the membership; it stands for election
- *     replicas    2 and 3 get that entry from their leader, as every other one
+ * 1. The members exchange `introduction` messages, which confirm the id of the receiver's disk.
+ * 2. The member with the lowest pid writes the membership as its first entry, and campaigns.
+ * 3. The other members receive that entry from their leader, like any other entry.
  *
- * Only the member with the lowest pid founds it, and only with disks that have met its own disk.
- * So a member that was wiped cannot found a second group with late messages of the first one.
+ * Step 2 waits until every other member has confirmed the founder's disk. So a member that was
+ * wiped cannot found a second group from delayed messages of the first group.
  */
 import { withCommonVersion } from './versions.ts'
 import type { Bootstrap, Raft, RaftEffect } from './raft-state.ts'
@@ -19,10 +19,13 @@ import { becomeFollower } from './roles.ts'
 import { type ReplicaIdentity, foundingMembership, recordOf } from './identity.ts'
 import { membershipBlock } from '../log/block.ts'
 
-/** The first term: that of the entry that all logs begin with. */
+/** The term of the first entry of every log. */
 const FIRST_TERM = 1
 
-/** Introduces an empty replica to all other members, if that is due. */
+/**
+ * Sends an `introduction` to all other members at every heartbeat interval, while this replica's
+ * log is empty.
+ */
 export function introduce(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   const { bootstrap, pid, tuning } = raft
   if (bootstrap === undefined || context.nowMs < bootstrap.introduceAtMs) return
@@ -30,7 +33,7 @@ export function introduce(raft: Raft, context: StepContext, effects: RaftEffect[
   for (const to of bootstrap.members) {
     if (to !== pid) effects.push({ type: 'send', to, message: introductionTo(bootstrap, to) })
   }
-  // A group of one waits for no introduction.
+  // Try to found the group now, because a group of one receives no introductions.
   found(raft, context)
 }
 
@@ -39,7 +42,7 @@ function introductionTo({ members, identities }: Bootstrap, to: Pid): Introducti
   return { type: 'introduction', hasLog: false, members, replicaId }
 }
 
-/** Notes the disk of another member, and founds the group if it was the last one. */
+/** Records the disk of another member, and founds the group if no other member is still awaited. */
 export function onIntroduction(
   raft: Raft,
   from: Pid,
@@ -74,12 +77,13 @@ export function onIntroduction(
   found(raft, context)
 }
 
-/** Begins the log, if all members are acquainted and this replica is the one that does it. */
+/** Writes the first log entry, if this replica has the lowest pid and all members know its disk. */
 function found(raft: Raft, context: StepContext): void {
   const { bootstrap, pid } = raft
   if (bootstrap === undefined || bootstrap.isFounded || bootstrap.members[0] !== pid) return
   if (awaitedBy(raft).length > 0) return
-  // This replica has lost a log with more than the first entry, so the group exists already.
+  // Do not found a group if this replica has lost a log with more than one entry: the group exists
+  // already.
   if ((raft.recovering?.index ?? 0) > 1) return
   const identities = new Map(
     [...bootstrap.identities].map(([member, identity]) => [member, recordOf(identity)]),

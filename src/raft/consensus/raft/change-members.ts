@@ -1,5 +1,6 @@
 /**
- * Changes of a membership as sets: which ones are safe, and what they result in.
+ * Membership changes as operations on sets. Each function returns the new membership, or why the
+ * change is unsafe.
  *
  *     (1 2 3)   enterJoint: add 4, remove 1   (2 3 4) and (1 2 3)   leaveJoint   (2 3 4)
  *
@@ -8,13 +9,13 @@
 import type { Membership } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** What becomes of a replica. */
+/** Sets the role of one replica, or removes the replica. */
 export interface MemberOperation {
   readonly to: 'voter' | 'learner' | 'removed'
   readonly pid: Pid
 }
 
-/** Why a membership cannot be changed so. */
+/** Why a membership change is refused. */
 export type MembershipProblem =
   | 'no-voters'
   | 'several-voters'
@@ -24,8 +25,8 @@ export type MembershipProblem =
   | 'no-group'
 
 /**
- * Changes one voter at most, and any number of learners, in one step. Two majorities that differ in
- * one voter have a replica in common (thesis, section 4.1).
+ * Changes at most one voter, and any number of learners, without joint consensus. That is safe
+ * because majorities of two sets that differ in one voter always overlap (thesis, section 4.1).
  */
 export function changeAtOnce(
   membership: Membership,
@@ -39,7 +40,7 @@ export function changeAtOnce(
   return different.length > 1 ? 'several-voters' : changed
 }
 
-/** Begins any change: from now on, majorities of the former and of the new voters must agree. */
+/** Enters joint consensus, in which majorities of both the old and the new voters must agree. */
 export function enterJoint(
   membership: Membership,
   operations: readonly MemberOperation[],
@@ -51,7 +52,7 @@ export function enterJoint(
   return changed.voters.length === 0 ? 'no-voters' : changed
 }
 
-/** Ends a joint change: the former voters count no more. */
+/** Leaves joint consensus, so that the old voters are no longer part of any quorum. */
 export function leaveJoint(membership: Membership): Membership | MembershipProblem {
   const { outgoing, learners, learnersNext } = membership
   if (outgoing.length === 0) return 'not-joint'
@@ -70,7 +71,7 @@ function applyOperation(membership: Membership, { to, pid }: MemberOperation): M
   }
   if (to === 'removed') return others
   if (to === 'voter') return { ...others, voters: withPid(others.voters, pid) }
-  // A replica is no learner while it counts as a former voter.
+  // A demoted voter becomes a learner only after joint consensus ends, because it votes until then.
   return outgoing.includes(pid)
     ? { ...others, learnersNext: withPid(others.learnersNext, pid) }
     : { ...others, learners: withPid(others.learners, pid) }

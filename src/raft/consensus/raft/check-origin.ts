@@ -1,13 +1,12 @@
-/** Keeps the messages of other foundings out: see `origin.ts`. */
+/** Rejects messages from a different group with the same name: see `origin.ts`. */
 import { type Origin, areForeign } from './origin.ts'
 import type { Raft, RaftEffect } from './raft-state.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { RaftMessage } from './raft-message.ts'
 
 /**
- * Returns whether a message may have an effect. If not, its sender gets a refusal.
- *
- * @param origin undefined if the sender runs a release that names none
+ * Returns whether a message may be processed. A sender from a different group gets a `refusal`.
+ * @param origin undefined if the sender runs an older release that sends no origin
  */
 export function checkOrigin(
   raft: Raft,
@@ -19,7 +18,8 @@ export function checkOrigin(
 ): boolean {
   if (origin === undefined || !areForeign(raft.origin, origin)) {
     if (raft.foreigners.size > 0) raft.foreigners.delete(from)
-    // Without an origin, only a recorded disk is known to speak for this group.
+    // Accept an `exclusion` without an origin only from a recorded member, or while this log is
+    // empty. Any other sender may belong to a different group.
     const isKnown = raft.bootstrap !== undefined || raft.log.membership.identities.has(from)
     return type !== 'exclusion' || origin !== undefined || isKnown
   }

@@ -1,4 +1,4 @@
-/** Elections: who stands, who votes for whom, and who has won (thesis, sections 3.4 and 9.6). */
+/** Leader election with pre-vote (thesis, sections 3.4 and 9.6). */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { PeerPace, Raft, RaftEffect } from './raft-state.ts'
 import type { StepContext } from '../../../common/model/step.ts'
@@ -11,7 +11,7 @@ import { electionSlackMs, staggerMs } from './pace.ts'
 import { promise, saveTerm, stallsAtMs } from './writes.ts'
 import { voteResult } from './quorum.ts'
 
-/** Stands for election, unless the replica must not lead. */
+/** Starts an election, unless the replica may not lead or is still writing a vote. */
 export function campaign(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   postponeElection(raft, context)
   if (!mayLead(raft, context.nowMs) || awaitsOwnVote(raft)) return
@@ -20,8 +20,9 @@ export function campaign(raft: Raft, context: StepContext, effects: RaftEffect[]
 }
 
 /**
- * A further term would only queue behind a vote that the disk is still writing. The target of a
- * handover asks all the same if its disk was quick, because another replica would win meanwhile.
+ * Returns whether to skip a campaign because a vote is still being written, and a new term would
+ * only queue behind it. The target of a leadership transfer does not wait if its disk has been
+ * fast, because another replica would win meanwhile.
  */
 function awaitsOwnVote({ promises, pace }: Raft): boolean {
   for (let position = 0; position < promises.length; position++) {
@@ -31,19 +32,25 @@ function awaitsOwnVote({ promises, pace }: Raft): boolean {
   return promises.length > 0
 }
 
-/** Stands for election for a leader that hands over: no replica need miss that before. */
+/**
+ * Starts an election for a leadership transfer. It skips the pre-vote, and voters respond even
+ * though they still have a leader.
+ */
 export function campaignAtOnce(raft: Raft, context: StepContext): void {
   postponeElection(raft, context)
   if (mayLead(raft, context.nowMs)) standForElection(raft, true)
 }
 
-/** A leader needs a complete log and a disk that takes writes. */
+/**
+ * Returns whether this replica may lead: it must be a voter with a complete log and a writable
+ * disk.
+ */
 function mayLead(raft: Raft, nowMs: number): boolean {
   const { recovering, isExcluded } = raft
   if (recovering !== undefined || isExcluded || !hasDisk(raft, nowMs)) return false
   const { log, pid, commitIndex } = raft
-  // One that is removed may be needed until that is committed: it alone has the latest entries, and
-  // does not count its own vote (thesis, section 4.2.2).
+  // A removed voter may campaign until its removal is committed, because it may be the only one
+  // with the latest entries. Its own vote does not count (thesis, section 4.2.2).
   return isVoter(log.membership, pid) || isVoter(log.committedVoters(commitIndex), pid)
 }
 
@@ -51,21 +58,27 @@ function hasDisk(raft: Raft, nowMs: number): boolean {
   return raft.disk === 'ready' && nowMs < stallsAtMs(raft, nowMs)
 }
 
-/** Returns why this replica cannot take its full part in an election, for the messages of others. */
+/**
+ * Returns why this replica cannot vote or be elected, if there is a reason. Other replicas show it
+ * in their error messages.
+ */
 export function hindranceOf(raft: Raft, nowMs: number): PeerPace['hindrance'] {
   if (raft.isExcluded) return 'excluded'
   if (!hasDisk(raft, nowMs)) return raft.disk === 'ready' ? 'disk-stalled' : 'disk-full'
   return raft.recovering === undefined ? undefined : 'recovering'
 }
 
-/** Gives an election that is under way the time that its disks and links need. */
+/** Extends the timeout of the current election by the time that slow disks and links need. */
 export function extendElection(raft: Raft, nowMs: number): void {
   const neededMs = electionSlackMs(raft, nowMs)
   if (neededMs === 0) return
   raft.electionAtMs = Math.max(raft.electionAtMs, nowMs + neededMs + staggerMs(raft, nowMs))
 }
 
-/** Ends the wait for disks that have recovered, or that the quorum no longer needs. */
+/**
+ * Brings the next election forward if its timeout allowed for slow disks that have since recovered,
+ * or that the quorum no longer needs.
+ */
 export function shortenElection(raft: Raft, { nowMs, random }: StepContext): void {
   const { electionTimeoutMs } = raft.tuning
   const fromMs = nowMs + electionSlackMs(raft, nowMs) + staggerMs(raft, nowMs)
@@ -74,8 +87,8 @@ export function shortenElection(raft: Raft, { nowMs, random }: StepContext): voi
 }
 
 /**
- * Asks whether there would be votes, and leaves the term as it is: a replica that was cut off
- * does not depose a leader when it comes back (thesis, section 9.6).
+ * Starts a pre-vote, which asks for votes without incrementing the term. A replica that was
+ * partitioned therefore does not depose the leader when it returns (thesis, section 9.6).
  */
 function askForVotes(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   const { pid, term, log } = raft
@@ -83,7 +96,8 @@ function askForVotes(raft: Raft, context: StepContext, effects: RaftEffect[]): v
   raft.pace.askedMs = context.nowMs
   setLeader(raft, undefined)
   raft.votes.clear()
-  // A voter that has not yet noticed the loss of the leader ignores the request.
+  // Schedule an early retry, because a voter that has not yet noticed the loss of the leader
+  // ignores the request.
   retrySoon(raft, context)
   for (const to of replicasOf(log.membership)) {
     if (to === pid || !isVoter(log.membership, to)) continue
@@ -93,7 +107,10 @@ function askForVotes(raft: Raft, context: StepContext, effects: RaftEffect[]): v
   countVote(raft, pid, true, context)
 }
 
-/** Begins a term and votes for itself. Requests and own vote count once that is on the disk. */
+/**
+ * Increments the term and votes for itself. The vote requests are sent, and its own vote is
+ * counted, only once that is durable.
+ */
 function standForElection(raft: Raft, isTransfer: boolean): void {
   const { pid, log } = raft
   raft.role = 'candidate'
@@ -116,8 +133,8 @@ function standForElection(raft: Raft, isTransfer: boolean): void {
 }
 
 /**
- * Votes once per term, and only for a candidate whose log is as new: it then has every committed
- * entry (thesis, section 3.6.1).
+ * Handles a vote request. A replica votes once per term, and only for a candidate whose log is at
+ * least as up-to-date as its own, so the winner has every committed entry (thesis, section 3.6.1).
  */
 export function onVoteRequest(
   raft: Raft,
@@ -126,7 +143,8 @@ export function onVoteRequest(
   context: StepContext,
   effects: RaftEffect[],
 ): void {
-  // A leader is there: the candidate must not end its term (thesis, section 4.2.3).
+  // Ignore the request while there is a current leader, so that the candidate cannot depose it
+  // (thesis, section 4.2.3).
   const isEarly = hasPresentLeader(raft, context.nowMs) || context.nowMs < raft.voteAtMs
   if (isEarly && !isTransfer) return
   if (!preVote && term > raft.term) becomeFollower(raft, term, undefined, context)
@@ -135,8 +153,9 @@ export function onVoteRequest(
     ? term > raft.term
     : term === raft.term && (isFree || raft.votedFor === from)
   const isNew = isAsNew(last, raft.recovering ?? last) && isAsNew(last, raft.log.last)
-  // A vote that the disk does not take would never leave. One of an excluded disk, which may have
-  // forgotten entries, would count for a candidate whose log does not know of the exclusion.
+  // Refuse the vote if the disk cannot persist it, because the answer would never be sent. Also
+  // refuse if this disk is excluded: it may have lost entries, and a candidate that does not know
+  // of the exclusion would count the vote.
   const granted = isOpen && isNew && !raft.isExcluded && hasDisk(raft, context.nowMs)
   const answer: VoteAnswer = {
     type: 'vote-answer',
@@ -160,7 +179,7 @@ function hasPresentLeader(raft: Raft, nowMs: number): boolean {
   return raft.role === 'leader' || nowMs < raft.leaderSeenMs + leaderTimeoutMs(raft)
 }
 
-/** Counts an answer to the present election. */
+/** Counts a vote if it belongs to the current election. */
 export function onVoteAnswer(
   raft: Raft,
   from: Pid,
@@ -185,7 +204,7 @@ function countVote(raft: Raft, from: Pid, granted: boolean, context: StepContext
   } else if (result === 'lost') becomeFollower(raft, raft.term, undefined, context)
   else if (raft.role === 'pre-candidate') {
     standForElection(raft, false)
-    // A real vote waits for disks, and gets its whole time.
+    // Restore the full election timeout, because real votes must wait for disk writes.
     if (raft.lostLeader !== undefined) postponeElection(raft, context)
     extendElection(raft, context.nowMs)
   } else lead(raft, context)
@@ -198,7 +217,10 @@ function isSplit({ log, votes, lostLeader }: Raft): boolean {
   return voteResult(log.membership, voteOf) === 'lost'
 }
 
-/** All followers miss a dead leader at once, so their attempts often collide. */
+/**
+ * Schedules an early retry of the election shortly after the leader was lost. All followers notice
+ * a dead leader at the same time, so their campaigns often collide.
+ */
 function retrySoon(raft: Raft, { nowMs, random }: StepContext): void {
   const { electionTimeoutMs } = raft.tuning
   const untilMs =

@@ -1,4 +1,4 @@
-/** Keeps replicas out whose disk has forgotten what it promised: see `identity.ts`. */
+/** Excludes replicas whose disk may have lost votes or acknowledged entries: see `identity.ts`. */
 import type { Exclusion, RaftMessage } from './raft-message.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Received, Raft, RaftEffect } from './raft-state.ts'
@@ -8,8 +8,8 @@ import { isAsNew } from './raft-log.ts'
 import { continues, recordOf } from './identity.ts'
 
 /**
- * Returns whether a message is from the disk that the group knows. If not, its sender gets an
- * exclusion.
+ * Returns whether a message comes from the disk that the membership records for its sender. If not,
+ * the sender gets an `exclusion`.
  */
 export function checkIdentity(
   raft: Raft,
@@ -19,18 +19,21 @@ export function checkIdentity(
   const { bootstrap, log } = raft
   if (bootstrap !== undefined) {
     if (message.type === 'introduction' || message.type === 'exclusion') return true
-    // Others may be late messages of a group that was founded by a disk that is gone.
+    // Accept other messages only from a disk that has introduced itself. The rest may be delayed
+    // messages of an earlier group, founded with a disk that is gone.
     return bootstrap.identities.get(from)?.replicaId === identity.replicaId
   }
   const recorded = log.membership.identities.get(from)
   if (recorded === undefined) return !isLate(raft, from, message)
   if (continues(identity, recorded)) return true
-  // The sender's log has another disk in place of the recorded one, so one of the logs is behind.
+  // Whether the sender's log no longer lists the disk that this log records. If so, one of the two
+  // logs is behind.
   const isReplaced = origin?.includes(recorded.replicaId, 1) === false && origin.length > 0
   if (isReplaced && isAhead(raft, from, message)) return true
   effects.push({ type: 'ignored', from, reason: 'other-disk' })
   const isAnswer = message.type === 'vote-answer' || message.type === 'introduction'
-  // Two replicas that exclude each other would answer for ever.
+  // Never answer an exclusion with an exclusion, or two replicas that exclude each other would loop
+  // forever.
   if (message.type !== 'exclusion' && !(isReplaced && isAnswer)) {
     const exclusion = { type: 'exclusion', ...recordOf(identity) } as const
     effects.push({ type: 'send', to: from, message: exclusion })
@@ -39,8 +42,8 @@ export function checkIdentity(
 }
 
 /**
- * Returns whether the sender knows more than this replica, which has missed its replacement. A disk
- * that was replaced can neither lead a later term nor have a newer log.
+ * Returns whether the sender is ahead of this replica, which has then missed the replacement of the
+ * sender's disk. A disk that was replaced can neither lead a later term nor have a newer log.
  */
 function isAhead({ term, leader, log }: Raft, from: Pid, message: RaftMessage): boolean {
   if (message.type === 'vote-request') return !isAsNew(log.last, message.last)
@@ -49,8 +52,9 @@ function isAhead({ term, leader, log }: Raft, from: Pid, message: RaftMessage): 
 }
 
 /**
- * Returns whether a message may be from the disk that was replaced: the leader would take that for
- * the new one. An answer to what it has sent since cannot be, nor what a disk without a log says.
+ * Returns whether a message may be a delayed one from a replaced disk, which the leader would
+ * mistake for the new disk. Only two kinds are safe: an `introduction`, and an answer to a request
+ * that was sent after the replacement.
  */
 function isLate(raft: Raft, from: Pid, message: RaftMessage): boolean {
   const { role, term, log, followers } = raft
@@ -63,17 +67,21 @@ function isLate(raft: Raft, from: Pid, message: RaftMessage): boolean {
   return !isAnswer || message.round <= progress.firstRound
 }
 
-/** Ends the exclusion once the log has recorded this disk: the replica was replaced by itself. */
+/**
+ * Ends this replica's exclusion once the log records its current disk, as it does after a
+ * replacement.
+ */
 export function checkExclusion(raft: Raft): void {
   if (!raft.isExcluded) return
   const recorded = raft.log.membership.identities.get(raft.pid)
   const own = recordOf(raft.identity)
-  // The log of an old copy has an earlier incarnation of the same disk.
+  // Compare the incarnation too, because the log of a restored copy records an earlier incarnation
+  // of the same disk.
   const isRecorded = recorded?.incarnation === own.incarnation
   if (isRecorded && recorded?.replicaId === own.replicaId) raft.isExcluded = false
 }
 
-/** Stops leading, standing for election and voting: what this disk promises is void. */
+/** Marks this replica as excluded, so that it no longer leads, campaigns or votes. */
 export function onExclusion(
   raft: Raft,
   { replicaId, incarnation }: Exclusion,

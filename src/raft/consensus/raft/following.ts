@@ -1,4 +1,7 @@
-/** What a follower does: takes over the log of its leader, and says what is on its disk. */
+/**
+ * The follower's side of log replication: appends the leader's entries and acknowledges what is
+ * durable.
+ */
 import { invariant, protectCommitted } from './invariant.ts'
 import type { AppendAnswer, AppendRequest } from './raft-message.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -10,29 +13,34 @@ import { becomeFollower, postponeElection, setCommit, setLeader } from './roles.
 import { type EntryBlock, type LogPosition, type Term, isAsNew, lastIndexOf } from './raft-log.ts'
 
 /**
- * Follows the sender of a request, unless its term is over.
- *
- * @returns whether it leads
+ * Follows the sender of a request, unless the request's term is stale.
+ * @returns whether the sender is accepted as the leader
  */
 export function acceptLeader(raft: Raft, from: Pid, term: Term, context: StepContext): boolean {
-  // After a crash, the snapshot can be of a later term than the one that the disk has saved.
+  // Compare with the log's last term too: after a crash, the snapshot can have a later term than
+  // the saved one.
   if (term < Math.max(raft.term, raft.log.last.term)) return false
   invariant(term > raft.term || (raft.leader ?? from) === from, 'a term must have only one leader')
   if (term > raft.term || raft.role !== 'follower') becomeFollower(raft, term, from, context)
   setLeader(raft, from)
   raft.leaderSeenMs = context.nowMs
   const { leaseClockDrift, electionTimeoutMs, heartbeatMs } = raft.tuning
-  // The last requests of a dead leader can arrive just after its other connection has closed.
+  // Clear the suspicion only after a heartbeat interval. A dead leader's last requests can arrive
+  // just after its other connection has closed.
   if (raft.lostLeader !== undefined && context.nowMs >= raft.lostLeader.atMs + heartbeatMs) {
     raft.lostLeader = undefined
   }
-  // The follower may learn of a later term and forget a leader that still relies on its lease.
+  // Protect the leader's lease by not voting for one election timeout, even if a later term makes
+  // this replica forget the leader.
   if (leaseClockDrift !== undefined) raft.voteAtMs = context.nowMs + electionTimeoutMs
   postponeElection(raft, context)
   return true
 }
 
-/** Appends the entries of the leader, if the entry before them is the same (thesis, 3.5). */
+/**
+ * Appends the leader's entries if the preceding entry matches, and otherwise reports the conflict
+ * (thesis, section 3.5).
+ */
 export function onAppendRequest(
   raft: Raft,
   from: Pid,
@@ -42,7 +50,7 @@ export function onAppendRequest(
 ): void {
   const { term, round, previous, commitIndex } = request
   if (!acceptLeader(raft, from, term, context)) {
-    // The answer tells a former leader that its term is over.
+    // Answer with the current term, so that the stale leader steps down.
     sendAnswer(raft, from, { round: 0, match: 0 }, effects)
     return
   }
@@ -60,33 +68,36 @@ export function onAppendRequest(
   const blocks = raft.disk === 'ready' ? request.blocks : EMPTY_LIST
   const isNew = takeOver(raft, blocks)
   const last = blocks.at(-1)
-  // Entries after those of this request may differ from the leader's log.
+  // Trust the log only up to the end of this request, because later entries may differ from the
+  // leader's.
   const compared = last === undefined ? previous.index : Math.min(lastIndexOf(last), log.last.index)
   raft.comparedIndex = Math.max(raft.comparedIndex, compared)
   const committed = Math.min(commitIndex, compared)
   if (committed > raft.commitIndex) setCommit(raft, committed, effects)
-  // New entries are acknowledged when they are on the disk.
+  // Answer now only if nothing was appended. New entries are acknowledged once they are durable.
   if (!isNew) raft.answerDue = true
 }
 
 /**
- * Stops the replica if an entry of the leader cannot be one of the committed ones. Terms never
- * decrease, so this also holds for entries that only the snapshot has.
+ * Stops the replica if the leader's entry contradicts the committed part of the log. Terms never
+ * decrease, so the check also covers entries that were compacted into the snapshot.
  */
 export function checkCommitted({ log, commitIndex }: Raft, { index, term }: LogPosition): void {
   protectCommitted(index > commitIndex || term <= (log.termAt(commitIndex) ?? term))
 }
 
-/** Entries before the base are committed: they are the same in every log. */
+/**
+ * Returns whether the log has this entry. Compacted entries always match, because they are
+ * committed.
+ */
 function isInLog({ log }: Raft, { index, term }: LogPosition): boolean {
   return index < log.base.index || log.termAt(index) === term
 }
 
 /**
- * Appends the blocks that the log lacks. Entries behind the first difference are removed, and only
- * those: an older request may come late, and what it contains is in the log.
- *
- * @returns whether there was one
+ * Appends the blocks that the log lacks. The log is truncated only from the first conflicting
+ * entry, because a delayed request must not remove later entries that match.
+ * @returns whether any block was appended
  */
 function takeOver(raft: Raft, blocks: readonly EntryBlock[]): boolean {
   const { log } = raft
@@ -101,18 +112,22 @@ function takeOver(raft: Raft, blocks: readonly EntryBlock[]): boolean {
   return isNew
 }
 
-/** Reports to the leader what is on the disk, if that is due. */
+/** Acknowledges the durable entries to the leader, if an answer is due. */
 export function answerLeader(raft: Raft, effects: RaftEffect[]): void {
   const { leader, role, log, comparedIndex } = raft
   if (!raft.answerDue || leader === undefined || role !== 'follower') return
-  // A replica that forgets the term could take the entries of a former leader afterwards.
+  // Wait until the term is durable. Otherwise the replica could restart in an older term, and
+  // accept a stale leader's entries.
   if (raft.termWrite > raft.durableWrite) return
   raft.answerDue = false
   const match = Math.min(comparedIndex, log.durableIndex)
   sendAnswer(raft, leader, { round: raft.leaderRound, match }, effects)
 }
 
-/** Ends the recovery once the log has what it may have acknowledged before it lost entries. */
+/**
+ * Ends the recovery from lost entries once the durable log again covers everything that the replica
+ * may have acknowledged.
+ */
 export function checkRecovery(raft: Raft): void {
   const { log, recovering } = raft
   if (recovering === undefined) return
@@ -120,7 +135,7 @@ export function checkRecovery(raft: Raft): void {
   const durable = { index, term: log.termAt(index) ?? 0 }
   if (!isAsNew(durable, recovering)) return
   raft.recovering = undefined
-  // The folder counts as damaged until a record says otherwise.
+  // Force a write, because the folder is marked as damaged until a new record clears the mark.
   unsavedOf(raft)
 }
 

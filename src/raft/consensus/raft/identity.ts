@@ -1,59 +1,67 @@
 /**
- * Which disk a replica has, so that one that has forgotten its promises is not counted.
+ * Identifies the disk of a replica, so that a wiped or restored disk is not counted in a quorum.
  *
- * A vote or an acknowledgement is a promise of a disk. A replica whose disk was wiped, or replaced
- * by an older copy, has the same pid and would break them: two leaders could be elected, and
- * committed entries lost.
+ * A replica whose disk was wiped, or restored from an older copy, has the same pid but has
+ * forgotten votes and acknowledged entries. If it counted, two leaders could be elected, and
+ * committed entries lost. In this example, `2.b` is the second start of a disk, with the random
+ * part `b`:
  *
  *     disk 7, incarnations 1.a            is recorded in the log as 7, 1.a
  *     restarts: 7, 1.a 2.b                continues 1.a: counts, and is recorded as 7, 2.b
  *     wiped:    8, 1.c                    another disk: does not count
  *     restored: 7, 1.a 2.d                does not continue 2.b: does not count
  *
- * A restored disk counts for replicas whose log does not have its later incarnation yet.
+ * A restored disk goes undetected by replicas whose log has not yet recorded its later incarnation.
  */
 import { type Membership, type RecordedIdentity, membershipOf, replicasOf } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** An incarnation counts up by this, plus a random part. */
+/** An incarnation is the number of starts times this step, plus a random part. */
 export const INCARNATION_STEP = 2 ** 32
-/** The most incarnations that a disk remembers. */
+/** Maximum number of incarnations that a disk remembers. */
 export const INCARNATIONS_MAX = 1_000
 
-/** The disk of a replica as it introduces itself with each message. */
+/** The identity of a replica's disk, which is sent with each message. */
 export interface ReplicaIdentity {
   /** A random number that the disk got when it was first used. */
   readonly replicaId: number
   /**
-   * The starts of the replica on this disk, from the one that its log has recorded to the present
-   * one. Each number has a random part: two copies of a disk never have the same next one.
+   * One number for each start on this disk, from the start that the log has recorded to the current
+   * one. Each number has a random part, so two copies of a disk differ from their next start on.
    */
   readonly incarnations: readonly number[]
 }
 
-/** Returns the identity that a log would record. */
+/**
+ * Returns the form of an identity that the log records: the disk's id and its latest incarnation.
+ */
 export function recordOf({ replicaId, incarnations }: ReplicaIdentity): RecordedIdentity {
   return { replicaId, incarnation: incarnations.at(-1) ?? 0 }
 }
 
-/** Returns whether a disk is the recorded one, and has not lost its later incarnations. */
+/**
+ * Returns whether a disk is the recorded one, and has not been rolled back to an earlier
+ * incarnation.
+ */
 export function continues(identity: ReplicaIdentity, recorded: RecordedIdentity): boolean {
   const { replicaId, incarnations } = identity
   if (replicaId !== recorded.replicaId) return false
   if (incarnations.includes(recorded.incarnation)) return true
-  // A disk forgets early incarnations once its log has recorded later ones: this log is behind.
+  // Also accept a disk that lists only later incarnations. A disk drops old ones once its own log
+  // records a later one, so this replica's log is merely behind.
   const isLater = startsOf(incarnations[0] ?? 0) > startsOf(recorded.incarnation)
   return isLater && incarnations.length < INCARNATIONS_MAX
 }
 
-/** Returns how often a disk had been started at an incarnation. */
+/** Returns the number of starts that an incarnation encodes. */
 export function startsOf(incarnation: number): number {
   return Math.floor(incarnation / INCARNATION_STEP)
 }
 
 /**
- * Returns the membership with the present incarnation of a replica; undefined if it has it. The
- * disk of a new replica is recorded with its first message, if the group tracks disks at all.
+ * Returns the membership with a replica's current incarnation recorded, or undefined if nothing
+ * changes. A new member's disk is recorded at its first message, provided that the group tracks
+ * disks.
  */
 export function withIncarnation(
   membership: Membership,
@@ -69,7 +77,10 @@ export function withIncarnation(
   return { ...membership, identities: new Map([...identities, [pid, next]]) }
 }
 
-/** Returns the first membership of a group: every replica with its disk. */
+/**
+ * Returns the first membership of a group, in which every replica is a voter with its disk
+ * recorded.
+ */
 export function foundingMembership(identities: ReadonlyMap<Pid, RecordedIdentity>): Membership {
   const voters = [...identities.keys()].sort((a, b) => a - b)
   return { ...membershipOf(voters), identities }

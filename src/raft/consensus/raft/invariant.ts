@@ -1,12 +1,12 @@
-/** Stops a replica whose next step would spread damage. */
+/** Assertions that stop a replica before it spreads corruption. */
 
 /** Thrown by `stepRaft`. The replica must take no further step. */
 export class InvariantViolation extends Error {}
 
-/** A leader would replace entries that this replica knows as committed. */
+/** Thrown when a leader would overwrite entries that this replica knows to be committed. */
 export class CommitConflict extends InvariantViolation {}
 
-/** Throws a `CommitConflict` unless the committed entries stay. */
+/** Throws a `CommitConflict` unless the committed entries are kept. */
 export function protectCommitted(areKept: boolean): void {
   if (!areKept) throw new CommitConflict('committed entries must never be removed')
 }

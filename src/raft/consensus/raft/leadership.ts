@@ -1,4 +1,7 @@
-/** What a leader does: sends its log, and commits what a quorum has on its disks. */
+/**
+ * The leader's side of log replication: sends entries, and commits those that are durable on a
+ * quorum.
+ */
 import { invariant } from './invariant.ts'
 import type { AppendAnswer, Conflict } from './raft-message.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -17,13 +20,19 @@ import { checkTransfer, lacksEntries, sendSnapshot } from './snapshots.ts'
 import { type Membership, replicasOf } from './membership.ts'
 import { type ReplicaIdentity, withIncarnation } from './identity.ts'
 
-/** Upkeep, such as the renewal of a lease, is recognised by its size. */
+/**
+ * Maximum size of a block that may use the reserve of an overloaded leader. Housekeeping commands,
+ * such as lease renewals, are recognized by being this small.
+ */
 const UPKEEP_BLOCK_BYTES = 1024
-/** Copies of a larger probe would fill a narrow link. */
+/**
+ * Maximum size of a probe that is resent at every heartbeat. Copies of a larger probe would
+ * saturate a slow link.
+ */
 const REPEATED_PROBE_BYTES = 2 * 1024
 const EMPTY_ENTRY = encodeEntries([{ kind: ENTRY_KIND.empty, payload: new Uint8Array() }])
 
-/** Begins to lead the term, with an empty entry: committing it commits all entries before it. */
+/** Becomes the leader and appends a no-op entry, whose commit also commits all earlier entries. */
 export function lead(raft: Raft, { nowMs }: StepContext): void {
   const { log, pid, identity } = raft
   raft.role = 'leader'
@@ -41,7 +50,7 @@ export function lead(raft: Raft, { nowMs }: StepContext): void {
   recordIdentity(raft, pid, identity, nowMs)
 }
 
-/** Looks for where the log of a follower agrees, as if nothing was known of it. */
+/** Resets the leader's view of a follower, so that probing finds where their logs match. */
 export function createFollower(raft: Raft, pid: Pid, nowMs: number): void {
   const { log, followers } = raft
   if (pid === raft.pid) return
@@ -53,7 +62,7 @@ function appendProposal(raft: Raft, { count, bytes }: Proposal): void {
   appendOwn(raft, { term: raft.term, first: raft.log.last.index + 1, count, bytes })
 }
 
-/** Appends a block to the log of the leader; the followers get it at the end of the step. */
+/** Appends a block to the leader's log. It is sent to the followers at the end of the step. */
 function appendOwn(raft: Raft, block: EntryBlock): void {
   appendBlock(raft, block)
   raft.uncommitted.push({ last: raft.log.last.index, bytes: block.bytes.length })
@@ -61,8 +70,8 @@ function appendOwn(raft: Raft, block: EntryBlock): void {
 }
 
 /**
- * As the leader, writes the present incarnation of a replica into the log. A restarted follower may
- * have lost entries: where its log agrees must be found again.
+ * If this is the leader, records a replica's new incarnation in the log. It also probes that
+ * follower again, because a restart may have lost entries.
  */
 export function recordIdentity(
   raft: Raft,
@@ -77,7 +86,10 @@ export function recordIdentity(
   appendMembership(raft, next, nowMs)
 }
 
-/** Appends a membership, which is in force from now on. Removed replicas still get that entry. */
+/**
+ * Appends a membership entry, which takes effect at once. Removed replicas still receive this
+ * entry.
+ */
 export function appendMembership(raft: Raft, membership: Membership, nowMs: number): void {
   const { log, term, followers } = raft
   for (const pid of replicasOf(membership)) {
@@ -86,7 +98,10 @@ export function appendMembership(raft: Raft, membership: Membership, nowMs: numb
   appendOwn(raft, membershipBlock(term, log.last.index + 1, membership))
 }
 
-/** Appends, holds or forwards proposals; refuses them without a leader, or where it is overloaded. */
+/**
+ * Appends proposals, holds them during a leadership transfer, or forwards them to the leader.
+ * Refuses them if there is no leader, or if this leader is overloaded.
+ */
 export function propose(raft: Raft, proposals: readonly Proposal[], effects: RaftEffect[]): void {
   const refuse = (reason: ProposalRefusal): void => {
     effects.push({ type: 'refused', proposals, reason })
@@ -116,21 +131,23 @@ export function propose(raft: Raft, proposals: readonly Proposal[], effects: Raf
   }
 }
 
-/** Appends the proposals that a handover has held. */
+/** Appends the proposals that were held during a leadership transfer. */
 export function appendHeld(raft: Raft): void {
   if (raft.held === undefined) return
   for (const proposal of raft.held.proposals) appendProposal(raft, proposal)
   raft.held = undefined
 }
 
-/** Steps down when no quorum answers, or when its own disk does not (thesis, section 6.2). */
+/**
+ * Steps down if no quorum answers (thesis, section 6.2), or if the leader's own disk has stalled.
+ */
 export function checkLeadership(raft: Raft, context: StepContext): void {
   const { nowMs } = context
   if (nowMs < stepsDownAtMs(raft, nowMs)) return
   becomeFollower(raft, raft.term, undefined, context)
 }
 
-/** Returns when a leader steps down if nothing arrives. */
+/** Returns when the leader will step down, unless answers arrive or its disk catches up. */
 export function stepsDownAtMs(raft: Raft, nowMs: number): number {
   const { checkQuorum, electionTimeoutMs } = raft.tuning
   if (!checkQuorum) return stallsAtMs(raft, nowMs)
@@ -148,14 +165,14 @@ export function quorumOf(raft: Raft, own: number, valueOf: (progress: Progress) 
   })
 }
 
-/** Sends a heartbeat to every follower. An answer to it shows that no later leader is there. */
+/** Sends a new round of heartbeats. Answers from a quorum confirm that there is no later leader. */
 export function sendHeartbeats(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
   raft.round++
   raft.roundsSent.push({ round: raft.round, sentMs: nowMs })
   raft.heartbeatAtMs = nowMs + raft.tuning.heartbeatMs
   for (const [to, progress] of raft.followers) {
     sendRequest(raft, to, progress, [], effects)
-    // A probe or its answer may be lost. The answer to this heartbeat takes its place.
+    // Allow a small probe to be resent, because the probe or its answer may have been lost.
     if (progress.probedBytes <= REPEATED_PROBE_BYTES) progress.isProbed = false
   }
 }
@@ -171,7 +188,10 @@ export function sendEntries(raft: Raft, nowMs: number, effects: RaftEffect[]): v
   }
 }
 
-/** @returns whether more may follow */
+/**
+ * Sends a follower its next append request, if flow control allows it.
+ * @returns whether another request may follow at once
+ */
 function sendNext(
   raft: Raft,
   to: Pid,
@@ -198,7 +218,7 @@ function sendNext(
   return progress.state === 'replicate'
 }
 
-/** Returns whether a follower must learn now what is committed, without entries. */
+/** Returns whether to send a follower the commit index now, in a request without entries. */
 function isCommitDue({ commitIndex, tuning }: Raft, progress: Progress, nowMs: number): boolean {
   if (progress.commitSent >= commitIndex) return false
   if (progress.commitSent < progress.awaited) return true
@@ -206,7 +226,7 @@ function isCommitDue({ commitIndex, tuning }: Raft, progress: Progress, nowMs: n
   return nowMs >= progress.commitDueMs
 }
 
-/** Sends the commit index to the followers that have waited for it long enough. */
+/** Sends the commit index to the followers for which `commitDelayMs` has passed. */
 export function sendDueCommits(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
   for (const [to, progress] of raft.followers) {
     if (nowMs < progress.commitDueMs) continue
@@ -252,13 +272,15 @@ function sendRequest(
   progress.commitDueMs = Infinity
 }
 
-/** Notes that a follower waits until an entry is committed. */
+/**
+ * Records that a follower is waiting for `index` to commit, so that it is notified without delay.
+ */
 export function awaitCommit({ followers }: Raft, pid: Pid, index: Index): void {
   const progress = followers.get(pid)
   if (progress !== undefined) progress.awaited = Math.max(progress.awaited, index)
 }
 
-/** Sends a follower the commit index now, if it is to know that an entry is committed. */
+/** Sends a follower the commit index now, unless it has already been sent `index` or higher. */
 export function sendCommit(raft: Raft, to: Pid, index: Index, effects: RaftEffect[]): void {
   const progress = raft.followers.get(to)
   if (progress?.state !== 'replicate' || progress.commitSent >= index) return
@@ -278,12 +300,12 @@ export function onFetched(
   const [first] = blocks
   const isNext = first !== undefined && first.first <= progress.next
   if (!isNext || lastIndexOf(first) < progress.next) return
-  // The blocks were requested in a former term of this leader, and were truncated since.
+  // Drop blocks that were fetched in an earlier term of this leader and have since been truncated.
   if (blocks.some((block) => raft.log.termAt(lastIndexOf(block)) !== block.term)) return
   sendBlocks(raft, to, progress, blocks, effects)
 }
 
-/** Notes what a follower has, or looks for where its log agrees. */
+/** Updates a follower's progress from its answer, or probes further back after a conflict. */
 export function onAppendAnswer(
   raft: Raft,
   from: Pid,
@@ -308,9 +330,13 @@ export function onAppendAnswer(
   countMatch(progress, answer.match)
 }
 
-/** Skips all entries of terms that the follower does not have (thesis, section 3.5). */
+/**
+ * Moves the next probe back, skipping whole terms that the follower does not have (thesis, section
+ * 3.5).
+ */
 function onConflict({ log }: Raft, progress: Progress, { rejected, hint }: Conflict): void {
-  // An answer that was overtaken: the follower has confirmed more, or a later probe is in flight.
+  // Ignore a stale rejection: the follower has since acknowledged more, or a later probe is in
+  // flight.
   if (rejected <= progress.match || rejected >= progress.next) return
   if (progress.state === 'probe' && rejected !== progress.next - 1) return
   const agreed = Math.min(log.lastIndexWithTerm(hint.index, hint.term), rejected - 1)
@@ -318,8 +344,9 @@ function onConflict({ log }: Raft, progress: Progress, { rejected, hint }: Confl
 }
 
 /**
- * Commits what a quorum has on its disks. Entries of former terms are not counted: they are
- * committed with the first entry of this term behind them (thesis, section 3.6.2, figure 3.7).
+ * Commits the entries that are durable on a quorum. An entry of an earlier term is never committed
+ * by counting replicas, but only along with a later entry of the current term (thesis, section
+ * 3.6.2, figure 3.7).
  */
 export function advanceCommit(raft: Raft, effects: RaftEffect[]): void {
   const { log } = raft

@@ -1,32 +1,41 @@
-/** The replicas of a group, and which of them count. */
+/** The membership of a group: its replicas and their roles. */
 import type { Peer } from '../../../common/model/peer.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
 /**
- * The replicas that count. During a joint change two sets of voters must agree: the new one and the
- * former one (thesis, section 4.3).
+ * The voting replicas. During joint consensus, majorities of both the new and the old voters must
+ * agree (thesis, section 4.3).
  */
 export interface Voters {
   readonly voters: readonly Pid[]
-  /** The former voters, while a joint change is in force; otherwise empty. */
+  /** The old voters during joint consensus; otherwise empty. */
   readonly outgoing: readonly Pid[]
 }
 
 /** The replicas of a group. */
 export interface Membership extends Voters {
-  /** Replicas that get the log and count in no quorum. */
+  /** Replicas that receive the log but do not vote. */
   readonly learners: readonly Pid[]
-  /** Outgoing voters that are learners once the joint change ends. */
+  /** Outgoing voters that become learners when joint consensus ends. */
   readonly learnersNext: readonly Pid[]
-  /** The voters that a change in progress leads to, or none: see `reconfiguration.ts`. */
+  /**
+   * The final voters of the change in progress; empty if there is no change. See
+   * `reconfiguration.ts`.
+   */
   readonly target: readonly Pid[]
-  /** The disk of each replica. One that is missing here counts with any disk. */
+  /** The recorded disk of each replica. A replica without an entry is accepted with any disk. */
   readonly identities: ReadonlyMap<Pid, RecordedIdentity>
-  /** The addresses of the replicas that were added; the others are in the configs of the nodes. */
+  /**
+   * The addresses of replicas that were added later. Those of the founders come from the nodes'
+   * configs.
+   */
   readonly addresses: ReadonlyMap<Pid, Peer>
-  /** The version of the state machine, from 2 on: see `versions.ts`. */
+  /** The version of the state machine; absent for version 1. See `versions.ts`. */
   readonly version?: number
-  /** Tells this group from others of the same name. It is set with the first `version`. */
+  /**
+   * A random number that distinguishes this group from others of the same name. It is set with the
+   * first `version`.
+   */
   readonly founding?: number
 }
 
@@ -59,7 +68,7 @@ export function replicasOf({ voters, outgoing, learners }: Membership): readonly
   return [...new Set([...voters, ...outgoing, ...learners])].sort((a, b) => a - b)
 }
 
-/** Returns whether a replica counts in a quorum. */
+/** Returns whether a replica votes, either as a new or as an outgoing voter. */
 export function isVoter({ voters, outgoing }: Voters, pid: Pid): boolean {
   return voters.includes(pid) || outgoing.includes(pid)
 }

@@ -1,21 +1,29 @@
 /**
- * Which founding a log comes from. Index and term identify an entry only within one founding, so
- * replicas of different foundings must not compare logs, count votes or exclude each other.
+ * The origin of a log identifies its founding, which is the bootstrap that created its group. Index
+ * and term identify an entry only within one founding, so replicas of different foundings must not
+ * compare logs, count votes or exclude each other.
  *
- * Two logs are of one founding if their committed founding numbers are equal. A group has that
- * number only from its first version entry on, and a restarted replica may not know that the entry
- * is committed. Then a disk that both logs name is the proof: a disk's id is random, and a group
- * records only disks that are empty or its own. So a recorded member always has proof.
+ * Two logs have the same founding if their committed founding numbers are equal. But a group has
+ * that number only from its first version entry on, and a restarted replica may not know that the
+ * entry is committed. In those cases, the proof is a disk that both logs list: a disk's id is
+ * random, and a group records only disks that are empty or its own. A recorded member can therefore
+ * always prove its origin.
  */
 import { EMPTY_LIST } from '../../../common/base/list.ts'
 import type { Membership } from './membership.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { ReplicaIdentity } from './identity.ts'
 
-/** The committed founding number or 0, then the ids of disks. It is empty for an empty log. */
+/**
+ * Identifies the group that a log comes from: its committed `founding` number or 0, followed by the
+ * ids of its disks. It is empty for an empty log.
+ */
 export type Origin = readonly number[]
 
-/** @param replicaId the disk that has the membership, if any */
+/**
+ * Returns the origin of a log with this membership.
+ * @param replicaId the id of the disk that holds the log, if known
+ */
 export function originOf(
   { identities }: Membership,
   founding: number | undefined,
@@ -26,7 +34,10 @@ export function originOf(
   return [founding ?? 0, ...(replicaId === undefined ? disks : disks.add(replicaId))]
 }
 
-/** Returns whether both logs have entries, and nothing proves that they are of one founding. */
+/**
+ * Returns whether two logs must be treated as different groups: both have entries, and nothing
+ * proves a common founding.
+ */
 export function areForeign(a: Origin, b: Origin): boolean {
   if (a.length === 0 || b.length === 0) return false
   if (a[0] !== 0 && b[0] !== 0) return a[0] !== b[0]
@@ -45,7 +56,7 @@ interface OriginHolder {
 export function updateOrigin(raft: OriginHolder): void {
   const { log, commitIndex, identity } = raft
   const { membership } = log
-  // Each leader draws its own founding number until one of them is committed.
+  // Use only a committed founding number, because each leader draws its own until one is committed.
   const { founding = 0 } =
     log.membershipIndex <= commitIndex ? membership : log.membershipAt(commitIndex)
   if (raft.originMembership === membership && (raft.origin[0] ?? 0) === founding) return

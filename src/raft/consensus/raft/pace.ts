@@ -1,29 +1,36 @@
 /**
- * How slow the links and disks of a group are, and how much longer its replicas therefore wait.
+ * Measures how slow the links and disks of a group are, and extends its timeouts accordingly.
  *
- * These times only add to the configured timeout, and lease reads use none of them. So a wrong
- * measurement can delay an election, but cannot break safety. On a fast network all terms are 0.
+ * The measurements only add to the configured timeout, and lease reads do not use them. So a wrong
+ * measurement can delay an election, but cannot break safety. With fast links and disks, nothing is
+ * added.
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import { quorumValue } from './quorum.ts'
 import type { PeerPace, Raft } from './raft-state.ts'
 
-/** Times below this share of the election timeout count as 0. */
+/** Times below this fraction of the election timeout are treated as 0. */
 const NEGLIGIBLE = { roundTrip: 1 / 50, sync: 1 / 20 } as const
-/** In election timeouts: the longest time that counts, and how long a sync is remembered. */
+/**
+ * The cap on a measured time, and how long a measurement stays valid, both in election timeouts.
+ */
 const TIMEOUTS_MAX = 10
 const MEMORY_TIMEOUTS = 30
 const SLOW_SYNC_MS = 250
-/** This many slow syncs in a row are no accident. */
+/** The number of consecutive slow syncs that indicates a lasting problem. */
 export const SLOW_SYNCS = 3
-/** On a steady disk, a write that waits for a seal and begins a file takes fewer syncs than this. */
+/**
+ * A write that takes this many times as long as the previous one can be a stall. On a steady disk,
+ * even a write that finishes one log file and starts the next needs fewer syncs.
+ */
 const STALL_FACTOR = 8
 
 /**
- * Notes a sync that has ended. One quick sync does not end a slow period.
- *
- * @param blockedMs the part of `tookMs` that is not the disk's. It delays an election all the same
- * @returns false if the disk has stalled. Only another sync can tell whether that is over.
+ * Records the duration of a completed sync. One fast sync only halves the estimate, so it does not
+ * end a slow period.
+ * @param blockedMs the part of `tookMs` that was spent waiting for the event loop, which delays an
+ *   election too
+ * @returns false if the disk has stalled. Only another sync can show whether the stall is over.
  */
 export function noteSync(raft: Raft, tookMs: number, nowMs: number, blockedMs = 0): boolean {
   const { pace, tuning } = raft
@@ -37,13 +44,14 @@ export function noteSync(raft: Raft, tookMs: number, nowMs: number, blockedMs = 
   pace.blockedSyncs = blockedMs > SLOW_SYNC_MS ? pace.blockedSyncs + 1 : 0
   if (pace.blockedSyncs >= SLOW_SYNCS) pace.lastBlocked = { ms: blockedMs, atMs: nowMs }
   if (wasAwaited && isKnown && !isOwnDiskAwaited(raft, nowMs)) {
-    // Disks often recover together. Those that are still slow say so in the next pre-vote.
+    // This disk has recovered, so reset the estimates for the peers, since disks often recover
+    // together. Peers that are still slow report that in the next pre-vote.
     for (const [pid, peer] of pace.peers) pace.peers.set(pid, { ...peer, syncMs: 0 })
   }
   return isKnown
 }
 
-/** Notes what a packet says. */
+/** Records the round-trip time, sync time and inability to vote that a peer's packet reports. */
 export function notePeer(raft: Raft, pid: Pid, said: PeerPace | undefined, nowMs: number): void {
   const roundTripMs = counted(raft, said?.roundTripMs ?? 0, NEGLIGIBLE.roundTrip)
   const syncMs = counted(raft, said?.syncMs ?? 0, NEGLIGIBLE.sync)
@@ -70,8 +78,8 @@ export function peersMs(raft: Raft, key: 'roundTripMs' | 'syncMs', nowMs: number
 }
 
 /**
- * Returns how much longer an exchange takes that waits for two disks in a row, such as a vote. Each
- * write may have to wait for the sync before it.
+ * Returns the extra time to allow for an exchange that waits for two disks in a row, such as a
+ * vote. That makes four syncs, because each write may have to wait for the previous sync.
  */
 export function slackMs(
   raft: Raft,
@@ -81,7 +89,10 @@ export function slackMs(
   return 2 * peersMs(raft, 'roundTripMs', nowMs) + 4 * syncMs
 }
 
-/** As `slackMs`, but without the disks that an election does not need. A pre-vote needs no other. */
+/**
+ * Returns the extra time to allow for an election. Unlike `slackMs`, it ignores slow disks that the
+ * quorum does not need. A pre-vote needs no peer's disk.
+ */
 export function electionSlackMs(raft: Raft, nowMs: number): number {
   const slowestMs = raft.role === 'pre-candidate' ? 0 : peersMs(raft, 'syncMs', nowMs)
   const neededMs = slowestMs === 0 ? 0 : Math.min(slowestMs, quorumSyncMs(raft, 0, nowMs))
@@ -89,17 +100,18 @@ export function electionSlackMs(raft: Raft, nowMs: number): number {
 }
 
 /**
- * Returns the slowest sync in the quickest quorum of the replicas that are present and unhindered;
- * Infinity if they make none. Followers hear each other only in an election.
- *
- * @param ownMs what the own disk counts as
+ * Returns the sync time of the slowest disk in the fastest quorum, or Infinity if the reachable,
+ * healthy replicas form no quorum. Followers hear from each other only during an election.
+ * @param ownMs the sync time to assume for this replica's disk
  */
 export function quorumSyncMs(raft: Raft, ownMs: number, nowMs: number): number {
   const syncMsOf = (pid: Pid): number => (pid === raft.pid ? ownMs : peerSyncMs(raft, pid, nowMs))
   return -quorumValue(raft.log.membership, (pid) => -syncMsOf(pid))
 }
 
-/** Returns how long a sync of another replica takes; Infinity if that is absent or hindered. */
+/**
+ * Returns the sync time of another replica, or Infinity if that replica is silent or cannot vote.
+ */
 export function peerSyncMs(
   { role, pace, tuning, leaderSeenMs }: Raft,
   pid: Pid,
@@ -113,14 +125,15 @@ export function peerSyncMs(
 }
 
 /**
- * Returns when an empty write is to measure a slow disk again: without a leader, nothing else would.
- * The pause leaves the disk free for the next write of an election.
+ * Returns when to measure a slow disk again with an empty write. Without a leader, no other write
+ * would measure it. The pause between measurements leaves the disk free for an election's writes.
  */
 export function probesAtMs(raft: Raft, nowMs: number): number {
   const { pace, tuning, disk, writesInFlight } = raft
   if (!isOwnDiskAwaited(raft, nowMs) || disk !== 'ready' || writesInFlight.length > 0)
     return Infinity
-  // The first election begins within two timeouts, and its votes measure the disk.
+  // Wait for two timeouts after the leader was last seen. The first election begins by then, and
+  // its votes measure the disk.
   const fromMs = Math.max(pace.syncedMs, raft.leaderSeenMs + 2 * tuning.electionTimeoutMs)
   return fromMs + Math.min(2 * pace.latestMs, tuning.diskStallMs)
 }
@@ -130,9 +143,9 @@ function isOwnDiskAwaited(raft: Raft, nowMs: number): boolean {
 }
 
 /**
- * Returns how long a replica lets others stand first. The voters are staggered in the order of
- * their pids, far enough apart for a vote request to arrive: a random delay would have to be many
- * times as long to avoid a split vote.
+ * Returns how long to delay this replica's campaign so that lower pids go first. The gaps are long
+ * enough for a vote request to arrive. A random delay would have to be many times as long to avoid
+ * a split vote.
  */
 export function staggerMs(raft: Raft, nowMs: number): number {
   const stepMs = 2 * peersMs(raft, 'roundTripMs', nowMs) + ownSyncMs(raft, nowMs)

@@ -1,6 +1,6 @@
 /**
- * Messages between replicas as values that an envelope can carry, and back. Whatever arrives may be
- * damaged, or of another program: it is a valid packet, or none.
+ * Encodes and decodes the messages between replicas. Decoding validates every field, because a
+ * value may be corrupt or come from another program.
  */
 import { isBytes } from '../../../common/base/built-ins.ts'
 import { type Fields, isCount, isObject } from '../../../common/base/fields.ts'
@@ -19,9 +19,9 @@ import { decodeBlock } from '../log/block.ts'
 import { type Pid, isPid } from '../../../common/model/pid.ts'
 import { type EntryBlock, type LogPosition, lastIndexOf } from './raft-log.ts'
 
-/** A message with its sender's disk. */
+/** A message together with the identity of its sender's disk. */
 export interface Packet {
-  /** The name of the group: several may share a node. */
+  /** The name of the group, because several groups may share a node. */
   readonly raft: string
   readonly identity: ReplicaIdentity
   readonly message: RaftMessage
@@ -29,24 +29,24 @@ export interface Packet {
 
 /** The maximum number of replicas in a group. */
 export const MEMBERS_MAX = 1_000
-/** The longest endpoint or key, in characters. */
+/** Maximum length of an endpoint or a public key, in characters. */
 export const TEXT_MAX = 1_000
 const OUTCOMES: readonly ChangeOutcome[] = ['done', 'in-progress', 'no-voters', 'not-caught-up']
 
-/** Returns the `message` of a packet as null, numbers, strings, bytes, arrays and plain objects. */
+/** Converts a message to plain values that the codec can encode. */
 export function encodeMessage(message: RaftMessage): object {
   if (message.type !== 'append-request' || message.blocks.length === 0) return message
-  // The membership of a block is also in its bytes.
+  // Omit a block's `membership` field, because the receiver decodes it from the bytes.
   const blocks = message.blocks.map(({ term, first, count, bytes }) => [term, first, count, bytes])
   return { ...message, blocks }
 }
 
-/** Returns whether a value is a packet of this group, valid or not. */
+/** Returns whether a value is addressed to this group, without validating it. */
 export function isPacketOf(group: string, value: unknown): value is Fields {
   return isObject(value) && value['raft'] === group
 }
 
-/** Returns the packet in a value; undefined where it is not valid. */
+/** Decodes a packet, or returns undefined if it is invalid. */
 export function decodePacket(value: unknown): Packet | undefined {
   if (!isObject(value)) return undefined
   const { raft } = value
@@ -160,7 +160,7 @@ function decodeAppendRequest(fields: Fields): AppendRequest | undefined {
   let last: LogPosition = previous
   for (const value of blocks as readonly unknown[]) {
     const block = decodeWireBlock(value)
-    // Entries follow each other, and terms never fall (thesis, section 3.5).
+    // Indexes must be consecutive, and terms must never decrease (thesis, section 3.5).
     const isNext = block?.first === last.index + 1 && block.term >= last.term && block.term <= term
     if (block === undefined || !isNext) return undefined
     last = { index: lastIndexOf(block), term: block.term }
@@ -176,7 +176,10 @@ function decodeWireBlock(value: unknown): EntryBlock | undefined {
   return isBytes(bytes) ? decodeBlock(term, first, count, bytes) : undefined
 }
 
-/** Returns whether bytes are `count` entries that a client may propose: commands and sessions. */
+/**
+ * Returns whether `bytes` hold exactly `count` entries of the kinds that a client may propose:
+ * commands and sessions.
+ */
 export function isProposal(count: number, bytes: Uint8Array): boolean {
   let isAllowed = true
   const found = visitEntries(bytes, (kind) => {

@@ -1,10 +1,10 @@
-/** What a leader knows of the log of a follower. */
+/** Tracks how far each follower's log matches the leader's. */
 import type { Index } from './raft-log.ts'
 import type { SavedSnapshot } from '../log/saved-state.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 
 /**
- * The log of a follower, as far as its leader knows.
+ * The replication progress of one follower, as its leader sees it. Invariants:
  *
  *     match < next
  *     inFlightBytes = Σ bytes of inFlight
@@ -12,44 +12,53 @@ import { RingQueue } from '../../../common/base/ring-queue.ts'
  */
 export interface Progress {
   /**
-   * While it is not known where the logs agree, one request at a time looks for it. Then requests
-   * follow each other without waiting for answers (thesis, section 10.2). A follower that lacks
-   * entries which the leader has no more gets a snapshot.
+   * How the leader sends entries:
+   * - `probe`: one request at a time, until it finds where the logs match;
+   * - `replicate`: requests are pipelined (thesis, section 10.2);
+   * - `snapshot`: the entries that the follower needs are compacted, so it gets a snapshot.
    */
   state: 'probe' | 'replicate' | 'snapshot'
-  /** The log of the follower is that of the leader up to here, and on its disk. */
+  /** The highest index up to which the follower's log is known to match and be durable. */
   match: Index
   /** The next entry to send. */
   next: Index
-  /** The requests with entries that were not answered, oldest first. */
+  /** The unacknowledged requests with entries, oldest first. */
   readonly inFlight: RingQueue<SentEntries>
   inFlightBytes: number
-  /** Whether a probe was sent; the next one follows the answer, or a heartbeat. */
+  /** Whether a probe is outstanding. The next probe waits for the answer, or for a heartbeat. */
   isProbed: boolean
-  /** The last entry of the latest probe, which need not be sent again if the probe fits. */
+  /**
+   * The last entry in the latest probe. If the probe succeeds, replication continues after that
+   * entry.
+   */
   probedTo: Index
   probedBytes: number
   /** Whether the next entries are being read from the disk. */
   isFetching: boolean
-  /** How much of a snapshot the follower has. It is kept where the connection breaks. */
+  /**
+   * The progress of a snapshot transfer. It survives a broken connection, so that the transfer can
+   * resume.
+   */
   transfer: SnapshotTransfer | undefined
-  /** As a learner that will vote: see `reconfiguration.ts`. */
+  /**
+   * The current catch-up round of a learner that is to become a voter: see `reconfiguration.ts`.
+   */
   catchUp: CatchUpRound | undefined
   /** The latest commit index that was sent. */
   commitSent: Index
-  /** The follower waits until the entry at this index is committed. */
+  /** The highest index whose commit the follower is waiting for. */
   awaited: Index
-  /** When a later commit index must be sent, unless entries take it along. */
+  /** The deadline for sending a newer commit index, unless an append request carries it earlier. */
   commitDueMs: number
-  /** When it last answered. */
+  /** When the follower last answered. */
   answeredMs: number
-  /** The latest round that it has answered. */
+  /** The latest heartbeat round that the follower has answered. */
   round: number
-  /** The round in which the leader began with this follower. */
+  /** The leader's heartbeat round when it began to track this follower. */
   readonly firstRound: number
 }
 
-/** A round in which a learner gets the entries that were there when it began. */
+/** A catch-up round, in which a learner receives all entries that existed when the round began. */
 export interface CatchUpRound {
   readonly number: number
   readonly until: Index
@@ -59,7 +68,7 @@ export interface CatchUpRound {
 /** A snapshot on its way to a follower: 0 <= acknowledged <= next. */
 export interface SnapshotTransfer {
   readonly id: number
-  /** Set once the leader has a later snapshot, while this one can still be read. */
+  /** The snapshot that is being sent, if a newer one has replaced it and it is still readable. */
   kept: SavedSnapshot | undefined
   /** The follower has written the bytes up to here. */
   acknowledged: number
@@ -67,15 +76,21 @@ export interface SnapshotTransfer {
   next: number
   /** Whether the next bytes are being read from the disk. */
   isReading: boolean
-  /** When `acknowledged` has last changed, or the bytes behind it were last known to be on their way. */
+  /**
+   * When the transfer last made progress, or its unacknowledged bytes could last be assumed to be
+   * in transit.
+   */
   movedMs: number
-  /** A heartbeat of a later round follows those bytes: its answer shows that they had time to arrive. */
+  /**
+   * The heartbeat round in which the oldest unacknowledged bytes were in transit. An answer to a
+   * later round shows that they have had time to arrive.
+   */
   round: number
 }
 
 /** The entries of one append request. */
 export interface SentEntries {
-  /** The index of the last one. */
+  /** The index of the last entry in the request. */
   readonly last: Index
   readonly bytes: number
 }
@@ -103,7 +118,7 @@ export function createProgress(next: Index, nowMs: number, firstRound: number): 
   }
 }
 
-/** Looks again for where the logs agree, from the entry before `next` on. */
+/** Switches to the `probe` state, and probes first at the entry before `next`. */
 export function probeAt(progress: Progress, next: Index): void {
   progress.state = 'probe'
   progress.next = next
@@ -114,7 +129,10 @@ export function probeAt(progress: Progress, next: Index): void {
   progress.isFetching = false
 }
 
-/** Ends the search: the follower has the entry before `next`, and all that the probe contained. */
+/**
+ * Switches to the `replicate` state after a successful probe, and continues after the probe's
+ * entries.
+ */
 export function startReplicating(progress: Progress): void {
   progress.isProbed = false
   if (progress.state === 'replicate') return
@@ -122,14 +140,17 @@ export function startReplicating(progress: Progress): void {
   progress.next = Math.max(progress.next, progress.probedTo + 1)
 }
 
-/** Notes that entries were sent. */
+/** Records that entries were sent. */
 export function countSent(progress: Progress, sent: SentEntries): void {
   progress.next = sent.last + 1
   progress.inFlight.push(sent)
   progress.inFlightBytes += sent.bytes
 }
 
-/** Notes that the follower has the entries up to `match`, whichever request brought them. */
+/**
+ * Records that the follower has all entries up to `match`, and releases the requests that this
+ * acknowledges.
+ */
 export function countMatch(progress: Progress, match: Index): void {
   if (match > progress.match) progress.match = match
   if (progress.next <= progress.match) progress.next = progress.match + 1

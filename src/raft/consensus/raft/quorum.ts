@@ -1,8 +1,8 @@
 /**
- * What a quorum has reached, and whether it has voted.
+ * Quorum arithmetic for commits and elections.
  *
- * During a joint change a majority of both sets of voters is needed (thesis, section 4.3). A set
- * without voters agrees with everything: it is the absent half of a membership that is not joint.
+ * During joint consensus, a majority of each of the two sets of voters is needed (thesis, section
+ * 4.3). Otherwise the outgoing set is empty, and an empty set agrees with everything.
  */
 import type { Voters } from './membership.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -11,8 +11,8 @@ import type { Pid } from '../../../common/model/pid.ts'
 export type VoteResult = 'won' | 'lost' | 'pending'
 
 /**
- * Returns the largest value that a quorum has reached: the commit index, where `valueOf` returns
- * what is on the disk of a replica.
+ * Returns the largest value that a quorum has reached. If `valueOf` returns each replica's durable
+ * index, that is the commit index.
  *
  *     1 has 5, 2 has 3, 3 has 7: two of three have at least 5
  *
@@ -24,7 +24,8 @@ export function quorumValue({ voters, outgoing }: Voters, valueOf: (pid: Pid) =>
 
 function majorityValue(voters: readonly Pid[], valueOf: (pid: Pid) => number): number {
   if (voters.length === 0) return Infinity
-  // An insertion sort: for a few voters, `sort` takes several times as long, at every step.
+  // Use an insertion sort. This runs at every step, and for a few voters `sort` takes several times
+  // as long.
   const ascending: number[] = []
   for (const pid of voters) {
     const value = valueOf(pid)
@@ -37,7 +38,7 @@ function majorityValue(voters: readonly Pid[], valueOf: (pid: Pid) => number): n
 }
 
 /**
- * Returns whether a quorum has said yes, or cannot do so any more.
+ * Returns whether an election is won, lost or still open.
  *
  * @param voteOf returns undefined for a replica that has not answered
  */

@@ -1,8 +1,14 @@
-/** The log of a replica: the term of every entry, and the latest entries themselves. */
+/**
+ * The in-memory log of a replica. It knows the term of every entry, and holds the bytes of the
+ * latest entries.
+ */
 import type { Membership, Voters } from './membership.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 
-/** What a block takes besides its bytes: its object, and those of its array. Measured on Node.js 20. */
+/**
+ * The memory overhead of a block besides its bytes: the block object and its typed array. Measured
+ * on Node.js 20.
+ */
 const BLOCK_OVERHEAD_BYTES = 256
 
 /** A Raft term. Each term has at most one leader. Terms are numbered from 1. */
@@ -11,11 +17,11 @@ export type Term = number
 export type Index = number
 
 /**
- * Consecutive entries that a leader has appended in one turn. They are encoded once: the file of
- * the leader, the message to a follower and the file of the follower have the same bytes.
+ * A block: a batch of consecutive entries that a leader has appended together. It is encoded once,
+ * and the leader's file, the message and the follower's file all use those bytes.
  *
- * Every log has either all entries of a block or none of them. A position is therefore compared by
- * the last entry of a block.
+ * A log has either all entries of a block or none, so two logs are compared at the last entry of a
+ * block.
  */
 export interface EntryBlock {
   readonly term: Term
@@ -23,7 +29,7 @@ export interface EntryBlock {
   readonly first: Index
   /** The number of its entries, at least 1. */
   readonly count: number
-  /** Where its only entry changes the membership. */
+  /** The new membership, if the block is a single membership entry. */
   readonly membership?: Membership
   readonly bytes: Uint8Array
 }
@@ -33,24 +39,33 @@ export function lastIndexOf({ first, count }: EntryBlock): Index {
   return first + count - 1
 }
 
-/** The position of an entry. It identifies the entry and all entries before it (thesis, 3.5). */
+/**
+ * The index and term of an entry. They identify the entry and all entries before it (thesis,
+ * section 3.5).
+ */
 export interface LogPosition {
   readonly index: Index
   readonly term: Term
 }
 
-/** Returns whether a log that ends at `a` is as new as one that ends at `b` (thesis, 3.6.1). */
+/**
+ * Returns whether a log that ends at `a` is at least as up-to-date as a log that ends at `b`
+ * (thesis, section 3.6.1).
+ */
 export function isAsNew(a: LogPosition, b: LogPosition): boolean {
   return a.term > b.term || (a.term === b.term && a.index >= b.index)
 }
 
-/** Entries of one term, from `first` to the entry before the next run. */
+/** A run of entries with the same term, from `first` up to the start of the next run. */
 interface TermRun {
   readonly term: Term
   readonly first: Index
 }
 
-/** The membership from an entry on. It is in force once the entry is appended (thesis, 4.1). */
+/**
+ * A membership and the index of its entry. It takes effect as soon as the entry is appended
+ * (thesis, section 4.1).
+ */
 interface MembershipChange {
   readonly index: Index
   readonly membership: Membership
@@ -73,17 +88,17 @@ export class RaftLog {
   #blocks = new RingQueue<EntryBlock>()
   #lastIndex: Index = 0
 
-  /** @param membership that of the base */
+  /** @param membership the membership in force at `base` */
   constructor(base: LogPosition, membership: Membership) {
     this.restart(base, membership)
   }
 
-  /** The entry before the first one: 0 of term 0, or one that a snapshot contains. */
+  /** The position just before the first entry: the last compacted entry, or index 0 in term 0. */
   get base(): LogPosition {
     return this.#base
   }
 
-  /** The last entry; the base where there is none. */
+  /** The last entry, or `base` if the log is empty. */
   get last(): LogPosition {
     return { index: this.#lastIndex, term: this.#runs.at(-1)?.term ?? this.#base.term }
   }
@@ -93,25 +108,26 @@ export class RaftLog {
     return (this.#changes.at(-1) as MembershipChange).membership
   }
 
-  /** The entry that has brought the latest membership. */
+  /** The index of the latest membership entry. */
   get membershipIndex(): Index {
     return (this.#changes.at(-1) as MembershipChange).index
   }
 
-  /** The memberships that its entries bring, without that of the base. */
+  /** The memberships of all entries after `base`. */
   get laterMemberships(): readonly Membership[] {
     return this.#changes.slice(1).map(({ membership }) => membership)
   }
 
-  /** Returns the membership that is in force up to an entry of this log. */
+  /** Returns the membership that is in force at `index`. */
   membershipAt(index: Index): Membership {
     const change = this.#changes.findLast((one) => one.index <= index)
     return (change ?? (this.#changes[0] as MembershipChange)).membership
   }
 
   /**
-   * Returns the latest voters that are committed for certain. A change of them begins once all
-   * earlier ones are committed: so a restarted replica knows them without a commit index.
+   * Returns the latest voters that are certainly committed. A change of voters begins only after
+   * all earlier changes are committed, so the voters before the last change are safe even if a
+   * restart has lost the commit index.
    */
   committedVoters(commitIndex: Index): Voters {
     for (let at = this.#changes.length - 1; at > 0; at--) {
@@ -123,7 +139,7 @@ export class RaftLog {
     return this.membership
   }
 
-  /** Begins anew behind an entry that a snapshot contains. */
+  /** Discards all entries, and restarts the log after `base`, the last entry of a snapshot. */
   restart(base: LogPosition, membership: Membership): void {
     this.#base = base
     this.#lastIndex = base.index
@@ -134,14 +150,17 @@ export class RaftLog {
     this.bytesInMemory = 0
   }
 
-  /** Forgets the entries up to `index`, which a snapshot contains: the last one of a block. */
+  /**
+   * Discards the entries up to `index`, which a snapshot includes. `index` must be the last entry
+   * of a block.
+   */
   compactTo(index: Index): void {
     const term = this.termAt(index)
     if (term === undefined || index <= this.#base.index) return
     const membership = this.membershipAt(index)
     const later = this.#changes.filter((change) => change.index > index)
     this.#changes = [{ index, membership }, ...later]
-    // The run that has the next entry stays, although it begins before the base.
+    // Keep the run that contains the next entry, even if it begins before the new base.
     while ((this.#runs[1]?.first ?? Infinity) <= index + 1) this.#runs.shift()
     if (index === this.#lastIndex) this.#runs = []
     this.release(index, 0)
@@ -156,7 +175,7 @@ export class RaftLog {
     return this.#runs.findLast(({ first }) => first <= index)?.term
   }
 
-  /** Appends a block behind the last entry. */
+  /** Appends a block after the last entry. */
   append(block: EntryBlock): void {
     if (this.#runs.at(-1)?.term !== block.term) {
       this.#runs.push({ term: block.term, first: block.first })
@@ -168,7 +187,9 @@ export class RaftLog {
     this.#lastIndex = lastIndexOf(block)
   }
 
-  /** Removes the entry at `index`, the first one of a block, and all entries behind it. */
+  /**
+   * Removes the entry at `index` and all later entries. `index` must be the first entry of a block.
+   */
   truncateFrom(index: Index): void {
     while ((this.#runs.at(-1)?.first ?? 0) >= index) this.#runs.pop()
     while (this.#changes.length > 1 && (this.#changes.at(-1)?.index ?? 0) >= index) {
@@ -182,8 +203,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the last index up to `index` whose entry has at most this term. A leader and a follower
-   * that disagree at `index` agree at the earliest there (thesis, section 3.5).
+   * Returns the highest index, up to `index`, whose entry has at most this term. After a conflict
+   * at `index`, the logs of leader and follower cannot match at any higher index (thesis, section
+   * 3.5).
    */
   lastIndexWithTerm(index: Index, term: Term): Index {
     let end = Math.min(index, this.#lastIndex)
@@ -197,8 +219,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the blocks from the one that holds `index` on: at least one, and no more than
-   * `bytesMax`. Returns undefined where the first of them is not in memory.
+   * Returns blocks, starting with the one that holds `index`: at least one, and otherwise at most
+   * `bytesMax` bytes. Returns undefined if the first block is not in memory.
    */
   blocksFrom(index: Index, bytesMax: number): readonly EntryBlock[] | undefined {
     if (index > this.#lastIndex) return []
@@ -214,7 +236,10 @@ export class RaftLog {
     return blocks
   }
 
-  /** Forgets the oldest blocks up to `index` until those in memory take at most `bytesMax`. */
+  /**
+   * Evicts the oldest blocks from memory until the rest take at most `bytesMax`. Blocks after
+   * `index` are never evicted.
+   */
   release(index: Index, bytesMax: number): void {
     while (this.bytesInMemory > bytesMax) {
       const block = this.#blocks.at(0)
@@ -224,7 +249,7 @@ export class RaftLog {
     }
   }
 
-  /** Returns the number of the block in memory that holds an entry, or -1. */
+  /** Returns the position in `#blocks` of the block that holds an entry, or -1. */
   #blockAt(index: Index): number {
     let low = 0
     let high = this.#blocks.length - 1

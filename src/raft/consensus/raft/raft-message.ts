@@ -23,15 +23,15 @@ export type RaftMessage =
   | Exclusion
   | Refusal
 
-/** Asks for a vote (thesis, section 3.4), or whether there would be one (section 9.6). */
+/** Requests a vote (thesis, section 3.4) or a pre-vote (section 9.6). */
 export interface VoteRequest {
   readonly type: 'vote-request'
-  /** Whether it only asks; the term is then that of the election that would follow. */
+  /** Whether this is a pre-vote. If so, `term` is the term of the election that would follow. */
   readonly preVote: boolean
   readonly term: Term
   /** The last entry of the candidate. */
   readonly last: LogPosition
-  /** Whether the leader has asked for the election: see `transfer.ts`. */
+  /** Whether the election is part of a leadership transfer: see `transfer.ts`. */
   readonly isTransfer: boolean
 }
 
@@ -50,7 +50,10 @@ export interface VoteAnswer {
 export interface AppendRequest {
   readonly type: 'append-request'
   readonly term: Term
-  /** Counts the heartbeats of the leader: an answer to a round is an answer to all before it. */
+  /**
+   * The number of the leader's latest heartbeat round. Answering a round also answers all earlier
+   * rounds.
+   */
   readonly round: number
   /** The entry before the first block. */
   readonly previous: LogPosition
@@ -58,44 +61,47 @@ export interface AppendRequest {
   readonly blocks: readonly EntryBlock[]
 }
 
-/** Answers an append request: what is on the disk of the follower, or where its log differs. */
+/**
+ * Answers an append request with the follower's durable match index, and with a conflict if the
+ * logs differ.
+ */
 export interface AppendAnswer {
   readonly type: 'append-answer'
   readonly term: Term
-  /** The latest round that has arrived. */
+  /** The latest heartbeat round that the follower has received. */
   readonly round: number
-  /** The log of the follower is that of the leader up to here, and on its disk. */
+  /** The highest index up to which the follower's log matches the leader's and is durable. */
   readonly match: Index
-  /** Where the request did not fit. */
+  /** Set if the follower has rejected the request because the logs differ. */
   readonly conflict?: Conflict
 }
 
-/** Why an append request did not fit, and where the logs may agree. */
+/** Describes a rejected append request, with a hint where the logs may match. */
 export interface Conflict {
   /** The index of `previous` in the request. */
   readonly rejected: Index
-  /** The last entry of the follower that may be the same. */
+  /** The follower's last entry that may still match the leader's log. */
   readonly hint: LogPosition
 }
 
 /**
- * Sends a part of a snapshot, in place of entries that the leader has no more (thesis, figure 5.3).
- * The bytes are those of the file: see `snapshot-bytes.ts`.
+ * A chunk of a snapshot, which replaces entries that the leader has compacted (InstallSnapshot in
+ * the thesis, figure 5.3). The bytes are those of the snapshot file: see `snapshot-bytes.ts`.
  */
 export interface SnapshotPart {
   readonly type: 'snapshot-part'
   readonly term: Term
-  /** Names the snapshot. */
+  /** The id of the snapshot. */
   readonly id: number
-  /** The last entry whose effect it has. */
+  /** The last entry that the snapshot includes. */
   readonly last: LogPosition
-  /** The size of the snapshot, and where these bytes begin. */
+  /** The total size of the snapshot, and the offset of this chunk. */
   readonly size: number
   readonly offset: number
   readonly bytes: Uint8Array
 }
 
-/** Says how much of a snapshot a follower has written. */
+/** Reports how many bytes of a snapshot the follower has written. */
 export interface SnapshotAnswer {
   readonly type: 'snapshot-answer'
   readonly term: Term
@@ -103,36 +109,38 @@ export interface SnapshotAnswer {
   readonly offset: number
 }
 
-/** Asks the receiver to stand for election at once (thesis, section 3.10). */
+/**
+ * Asks the receiver to start an election at once, for a leadership transfer (thesis, section 3.10).
+ */
 export interface TimeoutNow {
   readonly type: 'timeout-now'
-  /** That of the leader: a later leader has not asked for it. */
+  /** The leader's term, so that the receiver can ignore a request from an earlier term. */
   readonly term: Term
 }
 
-/** Asks the leader to hand over. */
+/** Asks the leader to transfer its leadership. */
 export interface TransferRequest {
   readonly type: 'transfer-request'
-  /** 0: to any replica, unless `isNamed` says that pid 0 is meant. */
+  /** The new leader. 0 means any replica, unless `isNamed` is set, in which case it means pid 0. */
   readonly to: Pid
   readonly isNamed?: true
 }
 
-/** What shall become of the members: see `reconfiguration.ts`. */
+/** A requested membership change: see `reconfiguration.ts`. */
 export interface MembershipChange {
   /** New replicas, with their addresses. */
   readonly add: readonly Peer[]
   readonly remove: readonly Pid[]
-  /** Replicas whose disk was lost, and what the log knows of that disk. */
+  /** Replicas whose disk was lost, each with the recorded identity of the lost disk. */
   readonly replace: readonly LostDisk[]
 }
 
-/** The recorded disk of a replica that gets another one. */
+/** The recorded identity of a disk that is to be replaced. */
 export interface LostDisk extends RecordedIdentity {
   readonly pid: Pid
 }
 
-/** Asks the leader for a change. Its sender asks again until it gets an answer. */
+/** Asks the leader for a membership change. The sender retries until it gets an answer. */
 export interface ChangeRequest {
   readonly type: 'change-request'
   readonly id: number
@@ -140,34 +148,38 @@ export interface ChangeRequest {
 }
 
 /**
- * What becomes of a change:
- *
- * - `done`: the members are as it says;
- * - `in-progress`: another one is, and this one has not begun;
+ * The outcome of a membership change:
+ * - `done`: the membership is as requested;
+ * - `in-progress`: another change is in progress, so this one has not begun;
  * - `no-voters`: no replica with the log would be left;
  * - `not-caught-up`: a new replica does not answer, or falls behind.
  */
 export type ChangeOutcome = 'done' | 'in-progress' | 'no-voters' | 'not-caught-up'
 
-/** Answers a change request. A replica that was removed learns the outcome only so. */
+/** Answers a change request. This is the only way in which a removed replica learns the outcome. */
 export interface ChangeAnswer {
   readonly type: 'change-answer'
   readonly id: number
   readonly outcome: ChangeOutcome
-  /** The voters that there are. */
+  /** The current voters. */
   readonly voters: readonly Pid[]
-  /** With `not-caught-up`: the replicas whose folder is of another founding. */
+  /**
+   * With `not-caught-up`: the replicas whose folder belongs to a different group of the same name.
+   */
   readonly foreign?: readonly Pid[]
 }
 
 /** Asks the leader for an index at which reads are linearizable (thesis, section 6.4). */
 export interface ReadRequest {
   readonly type: 'read-request'
-  /** Names the request to its sender. */
+  /** The id by which the sender matches the answer. */
   readonly id: number
-  /** Whether the lease of the leader will do. */
+  /** Whether the leader may answer from its lease, without a round of heartbeats. */
   readonly lease: boolean
-  /** The sender's term after its reads had begun. Releases up to 0.11.0 omit and ignore it. */
+  /**
+   * The sender's term, taken after its reads began. Releases up to 0.11.0 omit and ignore the
+   * field.
+   */
   readonly term?: Term
 }
 
@@ -180,8 +192,8 @@ export interface ReadAnswer {
 }
 
 /**
- * Entries for the log of the leader, from a follower. There is no answer: the follower sees them in
- * its own log, or sends them again.
+ * A proposal that a follower forwards to the leader. It is not answered: the follower either sees
+ * the entries in its own log, or resends them.
  */
 export interface ForwardedProposal {
   readonly type: 'proposal'
@@ -189,26 +201,35 @@ export interface ForwardedProposal {
   readonly bytes: Uint8Array
 }
 
-/** Sent by a replica with an empty log, and in answer to one: see `bootstrap.ts`. */
+/**
+ * Introduces a replica with an empty log to the others, or answers such an introduction: see
+ * `bootstrap.ts`.
+ */
 export interface Introduction {
   readonly type: 'introduction'
-  /** Whether the sender has entries: the group exists. */
+  /** Whether the sender has entries, which means that the group exists. */
   readonly hasLog: boolean
-  /** The members that its application names; none where it has entries. */
+  /** The founding members that the sender is configured with; empty if it has entries. */
   readonly members: readonly Pid[]
-  /** The disk that it knows the receiver by; 0 where it has not met it. */
+  /** The id of the receiver's disk as the sender knows it, or 0 if it is unknown. */
   readonly replicaId: number
 }
 
-/** Says that the group does not count the disk of the receiver. */
+/** Notifies the receiver that the group has excluded its disk. */
 export interface Exclusion {
   readonly type: 'exclusion'
-  /** The disk, and its latest incarnation: the receiver may have another one by now. */
+  /**
+   * The excluded disk and its latest incarnation. They are included because the receiver may have a
+   * different disk by now.
+   */
   readonly replicaId: number
   readonly incarnation: number
 }
 
-/** Answers a message of another founding, so that its sender learns the origin: see `origin.ts`. */
+/**
+ * Answers a message from a different group of the same name, so that the sender learns this group's
+ * origin: see `origin.ts`.
+ */
 export interface Refusal {
   readonly type: 'refusal'
 }

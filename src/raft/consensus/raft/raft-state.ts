@@ -13,16 +13,16 @@ import { EMPTY_LIST } from '../../../common/base/list.ts'
 import { RingQueue } from '../../../common/base/ring-queue.ts'
 import { type Membership, membershipOf } from './membership.ts'
 
-/** Whether the disk of a replica takes writes. */
+/** Whether the disk of a replica accepts writes. */
 export type DiskState = 'ready' | 'full' | 'failed'
 
 /**
- * A replica of a group.
+ * The Raft state of one replica.
  *
- * Between steps:
+ * Invariants between steps:
  *
- *     log.durableIndex and durableWrite name what is on the disk; nothing else may be promised
- *     commitIndex <= log.last.index, and never falls
+ *     only what log.durableIndex and durableWrite cover may be acknowledged
+ *     commitIndex <= log.last.index, and never decreases
  *     role 'leader' implies leader === pid
  *     followers is empty unless role is 'leader'
  *     unsaved === undefined
@@ -34,7 +34,7 @@ export interface Raft {
   readonly log: RaftLog
   /** The latest snapshot on the disk. It covers every entry that the log has dropped. */
   snapshot: SavedSnapshot | undefined
-  /** The snapshot that a leader is sending. */
+  /** The snapshot that this replica is receiving from a leader. */
   receiving: ReceivedSnapshot | undefined
   term: Term
   /** The candidate that this replica has voted for in this term. */
@@ -46,163 +46,192 @@ export interface Raft {
   /** The latest membership that is committed. */
   membership: Membership
   /**
-   * Where the disk has lost entries: what it may have acknowledged before. Until the log is as new
-   * as that, the replica does not lead, and votes for no older log.
+   * Set if the disk has lost entries: the last position that the replica may have acknowledged.
+   * Until its log reaches that position again, the replica does not lead, and does not vote for a
+   * candidate with an older log.
    */
   recovering: LogPosition | undefined
   /**
-   * Whether an earlier run has stopped to protect committed entries, and no leader has continued
-   * the log since. A snapshot may not replace such a log: nothing shows that it has those entries.
+   * Whether an earlier run stopped because a leader would have overwritten committed entries, and
+   * no leader has appended to the log since. A snapshot may not replace such a log, because nothing
+   * proves that it includes those entries.
    */
   isDisputed: boolean
   disk: DiskState
   /** The highest version of the state machine that each replica supports. */
   readonly versions: Map<Pid, number>
-  /** Whether the group has said that it does not count this disk. */
+  /** Whether the group has excluded this replica's disk. */
   isExcluded: boolean
   /** The group's origin (see `origin.ts`), and the membership that it was derived from. */
   origin: Origin
   originMembership: Membership | undefined
-  /** The replicas whose latest message was of another founding, and when it arrived. */
+  /**
+   * The replicas whose latest message came from a different group of the same name, with its
+   * arrival time.
+   */
   readonly foreigners: Map<Pid, number>
-  /** The latest attempt of another founding's leader to lead this replica. */
+  /**
+   * The latest append request or snapshot from the leader of a different group of the same name.
+   */
   claim: { readonly from: Pid; readonly atMs: number } | undefined
-  /** The state of the founding while there is no group; undefined afterwards. */
+  /** The bootstrap state while the log is empty; undefined afterwards. */
   bootstrap: Bootstrap | undefined
 
   readonly pace: Pace
   /** When the last request of the leader, or a part of one, arrived. */
   leaderSeenMs: number
-  /** When a follower or candidate stands for election. */
+  /** When a follower or candidate starts its next election. */
   electionAtMs: number
-  /** The leader whose connection has closed, and when; until a leader is known to be alive. */
+  /**
+   * The leader whose connection has closed, and when. It is cleared once a leader is known to be
+   * alive.
+   */
   lostLeader: { readonly pid: Pid; readonly atMs: number } | undefined
-  /** The replica grants no vote before this time: a leader may rely on a lease it has confirmed. */
+  /**
+   * The replica grants no vote before this time, because a leader may still rely on its read lease.
+   */
   voteAtMs: number
-  /** The answers in an election. */
+  /** The votes received in the current election. */
   readonly votes: Map<Pid, boolean>
 
   /** The log matches the leader's up to this index, whether durable or not. */
   comparedIndex: Index
-  /** The latest round of the leader. */
+  /** The latest heartbeat round received from the leader. */
   leaderRound: number
-  /** Whether the leader must get a report of what is on the disk. */
+  /** Whether an `append-answer` must be sent to the leader. */
   answerDue: boolean
 
-  /** As a leader: when the next heartbeat is due, and the number of the last one. */
+  /** On a leader: when the next heartbeat is due, and the number of the last heartbeat round. */
   heartbeatAtMs: number
   round: number
   readonly followers: Map<Pid, Progress>
   /** The entries that the leader has appended and not committed, oldest first. */
   readonly uncommitted: RingQueue<SentEntries>
   uncommittedBytes: number
-  /** Since when a quorum has answered: no other replica leads before its lease ends. */
+  /**
+   * The start of the leader's read lease: when it sent the latest heartbeat round that a quorum has
+   * answered.
+   */
   leaseFromMs: number
-  /** When the rounds were sent that no quorum has answered, oldest first. */
+  /** The send times of the heartbeat rounds that no quorum has answered yet, oldest first. */
   readonly roundsSent: RingQueue<SentRound>
   readonly reads: Reads
-  /** The change of the members that was asked for. */
+  /** The membership change that was requested from this leader. */
   change: RequestedChange | undefined
-  /** The handover of the leadership that is in progress. */
+  /** The leadership transfer in progress. */
   transfer: Transfer | undefined
   held: HeldProposals | undefined
   /** Whether the leader has asked a replica to campaign in this term, which ends its lease. */
   hasHandedOver: boolean
 
-  /** The changes of the present step that must be written to the disk. */
+  /** The changes of the current step that must be written to the disk. */
   unsaved: Unsaved | undefined
-  /** The number of the last write, and that of the last one on the disk. */
+  /** The numbers of the last write that was issued, and of the last write that is durable. */
   lastWrite: number
   durableWrite: number
-  /** The write that has the present term. */
+  /** The number of the write that saves the current term. */
   termWrite: number
   readonly writesInFlight: RingQueue<WriteInFlight>
-  /** Messages that promise what is not on the disk yet, oldest first. */
+  /** Votes and vote requests that are held back until their write is durable, oldest first. */
   readonly promises: RingQueue<Promised>
   /** The status that was last emitted. */
   status: ReplicaStatus
 }
 
-/** Why a replica that runs gives no vote, or cannot be elected. */
+/** The reasons why a running replica cannot vote or be elected. */
 export const HINDRANCES = ['recovering', 'excluded', 'disk-full', 'disk-stalled'] as const
 
-/** What a packet, and the link that has carried it, say about its sender. */
+/** A peer's round-trip time, its sync time, and the reason why it cannot vote, if any. */
 export interface PeerPace {
   readonly roundTripMs: number
   readonly syncMs: number
   readonly hindrance: (typeof HINDRANCES)[number] | undefined
 }
 
-/** The measurements of one replica: see `pace.ts`. */
+/** A replica's measurements of slow disks and links: see `pace.ts`. */
 export interface Pace {
-  /** How long the latest syncs of its disk have taken, and when the last one ended. */
+  /** The estimated duration of a sync on this disk, and when the last sync ended. */
   syncMs: number
   syncedMs: number
-  /** How long the last sync alone has taken. */
+  /** The duration of the last sync alone. */
   latestMs: number
-  /** How much of that its result has waited for a blocked event loop. */
+  /** The part of `latestMs` that was spent waiting for a blocked event loop. */
   blockedMs: number
-  /** How many syncs in a row the disk, and the event loop, have delayed noticeably. */
+  /**
+   * How many consecutive syncs were slow because of the disk, and because of a blocked event loop.
+   */
   slowSyncs: number
   blockedSyncs: number
-  /** The latest sync that has ended a series of such waits. */
+  /** The latest wait for a blocked event loop that came after several such waits in a row. */
   lastBlocked: { readonly ms: number; readonly atMs: number } | undefined
-  /** When each connected replica was last heard. */
+  /** When each connected replica last sent a message. */
   readonly heardMs: Map<Pid, number>
-  /** When this replica has last asked for votes, or stopped leading. */
+  /** When this replica last started a pre-vote, or stepped down. */
   askedMs: number
-  /** Only the replicas that are slow or hindered. */
+  /** The measurements of peers that are slow or cannot vote. Other peers have no entry. */
   readonly peers: Map<Pid, PeerPace & { readonly atMs: number }>
 }
 
-/** A group that does not exist yet: see `bootstrap.ts`. */
+/** The state of a group that is not yet founded: see `bootstrap.ts`. */
 export interface Bootstrap {
-  /** The replicas that found the group, by pid, this one included. */
+  /** The founding members in the order of their pids, including this replica. */
   readonly members: readonly Pid[]
   /** The disks of the members that have introduced themselves. */
   readonly identities: Map<Pid, ReplicaIdentity>
   /** The members that know the disk of this replica. */
   readonly acquainted: Set<Pid>
-  /** Whether a member has entries: the group exists, and its leader will send them. */
+  /** Whether another member has entries. If so, the group exists, and its leader will send them. */
   isFounded: boolean
   /** When this replica introduces itself again. */
   introduceAtMs: number
 }
 
-/** A change of the members, and the replica that has asked for it. */
+/** A membership change, and the replica that requested it. */
 export interface RequestedChange {
   readonly from: Pid
   readonly id: number
   readonly change: MembershipChange
   readonly askedMs: number
-  /** Whether an entry has begun the change, which is then done once none is in progress. */
+  /**
+   * Whether the first entry of the change has been appended. If so, the change is done once the
+   * membership is stable again.
+   */
   hasBegun: boolean
 }
 
-/** A leadership that is being handed over. */
+/** A leadership transfer in progress. */
 export interface Transfer {
   readonly to: Pid
-  /** The last entry when the handover began. */
+  /** The index of the last entry when the transfer began. */
   readonly index: Index
   readonly sinceMs: number
-  /** The target's last answer before it was asked to stand. Later answers extend no wait. */
+  /**
+   * When the target last answered before `timeout-now` was sent. Later answers do not extend the
+   * wait.
+   */
   answeredMs: number
   untilMs: number
-  /** Whether the replica was asked to stand for election. */
+  /** Whether `timeout-now` has been sent to the target. */
   isSent: boolean
-  /** Whether the replica has not answered, or not caught up, for so long that proposals pass. */
+  /** Whether the target has been silent or behind for so long that proposals are no longer held. */
   isOverdue: boolean
 }
 
-/** What was proposed during a handover. If that fails, no new leader prompts the senders. */
+/**
+ * Proposals that the leader holds during a leadership transfer. It must keep them: if the transfer
+ * fails, no change of leader makes their senders retry.
+ */
 export interface HeldProposals {
   readonly proposals: Proposal[]
   bytes: number
-  /** Until then they outlast the handover, unless a further proposal comes. */
+  /**
+   * After the transfer has timed out, the proposals stay held until this time, or until another
+   * proposal arrives.
+   */
   untilMs: number
 }
 
-/** A snapshot of which some bytes have arrived. */
+/** A snapshot that is being received. */
 export interface ReceivedSnapshot {
   readonly id: number
   readonly last: LogPosition
@@ -213,22 +242,22 @@ export interface ReceivedSnapshot {
   written: number
 }
 
-/** Changes that are not in a write yet. */
+/** Changes that have not been emitted as a write yet. */
 export interface Unsaved {
   readonly isRestart: boolean
   truncateFrom: Index | undefined
   readonly blocks: EntryBlock[]
 }
 
-/** A write that is not on the disk yet. */
+/** A write that is not durable yet. */
 export interface WriteInFlight {
   readonly number: number
-  /** The last entry that the disk has afterwards, unless a later write truncates it. */
+  /** The last entry that is durable after this write. A later truncation lowers it. */
   lastIndex: Index
   readonly sentMs: number
 }
 
-/** A message that may leave once a write is on the disk, if the term is still the same. */
+/** A message that is sent once `write` is durable, provided that the term has not changed. */
 export interface Promised {
   readonly write: number
   readonly term: Term
@@ -244,19 +273,22 @@ export interface SentRound {
 
 /** Linearizable reads that wait for an index (thesis, section 6.4). */
 export interface Reads {
-  /** The reads that the next round will serve. */
+  /** The reads that wait for the next heartbeat round or `read-request`. */
   waiting: ReadTicket[]
-  /** The reads that the present round serves, or that were forwarded to the leader. */
+  /** The reads that wait for the current heartbeat round, or that were forwarded to the leader. */
   inFlight: ReadTicket[]
-  /** As a leader: the commit index when the round began, and the round. */
+  /**
+   * On a leader: the read index of the reads in flight, and the heartbeat round that must confirm
+   * it.
+   */
   index: Index
   round: number
-  /** As a follower: names the request to the leader, and when it was sent. */
+  /** On a follower: the id of the current `read-request`, and when it was sent. */
   requestId: number
   requestedMs: number
 }
 
-/** A read of this replica, or one that another replica has forwarded. */
+/** A pending read: either a local one, or one that another replica has forwarded. */
 export type ReadTicket = { readonly lease: boolean } & (
   { readonly ticket: unknown } | { readonly from: Pid; readonly id: number }
 )
@@ -267,7 +299,10 @@ export interface Proposal {
   readonly bytes: Uint8Array
 }
 
-/** Why proposals were neither appended nor forwarded. A leader whose disk is full steps down. */
+/**
+ * Why proposals were neither appended nor forwarded. A full disk is not listed, because such a
+ * leader steps down.
+ */
 export type ProposalRefusal = 'no-leader' | 'overloaded'
 
 /** The input of `stepRaft`. */
@@ -283,26 +318,37 @@ export type RaftEvent =
       readonly origin?: Origin | undefined
       readonly pace?: PeerPace | undefined
     }
-  /** A part of a long message has crossed the link with a replica, whose heartbeats wait behind it. */
+  /**
+   * A piece of a long message has arrived from a replica, or has been acknowledged by it. That
+   * shows that the replica is alive while heartbeats wait behind the message.
+   */
   | { readonly type: 'heard'; readonly pid: Pid }
   /** `nextTimerMs` was reached. */
   | { readonly type: 'timer' }
-  /** Appends entries, or forwards them to the leader. Those of one turn should be one event. */
+  /**
+   * Appends entries, or forwards them to the leader. The proposals of one event-loop turn should
+   * share one event.
+   */
   | { readonly type: 'propose'; readonly proposals: readonly Proposal[] }
-  /** Everything up to this write is on the disk. */
+  /** All writes up to `number` are durable. */
   | { readonly type: 'written'; readonly number: number; readonly blockedMs?: number }
-  /** The blocks of a `fetch` effect. */
+  /** The result of a `fetch` effect. */
   | { readonly type: 'fetched'; readonly to: Pid; readonly blocks: readonly EntryBlock[] }
   | { readonly type: 'disk'; readonly state: DiskState }
-  /** A snapshot of this replica is durable. The earlier ones of `keptIds` can still be read. */
+  /**
+   * A snapshot that this replica has taken is durable. The earlier snapshots in `keptIds` can still
+   * be read.
+   */
   | {
       readonly type: 'snapshot-taken'
       readonly snapshot: SavedSnapshot
       readonly keptIds?: readonly number[]
     }
-  /** Forgets all entries that the latest snapshot contains. */
+  /** Discards all entries that the latest snapshot includes. */
   | { readonly type: 'compact' }
-  /** The bytes of a `read-snapshot` effect: none where there is a later snapshot by now. */
+  /**
+   * The result of a `read-snapshot` effect. `bytes` is empty if that snapshot has been replaced.
+   */
   | {
       readonly type: 'snapshot-read'
       readonly to: Pid
@@ -317,36 +363,39 @@ export type RaftEvent =
       readonly end: number
       readonly isWritten: boolean
     }
-  /** The snapshot of a leader is durable; undefined where its bytes are damaged. */
+  /** A snapshot from the leader is durable. `snapshot` is undefined if it was corrupt. */
   | {
       readonly type: 'snapshot-received'
       readonly id: number
       readonly snapshot: SavedSnapshot | undefined
     }
-  /** Asks for an index at which a read is linearizable; `lease` allows the lease of the leader. */
+  /**
+   * Requests the read index for a linearizable read. With `lease`, the leader may answer from its
+   * lease.
+   */
   | { readonly type: 'read'; readonly ticket: unknown; readonly lease: boolean }
   /** The address of a replica refuses connections, or another incarnation answers there. */
   | { readonly type: 'peer-lost'; readonly pid: Pid }
-  /** Stands for election now. */
+  /** Starts an election now. */
   | { readonly type: 'campaign' }
-  /** Hands the leadership over, to any replica where `to` is undefined. */
+  /** Transfers the leadership to `to`, or to the best follower if `to` is undefined. */
   | { readonly type: 'transfer'; readonly to: Pid | undefined }
-  /** Changes the members. The caller repeats it until it gets the answer. */
+  /** Changes the membership. The caller repeats the event until it gets `change-answered`. */
   | { readonly type: 'change'; readonly id: number; readonly change: MembershipChange }
 
 /** What the driver must do after a step, in order. */
 export type RaftEffect =
   | { readonly type: 'send'; readonly to: Pid; readonly message: RaftMessage }
-  /** Writes this behind all former writes, and reports `written` once it is durable. */
+  /** Write this after all earlier writes, and report `written` once it is durable. */
   | { readonly type: 'write'; readonly write: LogWrite }
-  /** Reads entries for a follower that are no longer in memory, and reports `fetched`. */
+  /** Read entries that a follower needs and that are no longer in memory, and report `fetched`. */
   | {
       readonly type: 'fetch'
       readonly to: Pid
       readonly from: Index
       readonly bytesMax: number
     }
-  /** Reads bytes of the snapshot for a follower, and reports `snapshot-read`. */
+  /** Read bytes of the snapshot for a follower, and report `snapshot-read`. */
   | {
       readonly type: 'read-snapshot'
       readonly to: Pid
@@ -355,8 +404,8 @@ export type RaftEffect =
       readonly bytes: number
     }
   /**
-   * Writes bytes of the snapshot of a leader, and reports `snapshot-written`; after the last ones
-   * `snapshot-received` as well, once the snapshot is durable and has replaced the present one.
+   * Write a chunk of the leader's snapshot, and report `snapshot-written`. After the last chunk,
+   * also report `snapshot-received`, once the snapshot is durable and has replaced the current one.
    */
   | {
       readonly type: 'write-snapshot'
@@ -365,9 +414,12 @@ export type RaftEffect =
       readonly bytes: Uint8Array
       readonly isLast: boolean
     }
-  /** The state is that of the snapshot from now on. Every entry that it contains is committed. */
+  /**
+   * Replace the state machine's state with this snapshot. Every entry that it includes is
+   * committed.
+   */
   | { readonly type: 'restore'; readonly snapshot: SavedSnapshot }
-  /** The snapshot has the effect of the entries up to this index: the disk need not keep them. */
+  /** The snapshot includes the entries up to this index, so the storage may discard them. */
   | { readonly type: 'compact'; readonly index: Index }
   /** Every entry up to this index is committed. */
   | { readonly type: 'commit'; readonly index: Index }
@@ -379,7 +431,7 @@ export type RaftEffect =
       readonly reason: ProposalRefusal
     }
   | { readonly type: 'status'; readonly status: ReplicaStatus }
-  /** Another membership is committed. */
+  /** A new membership is committed. */
   | { readonly type: 'membership'; readonly membership: Membership }
   /** The answer to a `change` event. */
   | {
@@ -393,13 +445,15 @@ export type RaftEffect =
   | { readonly type: 'ignored'; readonly from: Pid; readonly reason: IgnoreReason }
 
 const NO_MEMBERS = membershipOf(EMPTY_LIST)
-/** A replica that restarts must ignore the answers to requests of its former process. */
+/**
+ * The range of a process's random first request id. The id is random so that a restarted replica
+ * ignores answers to its previous process.
+ */
 const REQUEST_IDS = 2 ** 48
 
 /**
- * Creates a replica from what is on its disk. It is a follower, and knows of no leader.
- *
- * @param members the replicas that found the group where the log is empty
+ * Creates a replica from its saved state. It starts as a follower without a leader.
+ * @param members the founding members, which are used only if the log is empty
  */
 export function createRaft(
   pid: Pid,
@@ -451,7 +505,8 @@ export function createRaft(
     leaderSeenMs: -Infinity,
     lostLeader: undefined,
     electionAtMs: nowMs + firstElectionMs(tuning) * (1 + random()),
-    // The replica may have confirmed a lease before it restarted.
+    // With lease reads, do not vote for one election timeout: the replica may have confirmed a
+    // leader's lease before it restarted.
     voteAtMs: leaseClockDrift === undefined ? nowMs : nowMs + electionTimeoutMs,
     votes: new Map(),
     comparedIndex: 0,
@@ -498,8 +553,8 @@ export function createRaft(
 }
 
 /**
- * Returns how long a started replica waits at least for a leader. Where all were down, none is
- * there, and asking for votes in vain does no harm.
+ * Returns the minimum time that a started replica waits for a leader. It is short with pre-vote,
+ * because a group that was entirely down has no leader, and a needless pre-vote does no harm.
  */
 function firstElectionMs(tuning: RaftTuning): number {
   const { preVote, leaseClockDrift, electionTimeoutMs } = tuning
@@ -516,5 +571,5 @@ function createBootstrap(pid: Pid, members: readonly Pid[], nowMs: number): Boot
   }
 }
 
-/** A message, and what its packet says of the sender. */
+/** A received message, together with what its packet says about the sender. */
 export type Received = Extract<RaftEvent, { readonly type: 'message' }>

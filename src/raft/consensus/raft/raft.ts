@@ -1,5 +1,6 @@
 /**
- * The step of a replica: elects a leader, replicates the log, and answers linearizable reads.
+ * The Raft step function, which elects a leader, replicates the log, and answers linearizable
+ * reads.
  *
  * Source: Ongaro, "Consensus: Bridging Theory and Practice", Stanford 2014 ("thesis"), with the
  * erratum of 2015 on membership changes.
@@ -213,7 +214,8 @@ function onMessage(raft: Raft, event: Received, context: StepContext, effects: R
       onSnapshotAnswer(raft, from, message, context)
       return
     case 'proposal':
-      // Where this replica does not lead any more, the sender will notice.
+      // Drop the proposal if this replica is no longer the leader. The sender resends it when it
+      // learns of the new leader.
       if (raft.role !== 'leader') return
       propose(raft, [message], effects)
       awaitCommit(raft, from, raft.log.last.index)
@@ -243,7 +245,10 @@ function onTimer(raft: Raft, context: StepContext, effects: RaftEffect[]): void 
   else sendDueCommits(raft, nowMs, effects)
 }
 
-/** Lets the promises leave that are on the disk now. */
+/**
+ * Handles a durable write: measures the sync, and sends the votes and vote requests that waited for
+ * it.
+ */
 function onWritten(
   raft: Raft,
   { number, blockedMs }: Extract<RaftEvent, { readonly type: 'written' }>,
@@ -255,11 +260,13 @@ function onWritten(
   const isKnown =
     beganMs === Infinity || noteSync(raft, context.nowMs - beganMs, context.nowMs, blockedMs)
   const released = noteWritten(raft, number)
-  // An empty write measures the disk: without a leader, nothing else would.
+  // After a stall, measure the disk again with an empty write. Without a leader, no other write
+  // would do so.
   if (!isKnown && raft.writesInFlight.length === 0) unsavedOf(raft)
   if (raft.log.durableIndex > before) raft.answerDue = true
   checkRecovery(raft)
-  // The time for a vote begins when it leaves, and the disk may just have turned out to be slow.
+  // Extend the election, because the votes are only being sent now, and the disk may just have
+  // turned out to be slow.
   if (released.length > 0 && raft.leader === undefined) extendElection(raft, context.nowMs)
   for (const { to, message } of released) {
     if (to !== raft.pid) effects.push({ type: 'send', to, message })
@@ -267,7 +274,10 @@ function onWritten(
   }
 }
 
-/** A slow link is no silence. The lease of a leader depends on its rounds alone, and not on this. */
+/**
+ * Treats progress of a long message as a sign of life, so that a slow link does not cause an
+ * election. It does not extend the leader's lease, which depends only on heartbeat rounds.
+ */
 function onHeard(raft: Raft, pid: Pid, context: StepContext): void {
   const progress = raft.followers.get(pid)
   if (progress !== undefined) progress.answeredMs = context.nowMs
@@ -277,8 +287,8 @@ function onHeard(raft: Raft, pid: Pid, context: StepContext): void {
 }
 
 /**
- * A leader that is gone is missed at once, unless it may have a lease. What was sent to a follower
- * that is gone may be lost.
+ * Handles the loss of a peer. A lost follower is probed again, because entries in flight may be
+ * lost. A lost leader triggers an early election, unless it may hold a read lease.
  */
 function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
   raft.foreigners.delete(pid)
@@ -288,7 +298,7 @@ function onPeerLost(raft: Raft, pid: Pid, context: StepContext): void {
   if (raft.leader !== pid || pid === raft.pid || raft.tuning.leaseClockDrift !== undefined) return
   becomeFollower(raft, raft.term, undefined, context)
   raft.lostLeader = { pid, atMs: context.nowMs }
-  // A short random delay: the others notice at the same time.
+  // Add a short random delay, because the other followers notice the loss at the same time.
   const delayMs = (raft.tuning.electionTimeoutMs / 10) * context.random()
   raft.electionAtMs = context.nowMs + delayMs + staggerMs(raft, context.nowMs)
 }
@@ -311,7 +321,8 @@ export function nextTimerMs(raft: Raft, nowMs: number): number {
 function emitMembership(raft: Raft, effects: RaftEffect[]): void {
   const { log, commitIndex } = raft
   if (log.membership === raft.membership) return
-  // What was committed in former terms may be long outdated.
+  // While the latest membership is uncommitted, wait for a commit in this term. A membership that
+  // was committed in an earlier term may be long outdated.
   if (log.membershipIndex > commitIndex && log.termAt(commitIndex) !== raft.term) return
   const membership = log.membershipAt(commitIndex)
   if (membership === raft.membership || commitIndex === 0) return

@@ -1,12 +1,14 @@
 /**
- * Linearizable reads without an entry in the log (thesis, section 6.4).
+ * Linearizable reads without a log entry, known as ReadIndex (thesis, section 6.4).
  *
- * The leader notes its commit index, and then makes sure that it still leads: by a round of
- * heartbeats that a quorum answers, or by its lease. The read may run where that index is applied.
+ * The leader records its commit index, and then confirms that it still leads: by a round of
+ * heartbeats that a quorum answers, or by its lease. The read may run on any replica that has
+ * applied that index.
  *
- * A round shows that a quorum had voted for no later leader when the read began. The request of a
- * follower shows the same of that follower, however late it arrives, because its reads began before
- * it was sent. So where the follower and the leader are a quorum, the leader answers at once.
+ * A heartbeat round proves that a quorum had not voted for a later leader when the read began. A
+ * follower's `read-request` proves the same for that follower, however late it arrives, because its
+ * reads began before it was sent. So if the follower and the leader form a quorum, the leader
+ * answers at once.
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Raft, RaftEffect, ReadTicket } from './raft-state.ts'
@@ -15,12 +17,15 @@ import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 import { quorumOf, sendCommit, sendHeartbeats } from './leadership.ts'
 import { voteResult } from './quorum.ts'
 
-/** Adds a read of this replica, or of another one. */
+/** Queues a local or forwarded read. */
 export function addRead({ reads }: Raft, read: ReadTicket): void {
   reads.waiting = append(reads.waiting, read)
 }
 
-/** Takes a read of a follower. Where this replica does not lead, the follower will ask again. */
+/**
+ * Handles a follower's `read-request`. A replica that is not the leader drops it, and the follower
+ * retries.
+ */
 export function onReadRequest(
   raft: Raft,
   from: Pid,
@@ -34,12 +39,18 @@ export function onReadRequest(
   else addRead(raft, read)
 }
 
-/** Returns whether the leader and one follower are a quorum. Each counts only where it votes. */
+/**
+ * Returns whether the leader and one follower form a quorum. Each counts only in the sets in which
+ * it is a voter.
+ */
 function isQuorumWith({ log, pid: leader }: Raft, follower: Pid): boolean {
   return voteResult(log.membership, (pid) => pid === leader || pid === follower) === 'won'
 }
 
-/** Returns whether a leader has committed an entry of its own. Until then its index may be behind. */
+/**
+ * Returns whether the leader has committed an entry in its own term. Until then, its commit index
+ * may be stale.
+ */
 function hasCommittedInTerm({ log, commitIndex, term }: Raft): boolean {
   return log.termAt(commitIndex) === term
 }
@@ -52,7 +63,10 @@ export function onReadAnswer(raft: Raft, { id, index }: ReadAnswer, effects: Raf
   reads.inFlight = EMPTY_LIST
 }
 
-/** Moves reads on. One round serves all reads that wait for it. */
+/**
+ * Releases confirmed reads, and starts the confirmation of waiting ones. One heartbeat round serves
+ * all waiting reads.
+ */
 export function serveReads(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
   const { reads, role } = raft
   if (role !== 'leader') {
@@ -76,14 +90,15 @@ export function serveReads(raft: Raft, nowMs: number, effects: RaftEffect[]): vo
   reads.index = raft.commitIndex
   sendHeartbeats(raft, nowMs, effects)
   reads.round = raft.round
-  // A group of one has answered.
+  // In a group of one, the round is already confirmed, so release the reads now.
   if (raft.followers.size === 0) serveReads(raft, nowMs, effects)
 }
 
 /**
- * Asks the leader for an index, once for all reads that wait, and again where no answer comes.
+ * Sends the leader one `read-request` for all waiting reads, and retries after an election timeout.
  *
- * A new disk waits until the group has recorded it: until then the leader may ignore what it asks.
+ * A replica with a new disk waits until the group has recorded that disk, because the leader may
+ * ignore its requests until then.
  */
 function forwardReads(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
   const { reads, leader, tuning } = raft
@@ -94,7 +109,7 @@ function forwardReads(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
     reads.waiting = EMPTY_LIST
     reads.requestId++
   } else if (nowMs < reads.requestedMs + tuning.electionTimeoutMs) return
-  // A repetition has the same id and the same reads, so that a late answer still counts.
+  // A retry keeps the id and the reads, so that a late answer to the first request is still valid.
   reads.requestedMs = nowMs
   const lease = reads.inFlight.every((read) => read.lease)
   const request = { type: 'read-request', id: reads.requestId, lease, term: raft.term } as const
@@ -107,7 +122,10 @@ function isRecorded({ pid, identity, log }: Raft): boolean {
   return identities.get(pid)?.replicaId === identity.replicaId
 }
 
-/** The lease begins when the latest round was sent that a quorum has answered. */
+/**
+ * Moves the start of the lease to the send time of the latest heartbeat round that a quorum has
+ * answered.
+ */
 function noteLease(raft: Raft): void {
   const { roundsSent } = raft
   if (roundsSent.length === 0) return
@@ -120,8 +138,8 @@ function noteLease(raft: Raft): void {
 }
 
 /**
- * Voters vote for no other candidate for an election timeout after a heartbeat. The leader counts
- * less than that by its own clock, because theirs may be faster.
+ * Returns whether the leader's lease is valid. After a heartbeat, voters refuse other candidates
+ * for one election timeout. The lease is shorter than that, because their clocks may run faster.
  */
 function hasLease({ tuning, leaseFromMs, hasHandedOver }: Raft, nowMs: number): boolean {
   const { leaseClockDrift, electionTimeoutMs } = tuning

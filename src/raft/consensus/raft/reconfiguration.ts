@@ -1,6 +1,6 @@
 /**
- * Changes the members of a group, one step after another. Each step is an entry of the log, which
- * is in force as soon as it is appended, and the next one waits until it is committed.
+ * Changes the membership of a group in steps. Each step is a log entry that takes effect as soon as
+ * it is appended. The next step waits until that entry is committed.
  *
  *     add 4, remove 1     voters 1 2 3, learner 4     until 4 has caught up
  *                         voters 2 3 4 and 1 2 3      a majority of each
@@ -8,9 +8,9 @@
  *     replace 3           voters 1 2 and 1 2 3
  *                         voters 1 2, learner 3       with any disk; then as if 3 was added
  *
- * The log has the voters that the change leads to, so that a new leader goes on with it. Source:
- * thesis, sections 4.2 and 4.3, with the erratum of 2015: none begins before the leader has
- * committed an entry of its term.
+ * The log records the target voters, so that a new leader can finish the change. Source: thesis,
+ * sections 4.2 and 4.3, with the erratum of 2015: no change begins before the leader has committed
+ * an entry of its term.
  */
 import { type MemberOperation, changeAtOnce, enterJoint, leaveJoint } from './change-members.ts'
 import { appendMembership, createFollower } from './leadership.ts'
@@ -21,12 +21,15 @@ import type { Progress } from './progress.ts'
 import type { Raft, RaftEffect, RequestedChange } from './raft-state.ts'
 import { type Membership, replicasOf } from './membership.ts'
 
-/** Rounds in which a learner may catch up (thesis, section 4.2.1). */
+/** Maximum number of catch-up rounds for a learner (thesis, section 4.2.1). */
 const ROUNDS_MAX = 10
-/** A replica that does not answer for this many election timeouts is gone. */
+/** A replica that does not answer for this many election timeouts is considered gone. */
 const GONE_TIMEOUTS = 10
 
-/** Takes a change, or forwards one of this replica to the leader. The sender asks again. */
+/**
+ * Handles a requested membership change. A follower forwards only its own requests to the leader.
+ * The requester retries until it is answered.
+ */
 export function onChangeRequest(
   raft: Raft,
   from: Pid,
@@ -43,7 +46,7 @@ export function onChangeRequest(
   }
   const { membership } = log
   if (isDone(membership, change)) {
-    // The sender asks again.
+    // Do not answer before the membership is committed. The requester will retry.
     if (log.membershipIndex > raft.commitIndex) return
     answer(raft, { from, id }, 'done', effects)
     return
@@ -60,14 +63,15 @@ export function onChangeRequest(
   }
 }
 
-/** Takes the next step of a change, once the one before it is committed. */
+/** Appends the next step of a membership change, once the previous step is committed. */
 export function advanceChange(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
   const { log, commitIndex, term, change, followers } = raft
   const { membership, membershipIndex } = log
   const others = membership.voters.length + membership.learners.length - 1
   if (change === undefined && !isChanging(membership) && followers.size <= others) return
   if (membershipIndex > commitIndex || log.termAt(commitIndex) !== term) return
-  // The target of a handover is standing for election, and would lose it for lack of a further entry.
+  // Append nothing while the target of a leadership transfer campaigns, because a new entry would
+  // make it lose.
   if (raft.transfer?.isSent === true) return
   dropRemoved(raft, nowMs)
   const next = isChanging(membership)
@@ -77,7 +81,7 @@ export function advanceChange(raft: Raft, nowMs: number, effects: RaftEffect[]):
   else if (next !== undefined) end(raft, 'no-voters', effects)
 }
 
-/** Returns whether a membership has what a change asks for, and none is in progress. */
+/** Returns whether the membership already satisfies a change, and no change is in progress. */
 function isDone(membership: Membership, change: MembershipChange): boolean {
   return !isChanging(membership) && leadsTo(membership, change)
 }
@@ -86,7 +90,10 @@ function isChanging({ outgoing, target }: Membership): boolean {
   return outgoing.length > 0 || target.length > 0
 }
 
-/** Returns whether the change is done, or will be with the one in progress. */
+/**
+ * Returns whether the membership satisfies a change, or will do so once the change in progress
+ * ends.
+ */
 function leadsTo(membership: Membership, { add, remove, replace }: MembershipChange): boolean {
   const { voters, target, identities } = membership
   const last = target.length === 0 ? voters : target
@@ -106,12 +113,13 @@ function leadsTo(membership: Membership, { add, remove, replace }: MembershipCha
 function targetOf({ voters }: Membership, change: MembershipChange): readonly Pid[] {
   const { add, remove, replace } = change
   const kept = voters.filter((pid) => !remove.includes(pid))
-  // A group whose voters are all replaced has lost its log.
+  // Return no voters if every remaining voter is to be replaced, because no disk would have the
+  // log.
   if (kept.every((pid) => replace.some((disk) => disk.pid === pid))) return []
   return [...new Set([...kept, ...add.map(({ pid }) => pid)])].sort((a, b) => a - b)
 }
 
-/** Begins the change that was asked for. */
+/** Begins the requested change, or answers the request if it is done or cannot succeed. */
 function firstStep(
   raft: Raft,
   membership: Membership,
@@ -125,7 +133,8 @@ function firstStep(
     return undefined
   }
   const { add, replace } = change
-  // A replacement that fails would cost the group a member.
+  // Do not begin to replace a replica whose folder belongs to a different group, because a failed
+  // replacement would cost the group a member.
   const suspects = replace.map(({ pid }) => pid).filter((pid) => isHeardForeign(raft, pid, nowMs))
   if (suspects.length > 0) {
     const foreign = suspects.filter((pid) => isStillForeign(raft, pid, askedMs))
@@ -140,7 +149,8 @@ function firstStep(
   ])
   const begun = { ...membership, target, addresses }
   const added = add.filter(({ pid }) => !membership.voters.includes(pid))
-  // The leader may still know a replica from a change that failed, and would count that time too.
+  // Drop any progress that is left from a failed change, or its old timestamps would count against
+  // the new attempt.
   for (const { pid } of added) if (!membership.learners.includes(pid)) raft.followers.delete(pid)
   const operations = [...added, ...replace].map(({ pid }) => toLearner(pid))
   if (replace.length > 0) return enterJoint(begun, operations)
@@ -172,12 +182,15 @@ function isHeardForeign({ foreigners, tuning }: Raft, pid: Pid, nowMs: number): 
   return nowMs < (foreigners.get(pid) ?? -Infinity) + tuning.electionTimeoutMs
 }
 
-/** An earlier message may be from the folder that the operator has just set aside. */
+/**
+ * Returns whether a replica has sent a message of a different group at least one election timeout
+ * after `sinceMs`. An earlier message may come from a folder that the operator has just moved away.
+ */
 function isStillForeign({ foreigners, tuning }: Raft, pid: Pid, sinceMs = Infinity): boolean {
   return (foreigners.get(pid) ?? -Infinity) >= sinceMs + tuning.electionTimeoutMs
 }
 
-/** Gives a vote to each replica in the target, and removes the other voters. */
+/** Makes each replica in the target a voter, and removes the other voters. */
 function promote(membership: Membership): Membership | string {
   const { target, voters } = membership
   const added = target.filter((pid) => !voters.includes(pid))
@@ -190,7 +203,10 @@ function promote(membership: Membership): Membership | string {
   return enterJoint(membership, operations)
 }
 
-/** Ends a step: forgets the disks of replicas that are gone, and of those that begin anew. */
+/**
+ * Tidies the membership after a step: forgets the disks of removed replicas, and of replicas that
+ * are being replaced.
+ */
 function settle(raft: Raft, changed: Membership | string, nowMs: number): Membership | string {
   if (typeof changed === 'string') return changed
   const { voters, target, learners } = changed
@@ -208,7 +224,10 @@ function settle(raft: Raft, changed: Membership | string, nowMs: number): Member
   }
 }
 
-/** Returns whether a learner has what the leader had when the last round began. */
+/**
+ * Advances a learner's catch-up rounds. The learner is ready once it completes a round within one
+ * election timeout.
+ */
 function catchUp(
   raft: Raft,
   progress: Progress | undefined,
@@ -226,7 +245,7 @@ function catchUp(
   return 'behind'
 }
 
-/** Sends nothing more to removed replicas, once they know that they are. */
+/** Stops replicating to a removed replica once it knows of its removal, or has long been silent. */
 function dropRemoved(raft: Raft, nowMs: number): void {
   const { log, followers, tuning } = raft
   const { membership, membershipIndex } = log
@@ -238,7 +257,7 @@ function dropRemoved(raft: Raft, nowMs: number): void {
   }
 }
 
-/** Answers the replica that has asked for the change. */
+/** Ends the requested change, and answers the replica that requested it. */
 function end(
   raft: Raft,
   outcome: ChangeOutcome,

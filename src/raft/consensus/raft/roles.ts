@@ -9,10 +9,11 @@ import { electionSlackMs, staggerMs } from './pace.ts'
 import { saveTerm } from './writes.ts'
 
 /**
- * Follows `leader` in `term`. Every message of a later term leads here (thesis, section 3.3).
+ * Becomes a follower of `leader` in `term`, as a replica must when it sees a later term (thesis,
+ * section 3.3).
  *
- * @param term at least the present one
- * @param leader undefined where the leader of the term is not known
+ * @param term at least the current term
+ * @param leader undefined if the leader of the term is not known
  */
 export function becomeFollower(
   raft: Raft,
@@ -21,13 +22,14 @@ export function becomeFollower(
   context: StepContext,
 ): void {
   if (term > raft.term) enterTerm(raft, term, undefined)
-  // Only a leader or a granted vote postpones the election of a follower (thesis, section 3.4).
-  // Otherwise a candidate that cannot win could keep the one that can from standing.
+  // A follower resets its election timer only for a leader or a granted vote (thesis, section 3.4).
+  // Otherwise a candidate that cannot win could keep a better one from campaigning.
   const { role } = raft
   raft.role = 'follower'
   if (role === 'leader') {
     raft.pace.askedMs = context.nowMs
-    // First, so that the election of its successor gets its whole time.
+    // Update the leader before the timer is reset below, so that the timer allows for a whole
+    // election.
     setLeader(raft, leader)
   }
   if (role !== 'follower' || leader !== undefined) postponeElection(raft, context)
@@ -40,7 +42,7 @@ export function becomeFollower(
   setLeader(raft, leader)
 }
 
-/** Begins a term, with a vote or without. */
+/** Enters a new term, with the vote that this replica casts in it, if any. */
 export function enterTerm(raft: Raft, term: Term, votedFor: Pid | undefined): void {
   invariant(term > raft.term, 'the term must only increase')
   raft.term = term
@@ -51,7 +53,10 @@ export function enterTerm(raft: Raft, term: Term, votedFor: Pid | undefined): vo
   saveTerm(raft)
 }
 
-/** Sets the leader. Reads that wait for the former one are asked of the new one. */
+/**
+ * Sets the leader. Pending local reads are queued again for the new leader, and forwarded reads are
+ * dropped.
+ */
 export function setLeader(raft: Raft, leader: Pid | undefined): void {
   if (raft.leader === leader) return
   raft.leader = leader
@@ -60,19 +65,23 @@ export function setLeader(raft: Raft, leader: Pid | undefined): void {
   const own = [...reads.inFlight, ...reads.waiting].filter((read) => 'ticket' in read)
   reads.waiting = own.length === 0 ? EMPTY_LIST : own
   reads.inFlight = EMPTY_LIST
-  // The answer of the former leader may still come, and would release later reads.
+  // Change the request id, so that a late answer from the old leader cannot release later reads.
   reads.requestId++
 }
 
-/** Lets an election timeout pass; its random part makes two candidates at once unlikely. */
+/** Resets the election timer. Its random part makes two simultaneous candidates unlikely. */
 export function postponeElection(raft: Raft, { nowMs, random }: StepContext): void {
-  // Heartbeats wait for no disk and no answer, but an election does.
+  // Allow for slow disks and round trips only during an election, because heartbeats wait for
+  // neither.
   const isElecting = raft.leader === undefined
   const extraMs = staggerMs(raft, nowMs) + (isElecting ? electionSlackMs(raft, nowMs) : 0)
   raft.electionAtMs = nowMs + leaderTimeoutMs(raft) * (1 + random()) + extraMs
 }
 
-/** Returns how long the leader may be silent: briefly, if its connection has just closed. */
+/**
+ * Returns how long the leader may be silent. The time is short if the leader's connection has just
+ * closed.
+ */
 export function leaderTimeoutMs({ leader, lostLeader, tuning }: Raft): number {
   const isSuspected = lostLeader !== undefined && lostLeader.pid === leader
   return Math.min(tuning.electionTimeoutMs, isSuspected ? 2 * tuning.heartbeatMs : Infinity)
@@ -84,9 +93,10 @@ export function setCommit(raft: Raft, index: Index, effects: RaftEffect[]): void
   invariant(index >= raft.commitIndex, 'the commit index must never decrease')
   invariant(index <= log.last.index, 'the commit index must not pass the end of the log')
   raft.commitIndex = index
-  // Its entries have come in the meantime.
+  // Abandon an incoming snapshot whose entries have been committed through the log in the meantime.
   if ((raft.receiving?.last.index ?? Infinity) <= index) raft.receiving = undefined
   effects.push({ type: 'commit', index })
-  // What is forgotten must be on the disk, for followers and for the state machine.
+  // Evict only durable entries from memory, because followers and the state machine must be able to
+  // read them back.
   log.release(Math.min(index, log.durableIndex), tuning.memoryBytesMax)
 }

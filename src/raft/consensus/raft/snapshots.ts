@@ -1,12 +1,11 @@
 /**
- * Snapshots: the log forgets the entries whose effect one contains, and a follower that lacks such
- * entries gets the snapshot instead (thesis, sections 5.1 and 5.3).
+ * Log compaction and snapshot transfer. The log discards the entries that a snapshot includes, and
+ * a follower that needs those entries gets the snapshot instead (thesis, section 5.1).
  *
- *     leader     read-snapshot ─► snapshot-part ─► ─► …                 heartbeats go on
- *     follower                    write-snapshot ─► snapshot-answer     restore, and its log
- *                                                                       begins behind it
- *
- * The leader sends a window of parts, and goes on where the follower says that it is.
+ * The leader reads its snapshot file in chunks, and sends each as a `snapshot-part`. It keeps a
+ * window of chunks in flight, and heartbeats continue meanwhile. The follower writes each chunk,
+ * and reports the offset to continue from in a `snapshot-answer`. After the last chunk, it restores
+ * its state from the snapshot, and its log continues after it.
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { SavedSnapshot } from '../log/saved-state.ts'
@@ -21,14 +20,18 @@ import { type Progress, type SnapshotTransfer, probeAt } from './progress.ts'
 import { protectCommitted } from './invariant.ts'
 import { restartLog } from './writes.ts'
 
-/** A snapshot's window, in windows of entries. The link decides how much of it is in flight. */
+/**
+ * The send window for snapshots, as a multiple of `inFlightBytesMax`. The link decides how much of
+ * it is really in flight.
+ */
 const WINDOWS = 8
 
 type Event<Type extends RaftEvent['type']> = Extract<RaftEvent, { readonly type: Type }>
 
 /**
- * Notes a snapshot of this replica. The log keeps the entries behind the one before it: most
- * followers that were away need no snapshot. It also keeps those behind a snapshot that is being sent.
+ * Records a new local snapshot, and compacts the log only up to the previous snapshot, so that most
+ * followers that were away can catch up from the log. The entries after a snapshot that is being
+ * sent are kept too.
  */
 export function onSnapshotTaken(
   raft: Raft,
@@ -45,32 +48,36 @@ export function onSnapshotTaken(
   if (index > raft.log.base.index) compact(raft, index, effects)
 }
 
-/** Returns the latest snapshot, or the one that a transfer has kept if the log still follows it. */
+/**
+ * Returns the snapshot to send: the one that the transfer has kept, if the log still has the
+ * entries after it, and otherwise the latest.
+ */
 function sentSnapshot(raft: Raft, transfer?: SnapshotTransfer): SavedSnapshot | undefined {
   const kept = transfer?.kept
   return kept !== undefined && kept.last.index >= raft.log.base.index ? kept : raft.snapshot
 }
 
-/** Keeps no entries for followers that were away: they get the snapshot. */
+/** Compacts the log up to the latest snapshot. Followers that were away then need the snapshot. */
 export function compactFully(raft: Raft, effects: RaftEffect[]): void {
   if (raft.snapshot !== undefined) compact(raft, raft.snapshot.last.index, effects)
 }
 
-/** Forgets entries that a snapshot on the disk contains. */
+/** Discards entries that a durable snapshot includes. */
 function compact({ log }: Raft, index: Index, effects: RaftEffect[]): void {
   log.compactTo(index)
   effects.push({ type: 'compact', index })
 }
 
 /**
- * Returns whether a follower lacks entries that the leader has no more. One without any entry also
- * gets the snapshot, if there is one: it is mostly smaller than the log up to there.
+ * Returns whether a follower needs a snapshot because the leader has compacted its next entry. An
+ * empty follower also gets the snapshot, which is usually smaller than the entries that it
+ * includes.
  */
 export function lacksEntries({ log, snapshot }: Raft, { next }: Progress): boolean {
   return next <= log.base.index || (next === 1 && snapshot !== undefined)
 }
 
-/** Sends the next part of a snapshot, if the follower may get more. */
+/** Sends the next chunk of a snapshot, if the window has room. */
 export function sendSnapshot(
   raft: Raft,
   to: Pid,
@@ -100,7 +107,8 @@ export function sendSnapshot(
   const { transfer } = progress
   if (progress.round <= transfer.round) transfer.movedMs = nowMs
   if (nowMs >= transfer.movedMs + tuning.electionTimeoutMs + 2 * slackMs(raft, nowMs)) {
-    // Something was lost: the rest, or all of it, if the follower has ended after the last part.
+    // No progress, so resend the unacknowledged bytes. If all were acknowledged, the follower has
+    // died after the last chunk, so start over.
     if (transfer.acknowledged === size) transfer.acknowledged = 0
     transfer.next = transfer.acknowledged
     transfer.isReading = false
@@ -133,7 +141,7 @@ export function onSnapshotRead(
   effects.push({ type: 'send', to, message: part })
 }
 
-/** Notes how much a follower has written. */
+/** Records how many bytes of the snapshot a follower has written. */
 export function onSnapshotAnswer(
   raft: Raft,
   from: Pid,
@@ -150,7 +158,7 @@ export function onSnapshotAnswer(
   progress.answeredMs = context.nowMs
   if (offset === transfer.acknowledged || offset > (sentSnapshot(raft, transfer)?.bytes ?? 0))
     return
-  // A follower that has fewer bytes than before has lost them.
+  // Continue from the follower's offset if it has lost bytes, or is ahead of what was sent.
   if (offset < transfer.acknowledged || offset > transfer.next) {
     transfer.next = offset
     transfer.isReading = false
@@ -160,7 +168,7 @@ export function onSnapshotAnswer(
   transfer.round = raft.round
 }
 
-/** Ends the transfer once the follower has all entries that the leader lacks. */
+/** Ends the snapshot transfer once the follower has all entries that the leader has compacted. */
 export function checkTransfer(raft: Raft, progress: Progress, match: Index): void {
   if (match === 0 || match < raft.log.base.index) return
   probeAt(progress, match + 1)
@@ -168,7 +176,10 @@ export function checkTransfer(raft: Raft, progress: Progress, match: Index): voi
   progress.transfer = undefined
 }
 
-/** Takes the next part of a snapshot; drops every other part, and says what is there. */
+/**
+ * Writes the next chunk of the leader's snapshot. A chunk that is out of order is dropped, and
+ * answered with the offset that has been written.
+ */
 export function onSnapshotPart(
   raft: Raft,
   from: Pid,
@@ -178,13 +189,14 @@ export function onSnapshotPart(
 ): void {
   const { term, id, last, offset, bytes, size } = part
   if (!acceptLeader(raft, from, term, context)) {
-    // The answer tells a former leader that its term is over.
+    // Answer with the current term, so that the stale leader steps down.
     answer(raft, from, id, 0, effects)
     return
   }
   checkCommitted(raft, last)
   if (last.index <= raft.commitIndex) {
-    // Committed entries are the same in every log: the leader learns that they are here.
+    // The snapshot is not needed. Committed entries match in every log, so acknowledge them
+    // instead.
     raft.comparedIndex = Math.max(raft.comparedIndex, last.index)
     raft.answerDue = true
     return
@@ -205,7 +217,7 @@ export function onSnapshotPart(
   effects.push({ type: 'write-snapshot', id, offset, bytes, isLast })
 }
 
-/** Lets the leader send more. */
+/** Acknowledges a written chunk, so that the leader can send more. */
 export function onSnapshotWritten(
   raft: Raft,
   { id, end, isWritten }: Event<'snapshot-written'>,
@@ -219,8 +231,8 @@ export function onSnapshotWritten(
 }
 
 /**
- * Goes on from the snapshot of a leader. The log begins anew behind it, unless it has the last
- * entry of the snapshot: then it also has what follows (thesis, section 5.3).
+ * Installs the leader's snapshot. If the log has the snapshot's last entry, the entries after it
+ * are kept. Otherwise the whole log is discarded (thesis, figure 5.3).
  */
 export function onSnapshotReceived(
   raft: Raft,

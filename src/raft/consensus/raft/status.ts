@@ -1,4 +1,4 @@
-/** What an application sees of the algorithm. These types are public. */
+/** The public types that describe a replica's Raft state. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Term } from './raft-log.ts'
 

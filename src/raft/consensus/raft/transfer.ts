@@ -1,11 +1,11 @@
 /**
- * Hands the leadership over (thesis, section 3.10).
+ * Leadership transfer (thesis, section 3.10).
  *
- *     leader    holds proposals, until the target has every entry ─► timeout-now
- *     target    stands for election at once, and the others vote although they have a leader
+ * The leader holds new proposals until the target has every entry, and then sends `timeout-now`.
+ * The target campaigns at once, and the others vote even though they have a leader.
  *
- * The old leader answers no read by its lease from then on, because the new one may be there before
- * it learns of that.
+ * After `timeout-now`, the old leader serves no lease reads, because the target may win before the
+ * old leader learns of it.
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Raft, RaftEffect, Transfer } from './raft-state.ts'
@@ -18,12 +18,12 @@ import { appendHeld, sendEntries } from './leadership.ts'
 import { peerSyncMs, slackMs } from './pace.ts'
 
 /**
- * In election timeouts: how long a target that was asked to stand may be late. Any new entry would
- * cost it the election, but after two timeouts the senders of held proposals repeat them.
+ * How long to hold proposals after `timeout-now`, in election timeouts. A new entry would cost the
+ * target the election, but after two timeouts the senders retry their proposals.
  */
 const LATE_TIMEOUTS = 1.75
 
-/** Begins to hand over: to `to`, or to the voter with the most entries. */
+/** Begins a leadership transfer to `to`, or to the voter with the most entries. */
 export function startTransfer(
   raft: Raft,
   from: Pid,
@@ -33,7 +33,7 @@ export function startTransfer(
 ): void {
   const { pid, leader, role, tuning } = raft
   if (role !== 'leader') {
-    // The leader must not forward it once more.
+    // Forward only this replica's own request, so that a request is never forwarded twice.
     if (from === pid && leader !== undefined && leader !== to) {
       const message = { type: 'transfer-request', to: to ?? 0 } as const
       effects.push({
@@ -77,7 +77,9 @@ export function bestFollower(
   )[0]?.pid
 }
 
-/** Lets the target stand for election once it has every entry; gives up after a timeout. */
+/**
+ * Sends `timeout-now` once the target has every entry, and abandons the transfer after a timeout.
+ */
 export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   const { log, pid, transfer, followers, term } = raft
   const { membership, membershipIndex } = log
@@ -106,8 +108,8 @@ export function advanceTransfer(raft: Raft, context: StepContext, effects: RaftE
 }
 
 /**
- * Decides whether the target is overdue. A slow disk does not excuse its silence, because a follower
- * that has written the term answers heartbeats without waiting for its disk.
+ * Decides whether the target is overdue. A slow disk does not excuse silence, because a follower
+ * that has saved the term answers heartbeats without waiting for its disk.
  */
 function noteDelay(raft: Raft, transfer: Transfer, nowMs: number): void {
   const { to, sinceMs, isSent, isOverdue: wasOverdue } = transfer
@@ -119,7 +121,8 @@ function noteDelay(raft: Raft, transfer: Transfer, nowMs: number): void {
   const isStuck = match < transfer.index && nowMs >= sinceMs + writeMs
   transfer.isOverdue = isStuck || (match > 0 && nowMs >= transfer.answeredMs + waitMs)
   if (!wasOverdue || transfer.isOverdue || isSent) return
-  // The target must also write the proposals that have passed.
+  // The target has recovered, so extend the deadline: it must also write the proposals that were
+  // appended meanwhile.
   const untilMs = sinceMs + electionTimeoutMs + 2 * slackMs(raft, nowMs)
   transfer.untilMs = Math.max(transfer.untilMs, untilMs)
 }
@@ -131,22 +134,29 @@ function releaseHeld(raft: Raft, nowMs: number, effects: RaftEffect[]): void {
 }
 
 /**
- * Returns whether the leader must ignore a restarted replica, as if its message were lost. The entry
- * for its incarnation would reach the target too late, which would then lose its election.
+ * Returns whether the leader must drop a restarted replica's message during a leadership transfer.
+ * Recording the new incarnation would append an entry that the target lacks, so the target would
+ * lose its election.
  */
 export function wouldSpoilTransfer(raft: Raft, from: Pid, identity: ReplicaIdentity): boolean {
   if (raft.transfer?.isSent !== true || raft.transfer.to === from) return false
   return withIncarnation(raft.log.membership, from, identity) !== undefined
 }
 
-/** A leader that was removed leads until that is committed, and not longer (thesis, 4.2.2). */
+/**
+ * Transfers the leadership or steps down, once the leader's own removal is committed (thesis,
+ * section 4.2.2).
+ */
 function leave(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   startTransfer(raft, raft.pid, undefined, context.nowMs, effects)
   if (raft.transfer === undefined) becomeFollower(raft, raft.term, undefined, context)
   else advanceTransfer(raft, context, effects)
 }
 
-/** Stops leading because its own disk takes no writes: the others need not miss it first. */
+/**
+ * Steps down because the leader's disk accepts no writes. The best follower gets `timeout-now`, so
+ * that the group need not wait for an election timeout.
+ */
 export function resign(raft: Raft, context: StepContext, effects: RaftEffect[]): void {
   const { term } = raft
   const to = bestFollower(raft, context.nowMs)
@@ -154,7 +164,7 @@ export function resign(raft: Raft, context: StepContext, effects: RaftEffect[]):
   becomeFollower(raft, term, undefined, context)
 }
 
-/** Stands for election, if the leader of this term says so. */
+/** Starts an election at once, if the request comes from the leader of the current term. */
 export function onTimeoutNow(raft: Raft, from: Pid, term: Term, context: StepContext): void {
   if (term === raft.term && raft.leader === from) campaignAtOnce(raft, context)
 }

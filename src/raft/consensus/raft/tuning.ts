@@ -3,45 +3,51 @@
 /** The timeouts and limits of a replica; times in milliseconds. */
 export interface RaftTuning {
   /**
-   * A follower that receives nothing from a leader for this time, to twice this time, stands for
-   * election. A leader that receives answers from no quorum for this time steps down.
+   * A follower starts an election after one to two times this long without a message from the
+   * leader. A leader steps down after this long without answers from a quorum.
    */
   readonly electionTimeoutMs: number
   /** A leader sends heartbeats this often. */
   readonly heartbeatMs: number
   /**
-   * A follower learns what is committed with the next entries, at the latest after this time; at
-   * once where it has asked for a command or a read.
+   * Maximum delay before a follower is sent a new commit index, if no entries carry it earlier. A
+   * follower that waits for a command or a read is sent it at once.
    */
   readonly commitDelayMs: number
-  /** A write that takes longer than this is stalled: the replica does not lead. */
+  /**
+   * A write that takes longer than this counts as stalled. A replica with a stalled disk does not
+   * lead.
+   */
   readonly diskStallMs: number
-  /** An append request has at most this many bytes of entries, or one block. */
+  /** Maximum bytes of entries per append request. A larger block is sent alone. */
   readonly appendBytesMax: number
-  /** An append request has at most this many blocks. */
+  /** Maximum number of blocks per append request. */
   readonly appendBlocksMax: number
-  /** The bytes of entries that a follower may have unanswered. */
+  /** Maximum bytes of unacknowledged entries per follower. */
   readonly inFlightBytesMax: number
   /** A leader refuses proposals while it has more bytes of uncommitted entries than this. */
   readonly uncommittedBytesMax: number
-  /** Beyond that, it still takes this many bytes of small blocks. */
+  /** A reserve above `uncommittedBytesMax` for small blocks, such as lease renewals. */
   readonly upkeepBytesMax: number
   /** The highest version of the state machine that this replica supports. */
   readonly version: number
-  /** As a leader or founder, it raises the group's version no higher than this. Default: `version`. */
+  /**
+   * The highest version to which this replica raises the group, as its leader or founder. Default:
+   * `version`.
+   */
   readonly targetVersion?: number | undefined
-  /** The memory that the committed entries which are kept for followers may take. */
+  /** Memory limit for the committed entries that are cached for followers. */
   readonly memoryBytesMax: number
-  /** Whether a replica asks for votes without a new term first (thesis, section 9.6). */
+  /** Whether a replica holds a pre-vote before it increments its term (thesis, section 9.6). */
   readonly preVote: boolean
   /**
-   * Whether a leader steps down without a quorum, and a replica that has a leader votes for no
-   * other one (thesis, sections 6.2 and 4.2.3).
+   * Whether a leader steps down without a quorum, and a replica with a current leader refuses to
+   * vote (thesis, sections 6.2 and 4.2.3).
    */
   readonly checkQuorum: boolean
   /**
-   * How much faster one clock may run than another one, as a share of 1. Where it is set, a leader
-   * answers reads without a round of heartbeats while its lease lasts (thesis, section 6.4.1).
+   * The maximum relative drift between two clocks, as a fraction. If it is set, a leader answers
+   * reads without a round of heartbeats while its lease lasts (thesis, section 6.4.1).
    */
   readonly leaseClockDrift: number | undefined
 }

@@ -1,8 +1,9 @@
 /**
  * Raises the version of the state machine once every member supports it.
  *
- * The version is part of the membership. So it takes effect at one entry at all replicas, every
- * snapshot has it, and a release that knows no versions can decode neither.
+ * The version is part of the membership. It therefore takes effect at the same entry on all
+ * replicas, and every snapshot includes it. A release without versions can decode neither that
+ * entry nor such a snapshot.
  */
 import { type Membership, replicasOf, versionOf } from './membership.ts'
 import type { Raft } from './raft-state.ts'
@@ -11,12 +12,15 @@ import { recordOf } from './identity.ts'
 
 const FOUNDINGS = 2 ** 48
 
-/** Returns the membership with the highest version that all its replicas support, up to the target. */
+/**
+ * Returns the membership with the highest version that all its replicas support, capped at
+ * `targetVersion`.
+ */
 export function withCommonVersion(raft: Raft, membership: Membership): Membership {
   const supported = replicasOf(membership).map((pid) => raft.versions.get(pid) ?? 1)
   const version = Math.min(targetVersionOf(raft), ...supported)
   if (version <= versionOf(membership)) return membership
-  // Both numbers are random.
+  // Derive a random founding number from the replica id and the incarnation, which are both random.
   const { replicaId, incarnation } = recordOf(raft.identity)
   const { founding = 1 + ((replicaId + incarnation) % FOUNDINGS) } = membership
   return { ...membership, version, founding }
@@ -28,7 +32,8 @@ export function advanceVersion(raft: Raft, nowMs: number): void {
   if (versionOf(log.membership) >= targetVersionOf(raft) || raft.transfer !== undefined) return
   if (log.membershipIndex > commitIndex || log.termAt(commitIndex) !== raft.term) return
   for (const { state, answeredMs } of followers.values()) {
-    // A member that is away may come back with an older release.
+    // Wait until every member is replicating, because an absent member may come back with an older
+    // release.
     if (state !== 'replicate' || nowMs >= answeredMs + tuning.electionTimeoutMs) return
   }
   const raised = withCommonVersion(raft, log.membership)

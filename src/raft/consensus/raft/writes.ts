@@ -1,8 +1,10 @@
 /**
- * What the disk must get, and what waits for it.
+ * Collects the writes of a step, and holds back messages until the state that they rely on is
+ * durable.
  *
- * A vote that is forgotten elects two leaders, and an acknowledged entry that is lost was perhaps
- * committed. Both are promises, and no promise leaves before the disk has it (thesis, section 3.8).
+ * A forgotten vote can elect two leaders, and a lost entry that was acknowledged may have been
+ * committed. So neither a vote nor an acknowledgement is sent before it is durable (thesis, section
+ * 3.8).
  */
 import { invariant, protectCommitted } from './invariant.ts'
 import type { EntryBlock, Index, LogPosition } from './raft-log.ts'
@@ -15,7 +17,7 @@ import { peerSyncMs, peersMs, quorumSyncMs } from './pace.ts'
 /** A write that begins a new file takes up to this many syncs. */
 const SYNCS_PER_WRITE = 5
 
-/** Notes that the term or the vote has changed. */
+/** Schedules a write of the changed term or vote. */
 export function saveTerm(raft: Raft): void {
   unsavedOf(raft)
   raft.termWrite = raft.lastWrite + 1
@@ -31,7 +33,7 @@ export function appendBlock(raft: Raft, block: EntryBlock): void {
   unsavedOf(raft).blocks.push(block)
 }
 
-/** Removes the entry at `index` and all entries behind it from the log. */
+/** Removes the entry at `index` and all later entries from the log. */
 export function truncateLog(raft: Raft, index: Index): void {
   protectCommitted(index > raft.commitIndex)
   raft.log.truncateFrom(index)
@@ -43,18 +45,21 @@ export function truncateLog(raft: Raft, index: Index): void {
   }
 }
 
-/** Lets the log begin anew behind an entry that a snapshot contains. */
+/** Discards the log, and restarts it after `base`, the last entry of a snapshot. */
 export function restartLog(raft: Raft, base: LogPosition, membership: Membership): void {
   raft.log.restart(base, membership)
   raft.unsaved = { isRestart: true, truncateFrom: undefined, blocks: [] }
-  // What they bring is not part of the log any more.
+  // Writes in flight hold discarded entries, so they must not advance the durable index.
   for (let position = 0; position < raft.writesInFlight.length; position++) {
     const write = raft.writesInFlight.at(position)
     if (write !== undefined) write.lastIndex = 0
   }
 }
 
-/** Returns the changes of this step. The step ends with a write, even if they stay empty. */
+/**
+ * Returns the unsaved changes of this step. Calling it makes the step end with a write, even an
+ * empty one.
+ */
 export function unsavedOf(raft: Raft): Unsaved {
   raft.unsaved ??= { isRestart: false, truncateFrom: undefined, blocks: [] }
   return raft.unsaved
@@ -81,10 +86,9 @@ export function emitWrite(raft: Raft, nowMs: number, effects: RaftEffect[]): voi
 }
 
 /**
- * Notes that all writes up to `number` are on the disk.
- *
- * @returns the promises that may leave now; those of a former term are dropped, because no replica
- *   waits for them
+ * Records that all writes up to `number` are durable.
+ * @returns the held messages that may now be sent. Those of an earlier term are dropped, because no
+ *   replica waits for them
  */
 export function noteWritten(raft: Raft, number: number): readonly Promised[] {
   const { writesInFlight, promises, log } = raft
@@ -107,14 +111,16 @@ export function noteWritten(raft: Raft, number: number): readonly Promised[] {
   return released
 }
 
-/** Returns when the disk could begin with the oldest write; Infinity where none is in flight. */
+/**
+ * Returns when the disk could start on the oldest write in flight, or Infinity if there is none.
+ */
 export function syncBeganMs({ writesInFlight, pace }: Raft): number {
   return Math.max(writesInFlight.at(0)?.sentMs ?? Infinity, pace.syncedMs)
 }
 
 /**
- * Returns when the oldest write counts as stalled; Infinity where none is in flight. Where the other
- * disks are as slow, another leader would be no better.
+ * Returns when the oldest write in flight counts as stalled, or Infinity if there is none. The
+ * limit is longer if the other disks are slow too, because another leader would be no better.
  */
 export function stallsAtMs(raft: Raft, nowMs: number): number {
   const isSlow = (syncMs: number): boolean => SYNCS_PER_WRITE * syncMs > raft.tuning.diskStallMs
@@ -126,8 +132,9 @@ export function stallsAtMs(raft: Raft, nowMs: number): number {
 }
 
 /**
- * Returns whether a slow disk may keep its own pace: to vote, or to lead where no other voter could.
- * Any other leader hands over, because its successor may reach replicas that it does not.
+ * Returns whether this replica's slow disk must be tolerated: to vote while there is no leader, or
+ * to lead when no other voter could. Any other leader resigns, because its successor may reach
+ * replicas that it cannot.
  */
 function mayBeNeeded(raft: Raft, nowMs: number): boolean {
   if (raft.role !== 'leader') return raft.leader === undefined
