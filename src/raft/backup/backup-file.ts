@@ -21,7 +21,10 @@ import { clientSetupOf } from '../store/client/client-options.ts'
 import { messageOf } from '../../common/base/thrown-text.ts'
 import { readLines } from './read-lines.ts'
 
-/** The largest value takes less than half of this, with every character escaped. */
+/**
+ * Maximum length of a line. The largest value takes less than half of it, even with every character
+ * escaped.
+ */
 const LINE_BYTES_MAX = 16 * 1024 * 1024
 const WRITE_CHARACTERS = 32_768
 
@@ -31,7 +34,10 @@ export interface SavedKey {
   readonly data: Uint8Array
 }
 
-/** Returns whether an entry outlives its writer: it is no lock, and has no lease. */
+/**
+ * Returns whether an entry outlives its writer: it has no lease, and is not an internal key such as
+ * a lock.
+ */
 export function isPermanent({ key, lease }: StoreRecord): boolean {
   return lease === undefined && !key.startsWith(INTERNAL)
 }
@@ -41,7 +47,7 @@ export function countLeased(records: readonly StoreRecord[]): number {
   return records.filter(({ key, lease }) => lease !== undefined && !key.startsWith(INTERNAL)).length
 }
 
-/** Saves the permanent entries of one revision. */
+/** Writes a backup of one revision, without leased or internal keys. */
 export function writeBackup(
   path: string,
   group: string,
@@ -102,7 +108,7 @@ export async function readBackup(
         continue
       }
       const { key, value } = parseKey(line)
-      // A doubled line could hide a missing one from the count.
+      // Reject a duplicate line, because it could hide a missing line from the count.
       if (key === previous) throw invalidBackup('the previous line has the same key')
       previous = key
       saved = { key: fullKey('put', '', key), data: encodeWritten('put', value, setup).data }
@@ -130,7 +136,10 @@ export async function readBackup(
   return header
 }
 
-/** Names the files that are likely to be mistaken for a backup. */
+/**
+ * Throws a specific error for files that are easily mistaken for a backup: gzip files and
+ * snapshots.
+ */
 async function refuseBinary(file: FileHandle, path: string): Promise<void> {
   const start = (await file.read(Buffer.alloc(4), 0, 4, 0)).buffer.toString('latin1')
   if (start.startsWith('\x1f\x8b')) throw invalidBackup(`${path} is compressed: gunzip it first`)

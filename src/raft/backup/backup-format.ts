@@ -4,8 +4,8 @@
  *     {"version":1,"group":"orders","revision":42,"keys":1,"sha256":"9f2c…"}
  *     {"key":"a","value":{"state":"new"}}
  *
- * There is no trailer, so that releases without versions can restore it too. Their own header has
- * neither `version` nor `sha256`.
+ * There is no trailer, so that older releases can restore the file too. The header that those
+ * releases write has neither `version` nor `sha256`.
  */
 import { FLOOR_MAX, type Revision } from '../store/state/store-command.ts'
 import { type Fields, isCount, isObject } from '../../common/base/fields.ts'
@@ -29,16 +29,19 @@ export interface BackupSummary {
   readonly leasedKeys?: number | undefined
 }
 
-/** The first line. */
+/** The first line of a backup. */
 export interface BackupHeader extends BackupSummary {
   readonly sha256: string | undefined
 }
 
-/** Covers the key lines and then the summary, whatever line ends the file has by now. */
+/**
+ * The checksum of a backup, over the key lines and then the summary. It does not depend on the
+ * file's line endings.
+ */
 export class BackupChecksum {
   readonly #hash = createHash('sha256')
 
-  /** @param lines each ends with LF */
+  /** @param lines one or more lines, each ending with LF */
   add(lines: string): void {
     this.#hash.update(lines)
   }
@@ -48,7 +51,10 @@ export class BackupChecksum {
   }
 }
 
-/** Pads the line to a length that depends only on the group, so that it can be written last. */
+/**
+ * Returns the header line, padded to a length that depends only on the group. It can therefore be
+ * overwritten in place once the checksum is known.
+ */
 export function headerLine({ group, revision, keys, sha256 = '' }: BackupHeader): string {
   const padding = ' '.repeat(16 + 10 + 64 - `${revision}${keys}${sha256}`.length)
   return `${jsonLine({ version: VERSION, group, revision, keys, sha256 })}${padding}\n`
@@ -91,12 +97,15 @@ export function parseKey(line: string): { readonly key: string; readonly value: 
   return { key, value: fromJson(value) }
 }
 
-/** Creates the error of a file that is no whole backup. */
+/** Creates the error for a file that is not a valid backup. */
 export function invalidBackup(problem: string): ClusterError {
   return new ClusterError('BACKUP_INVALID', problem)
 }
 
-/** `JSON.parse` interns short strings, which for a million keys costs seconds and tens of megabytes. */
+/**
+ * Parses an ordinary key line without passing the key to `JSON.parse`. That function interns short
+ * strings, which costs seconds and tens of megabytes for a million keys.
+ */
 function parseUsualKey(line: string): Fields | undefined {
   const match = USUAL_START.exec(line)
   if (match === null || !line.endsWith('}')) return undefined
@@ -106,7 +115,7 @@ function parseUsualKey(line: string): Fields | undefined {
     const isExact = typeof value === 'string' || inexactNumber(json) === undefined
     return isExact ? { key: match[1], value } : undefined
   } catch {
-    // `parseObject` names the problem.
+    // Fall back to `parseObject`, which reports the problem.
     return undefined
   }
 }
@@ -116,7 +125,7 @@ function parseObject(line: string, expected: string): Fields {
   try {
     value = JSON.parse(line)
   } catch {
-    // The parser's message would quote values, which may be secret.
+    // Omit the parser's message, because it would quote values that may be secret.
     throw invalidBackup(`expected ${expected}, but the line is truncated or is not JSON`)
   }
   if (!isObject(value)) throw invalidBackup(`expected ${expected}`)

@@ -64,7 +64,7 @@ async function* pagesOf(link: StoreLink, mode: ReadMode = 'linearizable'): Async
   let keys = 0
   let page = await link.list('', Infinity, mode)
   if (mode === 'local' && page.revision === 0) {
-    // A replica on a new disk must not replace a good backup with an empty one.
+    // Refuse, so that a replica with a new disk cannot replace a good backup with an empty one.
     throw new ClusterError(
       'NOT_READY',
       'the replica that answered has no data: stop any empty replicas and try again',

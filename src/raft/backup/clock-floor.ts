@@ -1,17 +1,20 @@
-/** Where revisions and log indexes continue after a restore or a recovery. */
+/** Chooses the number at which revisions and log indexes continue after a restore or a recovery. */
 import { ClusterError } from '../../common/model/cluster-error.ts'
 import { FLOOR_MAX } from '../store/state/store-command.ts'
 import { warnOfFiles } from './former-backup.ts'
 import { systemDate } from '../../common/runtime/system.ts'
 
-/** More than a lost group is likely to have handed out since its last known number. */
+/**
+ * The jump to use if the clock is behind: more numbers than a lost group is likely to have issued
+ * after its last known one.
+ */
 const GAP = 1e9
 
 /**
- * Returns the time in microseconds since 1970. No group makes a million changes a second, so this
- * is above whatever a lost group, or an earlier restore of the same file, has handed out. If the
- * clock is behind the highest known number, it warns, and leaves a gap behind that number.
- *
+ * Returns a starting number above `highest`, normally the time in microseconds since 1970. No group
+ * makes a million changes per second, so that exceeds any number that a lost group, or an earlier
+ * restore of the same file, has issued. If the clock is behind `highest`, it warns and adds `GAP`
+ * instead.
  * @throws ClusterError `RESTORE_FAILED` if the result would leave too few safe integers
  */
 export function floorAbove(highest: number, warn: (problem: string) => void = warnOfFiles): number {

@@ -1,4 +1,7 @@
-/** Keeps the file that a backup is about to replace, if the new one is not its successor. */
+/**
+ * Preserves the file that a backup is about to replace, unless the new backup is a later one of the
+ * same group.
+ */
 import { type BackupSummary, parseHeader } from './backup-format.ts'
 import { link, open, rename } from 'node:fs/promises'
 import { ClusterError } from '../../common/model/cluster-error.ts'
@@ -11,7 +14,10 @@ import { type Origin, areForeign, originOf } from '../consensus/raft/origin.ts'
 
 const START_BYTES = 128 * 1024
 
-/** What tells one backup from another. A replica's has an index as its revision, and an origin. */
+/**
+ * What distinguishes one backup from another. For a replica's backup, `revision` is the log index,
+ * and `origin` identifies the group.
+ */
 export interface BackupMark extends Omit<BackupSummary, 'keys'> {
   readonly keys?: number
   readonly origin?: Origin
@@ -24,14 +30,14 @@ export interface ReplaceOptions {
   readonly warn?: ((problem: string) => void) | undefined
 }
 
-/** Warns where there is no node to warn through. */
+/** Emits a warning from code that runs without a node. */
 export function warnOfFiles(problem: string): void {
   systemEnvironment.warn?.(problem)
 }
 
 /**
- * Call it just before `next` takes the place of the file.
- *
+ * Keeps the existing backup under another name if `next` does not supersede it. Call it just before
+ * `next` replaces the file.
  * @throws ClusterError `NOT_READY` if an empty store would replace a backup with keys
  */
 export async function protectFormer(
@@ -57,7 +63,7 @@ export async function protectFormer(
   if (!isOther && !losesKeys && former.revision <= next.revision) return
   let kept = `${path}.${former.revision}.kept`
   for (let count = 2; existsSync(kept); count++) kept = `${path}.${former.revision}-${count}.kept`
-  // Not every file system has links.
+  // Fall back to a rename, because not every file system has hard links.
   await link(path, kept).catch(() => whenReleased(() => rename(path, kept)))
   const other = `belongs to a different group (${JSON.stringify(former.group)})`
   const why = isOther
@@ -68,7 +74,7 @@ export async function protectFormer(
   warn(`the existing ${path} ${why}, so it was kept as ${kept}`)
 }
 
-/** Returns undefined for a file that is no backup. */
+/** Reads what identifies an existing backup. Returns undefined if the file is not a backup. */
 async function markOf(path: string): Promise<BackupMark | undefined> {
   const file = await whenReleased(() => open(path))
   const read = file.read(Buffer.alloc(START_BYTES), 0, START_BYTES, 0)

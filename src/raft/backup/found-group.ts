@@ -1,4 +1,4 @@
-/** Writes the folders of a new group that starts from an image. */
+/** Writes the folders of a new group that starts from a saved state. */
 import { A_PID, A_STRING } from '../../common/model/check-arguments.ts'
 import { Observable, Subject, firstValueFrom, merge } from 'rxjs'
 import { type ReplicaImage, snapshotBytes } from './replica-image.ts'
@@ -18,7 +18,10 @@ import { fileStorage } from '../storage/file-storage.ts'
 import { join, resolve } from 'node:path'
 import { randomInt } from 'node:crypto'
 
-/** More terms than the former group can have had since: its messages are all outdated. */
+/**
+ * How far the new group's term jumps ahead. It exceeds any term that the old group can have
+ * reached, so all of that group's messages are stale.
+ */
 const TERM_GAP = 1_000_000
 
 /** Describes the new group that a restore or recovery creates. */
@@ -31,7 +34,7 @@ export interface NewGroupOptions {
   readonly group?: string | undefined
 }
 
-/** The rules of the options beside `to`. */
+/** The validation rules for the options other than `to`. */
 export const NEW_GROUP_RULES = {
   group: A_STRING,
   members: {
@@ -44,7 +47,10 @@ export const NEW_GROUP_RULES = {
   },
 }
 
-/** Returns the folders, which appear only when all of them are complete. */
+/**
+ * Creates one folder per member and returns their paths. The folders appear only when all of them
+ * are complete.
+ */
 export async function foundGroup(
   image: ReplicaImage,
   { to, members = image.membership.voters, group = image.group }: NewGroupOptions,
@@ -86,7 +92,8 @@ async function fill(folders: readonly NewFolder[], image: ReplicaImage): Promise
     ...foundingMembership(identities),
     ...(version === undefined ? {} : { version, founding: id }),
   }
-  // Indexes are the tokens of `whileLeader`, and name leases and sessions.
+  // Jump above the old group's indexes, because they serve as the tokens of `whileLeader` and as
+  // the ids of leases and sessions.
   const last = {
     index: floorAbove(image.last.index),
     term: image.last.term + TERM_GAP,
@@ -97,7 +104,7 @@ async function fill(folders: readonly NewFolder[], image: ReplicaImage): Promise
   await Promise.all(folders.map((folder) => folder.finish(last)))
 }
 
-/** Drives a storage as a replica does that receives a snapshot. */
+/** Fills a new folder through the same storage calls with which a replica installs a snapshot. */
 class NewFolder {
   readonly pid: Pid
   readonly #path: string

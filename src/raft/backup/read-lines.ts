@@ -5,13 +5,15 @@ import { constants } from 'node:buffer'
 const LF = 0x0a
 const CR = 0x0d
 
-/** A line without its end, or a problem that names its position. Numbers start at 1. */
+/**
+ * A line without its line ending, or a problem that includes its position. Line numbers start at 1.
+ */
 export type Line = DecodedText & { readonly number: number }
 
 /**
  * Yields the lines of a stream, which end with LF, CRLF or CR. Reading continues after a line that
- * is invalid or longer than `bytesMax`, except in UTF-16, where no line is usable. A long line is
- * reported before its end, which may be far away.
+ * is invalid or longer than `bytesMax`. It stops for UTF-16, in which no line is usable. An
+ * overlong line is reported at once, because its end may be far away.
  */
 export async function* readLines(
   input: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,

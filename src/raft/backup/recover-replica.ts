@@ -131,7 +131,8 @@ async function machineOf(
 function imageOf({ path, identity, snapshot, recovered, blocks }: FolderContent): ReplicaImage {
   async function* parts(): AsyncGenerator<Uint8Array> {
     if (snapshot !== undefined) {
-      // An empty block sets the version: for the snapshot, and again after any log that it carries.
+      // An empty block sets the state machine's version. Emit it before the snapshot, and again
+      // afterwards, because log entries inside the snapshot may change the version.
       const marker = blockPart({
         term: 0,
         first: 0,
@@ -157,9 +158,10 @@ function imageOf({ path, identity, snapshot, recovered, blocks }: FolderContent)
 
 async function checkOutside(folder: string, target: string): Promise<void> {
   let existing = resolve(target)
-  // On Windows, the drive itself may be missing.
+  // Find the nearest existing ancestor. Stop at the root, because on Windows the drive itself may
+  // be missing.
   while (!existsSync(existing) && existing !== dirname(existing)) existing = dirname(existing)
-  // A pipe has no real path.
+  // Keep the path as it is if it cannot be resolved, as for a pipe.
   const real = await realpath(existing).catch(() => existing)
   if ((real + sep).startsWith((await realpath(folder)) + sep)) {
     throw invalidArgument('recoverReplica', [`${target}: expected a path outside ${folder}`])

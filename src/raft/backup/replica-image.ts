@@ -1,6 +1,7 @@
 /**
- * The state of a group outside of any replica. Its file is a snapshot (see `snapshot-bytes.ts`)
- * whose first part is a label: a zero byte, and JSON with the file's version and the group.
+ * A replica image: the saved state of a group, independent of any replica. Its file is a snapshot
+ * (see `snapshot-bytes.ts`) whose first part is a label: a zero byte, then JSON with the file's
+ * version and the group.
  */
 import { originOf } from '../consensus/raft/origin.ts'
 import { protectFormer } from './former-backup.ts'
@@ -24,7 +25,7 @@ export interface ReplicaImage extends Omit<SnapshotHead, 'id'> {
   readonly parts: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
 }
 
-/** Yields the bytes of a snapshot, in pieces that are worth a write. */
+/** Yields the bytes of a snapshot, in chunks that are large enough for an efficient write. */
 export async function* snapshotBytes(
   head: SnapshotHead,
   ...sources: ReplicaImage['parts'][]
@@ -43,7 +44,7 @@ export async function* snapshotBytes(
   yield Buffer.concat([...pieces, encoder.end()])
 }
 
-/** Returns the size of the file. */
+/** Writes an image to a file atomically, and returns the file's size. */
 export function writeImage(path: string, { group, parts, ...head }: ReplicaImage): Promise<number> {
   const label = Buffer.from(
     String.fromCharCode(LABEL) + JSON.stringify({ version: VERSION, group }),
@@ -58,7 +59,10 @@ export function writeImage(path: string, { group, parts, ...head }: ReplicaImage
   return writeAtomically(path, write, (real) => protectFormer(real, mark))
 }
 
-/** Verifies a file. A copy of a replica's own snapshot has no label, and so no group. */
+/**
+ * Verifies an image file and returns its head. A copy of a replica's own snapshot has no label, so
+ * its `group` is undefined.
+ */
 export async function verifyImage(
   file: FileHandle,
   path: string,
@@ -76,7 +80,7 @@ export async function verifyImage(
   return { ...(decoder.head as SnapshotHead), group: label.group }
 }
 
-/** Yields the parts that a replica loads. */
+/** Yields the parts that a replica loads, which are all except the label. */
 export async function* imageParts(file: FileHandle, path: string): AsyncGenerator<Uint8Array> {
   for await (const part of allParts(file, path, new SnapshotDecoder(crc32))) {
     if (part[0] !== LABEL) yield part

@@ -39,7 +39,8 @@ export async function restoreReplica(
       ])
     }
     const image = (): ReplicaImage => ({ group, last, membership, parts: imageParts(handle, file) })
-    // A backup that carries a log is of a custom machine, whatever its commands look like.
+    // Judge by the snapshot alone: a backup that carries log entries belongs to a custom machine,
+    // whatever its commands look like.
     const isStore = await isStoreImage(image(), { bySnapshotOnly: true })
     if (!isStore) return foundGroup(image(), options)
     return foundGroup(renewedStore(image(), (await storeOf(image())).state), options)

@@ -23,9 +23,12 @@ import { withInput } from './safe-files.ts'
 const RESTORE_TTL_MS = 60_000
 const REVOKE_MS = 1_000
 const BATCH = { keys: 2_000, bytes: 256 * 1024 }
-/** Decoded values count towards the values of a command; each takes at least a byte. */
+/**
+ * The batch limits for a restore by ordinary transactions. Their values are sent decoded, so they
+ * count towards the limit on values per command. Each value takes at least a byte.
+ */
 const PLAIN_BATCH = { keys: 100, bytes: 60_000 }
-/** What a key, and a command, need beside their content. */
+/** The bytes that a key or a command needs in addition to its content. */
 const OVERHEAD_BYTES = 64
 
 /** The result of `restoreStore`. */
@@ -40,7 +43,7 @@ interface Source {
   readonly file: FileHandle
   readonly path: string
   readonly header: BackupHeader
-  /** What its keys take in a snapshot. */
+  /** The size that the backup's keys take in a snapshot. */
   readonly bytes: number
 }
 
@@ -119,7 +122,8 @@ async function restoreAtomically(link: StoreLink, source: Source): Promise<Revis
     }))
     await warnOfLocks(link, source.header)
   } catch (error) {
-    // This only frees memory early: the lease expires if the group cannot be reached.
+    // Revoke the lease to free the memory early. A failure is harmless, because the lease expires
+    // anyway.
     await Promise.allSettled([
       firstValueFrom(access.upkeep({ type: 'revoke', lease }).pipe(timeout(REVOKE_MS))),
     ])
@@ -153,7 +157,10 @@ function restorePlainly(link: StoreLink, source: Source): Promise<Revision> {
   }))
 }
 
-/** Reads the next batch while one is on its way. Returns the revision after the last one. */
+/**
+ * Sends the keys in batches, and reads the next batch while one is in flight. Returns the revision
+ * after the last batch.
+ */
 async function sendBatches(
   link: StoreLink,
   { file, path, header }: Source,
@@ -169,7 +176,7 @@ async function sendBatches(
     link.report({ phase: 'restoring', keys, total: header.keys })
     keys += full.length
     if (full.length > 0) sent = send(link, commandOf(full))
-    // The next flush reports a failure.
+    // Avoid an unhandled rejection. The next flush reports the failure.
     sent.catch(() => undefined)
   }
   const again = await readBackup(file, path, (saved) => {
@@ -209,7 +216,10 @@ async function send(link: StoreLink, command: StoreCommand): Promise<Revision> {
   throw new ClusterError('RESTORE_FAILED', `the restore wrote no keys: ${cause}`)
 }
 
-/** What a lock protects may have seen higher tokens from the backup's group, and refuse its holder. */
+/**
+ * Warns if locks are held. A protected resource may have seen higher fencing tokens from the
+ * backup's group, and would then refuse the holder.
+ */
 async function warnOfLocks(link: StoreLink, { revision }: BackupHeader): Promise<void> {
   const prefix = lockKey('')
   const { records } = await link.list(prefix, 5)

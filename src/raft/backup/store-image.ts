@@ -1,4 +1,4 @@
-/** Recognizes the image of a store, and prepares it for a new group. */
+/** Recognizes the saved state of a store, and prepares it for a new group. */
 import { Applier, PART, SILENT } from '../replication/state/applier.ts'
 import { STORE_VERSION, StoreState } from '../store/state/store-state.ts'
 import { ClusterError } from '../../common/model/cluster-error.ts'
@@ -13,10 +13,16 @@ import { messagePack } from '../../common/codec/message-pack.ts'
 import { saveStore } from '../store/state/store-snapshot.ts'
 import { storeMachine } from '../store/server/store-machine.ts'
 
-/** A user's machine may well have a `lock` or `renew` of the same shape, but hardly these. */
+/**
+ * The commands that identify a store. A custom machine may well have a `lock` or `renew` of the
+ * same shape, but is unlikely to have these.
+ */
 const DISTINCTIVE_COMMANDS = new Set(['transact', 'time', 'limits', 'restore-begin'])
 
-/** A folder does not name its machine, so this judges by the content; undefined if that fits any. */
+/**
+ * Returns whether an image holds a store, or undefined if that cannot be decided. It judges by the
+ * content, because a folder does not record its kind of state machine.
+ */
 export async function isStoreImage(
   image: ReplicaImage,
   { bySnapshotOnly = false } = {},
@@ -40,7 +46,10 @@ export async function isStoreImage(
   return verdict
 }
 
-/** Returns the permanent keys of a store at its last revision, and the number of its other keys. */
+/**
+ * Replays a store's image. Returns its permanent keys at the last revision, and the number of
+ * leased keys that were left out.
+ */
 export async function storeOf(
   image: ReplicaImage,
 ): Promise<{ state: StoreState; leasedKeys: number }> {
@@ -59,10 +68,14 @@ export async function storeOf(
   return { state, leasedKeys: countLeased(records) }
 }
 
-/** Returns the image of a store without leases, locks and history, whose revision has jumped. */
+/**
+ * Returns the image for a new group: the store without leases, locks and history, and with its
+ * revision raised above the old group's.
+ */
 export function renewedStore(image: ReplicaImage, state: StoreState): ReplicaImage {
   state.revision = floorAbove(state.revision)
-  // The new group raises the version once all of its members support a later one.
+  // Keep the image's version, but at least 2. The new group raises it once all its members support
+  // a later one.
   const version = Math.max(2, image.membership.version ?? 1)
   function* parts(): Generator<Uint8Array> {
     for (const part of saveStore(state, version)) yield encodeState(PART.state, part)

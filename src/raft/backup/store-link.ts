@@ -1,4 +1,4 @@
-/** The requests of one backup or restore, which its options bound. */
+/** Sends the requests of one backup or restore, subject to its timeout and abort signal. */
 import {
   A_FUNCTION,
   A_STRING,
@@ -44,14 +44,14 @@ export interface BackupOptions {
   readonly onProgress?: ((progress: BackupProgress) => void) | undefined
 }
 
-/** A store, below its schema. */
+/** Raw access to a store, which bypasses its schema. */
 export class StoreLink {
   readonly access: StoreAccess
   readonly #options: BackupOptions
-  /** What else to do if the group does not answer. */
+  /** Advice to append to the error if the group does not answer. */
   alternative = ''
 
-  /** Checks the arguments of `call`. */
+  /** Checks the arguments of the public function that `call` names. */
   constructor(
     call: string,
     store: unknown,
@@ -73,7 +73,7 @@ export class StoreLink {
     this.#options.signal?.throwIfAborted()
   }
 
-  /** Resolves with the first value. */
+  /** Resolves with the first value of a request. Rejects after the timeout, or when aborted. */
   async answer<T>(request: Observable<T>, { isAbortable = true } = {}): Promise<T> {
     const { timeoutMs = TIMEOUT_MS } = this.#options
     const signal = isAbortable ? this.#options.signal : undefined
