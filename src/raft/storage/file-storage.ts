@@ -1,4 +1,4 @@
-/** The storage of a replica in a folder of the disk. */
+/** Stores a replica's log and snapshots in a folder on disk. */
 import { A_STRING, checkArgument } from '../../common/model/check-arguments.ts'
 import type { ReplicaStorage } from '../consensus/log/storage.ts'
 import { crc32 } from 'node:zlib'

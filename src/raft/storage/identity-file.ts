@@ -1,5 +1,5 @@
 /**
- * The file `identity`: whose log it is, and what it had when the replica last started.
+ * The file `identity`, which records the owner of the log and the log's state at the last start.
  *
  *     {"format":1,"group":"orders","pid":1,"replicaId":…,"logId":…,"incarnations":[…],…}
  *     8c03a5f1
@@ -15,17 +15,17 @@ import type { Checksum } from '../../common/codec/bytes/checksum.ts'
 import type { LogCheckpoint } from './format/recovery.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
-/** The version of the folder: of this file and of the records. */
+/** The format version of the folder, which covers this file and the records. */
 export const STORAGE_FORMAT = 1
 /**
- * The format of a folder whose memberships may have a version. A release that knows none would take
- * such a record for damage and cut the log off; this number makes it refuse the folder.
+ * The format of a folder whose memberships may have a version. An older release would mistake such
+ * a record for damage and truncate the log, so this number makes it refuse the folder.
  */
 export const VERSIONED_FORMAT = 2
 /** The name of the file. */
 export const IDENTITY_FILE = 'identity'
 
-/** What the file has. */
+/** The content of the identity file. */
 export interface SavedIdentity {
   readonly format: number
   readonly group: string
@@ -36,27 +36,38 @@ export interface SavedIdentity {
   readonly incarnations: readonly number[]
   readonly checkpoint: LogCheckpoint
   /**
-   * From this segment on the log has every entry behind the snapshot: a start need not read those
-   * before it.
+   * The first segment that is needed after the snapshot. Startup need not read earlier segments.
    */
   readonly segment: number
-  /** The last entry known as committed, and the incarnation that closed with its state, if any. */
+  /**
+   * The last entry that is known to be committed. `incarnation` is set if that run shut down with
+   * its state machine at this entry.
+   */
   readonly committed?: LogPosition & { readonly incarnation: number | undefined }
-  /** The end of the log when the replica stopped to protect it: see `Raft.isDisputed`. */
+  /**
+   * The end of the log when the replica stopped because a leader would overwrite committed entries:
+   * see `Raft.isDisputed`.
+   */
   readonly disputed?: LogPosition | undefined
 }
 
-/** Returns the identity; only its format where that is a newer one; undefined if it is damaged. */
+/**
+ * Reads the identity file. Returns undefined if it is damaged. For a newer format, only `format`
+ * can be relied on.
+ */
 export function* readIdentity(
   files: Files,
   checksum: Checksum,
 ): Steps<SavedIdentity | { readonly format: number } | undefined> {
   const line = yield* readCheckedLine(files, IDENTITY_FILE, checksum)
-  // If the checksum fits, the line is what some version of this file has written.
+  // Skip validation: the checksum matches, so some release has written this line.
   return line === undefined ? undefined : (JSON.parse(line) as SavedIdentity)
 }
 
-/** Replaces the identity. It is durable afterwards, as are the names of all files of the folder. */
+/**
+ * Replaces the identity file. Afterwards it is durable, and so are the names of all files in the
+ * folder.
+ */
 export function writeIdentity(
   files: Files,
   identity: SavedIdentity,

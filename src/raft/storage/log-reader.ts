@@ -1,10 +1,12 @@
-/** Performs the reads of a log on its files, and keeps the last one open. */
+/** Performs reads on the segment files of a log, and keeps the last file open. */
 import type { Files, OpenFile } from '../../common/ports/files.ts'
 import { type Steps, call } from '../../common/files/steps.ts'
 import type { Reading } from './format/segment-reader.ts'
 import { segmentName } from './segments.ts'
 
-/** Reads segments on files of its own: it does not wait behind the syncs of the writer. */
+/**
+ * Reads segments through its own file handles, so that reads do not wait for the writer's syncs.
+ */
 export class LogReader {
   readonly #files: Files
   #segment = -1
@@ -14,7 +16,7 @@ export class LogReader {
     this.#files = files
   }
 
-  /** Runs code that reads segments. */
+  /** Runs a `Reading` generator, and performs the reads that it yields. */
   *run<Result>(reading: Reading<Result>): Steps<Result> {
     let step = reading.next()
     while (step.done !== true) {

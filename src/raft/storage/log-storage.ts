@@ -1,4 +1,7 @@
-/** The storage port on a folder of files: one log for entries, truncations, terms and votes. */
+/**
+ * Implements `Storage` on a folder of files, with one log for entries, truncations, terms and
+ * votes.
+ */
 import { type EntryBlock, type Index, isAsNew } from '../consensus/raft/raft-log.ts'
 import { type LogFolder, type OpenedLog, openLog } from './open-log.ts'
 import type {
@@ -31,7 +34,7 @@ import { readBlocks } from './format/read-blocks.ts'
 import { runTask } from '../../common/ports/environment.ts'
 import { SEGMENT_BYTES } from './segments.ts'
 
-/** The next snapshot is expected to be at most this much larger than the present one. */
+/** The next snapshot is expected to be at most this many times as large as the current one. */
 const SNAPSHOT_GROWTH = 1.25
 
 /** The options of a log. */
@@ -59,7 +62,10 @@ class LogStorage implements Storage {
   missing: string | undefined
   readonly #folder: LogFolder
   readonly #reader: LogReader
-  /** Reads and removes segments: none is removed while it is read. */
+  /**
+   * Serializes reads and removals of segments, so that no segment is removed while it is being
+   * read.
+   */
   readonly #logQueue = new StepsQueue()
   readonly #snapshotQueue = new StepsQueue()
   #handler: StorageHandler | undefined
@@ -68,16 +74,22 @@ class LogStorage implements Storage {
   #isClosing = false
   #hasFailed = false
   #isFull = false
-  /** Calls that wait for the folder. If they failed, the state in memory would be lost too. */
+  /**
+   * File operations to retry once the missing folder is back. Failing them would lose the state in
+   * memory too.
+   */
   readonly #postponed: (() => void)[] = []
   #identity: SavedIdentity | undefined
   #log: OpenLog | undefined
   #writer: LogWriter | undefined
   #snapshot: SnapshotFile | undefined
   #snapshotBytes = 0
-  /** Writes that wait until the folder has the format that they need. */
+  /** Writes that wait until the identity file has been upgraded to the format that they need. */
   #held: LogWrite[] = []
-  /** The end of a snapshot that is ahead of the log on the disk, which is compacted as it follows. */
+  /**
+   * The last index of a snapshot that is ahead of the durable log. Compaction is repeated after
+   * each write until the log reaches it.
+   */
   #coveredIndex: Index | undefined
   #shutdownState: ShutdownState | undefined
   #closed: (() => void) | undefined
@@ -149,7 +161,7 @@ class LogStorage implements Storage {
     const release = (): void => {
       for (const held of this.#held.splice(0)) this.#writer?.write(held)
     }
-    // Only the steps of this queue write the identity.
+    // Use the snapshot queue, which serializes the writes of the identity file.
     this.#queue(this.#snapshotQueue, () => this.#raiseFormat(), release)
   }
 
@@ -196,7 +208,8 @@ class LogStorage implements Storage {
     const finished = (snapshot: SavedSnapshot | undefined): void => {
       const release = this.#supply.finishClaim()
       done(snapshot)
-      // After the compaction that `done` has asked for, so that the reserve is the last resort.
+      // Release the snapshot's claim on disk space only after the compaction that `done` has
+      // queued, so that the reserve file is the last resort.
       this.#queue(this.#logQueue, function* () {}, release)
     }
     this.#queue(this.#snapshotQueue, () => this.#finishSnapshot(), finished)
@@ -255,7 +268,7 @@ class LogStorage implements Storage {
     return opened
   }
 
-  /** Runs steps behind those of the queue, and outside of the present call. */
+  /** Adds steps to a queue asynchronously, so that they never run inside the current call. */
   #queue<Result>(
     queue: StepsQueue,
     steps: () => Steps<Result>,
@@ -275,7 +288,7 @@ class LogStorage implements Storage {
     this.#identity = next
   }
 
-  /** Runs steps that can be repeated, and again as long as their error is one that passes. */
+  /** Runs repeatable steps, and retries them for as long as they fail with a temporary error. */
   *#whenPossible<Result>(steps: () => Steps<Result>, passes = lacksDescriptor): Steps<Result> {
     const { scheduler } = this.#folder.environment
     for (;;) {
@@ -300,20 +313,22 @@ class LogStorage implements Storage {
     }
   }
 
-  /** Removes the segments that have no entry behind `index`. */
+  /** Removes the segments that have no entry after `index`. */
   *#removeSegments(index: Index): Steps<void> {
     const [log, writer] = [this.#log as OpenLog, this.#writer as LogWriter]
     const isCovered = writer.last.index <= index
     this.#coveredIndex = writer.last.index < index ? index : undefined
     if (isCovered) log.index.clear()
-    // The last record stays: it has the term and the vote.
+    // Keep the segment of the last record, because that record has the term and the vote.
     const first = isCovered ? writer.lastSegment : log.index.compactTo(index)
     if (first === undefined) return
     yield* this.#reader.close()
     yield* writer.supply.removeBefore(first)
   }
 
-  /** The next start reads the log from the entries behind the snapshot on. */
+  /**
+   * Makes the new snapshot current, and saves the segment at which the next start begins to read.
+   */
   *#finishSnapshot(): Steps<SavedSnapshot | undefined> {
     if (this.#snapshotFile.isVersioned) yield* this.#raiseFormat()
     const snapshot = yield* this.#snapshotFile.finish()
@@ -328,7 +343,8 @@ class LogStorage implements Storage {
       yield* writeIdentity(files, next, checksum)
       this.#identity = next
     } catch (error) {
-      // The next start reads more than it needs, as after a power failure at this point.
+      // A full disk is harmless here: the next start merely reads more segments, as it would after
+      // a power failure at this point.
       if (!isShortage(error as FilesError)) throw error
     }
     return snapshot
@@ -347,7 +363,7 @@ class LogStorage implements Storage {
     }
   }
 
-  /** Queues the removal of a snapshot that nothing writes to. The log tries again afterwards. */
+  /** Queues the removal of an abandoned snapshot. The log then retries its write. */
   #discardSnapshot(): void {
     const discard = (): Steps<boolean> => this.#snapshotFile.discard()
     this.#queue(this.#snapshotQueue, discard, (wasThere) => {
@@ -355,7 +371,7 @@ class LogStorage implements Storage {
     })
   }
 
-  /** Closes what is open, once nothing runs any more. */
+  /** Closes the files once all queued work has finished. */
   #close(): void {
     const done = this.#closed
     if (done === undefined || this.#isOpening) return
@@ -380,7 +396,8 @@ class LogStorage implements Storage {
       this.#folder.files.close(() => done())
     }
     runSteps(this.#closeFiles(), unlock, (error) => {
-      // Without room for the commit index, the next start is like one after a crash.
+      // Ignore a full disk: without the saved commit index, the next start is like a start after a
+      // crash.
       if (!this.#isOpening && !isShortage(error)) this.#fail(error)
       unlock()
     })
@@ -393,7 +410,8 @@ class LogStorage implements Storage {
     if (shutdownState === undefined || identity === undefined || this.#hasFailed) return
     const { files, checksum } = this.#folder
     const { committed, hasState, disputed = identity.disputed } = shutdownState
-    // A recovering replica knows less than its folder.
+    // Never lower the saved commit position. A recovering replica may know less than its folder
+    // does.
     if (!isAsNew(committed, identity.committed ?? committed)) return
     const incarnation = hasState ? identity.incarnations.at(-1) : undefined
     const next = { ...identity, committed: { ...committed, incarnation }, disputed }
@@ -409,7 +427,7 @@ class LogStorage implements Storage {
     this.#handler?.failed(clusterErrorOf(error))
   }
 
-  /** Runs work outside of the present call. */
+  /** Runs `work` in a later task. */
   #later(work: () => void): void {
     runTask(this.#folder.environment, work)
   }

@@ -1,10 +1,10 @@
 /**
- * Writes records: one at a time, so that each proves that the one before it is durable.
+ * Writes records one at a time, so that each record proves that its predecessor is durable.
  *
  *     write 1        → record 1: write, sync ─┬─ written(1)
  *     write 2, 3, 4    wait                   └─ record 2 has 2, 3, 4: write, sync ─── written(4)
  *
- * The batches grow with the load, and a lone write waits for nothing.
+ * This is group commit: batches grow with the load, and a lone write is not delayed.
  */
 import type { BlockedTime } from '../../common/runtime/blocked-time.ts'
 import type { Files, FilesError } from '../../common/ports/files.ts'
@@ -18,46 +18,55 @@ import type { LogWrite } from '../consensus/log/saved-state.ts'
 import { type Steps, call, runSteps } from '../../common/files/steps.ts'
 import { countWithin, mergeWrites } from './format/merge-writes.ts'
 
-/** After this time without a write, an empty record proves that the last one is durable. */
+/**
+ * The idle time after which a seal is written: an empty record that proves that the last record is
+ * durable.
+ */
 const SEAL_MS = 50
 
 /** The fields that every record repeats, even one that changes nothing. */
 export type LogState = Pick<LogWrite, 'term' | 'votedFor' | 'recovering' | 'last'>
 
-/** A log, and where it ends. */
+/** An open log, and the position at which writing continues. */
 export interface OpenLog {
   readonly files: Files
   readonly scheduler: SchedulerLike
-  /** Undefined in a simulation, where all time is the disk's. */
+  /**
+   * Measures the time for which the event loop is blocked. It is undefined in a simulation, where
+   * only the disk takes time.
+   */
   readonly blocked?: BlockedTime | undefined
   readonly format: LogFormat
   readonly index: LogIndex
   /** The size of large segments. */
   readonly segmentBytes: number
   readonly segments: FoundSegments
-  /** The segment that the next record goes to, and its place there. */
+  /** The segment and the offset of the next record. */
   readonly segment: SegmentFile
   readonly offset: number
   /** The number of the next record. */
   readonly number: number
   /** The checksum of the last record. */
   readonly previous: number
-  /** Whether the last record is known to be durable after any later damage. */
+  /**
+   * Whether no seal is needed. A seal is an empty record that proves that its predecessor was
+   * durable.
+   */
   readonly isSealed: boolean
   readonly state: LogState
 }
 
-/** Learns what becomes of the writes. */
+/** The callbacks through which the writer reports results and failures. */
 export interface LogWriterHandler extends Pick<SupplyHandler, 'measured' | 'discardSnapshot'> {
-  /** The rest of a segment stays unused, because a record did not fit. */
+  /** Reports that the rest of a segment stays unused, because a record did not fit. */
   skipped(bytes: number): void
   written(number: number): void
   fullChanged(isFull: boolean): void
-  /** Nothing is written any more. */
+  /** The writer has failed for good, and writes nothing more. */
   failed(error: FilesError): void
 }
 
-/** The end of a log. */
+/** Appends records to a log. */
 export class LogWriter {
   readonly supply: SegmentSupply
   readonly #log: OpenLog
@@ -66,7 +75,10 @@ export class LogWriter {
   #offset: number
   /** The segment of the last record that is durable. */
   #lastSegment: number
-  /** While set, the next record begins a new segment. Called after that record. */
+  /**
+   * While this is set, the next record starts a new segment. It is called once that record is
+   * durable.
+   */
   #onMoved: (() => void) | undefined
   #number: number
   #previous: number
@@ -116,7 +128,9 @@ export class LogWriter {
     return this.#lastSegment
   }
 
-  /** Goes on in a small segment if the present one is larger, and the disk has room. */
+  /**
+   * Switches to a segment of the smallest size, if the current one is larger and the disk has room.
+   */
   *leaveSegment(): Steps<void> {
     if (this.#segment.bytes <= this.supply.smallestBytes || this.#offset === 0) return
     if (!(yield* this.supply.prepareSmall()) || this.#isFull || this.#hasFailed) return
@@ -126,7 +140,7 @@ export class LogWriter {
     })
   }
 
-  /** Finishes the writes. On a full disk they are given up. */
+  /** Finishes the pending writes and closes the log. On a full disk, the writes are abandoned. */
   close(done: () => void): void {
     this.#closed = done
     if (!this.#isWriting || this.#isFull || this.#hasFailed) this.#close()
@@ -147,7 +161,10 @@ export class LogWriter {
     }
   }
 
-  /** @param number what is reported as written; undefined for a seal */
+  /**
+   * Writes and syncs one record.
+   * @param number the write to report as durable; undefined for a seal, which is an empty record
+   */
   #writeRecord(write: Omit<LogWrite, 'number'>, number: number | undefined): void {
     this.#isWriting = true
     const mustMove = this.#onMoved !== undefined
@@ -167,11 +184,11 @@ export class LogWriter {
       this.#isWriting = false
       this.#setFull(false)
       if (mustMove) this.#endMove()
-      // The disk has its next write before the replica works on this one.
+      // Start the next write first, so that the disk is busy while the replica handles this one.
       this.#writeNext()
       if (number !== undefined) this.#handler.written(number)
     }
-    // A record that is larger than any segment begins one, and extends it.
+    // A record always fits at offset 0: if it is larger than the segment, it extends the file.
     const restBytes = this.#segment.bytes - this.#offset
     if (this.#offset === 0 || (record.bytes <= restBytes && !mustMove)) {
       this.#put(record, onDurable)
@@ -188,7 +205,8 @@ export class LogWriter {
 
   #put(record: EncodedRecord, onDurable: () => void): void {
     const { file, bytes } = this.#segment
-    // A record that extends its segment gets the room first.
+    // A record that extends its segment is written before the next segment is allocated, so that it
+    // gets the free space first.
     const isOversized = record.bytes > bytes
     const onSynced = (syncError?: FilesError): void => {
       if (syncError === undefined) onDurable()
@@ -196,7 +214,8 @@ export class LogWriter {
     }
     const { blocked } = this.#log
     const onWritten = (writeError?: FilesError): void => {
-      // Nothing is known to be lost before a sync fails, so the same bytes may be written again.
+      // Retry a write that ran out of space. That is safe, because only a failed sync means that
+      // data was lost.
       if (writeError !== undefined && isShortage(writeError)) {
         const retry = (hasRoom: boolean): void => {
           if (this.#hasFailed) return
@@ -221,7 +240,7 @@ export class LogWriter {
   *#makeRoom(record: EncodedRecord, error: FilesError): Steps<boolean> {
     if (!lacksSpace(error)) return false
     const { file, bytes } = this.#segment
-    // Half a record must not keep the space that a snapshot needs.
+    // Truncate the partial record, so that it does not take the space that a snapshot needs.
     if (record.bytes > bytes) yield* call((done) => file.truncate(bytes, done))
     return yield* this.supply.onRecordRefused()
   }

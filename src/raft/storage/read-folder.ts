@@ -25,7 +25,7 @@ export interface FolderContent {
   readonly snapshot: SavedSnapshot | undefined
   readonly recovered: FolderVerdict
   readonly isSnapshotDamaged: boolean
-  /** Yields the entries behind the snapshot, and fails if a replica has started meanwhile. */
+  /** Yields the entries after the snapshot, and fails if a replica has started meanwhile. */
   blocks(): AsyncGenerator<EntryBlock>
 }
 
@@ -81,12 +81,13 @@ export async function readFolder(path: string): Promise<FolderContent> {
       if (some.length === 0)
         throw corrupt(`changed or became unreadable while entry ${next} was being read`)
       for (const block of some) {
-        // A truncation that nothing has followed leaves its entries in the file.
+        // Skip truncated entries, which stay in the file if nothing was appended after the
+        // truncation.
         if (block.first <= recovered.log.last.index) yield block
         next = lastIndexOf(block) + 1
       }
     }
-    // Every start rewrites the identity.
+    // Every start rewrites the identity file, so a change means that a replica has started.
     if (JSON.stringify(await run(readIdentity(files, crc32))) !== JSON.stringify(identity))
       throw inUse
   }

@@ -1,10 +1,13 @@
 /**
- * Provides the next segment before the log needs it, and takes back old ones.
+ * Preallocates the next segment before the log needs it, and recycles old segments as spares. It
+ * also keeps a reserve file, which it deletes when the disk is full. Segments are numbered in this
+ * order:
  *
  *     first … neededFrom … present | spares … end        and the reserve
  *
- * Only a snapshot frees the log. So if space is short, the snapshot comes first: it gets the spares
- * and the reserve, and the log waits. The log gets them only while no snapshot is being written.
+ * Only a snapshot lets the log shrink. So if space is short, the snapshot gets the space of the
+ * spares and the reserve, and the log waits. The log gets that space only while no snapshot is
+ * being written.
  */
 import type { Files, FilesError } from '../../common/ports/files.ts'
 import {
@@ -29,9 +32,12 @@ import { type Steps, call } from '../../common/files/steps.ts'
 import type { SpaceReport } from '../consensus/log/storage.ts'
 import { StepsQueue } from '../../common/files/steps-queue.ts'
 
-/** The log between two snapshots fills this many segments. A segment takes as much of the room. */
+/**
+ * The number of segments that the log should fill between two snapshots. A segment also takes at
+ * most one such share of the free space.
+ */
 const SEGMENTS_PER_SNAPSHOT = 8
-/** The size of the reserve, in smallest segments. */
+/** The size of the reserve file, as a multiple of the smallest segment size. */
 const RESERVE_SEGMENTS = 4
 
 export interface SupplySetup {
@@ -44,17 +50,17 @@ export interface SupplySetup {
   readonly segment: SegmentFile
 }
 
-/** Learns how much space there is, and why there is no next segment. */
+/** The callbacks that report the free space, and why there is no next segment. */
 export interface SupplyHandler {
   measured(report: SpaceReport): void
-  /** The log waits for the next segment: there is no space, or no descriptor to open it with. */
+  /** The log is blocked, because there is no space or no file descriptor for the next segment. */
   full(): void
-  /** The log needs the space of a snapshot that was begun and left, if there is one. */
+  /** Asks to delete an abandoned snapshot, if there is one, because the log needs its space. */
   discardSnapshot(): void
   failed(error: FilesError): void
 }
 
-/** The segments and the reserve of one log. */
+/** Manages the segment files and the reserve file of one log. */
 export class SegmentSupply {
   readonly #files: Files
   readonly #scheduler: SchedulerLike
@@ -63,25 +69,33 @@ export class SegmentSupply {
   readonly #handler: SupplyHandler
   /** Everything that changes the files runs in this queue. */
   readonly #queue = new StepsQueue()
-  /** The segments before a gap, which a start has kept for a repair. */
+  /**
+   * The segments before a gap in the numbering, which were kept at startup for a possible repair.
+   */
   readonly #old: number[]
   #isOldNeeded = true
   #first: number
   #neededFrom: number
   #present: number
   #end: number
-  /** The first spare, once it is open. */
+  /** The first spare segment, once it is open. */
   #next: SegmentFile | undefined
-  /** The sizes of the spares, as far as they are known. */
+  /** The known sizes of the spare segments. */
   readonly #spareBytes = new Map<number, number>()
-  /** See `Storage.plan`. Until then there is no reserve, and at most one spare. */
+  /**
+   * The expected growth of the log: see `Storage.plan`. Until it is set, there is no reserve file,
+   * and at most one spare segment.
+   */
   #plannedBytes: number | undefined
   #hasReserve = false
-  /** What the disk had free when it was last asked; 0 after it has refused a write. */
+  /** The free space at the last measurement; 0 after the disk has refused a write. */
   #freeBytes = Infinity
-  /** What a snapshot that is being written may still need, and until when that is believed. */
+  /** The disk space that is held back for a snapshot in progress, and when that claim expires. */
   #claim = { bytes: 0, untilMs: -Infinity }
-  /** The log has waited for one snapshot, and does not wait for the next one too. */
+  /**
+   * Whether the log may ignore the next snapshot's claim on space, because it has already waited
+   * for one snapshot.
+   */
   #logHasPriority = false
   #isPreparing = false
   #attempts = 0
@@ -104,7 +118,10 @@ export class SegmentSupply {
     return this.#bytesMin
   }
 
-  /** Up to this size, writes are merged: one record must not need more than a small disk has. */
+  /**
+   * Maximum size of a batch of merged writes, so that one record does not need more space than a
+   * small disk has.
+   */
   get batchBytes(): number {
     return Math.max(this.#bytesMin / 2, this.#freeBytes / SEGMENTS_PER_SNAPSHOT)
   }
@@ -116,18 +133,27 @@ export class SegmentSupply {
     if (isFirst) this.#run(() => this.#review())
   }
 
-  /** The log goes on without the segments before its gap. A compaction or a full disk may remove them. */
+  /**
+   * Allows the segments before a gap to be removed by a compaction or on a full disk, because the
+   * log has moved on without them.
+   */
   giveUpOld(): void {
     this.#isOldNeeded = false
   }
 
-  /** Keeps room for a snapshot, for a moment: one that stops half way must not hold up the log. */
+  /**
+   * Holds back disk space for a snapshot. The claim expires soon, so that a snapshot that stops
+   * halfway does not block the log.
+   */
   claim(bytes: number): void {
     const untilMs = this.#scheduler.now() + 2 * RETRY_MS
     this.#claim = { bytes: Math.max(bytes, 2 * this.#bytesMin), untilMs }
   }
 
-  /** A snapshot is complete. Returns what ends its claim, but not that of a later one. */
+  /**
+   * Called when a snapshot is complete. Returns a function that releases this snapshot's claim on
+   * disk space, but not a later snapshot's.
+   */
   finishClaim(): () => void {
     const claim = this.#claim
     this.#logHasPriority = this.#waiting !== undefined
@@ -137,13 +163,13 @@ export class SegmentSupply {
     }
   }
 
-  /** Ends the claim, and lets a log that waits try again. */
+  /** Releases the snapshot's claim on disk space, and lets a blocked log retry. */
   release(): void {
     this.#claim = { bytes: 0, untilMs: -Infinity }
     if (this.#waiting !== undefined) this.#tryNow()
   }
 
-  /** Prepares the next segment, unless it is there. */
+  /** Preallocates the next segment, unless it is ready. */
   prepare(): void {
     if (this.#next !== undefined || this.#isPreparing || this.#retry !== undefined) return
     this.#isPreparing = true
@@ -151,7 +177,7 @@ export class SegmentSupply {
     const end = (): void => {
       this.#isPreparing = false
       if (this.#next !== undefined) this.#deliver()
-      // The log has begun to wait meanwhile, or has been given room.
+      // Retry at once if the log has started to wait meanwhile, or if space was freed.
       else if (this.#attempts !== attempts) this.prepare()
       else this.#retryLater()
     }
@@ -164,19 +190,22 @@ export class SegmentSupply {
     this.#tryNow()
   }
 
-  /** The disk has refused a record. Returns whether there is more room now. */
+  /** Handles a record that the full disk has refused. Returns whether any space was freed. */
   onRecordRefused(): Steps<boolean> {
     return this.#queued(() => this.#makeRoomForLog(true))
   }
 
-  /** Gives up what the log does not need, and then the reserve. Returns whether that freed any. */
+  /**
+   * Deletes the segments that the log does not need or, failing that, the reserve file. Returns
+   * whether any space was freed.
+   */
   makeRoom(): Steps<boolean> {
     return this.#queued(() => this.#makeRoom())
   }
 
   /**
-   * Removes the segments before `first`, the lowest one first: those that are left are the last
-   * ones, whenever the process ends.
+   * Removes the segments before `first` in ascending order, so that a crash at any point leaves no
+   * gap.
    */
   *removeBefore(first: number): Steps<void> {
     this.#neededFrom = Math.max(this.#neededFrom, first)
@@ -194,7 +223,7 @@ export class SegmentSupply {
     this.release()
   }
 
-  /** Replaces all spares by one of the smallest size. Returns whether there is one. */
+  /** Replaces all spare segments with one of the smallest size. Returns whether that succeeded. */
   prepareSmall(): Steps<boolean> {
     return this.#queued(() => this.#prepareSmall())
   }
@@ -215,7 +244,10 @@ export class SegmentSupply {
     return this.#scheduler.now() < this.#claim.untilMs
   }
 
-  /** The size of a new segment: a small log, a small plan and a small disk have small ones. */
+  /**
+   * The size of the next segment. Segments are small while the log is young, and if little growth
+   * is expected or little space is free.
+   */
   get #segmentBytes(): number {
     const share = Math.min(this.#plannedBytes ?? Infinity, this.#freeBytes) / SEGMENTS_PER_SNAPSHOT
     const count = Math.min(2 ** (this.#present + 1), Math.floor(share / this.#bytesMin))
@@ -247,7 +279,8 @@ export class SegmentSupply {
     this.#freeBytes = yield* freeBytes(this.#files)
     if (segment < this.#end) this.#setNext(yield* openSegment(this.#files, segment))
     else {
-      // A quota does not show in the free bytes.
+      // After a refused write, use the smallest size, because a quota does not show in the free
+      // space.
       const bytes = wasRefused ? this.#bytesMin : this.#segmentBytes
       if (!this.#mayTake(bytes)) return
       this.#setNext(yield* createSegment(this.#files, segment, bytes))
@@ -273,7 +306,7 @@ export class SegmentSupply {
     this.#spareBytes.set(next.segment, next.bytes)
   }
 
-  /** Measures the disk, and restores the reserve if that leaves the log some room. */
+  /** Measures the free space, and recreates the reserve file if that leaves the log some room. */
   *#review(): Steps<void> {
     if (this.#plannedBytes === undefined) return
     const bytes = RESERVE_SEGMENTS * this.#bytesMin
@@ -300,7 +333,8 @@ export class SegmentSupply {
 
   *#makeRoomForLog(isBlocked: boolean): Steps<boolean> {
     this.#freeBytes = 0
-    // The replica may begin a snapshot in this call.
+    // Report the shortage first, because the replica may respond by starting a snapshot within this
+    // call.
     this.#handler.measured({ roomBytes: 0, stepBytes: isBlocked ? 0 : this.#bytesMin / 2 })
     if (!isBlocked || this.#isClaimed) return false
     this.#handler.discardSnapshot()
@@ -318,7 +352,10 @@ export class SegmentSupply {
     return yield* removeIfThere(this.#files, RESERVE_FILE)
   }
 
-  /** @returns whether there were any that may go */
+  /**
+   * Removes the segments before a gap, unless a repair may still need them.
+   * @returns whether any were removed
+   */
   *#removeOld(): Steps<boolean> {
     const old = this.#isOldNeeded ? [] : this.#old.splice(0)
     for (const segment of old) yield* removeIfThere(this.#files, segmentName(segment))
@@ -331,9 +368,9 @@ export class SegmentSupply {
     const bytes = mayReuse ? yield* this.#reusableBytes(name) : undefined
     if (bytes === undefined) yield* call((done) => this.#files.remove(name, done))
     else {
-      // Its space need not be written again.
+      // Recycle the file as a spare, which saves filling a new one with zeros.
       yield* call((done) => this.#files.rename(name, segmentName(this.#end), done))
-      // The log must not write to it before a power failure leaves it the new name.
+      // Make the new name durable before the log writes to the file.
       yield* call((done) => this.#files.syncFolder(done))
       this.#spareBytes.set(this.#end++, bytes)
     }
@@ -347,7 +384,8 @@ export class SegmentSupply {
     if (this.#end - this.#present - 1 >= sparesMax) return undefined
     try {
       const bytes = yield* fileBytes(this.#files, name)
-      // One that was cut short behind its last record would look like a log that has lost some.
+      // Do not reuse a file below the minimum size, because recovery would mistake it for a
+      // truncated log.
       return bytes >= Math.max(this.#bytesMin, wanted / 2) && bytes < 2 * wanted ? bytes : undefined
     } catch (error) {
       if (lacksDescriptor(error as FilesError)) return undefined
@@ -365,7 +403,7 @@ export class SegmentSupply {
         yield* call((done) => next.file.close(done))
       }
       yield* call((done) => this.#files.remove(segmentName(segment), done))
-      // A spare behind a gap would be taken for the log.
+      // Sync after each removal, because recovery would mistake a spare after a gap for the log.
       yield* call((done) => this.#files.syncFolder(done))
     }
   }

@@ -1,8 +1,9 @@
 /**
  * The files of a log: `log-00000001`, `log-00000002`, …
  *
- * A segment gets its space before it gets its name, so that no record fails half way on a full
- * disk. Segments that already exist behind the end of the log are used again.
+ * A segment is preallocated before it gets its final name, so that a record that fits into it
+ * cannot fail halfway on a full disk. Segments that already exist after the end of the log are
+ * reused.
  */
 import type { Files, OpenFile } from '../../common/ports/files.ts'
 import { type Steps, call } from '../../common/files/steps.ts'
@@ -10,13 +11,13 @@ import { allocate } from '../../common/files/space.ts'
 
 /** An open segment. */
 export interface SegmentFile {
-  /** Its number, from 0 on. */
+  /** The number of the segment, from 0. */
   readonly segment: number
   readonly file: OpenFile
   readonly bytes: number
 }
 
-/** A segment that is being filled with zeros. */
+/** The temporary name of a segment while it is filled with zeros. */
 export const NEW_SEGMENT_FILE = 'segment.new'
 
 /** The size of large segments on a real disk. */
@@ -30,7 +31,7 @@ export function segmentName(segment: number): string {
 
 /** The segments of a folder. */
 export interface FoundSegments extends Segments {
-  /** What is left of those before them. */
+  /** The leftover segments before a gap in the numbering. */
   readonly old: readonly number[]
 }
 
@@ -53,7 +54,7 @@ export function* openSegment(files: Files, segment: number): Steps<SegmentFile> 
   return { segment, file, bytes }
 }
 
-/** Creates a segment. If the disk has no room for it, nothing of it is left. */
+/** Creates a preallocated segment. If the disk has no room for it, no file is left behind. */
 export function* createSegment(files: Files, segment: number, bytes: number): Steps<SegmentFile> {
   const file = yield* allocate(files, NEW_SEGMENT_FILE, bytes)
   try {
@@ -67,7 +68,10 @@ export function* createSegment(files: Files, segment: number, bytes: number): St
   }
 }
 
-/** Gives a segment that was cut short its size back, so that no later start sees the same cut. */
+/**
+ * Restores the size of a truncated segment, so that a later start does not report the same
+ * truncation.
+ */
 export function* extendSegment(files: Files, segment: number, bytes: number): Steps<void> {
   const { file } = yield* openSegment(files, segment)
   try {
@@ -85,7 +89,7 @@ export function smallestSegment(bytesMax: number): number {
 
 /** The segments of a log. */
 export interface Segments {
-  /** The number of the first segment, and that behind the last one. */
+  /** The number of the first segment, and one past the number of the last. */
   readonly first: number
   readonly end: number
 }

@@ -1,4 +1,4 @@
-/** The file `snapshot`: it is replaced as a whole, once the next one is durable. */
+/** The file `snapshot`, which is replaced atomically once the next snapshot is durable. */
 import { removeIfThere } from '../../common/files/space.ts'
 import { isShortage } from '../../common/files/shortage.ts'
 import type { Files, FilesError, OpenFile } from '../../common/ports/files.ts'
@@ -9,13 +9,16 @@ import { SnapshotDecoder } from '../consensus/log/snapshot-bytes.ts'
 
 /** The name of the file. */
 export const SNAPSHOT_FILE = 'snapshot'
-/** The next one, which is not complete. */
+/** The name of the next snapshot while it is being written. */
 export const NEW_SNAPSHOT_FILE = 'snapshot.new'
 const READ_BYTES = 1_048_576
-/** What is synced at once: the writes of the log wait no longer than for this. */
+/**
+ * The interval at which a snapshot is synced, in bytes, so that a sync of the log never waits for
+ * more data than that.
+ */
 const SYNC_BYTES = 4_194_304
 
-/** Returns the snapshot of a folder; undefined where its bytes are damaged. */
+/** Verifies the snapshot of a folder and returns it, or undefined if it is damaged. */
 export function* checkSnapshot(files: Files, checksum: Checksum): Steps<SavedSnapshot | undefined> {
   const file = yield* call<OpenFile>((done) => files.open(SNAPSHOT_FILE, false, done))
   const decoder = new SnapshotDecoder(checksum)
@@ -37,13 +40,16 @@ function savedSnapshot(
   return head === undefined || !isWhole || isDamaged ? undefined : { ...head, bytes }
 }
 
-/** Writes the next snapshot, and reads the present one. Its steps must run one after another. */
+/** Writes the next snapshot, and reads the current one. Its operations must not overlap. */
 export class SnapshotFile {
   readonly #files: Files
   readonly #checksum: Checksum
   #id: number | undefined
   #present: OpenFile | undefined
-  /** Snapshots that were replaced. They have no name, and last as long as they are open. */
+  /**
+   * Replaced snapshots that are still being read, by id. Their files are unlinked, and exist only
+   * while they are open.
+   */
   readonly #replaced = new Map<number, OpenFile>()
   #keptIds: readonly number[] = []
   #new: OpenFile | undefined
@@ -51,7 +57,7 @@ export class SnapshotFile {
   #bytes = 0
   #bytesSynced = 0
 
-  /** @param id that of the present snapshot */
+  /** @param id the id of the current snapshot */
   constructor(files: Files, checksum: Checksum, id: number | undefined) {
     this.#files = files
     this.#checksum = checksum
@@ -60,9 +66,8 @@ export class SnapshotFile {
   }
 
   /**
-   * Writes behind the bytes that are there; at offset 0 a new snapshot begins.
-   *
-   * @returns false where bytes before them are missing
+   * Appends bytes to the new snapshot. Offset 0 starts a new one.
+   * @returns false if `offset` does not continue the bytes written so far
    */
   *write(offset: number, parts: readonly Uint8Array[]): Steps<boolean> {
     if (offset === 0) yield* this.#begin()
@@ -83,7 +88,7 @@ export class SnapshotFile {
     return this.#decoder.head?.membership.version !== undefined
   }
 
-  /** Makes the new snapshot the present one; returns undefined where its bytes are damaged. */
+  /** Makes the new snapshot the current one. Returns undefined if it is damaged. */
   *finish(): Steps<SavedSnapshot | undefined> {
     const file = this.#new
     const snapshot = savedSnapshot(this.#decoder, this.#bytes)
@@ -97,7 +102,10 @@ export class SnapshotFile {
     return snapshot
   }
 
-  /** Keeps these snapshots readable after they are replaced, and closes all others that were. */
+  /**
+   * Keeps these snapshots readable after they are replaced, and closes all other replaced
+   * snapshots.
+   */
   *keep(ids: readonly number[]): Steps<void> {
     this.#keptIds = ids
     for (const [id, file] of this.#replaced) {
@@ -105,7 +113,7 @@ export class SnapshotFile {
     }
   }
 
-  /** Returns bytes of the snapshot with this id: none where it was replaced and not kept. */
+  /** Returns bytes of the snapshot with this id, or no bytes if it was replaced and not kept. */
   *read(id: number, offset: number, bytes: number): Steps<Uint8Array> {
     const open = (): Steps<OpenFile> => call((done) => this.#files.open(SNAPSHOT_FILE, false, done))
     const file = id === this.#id ? (this.#present ??= yield* open()) : this.#replaced.get(id)
@@ -113,7 +121,7 @@ export class SnapshotFile {
     return yield* call<Uint8Array>((done) => file.read(offset, bytes, done))
   }
 
-  /** Removes the next snapshot. Returns whether there was one. */
+  /** Removes the unfinished snapshot. Returns whether there was one. */
   *discard(): Steps<boolean> {
     const file = this.#new
     if (file === undefined) return false
@@ -128,7 +136,7 @@ export class SnapshotFile {
     yield* this.#closeNamed()
   }
 
-  /** Lets the present snapshot outlast its replacement, if a transfer is reading it. */
+  /** Keeps the current snapshot readable after its replacement, if a transfer is reading it. */
   *#keepPresent(): Steps<void> {
     const [id, file, { openCopy }] = [this.#id, this.#present, this.#files]
     if (id === undefined || file === undefined || !this.#keptIds.includes(id)) return
@@ -140,7 +148,8 @@ export class SnapshotFile {
     try {
       this.#replaced.set(id, yield* call<OpenFile>((done) => openCopy(SNAPSHOT_FILE, done)))
     } catch (error) {
-      // Without the copy, the transfer starts again with the new snapshot.
+      // Running out of space is harmless: without the copy, the transfer restarts with the new
+      // snapshot.
       if (!isShortage(error as FilesError)) throw error
     }
   }

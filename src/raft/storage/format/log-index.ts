@@ -1,16 +1,17 @@
-/** Where the entries of a log are on the disk: one place for some 64 KiB, not one per entry. */
+/** A sparse index from log entries to their place on disk, with about one position per 64 KiB. */
 import type { EntryBlock, Index } from '../../consensus/raft/raft-log.ts'
 
 /** Where a record begins. */
 export interface RecordPlace {
-  /** The number of the segment, from 0 on. */
+  /** The number of the segment file, from 0. */
   readonly segment: number
   readonly offset: number
 }
 
 /**
- * The entries from `first` on, up to the next region, are in the records from `place` on. These
- * records may also have later entries, which were truncated: the next region has their successors.
+ * A range of entries, from `first` up to the next region, whose records begin at `place`. Those
+ * records may also hold later entries that were truncated; their replacements are in the next
+ * region.
  */
 export interface LogRegion {
   readonly first: Index
@@ -19,13 +20,16 @@ export interface LogRegion {
 
 const REGION_BYTES = 65_536
 
-/** The regions of a log: their first entries and their places both grow. */
+/** The regions of a log, in ascending order of both first entry and place. */
 export class LogIndex {
-  /** Counts the truncations: a read during one may have missed what it looked for. */
+  /**
+   * The number of truncations so far. A read that overlaps a truncation may miss its entry, and
+   * must be retried.
+   */
   truncations = 0
   readonly #regions: LogRegion[] = []
 
-  /** Notes a record that is on the disk. */
+  /** Indexes a record that is on the disk. */
   add(place: RecordPlace, truncateFrom: Index | undefined, blocks: readonly EntryBlock[]): void {
     const regions = this.#regions
     if (truncateFrom !== undefined) {
@@ -41,23 +45,22 @@ export class LogIndex {
     if (!isNear) regions.push({ first, place })
   }
 
-  /** Forgets all regions: the log begins anew behind a snapshot. */
+  /** Forgets all regions, because the log restarts after a snapshot. */
   clear(): void {
     this.#regions.length = 0
     this.truncations++
   }
 
   /**
-   * Forgets the regions before the one that has the entry behind `index`.
-   *
-   * @returns the first segment that is needed; undefined where nothing is known of the entries
+   * Forgets the regions before the one that holds the entry after `index`.
+   * @returns the first segment that is still needed; undefined if no region is left
    */
   compactTo(index: Index): number | undefined {
     this.#regions.splice(0, Math.max(0, this.find(index + 1)))
     return this.#regions[0]?.place.segment
   }
 
-  /** Returns the number of the region that has an entry, or -1. */
+  /** Returns the number of the region that holds an entry, or -1. */
   find(index: Index): number {
     let [low, high] = [0, this.#regions.length]
     while (low < high) {

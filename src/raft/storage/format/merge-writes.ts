@@ -1,4 +1,4 @@
-/** Writes that wait for the disk together become one record. */
+/** Merges the writes that are waiting for the disk into one record (group commit). */
 import type { EntryBlock } from '../../consensus/raft/raft-log.ts'
 import type { LogWrite } from '../../consensus/log/saved-state.ts'
 
@@ -21,9 +21,10 @@ export function mergeWrites(writes: readonly LogWrite[]): LogWrite {
       truncateFrom = undefined
     }
     const from = write.truncateFrom ?? Infinity
-    // Blocks that a later write removes never reach the disk.
+    // Drop pending blocks that this write truncates, so that they never reach the disk.
     while ((blocks.at(-1)?.first ?? 0) >= from) blocks.pop()
-    // Where blocks are left, the truncation removes nothing that is on the disk.
+    // Record the truncation only if no pending blocks remain. Otherwise it removes nothing that is
+    // on the disk.
     if (blocks.length === 0 && from < (truncateFrom ?? Infinity)) truncateFrom = from
     if (blocks.length === 0) ({ previousTerm } = write)
     blocks.push(...write.blocks)
@@ -31,7 +32,7 @@ export function mergeWrites(writes: readonly LogWrite[]): LogWrite {
   return { ...latest, isRestart, truncateFrom, previousTerm, blocks }
 }
 
-/** Returns how many of the first writes have at most `bytesMax` of entries together; at least 1. */
+/** Returns how many leading writes fit into `bytesMax` bytes of entries, but at least 1. */
 export function countWithin(writes: readonly LogWrite[], bytesMax: number): number {
   let sum = 0
   const excess = writes.findIndex(({ blocks }) => {

@@ -8,8 +8,8 @@ import { type EntryBlock, type Index, lastIndexOf } from '../../consensus/raft/r
 const SEARCH_BYTES = 65_536
 
 /**
- * Returns the blocks from the one that has the entry `from`: at least one, and no more than
- * `bytesMax` bytes; none where the entry cannot be read.
+ * Reads blocks, starting with the one that holds the entry `from`: at least one, and otherwise at
+ * most `bytesMax` bytes. Returns none if the entry cannot be read.
  */
 export function* readBlocks(
   index: LogIndex,
@@ -32,11 +32,13 @@ export function* readBlocks(
     const end = next?.place.segment === segment ? next.place.offset : Infinity
     while (reader.offset < end) {
       const record = yield* reader.next(Math.max(0, bytesMax - bytes) + SEARCH_BYTES)
-      // Behind the last record of a segment there may be older ones.
+      // Stop at a break in the chain of records, because a reused segment has stale records after
+      // its last one.
       if (record === undefined || (before !== undefined && !follows(record.head, before))) break
       before = record.head
       for (const block of record.blocks) {
-        // A later region has what replaced a truncated block.
+        // Skip blocks before the wanted entry, and truncated blocks, whose replacements are in a
+        // later region.
         if (block.first >= (next?.first ?? Infinity) || lastIndexOf(block) < expected) continue
         const isNext = blocks.length === 0 ? block.first <= expected : block.first === expected
         bytes += block.bytes.length

@@ -1,25 +1,25 @@
 /**
- * The bytes of one write of the log. All writes of a replica stand in one order: entries,
- * truncations, terms and votes.
+ * The encoding of a record, which is one write to the log. Entries, truncations, terms and votes
+ * all go into the same sequence of records.
  *
  *     head   magic        u32
  *            number       u64   grows with each write
  *            previous     u32   the checksum of the head before it
- *            term         u64   ┐ the present ones, so that a damaged record hides no vote
+ *            term         u64   ┐ the current ones, so that a damaged record hides no vote
  *            votedFor     u32   ┘ 0xFFFFFFFF: none
  *            truncateFrom u64   0: nothing
  *            previousTerm u64   of the entry before the first block; 0 without blocks
  *            lastTerm     u64   ┐ the last entry of the log after this write
  *            lastIndex    u64   ┘
- *            recoverTerm  u64   ┐ what a recovering replica may have acknowledged; 0: it is whole
+ *            recoverTerm  u64   ┐ what a recovering replica may have acknowledged; 0: not recovering
  *            recoverIndex u64   ┘
  *            bodyBytes    u32
  *            bodyChecksum u32
  *            checksum     u32   of the head up to here
  *     body   per block: u64 term | u64 first | u32 count | u32 length | its entries
  *
- * Numbers are big-endian. A record begins at a multiple of 8 bytes, so that it is found behind a
- * damaged one.
+ * Numbers are big-endian. A record begins at a multiple of 8 bytes, so that a scan can find it
+ * after a damaged record.
  */
 import type { EntryBlock, LogPosition } from '../../consensus/raft/raft-log.ts'
 import type { Checksum } from '../../../common/codec/bytes/checksum.ts'
@@ -27,18 +27,18 @@ import type { LogWrite } from '../../consensus/log/saved-state.ts'
 import { decodeBlock } from '../../consensus/log/block.ts'
 import { getUint64, setUint64 } from '../../consensus/log/uint64.ts'
 
-/** How the records of one log are checked. */
+/** The checksum parameters of one log. */
 export interface LogFormat {
   readonly checksum: Checksum
   /**
-   * A random number of 32 bits. Records of another log do not match, even where an entry contains
-   * them.
+   * A random 32-bit start value for the checksums. Records of another log therefore never validate,
+   * even if an entry contains them.
    */
   readonly logId: number
 }
 
 const MAGIC = 0x72_78_6c_31
-/** The size of a head. */
+/** The size of a record's head. */
 export const HEAD_BYTES = 88
 const BLOCK_HEAD_BYTES = 24
 const NO_VOTE = 0xff_ff_ff_ff
@@ -56,26 +56,26 @@ export interface RecordHead {
   readonly recovering: LogPosition | undefined
   readonly bodyBytes: number
   readonly bodyChecksum: number
-  /** Names this record in the next one. */
+  /** The checksum of this head, which the next record stores as `previous`. */
   readonly checksum: number
 }
 
-/** A record as it is written: its parts follow each other in the file. */
+/** An encoded record, as the chunks that are written to the file in order. */
 export interface EncodedRecord {
   readonly parts: readonly Uint8Array[]
-  /** With the padding. */
+  /** The total size, including padding. */
   readonly bytes: number
   readonly checksum: number
 }
 
-/** What a record says. */
+/** The content of a record. */
 export type RecordContent = Omit<LogWrite, 'number' | 'isRestart'>
 
 /**
  * Encodes a write. The entries are not copied.
  *
- * @param number that of the record: the log goes on counting where the replica restarts, and its
- *   writes begin at 1 again
+ * @param number the record's number. It keeps counting across restarts, unlike the number of a
+ *   `LogWrite`
  * @param previous the checksum of the record before it; 0 for the first one
  */
 export function encodeRecord(
@@ -84,7 +84,8 @@ export function encodeRecord(
   previous: number,
   { checksum, logId }: LogFormat,
 ): EncodedRecord {
-  // The heads and the padding share one buffer: allocating one costs more than filling them all.
+  // Put all heads and the padding in one buffer, because an allocation costs more than filling them
+  // all.
   const memory = new ArrayBuffer(HEAD_BYTES + BLOCK_HEAD_BYTES * blocks.length + ALIGNMENT)
   const view = new DataView(memory)
   const head = new Uint8Array(memory, 0, HEAD_BYTES)
@@ -127,7 +128,7 @@ function writeBlockHead(view: DataView, at: number, block: EntryBlock): Uint8Arr
   return new Uint8Array(view.buffer, at, BLOCK_HEAD_BYTES)
 }
 
-/** Returns the head at `offset`; undefined where no whole one stands. */
+/** Decodes the head at `offset`, or returns undefined if there is no intact head. */
 export function decodeHead(
   bytes: Uint8Array,
   offset: number,
@@ -139,7 +140,7 @@ export function decodeHead(
   const found = view.getUint32(HEAD_BYTES - 4)
   if (checksum(bytes.subarray(offset, offset + HEAD_BYTES - 4), logId) !== found) return undefined
   const votedFor = view.getUint32(24)
-  // The checksum fits, so they are what was written: safe integers.
+  // The checksum matches, so these fields are the safe integers that were written.
   const integerAt = (position: number): number => getUint64(view, position) ?? 0
   const recovering = { term: integerAt(60), index: integerAt(68) }
   return {
@@ -157,7 +158,7 @@ export function decodeHead(
   }
 }
 
-/** Returns the blocks of the record at `offset`; undefined where its body is damaged. */
+/** Decodes the blocks of the record at `offset`, or returns undefined if its body is damaged. */
 export function decodeBody(
   bytes: Uint8Array,
   offset: number,
@@ -191,7 +192,7 @@ export function endOfRecord(offset: number, { bodyBytes }: RecordHead): number {
   return offset + aligned(HEAD_BYTES + bodyBytes)
 }
 
-/** Returns the first position from `offset` on where a head may begin, or -1. */
+/** Returns the first position at or after `offset` where a head may begin, or -1. */
 export function findHead(bytes: Uint8Array, offset: number): number {
   let found = bytes.indexOf(MAGIC >>> 24, offset)
   while (found >= 0 && found % ALIGNMENT !== 0) found = bytes.indexOf(MAGIC >>> 24, found + 1)

@@ -1,21 +1,23 @@
 /**
- * Reads a log after a start, and distinguishes a torn end from a damaged one.
+ * Reads a log at startup, and distinguishes a torn last write from corruption.
  *
- * A record is written only when the one before it is durable. So what follows a broken record
- * proves that it was durable once:
+ * A record is written only when the previous record is durable. So any record after a broken one
+ * proves that the broken one was once durable:
  *
  *     record 7 | record 8 is broken | nothing whole    torn: it was never acknowledged
  *     record 7 | record 8 is broken | record 9         damaged: it may have been acknowledged
  *
- * A torn end is cut off. A replica whose log is damaged is recovering: it may have promised more
- * than it has (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018).
+ * A torn write is discarded. A replica with a damaged log is `recovering`: it may have acknowledged
+ * entries that it no longer has (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based
+ * Storage", FAST 2018).
  *
- * New records go where the broken one was, and may overwrite the proof. So the caller saves a
- * checkpoint before it writes: a later log that ends before the checkpoint is damaged as well.
+ * New records start at the broken one, and may overwrite that proof. So the caller saves a
+ * checkpoint before it writes. If a later start finds that the log ends before the checkpoint, the
+ * log is damaged too.
  *
- * Segments that a snapshot has made unnecessary are gone. So the log begins where its first record
- * says, and begins anew where a record does not continue the one before it: there the replica had
- * taken the snapshot of a leader.
+ * Compaction deletes old segments, so the log begins wherever its first record says. It restarts at
+ * a record whose entries do not continue the previous ones, which happens after a leader's snapshot
+ * was installed.
  */
 import { areForeign, originOf } from '../../consensus/raft/origin.ts'
 import { HEAD_BYTES, decodeHead, endOfRecord, findHead } from './record.ts'
@@ -27,9 +29,9 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { SnapshotHead } from '../../consensus/log/snapshot-bytes.ts'
 import { type Membership, membershipOf } from '../../consensus/raft/membership.ts'
 
-/** What a log had when the replica last started. */
+/** The end of the log at the replica's last start. It reveals a later loss of records. */
 export interface LogCheckpoint {
-  /** The number of its last record; a damaged log has lost it. */
+  /** The number of the last record. A log that no longer reaches this number is damaged. */
   readonly number: number
   readonly term: Term
   readonly votedFor: Pid | undefined
@@ -49,18 +51,20 @@ export const NO_CHECKPOINT: LogCheckpoint = {
 export interface LastRecord {
   readonly offset: number
   readonly bytes: number
-  /** Whether the record only proves that its predecessor is durable. */
+  /**
+   * Whether the record is a seal: an empty record that only proves that its predecessor is durable.
+   */
   readonly isSeal: boolean
 }
 
-/** A segment that is shorter than it once was. */
+/** A segment file that has been truncated. */
 export interface CutSegment {
   readonly segment: number
-  /** The least size that it had. */
+  /** The size that the file must have had at least. */
   readonly bytes: number
 }
 
-/** What a log contains. */
+/** The result of reading a log at startup. */
 export interface RecoveredLog {
   /** The entries, with all truncations applied. */
   readonly log: RaftLog
@@ -69,40 +73,47 @@ export interface RecoveredLog {
   readonly votedFor: Pid | undefined
   /** The last position that the replica may have acknowledged, if the log is damaged. */
   readonly recovering: LogPosition | undefined
-  /** Where the next record goes, and the number that it has. */
+  /** The place and the number of the next record. */
   readonly end: RecordPlace
   readonly nextNumber: number
-  /** The checksum of the last whole record; 0 where there is none. */
+  /** The checksum of the last intact record; 0 if there is none. */
   readonly previous: number
-  /** The last record, in the segment of `end`: nothing proves that it is durable. */
+  /** The last record, which is in the segment of `end`. Nothing proves that it is durable. */
   readonly lastRecord: LastRecord | undefined
-  /** Whether the snapshot is of another founding than the log: the folder is unusable. */
+  /**
+   * Whether the snapshot belongs to a different group than the log, which makes the folder
+   * unusable.
+   */
   readonly isSnapshotForeign: boolean
-  /** The segments from that of `end` on that are provably cut short. */
+  /** The segments that are provably truncated, from the segment of `end` on. */
   readonly cuts: readonly CutSegment[]
-  /** Must be durable before anything is written. */
+  /** The new checkpoint, which must be durable before any record is written. */
   readonly checkpoint: LogCheckpoint
 }
 
 const SEARCH_BYTES = 4_194_304
-/** Heads begin at multiples of 8: one that begins later than this is not whole in its part. */
+/**
+ * How far the scan for heads advances per read. Reads overlap, so that a head that crosses the end
+ * of one read is whole in the next. Heads begin at multiples of 8.
+ */
 const SEARCH_STEP = SEARCH_BYTES - HEAD_BYTES + 8
 
 /** The segments and the snapshot in a folder. */
 export interface LogFiles {
-  /** The number of the first segment: those before it are gone. */
+  /** The number of the first segment. Earlier segments are gone. */
   readonly firstSegment: number
-  /** The number behind that of the last one; old records may stand behind the end of the log. */
+  /** One past the number of the last segment. Stale records may follow the end of the log. */
   readonly endSegment: number
-  /** Undefined where there is none, or where it is damaged. */
+  /** The snapshot; undefined if there is none, or if it is damaged. */
   readonly snapshot: SnapshotHead | undefined
-  /** The size that every segment has before it gets its name. */
+  /**
+   * The minimum size of a segment. Segments are preallocated, so a smaller file has been truncated.
+   */
   readonly segmentBytesMin: number
 }
 
 /**
- * Returns the longest prefix of a log whose records are whole.
- *
+ * Returns the longest prefix of a log whose records are intact.
  * @param memoryBytesMax how many bytes of the latest blocks stay in memory
  */
 export function* recoverLog(
@@ -154,7 +165,10 @@ export function* recoverLog(
   }
 }
 
-/** Members change step by step, so some membership of the log shares a disk with its snapshot. */
+/**
+ * Returns whether a snapshot belongs to a different group than the log. Membership changes step by
+ * step, so within one group some membership in the log shares a disk with the snapshot.
+ */
 function isForeign(snapshot: Membership, { laterMemberships }: RaftLog): boolean {
   const differs = (one: Membership): boolean => areForeign(originOf(snapshot, 0), originOf(one, 0))
   const sharesFounding = (one: Membership): boolean => one.founding === (snapshot.founding ?? 0)
@@ -187,10 +201,10 @@ function replay(
 }
 
 /**
- * Lets the log begin at the snapshot, unless it has the last entry of that: the replica has ended
- * between the two, or its own snapshot had more than its log.
- *
- * @returns false where entries are missing between the two
+ * Restarts the log at the snapshot, unless the log has the snapshot's last entry. It lacks that
+ * entry if the replica crashed while installing the snapshot, or if its own snapshot was ahead of
+ * its durable log.
+ * @returns false if entries are missing between the snapshot and the log
  */
 function connect(log: RaftLog, index: LogIndex, snapshot: SnapshotHead | undefined): boolean {
   const { last, membership } = snapshot ?? NO_SNAPSHOT
@@ -203,7 +217,10 @@ function connect(log: RaftLog, index: LogIndex, snapshot: SnapshotHead | undefin
 
 const NO_SNAPSHOT = { last: { index: 0, term: 0 }, membership: membershipOf([]) }
 
-/** Returns whether a record only proves that the one before it is durable. */
+/**
+ * Returns whether a record is a seal, which changes nothing and only proves that its predecessor is
+ * durable.
+ */
 function isSeal(head: RecordHead, before: RecordHead | undefined): boolean {
   return (
     head.bodyBytes === 0 &&
@@ -215,20 +232,24 @@ function isSeal(head: RecordHead, before: RecordHead | undefined): boolean {
 }
 
 /**
- * What the heads behind the last whole record say.
+ * What is known about lost records, from the heads that were found after the last intact record.
  *
- * The head of a damaged record may be lost. But each later one ends at a position that is as new:
- * entries are truncated only where those of a later term replace them.
+ * A damaged record's own head may be unreadable. But every later head ends at a position that is at
+ * least as up-to-date, because entries are truncated only when entries of a later term replace
+ * them.
  */
 interface LostRecords {
-  /** Whether one lost record proves that another was durable. */
+  /**
+   * Whether a lost record is proven to have been durable, which means corruption and not a torn
+   * write.
+   */
   isProven: boolean
   latest: RecordHead | undefined
   acknowledged: LogPosition
   readonly cuts: CutSegment[]
 }
 
-/** Searches for records that were written after `last`, and for files that have lost their end. */
+/** Scans for records that were written after `last`, and for truncated segment files. */
 function* findLost(
   { endSegment, segmentBytesMin }: LogFiles,
   end: RecordPlace,
@@ -250,7 +271,8 @@ function* findLost(
       for (let at = findHead(part, 0); at >= 0; at = findHead(part, at + 1)) {
         const head = decodeHead(part, at, format)
         if (head !== undefined && head.number > (last?.number ?? 0)) addLost(lost, head, last)
-        // Only the first record of a segment can extend it: any other had its space already.
+        // The file must have been long enough for this record, unless the record is the segment's
+        // first, which alone can extend the file.
         if (head !== undefined && offset + at > 0 && follows(head, last))
           bytes = Math.max(bytes, endOfRecord(offset + at, head))
       }
@@ -262,7 +284,8 @@ function* findLost(
 }
 
 function addLost(lost: LostRecords, head: RecordHead, last: RecordHead | undefined): void {
-  // The record behind the last whole one may be torn. Each other one was written after it.
+  // The record directly after the last intact one may be a torn write. Any other record proves that
+  // its predecessor was durable.
   if (!follows(head, last)) lost.isProven = true
   if (head.number > (lost.latest?.number ?? 0)) lost.latest = head
   lost.acknowledged = newest(lost.acknowledged, newest(head.last, head.recovering))
@@ -291,13 +314,14 @@ function judge(
     const checkpoint = { number, term, votedFor, acknowledged }
     return { term, votedFor, recovering, nextNumber, checkpoint }
   }
-  // The latest term and vote count, although the record that has them may not be read.
+  // Keep the latest term and vote, even if they come from a record that is otherwise lost.
   const heads = [latest, lost.latest].filter((head) => head !== undefined)
   const present = heads.find((head) => head.number === numberMax) ?? saved
   const acknowledged = newest(newest(lost.acknowledged, saved.acknowledged), recovering)
   const promised = { term: present.term, votedFor: present.votedFor }
   const checkpoint = { number: numberMax, ...promised, acknowledged }
-  // A log without entries has lost nothing but terms and votes, and these are known.
+  // If no entry was ever acknowledged, only terms and votes were lost. Those are known, so no
+  // recovery is needed.
   const lostEntries = acknowledged.index === 0 ? undefined : acknowledged
   return { ...promised, recovering: lostEntries, nextNumber, checkpoint }
 }

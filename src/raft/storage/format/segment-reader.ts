@@ -1,36 +1,39 @@
-/** Reads the records of a log one after the other, with a bounded part of it in memory. */
+/** Reads the records of a log in order, with only a bounded part of the log in memory. */
 import type { EntryBlock } from '../../consensus/raft/raft-log.ts'
 import { HEAD_BYTES, decodeBody, decodeHead, endOfRecord } from './record.ts'
 import type { LogFormat, RecordHead } from './record.ts'
 
-/** Asks for bytes of a segment. The answer has fewer at the end of the segment. */
+/** A request for bytes of a segment. The result is shorter at the end of the segment. */
 export interface SegmentRead {
-  /** The number of the segment, from 0 on. */
+  /** The number of the segment file, from 0. */
   readonly segment: number
   readonly offset: number
   readonly bytes: number
 }
 
-/** Code that reads segments: its caller performs each read, and continues it with the bytes. */
+/**
+ * A generator that reads segments. It yields each read, and its caller performs the read and
+ * resumes it with the bytes.
+ */
 export type Reading<Result> = Generator<SegmentRead, Result, Uint8Array>
 
-/** A record that is whole. */
+/** An intact record. */
 export interface WholeRecord {
   readonly head: RecordHead
   readonly blocks: readonly EntryBlock[]
   readonly offset: number
-  /** Where the next one begins. */
+  /** The offset of the next record. */
   readonly end: number
 }
 
 const READ_BYTES = 1_048_576
 
-/** A position in one segment. */
+/** A cursor over the records of one segment. */
 export class SegmentReader {
   readonly segment: number
   readonly #format: LogFormat
   #offset: number
-  /** The part of the segment that is in memory, and where it begins. */
+  /** The buffered part of the segment, and its offset. */
   #part: Uint8Array = new Uint8Array(0)
   #partOffset = 0
   #isLastPart = false
@@ -47,8 +50,7 @@ export class SegmentReader {
   }
 
   /**
-   * Returns the next record; undefined where none is whole.
-   *
+   * Returns the next record, or undefined if it is not intact.
    * @param readBytes how far to read ahead if the record is not in memory
    */
   *next(readBytes: number = READ_BYTES): Reading<WholeRecord | undefined> {
@@ -76,7 +78,10 @@ export class SegmentReader {
   }
 }
 
-/** Returns whether a record was written directly behind another one; undefined: as the first. */
+/**
+ * Returns whether a record was written directly after `before`. If `before` is undefined, returns
+ * whether it is the log's first record.
+ */
 export function follows({ number, previous }: RecordHead, before: RecordHead | undefined): boolean {
   return before === undefined
     ? previous === 0
