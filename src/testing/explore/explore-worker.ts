@@ -1,4 +1,4 @@
-/** The program of a worker thread: runs the seeds that the main thread sends. */
+/** Entry point of a worker thread of `explore`. Runs the seeds that the main thread sends. */
 import { isError } from '../../common/base/built-ins.ts'
 import type { WorkerReply, SeedRange } from './search/worker-pool.ts'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -10,7 +10,7 @@ import { type Runs, finish } from './shared/runs.ts'
 import { trySeeds } from './search/try-seeds.ts'
 
 let loading: Promise<Scenario> | undefined
-/** Repeats the first seed of this thread, which has its own copy of every module. */
+/** Reruns this thread's first seed to check determinism. Each thread has its own module state. */
 let repeat: ((when: string) => Runs<void>) | undefined
 
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin
@@ -19,7 +19,7 @@ const log = (line: string): void => parentPort?.postMessage(line)
 async function runSeeds({ firstSeed, seeds }: SeedRange): Promise<WorkerReply> {
   let scenarioLoaded = false
   try {
-    // Loaded at the first request, so that a reply can carry the error.
+    // Load the scenario on the first request, so that the reply can carry a load error.
     loading ??= loadScenario(new URL(String(workerData)))
     const scenario = await loading
     scenarioLoaded = true

@@ -1,4 +1,7 @@
-/** A failure that `explore` found: the shrunk plan, its drawing, and the line that replays it. */
+/**
+ * Builds the failure that `explore` returns: the shrunk plan, its diagram, and the call that
+ * replays it.
+ */
 import { escapeText, jsonLine } from '../../common/base/escape-text.ts'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import type { Violation } from '../simulation/world.ts'
@@ -81,7 +84,7 @@ export interface ExploreFailure {
 }
 
 /**
- * Runs a seed that failed again, and shrinks its failure.
+ * Reruns a failed seed, and shrinks its failure.
  *
  * @throws ClusterError `NONDETERMINISTIC` if it does not fail again
  */
@@ -111,7 +114,7 @@ export function* failureAt(
   const size = sizeOf(plan, history)
   const replayCall = formatReplayCall(plan, scenario)
   const marbles = marblesOf(scenario, shrunk)
-  // Without a crash or a cut, more can happen before the same violation.
+  // Shrinking can lengthen a run: without a crash or a cut, more can happen before the violation.
   const change =
     whole.events > found.events
       ? `simplified into a longer run, from ${plural(found.events, 'event')} to ${whole.events}`
@@ -164,7 +167,7 @@ function marblesOf(scenario: Scenario, { plan, violation, history, run }: Shrink
 }
 
 /**
- * Returns the time in which the failed check has waited, or undefined if it is no check that waits.
+ * Returns the period for which a failed liveness check waited, or undefined for other checks.
  * `answersEveryCall` has no `awaitedSinceMs`, because it fails just before its own `eventually`.
  */
 function waitingOf({ plan, violation, awaitedSinceMs }: PlanOutcome): WaitingTime | undefined {
@@ -172,7 +175,10 @@ function waitingOf({ plan, violation, awaitedSinceMs }: PlanOutcome): WaitingTim
   return violation && fromMs !== undefined ? { fromMs, toMs: violation.atMs } : undefined
 }
 
-/** Runs a failure once more to see the states of its nodes, which would slow a search down. */
+/**
+ * Returns a renderer of the failure's HTML page. Reruns the plan to record the node states, which
+ * is too slow to do for every seed.
+ */
 function* pageOf(
   scenario: Scenario,
   { plan, violation, history, run }: ShrinkResult,
@@ -194,21 +200,24 @@ function* pageOf(
   }
 }
 
-/** A drawing needs the network's delay, to tell a lost message from one that is on its way. */
+/**
+ * Defaults the plan's delay to the scenario's. A diagram needs the delay to distinguish lost
+ * messages from those in flight.
+ */
 function withDelay(plan: Plan, { conditions }: Scenario): Plan {
   return { ...plan, delay: plan.delay ?? conditions?.delay }
 }
 
-/** Returns a generated plan with the targeted faults that the search adds during its run. */
+/** Returns the plan including its targeted faults, which are chosen only while the plan runs. */
 function* completePlan(scenario: Scenario, plan: Plan): Runs<Plan> {
   return hasTargetedFaults(scenario)
     ? (yield* planRun(scenario, plan, { targetedFaults: [] })).plan
     : plan
 }
 
-/** Something that has happened in no seed. */
+/** Something that was expected to happen, but happened in no seed. */
 export interface CoverageGap extends Omit<Violation, 'atMs'> {
-  /** The text that follows the detail. */
+  /** Supporting text, printed after `detail`. */
   readonly evidence: string
 }
 
@@ -243,7 +252,10 @@ export function* missedFailure(
   }
 }
 
-/** The failure as found: its history is the whole trace up to the violation. */
+/**
+ * Wraps a run as a `ShrinkResult` without shrinking it. The history is the whole trace up to the
+ * violation.
+ */
 function unshrunk(run: PlanOutcome, violation: Violation, keepsRecovery = false): ShrinkResult {
   const history = causalHistoryOf(annotate(run.trace), () => false)
   return {
@@ -256,12 +268,12 @@ function unshrunk(run: PlanOutcome, violation: Violation, keepsRecovery = false)
   }
 }
 
-/** The diagram and the page of a failure. */
+/** The marble diagram and the HTML page of a failure. */
 type Drawings = Pick<ExploreFailure, 'marbles' | 'toHtml'>
 
 /**
- * Draws a replayed run. The states on its page need a second run, which would repeat the logs and
- * breakpoints of whoever debugs the first. So that run waits for `toHtml` where it can.
+ * Draws a replayed run. The HTML page needs a second run to record node states, which would repeat
+ * the user's logs and breakpoints. A synchronous scenario therefore defers that run until `toHtml`.
  */
 export function* drawingsOf(
   scenario: Scenario,
@@ -277,7 +289,7 @@ export function* drawingsOf(
   }
 }
 
-/** Gives an error the drawings of its run, in the places where test runners print them. */
+/** Attaches the diagram and the page to an error, so that test runners print the diagram. */
 export function withDrawings(
   error: SimulationError,
   { marbles, toHtml }: Drawings,

@@ -95,7 +95,7 @@ export interface ChaosOptions extends FormerChaosOptions {
 }
 
 const ANYTHING: Rule = { expected: 'anything', accepts: () => true }
-/** Longer runs take hours of real time. */
+/** Upper limit of the time options. Longer runs take hours of real time. */
 const MS_MAX = 2 ** 40
 const KINDS: Rule = {
   expected: `a list of ${CHAOS_KINDS.join(', ')}`,
@@ -104,7 +104,7 @@ const KINDS: Rule = {
     value.length > 0 &&
     value.every((kind) => CHAOS_KINDS.some((known) => known === kind)),
 }
-/** Options of `chaos`, beside the number of nodes and the time. */
+/** Validation rules for the optional options of `chaos`. */
 const FAULT_RULES: Readonly<Record<string, Rule>> = {
   kinds: KINDS,
   everyMs: numberFrom({ min: 1, max: MS_MAX }),
@@ -115,7 +115,6 @@ const FAULT_RULES: Readonly<Record<string, Rule>> = {
   conditions: ANYTHING,
 }
 
-/** The number of nodes and the time. */
 const REQUIRED_RULES: Readonly<Record<string, Rule>> = {
   peers: integerFrom({ min: 1, max: 100_000 }),
   untilMs: numberFrom({ min: 0, max: MS_MAX }),
@@ -132,7 +131,7 @@ export function checkChaosOptions(options: ChaosOptions): void {
 }
 
 /**
- * Checks options of `chaos` without the number of nodes and the time.
+ * Validates the options of `chaos` except `peers` and `untilMs`.
  *
  * @param name the name of the options in the error message
  * @throws ClusterError `INVALID_ARGUMENT`

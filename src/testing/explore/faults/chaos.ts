@@ -46,11 +46,11 @@ export function chaos(random: Random, options: ChaosOptions): readonly TimedFaul
   if (kinds.length === 0) return faults
   const startedMs = faults.at(-1)?.atMs ?? 0
   const randomMs = (meanMs: number): number => Math.ceil(-Math.log(1 - random()) * meanMs)
-  // A gap is at least half of the mean, so that faults do not all coincide.
+  // Make each gap at least half of the mean, so that faults do not all coincide.
   const randomGapMs = (): number => Math.ceil(everyMs / 2) + randomMs(everyMs / 2)
   for (let atMs = startedMs + randomGapMs(); atMs < untilMs; atMs += randomGapMs()) {
     const kind = randomItem(random, kinds)
-    // Half of all crashes are restarted almost at once, as a supervisor does.
+    // Restart half of all crashed processes almost at once, as a supervisor would.
     const restartsAtOnce = CRASHES.has(kind) && random() < 0.5
     const endMs = Math.min(untilMs, atMs + randomMs(restartsAtOnce ? QUICK_RESTART_MS : durationMs))
     const [begin, end] = faultPair(kind, random, options)
@@ -63,7 +63,9 @@ export function chaos(random: Random, options: ChaosOptions): readonly TimedFaul
   )
 }
 
-/** Starts the nodes in a random order, within half of the time. Short gaps are as likely as long. */
+/**
+ * Starts the nodes in a random order, within the first half of `untilMs`. The gaps are log-uniform.
+ */
 function lateStarts(random: Random, { peers, untilMs }: ChaosOptions, gapMs: number): TimedFault[] {
   const pids = Array.from({ length: peers }, (_, index) => index + 1)
   const maxMs = Math.min(gapMs, untilMs / 2 / peers)
@@ -74,7 +76,7 @@ function lateStarts(random: Random, { peers, untilMs }: ChaosOptions, gapMs: num
   }))
 }
 
-/** Leaves out faults that cannot happen where others overlap: a crash of a dead process. */
+/** Removes faults that an overlapping fault makes impossible, such as crashing a dead process. */
 function possibleFaults(faults: readonly TimedFault[], peers: number): readonly TimedFault[] {
   const dead = new Set<Pid>()
   const damagedDisks = new DamagedDisks(peers)
@@ -88,7 +90,8 @@ function possibleFaults(faults: readonly TimedFault[], peers: number): readonly 
       case 'skew':
         return !dead.has(fault.pid)
       case 'power-off':
-        // A power failure loses the page cache even if the process is already dead.
+        // Keep this fault even for a dead process, because a power failure also loses the page
+        // cache.
         dead.add(fault.pid)
         return true
       case 'disk':
@@ -194,7 +197,7 @@ function faultPair(
   }
 }
 
-/** Half of all power failures hit one node, and half of the others all nodes. */
+/** Generates a power failure of one node (50%), all nodes (25%) or a random subset (25%). */
 function powerFaults(random: Random, all: readonly Pid[]): FaultPair {
   const choice = random()
   const some = (): readonly Pid[] => randomSplit(random, all)[0] ?? []

@@ -1,12 +1,15 @@
-/** Leaves most disks undamaged: a protocol cannot restore what no disk has. */
+/**
+ * Limits disk damage to a minority of nodes, because no protocol can restore data that every disk
+ * has lost.
+ */
 import type { Fault } from '../../simulation/faults/fault.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
 const DAMAGE: ReadonlySet<string> = new Set(['flip', 'wipe', 'rewind'])
 
 /**
- * Remembers whose disks a run has damaged. Less than half of them are, in the whole run: what a
- * majority has synced stays on one disk at least.
+ * Tracks the disks that a run has damaged, and keeps them below half of all disks. Data that a
+ * majority has synced thus survives on at least one disk.
  */
 export class DamagedDisks {
   readonly #max: number
@@ -16,7 +19,7 @@ export class DamagedDisks {
     this.#max = Math.ceil(peers / 2) - 1
   }
 
-  /** Returns whether a fault of a disk may happen, and counts it if so. */
+  /** Returns whether a disk fault is allowed. If so, records any damage that it does. */
   allows({ pid, action }: Extract<Fault, { readonly type: 'disk' }>, isAlive: boolean): boolean {
     if (!DAMAGE.has(action)) return true
     if (action !== 'flip' && isAlive) return false

@@ -1,4 +1,6 @@
-/** Long-lasting faults: nodes that stay down, and outages in which peers are lost. */
+/**
+ * Long-lasting faults: nodes that stay down, and outages so long that nodes give up on their peers.
+ */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
@@ -11,25 +13,31 @@ import type { Scenario } from '../scenario.ts'
 
 const DOWN_SEED_OFFSET = 17 * 2 ** 40
 const OUTAGE_SEED_OFFSET = 19 * 2 ** 40
-/** The share of seeds with either fault. Most bugs show only when all nodes meet again. */
+/**
+ * The fraction of seeds that get each of these faults. It is low because most bugs show only after
+ * all nodes reconnect.
+ */
 const SHARE = 0.25
-/** The shortest outage. Topics have a gap after 10 s, and jobs a second owner after 12 s. */
+/**
+ * Minimum length of a long outage. Topics lose messages after 10 s, and jobs get a second owner
+ * after 12 s.
+ */
 const OUTAGE_MS = 15_000
-/** Nodes have met by this time, so that they have peers to lose. */
+/** Earliest start of an outage. By then the nodes have connected, so they have peers to lose. */
 const MET_MS = 1_000
-/** The time with faults that a long outage needs. */
+/** The shortest fault period that has room for a long outage. */
 export const OUTAGE_ROOM_MS = MET_MS + OUTAGE_MS
-/** The start of an outage is the best of this many draws. */
+/** Number of random start times from which the best is chosen for an outage. */
 const STARTS = 8
 
-/** Returns the pids of a plan, without those that are spared. */
+/** Returns the pids that may get faults: all except the scenario's `spared`. */
 export function targetsOf({ spared }: Pick<Scenario, 'spared'>, { peers }: Plan): readonly Pid[] {
   return Array.from({ length: peers }, (_, index) => index + 1).filter(
     (pid) => !spared?.includes(pid),
   )
 }
 
-/** Lets some nodes of some seeds stay down. */
+/** In some seeds, picks up to `staysDown` nodes that stay down after all faults have healed. */
 export function withNodesDown(scenario: Scenario, plan: Plan): Plan {
   const { staysDown = 0 } = scenario
   const random = seededRandom(plan.seed + DOWN_SEED_OFFSET)
@@ -41,7 +49,10 @@ export function withNodesDown(scenario: Scenario, plan: Plan): Plan {
   return down.length === 0 ? plan : { ...plan, down, ...(random() < 0.5 && { isCutOff: true }) }
 }
 
-/** Crashes the nodes that stay down before the last command, which the others then serve alone. */
+/**
+ * Crashes the nodes of `plan.down` just before the last command, so the other nodes must serve it
+ * alone.
+ */
 export function withEarlyCrashes(plan: Plan): Plan {
   const { down, isCutOff, commands, healedMs = 0 } = plan
   const atMs = Math.floor(commands.reduce((last, command) => Math.max(last, command.atMs), -1))
@@ -52,7 +63,7 @@ export function withEarlyCrashes(plan: Plan): Plan {
   return { ...plan, faults: [...plan.faults.filter((one) => !isComeback(one)), ...crashes] }
 }
 
-/** Holds a partition or a pause in some seeds, where commands come during and after it. */
+/** In some seeds, adds a long partition or pause, preferably with commands during and after it. */
 export function withLongOutage(scenario: Scenario, plan: Plan): Plan {
   const { faults: options = {} } = scenario
   const { healedMs = 0, commands, peers } = plan
@@ -93,7 +104,8 @@ export function withLongOutage(scenario: Scenario, plan: Plan): Plan {
           { atMs: fromMs, fault: { type, groups: randomSplit(random, targetsOf({}, plan)) } },
           { atMs: toMs, fault: { type: 'heal' } },
         ]
-  // Other faults would end the outage, or wipe out the state that it has left stale.
+  // Remove overlapping faults that would end the outage early, or wipe out the stale state that it
+  // causes.
   const endingTypes = new Set([
     'crash',
     'power-off',

@@ -6,7 +6,10 @@ import type { Scenario } from '../scenario.ts'
 
 const OF_ONE_NODE: ReadonlySet<string> = new Set(['crash', 'power-off', 'pause', 'disk', 'skew'])
 
-/** Follows which nodes are down or blank. It decides during the run, so shrunk plans obey it too. */
+/**
+ * Tracks which nodes have crashed and not yet recovered. It vetoes faults at run time, so shrunk
+ * plans obey the limits too.
+ */
 export class Outages {
   readonly #max: number
   readonly #spared: readonly Pid[]
@@ -41,7 +44,7 @@ export class Outages {
     if (!OF_ONE_NODE.has(fault.type)) return true
     const { pid } = fault as { readonly pid: Pid }
     if (this.#spared.includes(pid)) return false
-    // A failed sync ends in a restart.
+    // Treat a disk failure as a crash, because a failed sync leads to a restart.
     const failsDisk = fault.type === 'disk' && fault.action === 'fail'
     if (fault.type !== 'crash' && fault.type !== 'power-off' && !failsDisk) return true
     if (!this.#down.has(pid) && this.#down.size >= this.#max) return false

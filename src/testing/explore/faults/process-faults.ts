@@ -1,4 +1,7 @@
-/** The part of `processFaults` that is known before a run: late links, and the order after a pause. */
+/**
+ * The `processFaults` that are planned before a run: links that come up late, and pauses after
+ * which a process reads its inbox before its timers fire.
+ */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
@@ -10,13 +13,25 @@ import { targetsOf } from './lasting-faults.ts'
 
 const TACTICS_SEED_OFFSET = 53 * 2 ** 40
 const LINKS_SEED_OFFSET = 59 * 2 ** 40
-/** Shares of the seeds. Late links have the least, because little else happens while they last. */
+/**
+ * The fraction of seeds with each fault. Links that come up late are the rarest, because little
+ * else happens while they are down.
+ */
 const SHARES = { crashes: 0.5, lateLinks: 0.25, inboxFirst: 0.5 }
-/** The styles of `envelopeFaults` need undisturbed rounds, so they keep most seeds to themselves. */
+/**
+ * With `envelopeFaults`, the fraction of seeds that may also get crashes or late links. It is low
+ * because these disrupt the carefully timed message faults.
+ */
 const SHARE_BESIDE_STYLES = 1 / 3
-/** Between real processes, traffic resumed up to about 3 s after a partition had ended. */
+/**
+ * Maximum time for which a link stays down after a partition heals. Real processes took up to about
+ * 3 s to resume traffic.
+ */
 const LATE_MS_MAX = 3_000
-/** Every link across a split of 16 nodes. A longer plan takes too long to run and to shrink. */
+/**
+ * Maximum number of links that come up late after one partition. It covers every link between two
+ * halves of 16 nodes. Longer plans are too slow to run and shrink.
+ */
 const LATE_LINKS_MAX = 64
 
 /** Which parts of `processFaults` a seed uses. */
@@ -26,7 +41,6 @@ interface ProcessTactics {
   readonly isInboxFirst: boolean
 }
 
-/** Draws the tactics of a seed. */
 export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): ProcessTactics {
   const random = seededRandom(seed + TACTICS_SEED_OFFSET)
   const mayDisturb = !envelopeFaults || random() < SHARE_BESIDE_STYLES
@@ -37,12 +51,18 @@ export function processTacticsOf({ envelopeFaults }: Scenario, seed: number): Pr
   }
 }
 
-/** Returns how long an added fault may last. `durationMs` is a mean, and a late link takes a quarter of this. */
+/**
+ * Returns the maximum duration of a fault that `processFaults` adds. The factor is 4 because
+ * `durationMs` is a mean, and a link's random downtime averages a quarter of the maximum.
+ */
 export function longestFaultMsOf({ faults }: Scenario): number {
   return 4 * ((faults || {}).durationMs ?? Infinity)
 }
 
-/** Adds late links to the plans of some seeds, and lets the pauses of some end with the inbox. */
+/**
+ * In some seeds, adds links that come up late, or makes resumed processes read their inbox before
+ * their timers fire.
+ */
 export function withProcessFaults(scenario: Scenario, plan: Plan): Plan {
   const { processFaults, faults: options = {} } = scenario
   if (!processFaults || options === false) return plan
@@ -58,7 +78,10 @@ export function withProcessFaults(scenario: Scenario, plan: Plan): Plan {
   return { ...plan, faults: [...faults, ...late] }
 }
 
-/** Keeps each link across a split cut for a time of its own, at the start and after each partition. */
+/**
+ * Keeps each link between two groups of nodes cut for a random time, at the start and after each
+ * partition heals.
+ */
 function* lateLinks(random: Random, plan: Plan, lateMsMax: number): Iterable<TimedFault> {
   const { healedMs = plan.untilMs } = plan
   const start: TimedFault = { atMs: 0, fault: { type: 'heal' } }

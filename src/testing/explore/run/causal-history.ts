@@ -13,7 +13,7 @@ import { isUnsent } from '../../simulation/run-stats/unsent.ts'
 
 const LOSING_CRASH = /^crash (\d+) losing /
 
-/** The events that a violation depends on, in the order of time, and their number. */
+/** The events that a violation depends on, in chronological order, and their counts by kind. */
 export interface CausalHistory {
   readonly events: readonly TraceEvent[]
   readonly faults: number
@@ -26,14 +26,14 @@ export interface CausalHistory {
 /** The envelope that a fault has hit. */
 export type HitEnvelope = NonNullable<TraceEventOf<'fault'>['envelope']>
 
-/** A trace event with the keys that relate it to other events. */
+/** A trace event, with keys that relate it to other events. */
 export interface AnnotatedEvent {
   readonly event: TraceEvent
-  /** Of `sent`, `dead`, `received` and a fault on an envelope: identifies the message. */
+  /** Identifies the message of a `sent`, `dead` or `received` event, or of an envelope fault. */
   readonly messageKey?: string
-  /** Of `output`: its name in `PlanRunOptions.hiddenOutputs`. */
+  /** The name of an `output` event, as used in `PlanRunOptions.hiddenOutputs`. */
   readonly outputName?: string
-  /** Of `output`: its value as JSON, with all numbers replaced by 0. */
+  /** The value of an `output` event as JSON, with all numbers replaced by 0. */
   readonly pattern?: string
 }
 
@@ -42,14 +42,15 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
   const incarnations = new Map<Pid, Incarnation>()
   const knownIncarnations = new Set<Incarnation>()
   const outputCounts = new Map<string, number>()
-  /** How often each process started within the trace, which begins when all run. */
+  /** Number of restarts per process. The first starts happen before the trace begins. */
   const startCounts = new Map<Pid, number>()
   const nextIndex = (key: string): number => {
     const count = outputCounts.get(key) ?? 0
     outputCounts.set(key, count + 1)
     return count
   }
-  // The trace has no `started` for incarnations that began before it.
+  // Leave out of the key an incarnation that began before the trace. It has no `started` event, so
+  // the keys of its sends lack it too.
   const keyOf = ({ from, incarnation, to, msgId }: HitEnvelope): string =>
     `${from} ${knownIncarnations.has(incarnation) ? incarnation : ''} ${to} ${msgId}`
   const annotatedEvents: AnnotatedEvent[] = []
@@ -96,15 +97,13 @@ export function annotate(trace: readonly TraceEvent[]): readonly AnnotatedEvent[
 }
 
 /**
- * Returns the causal history of the root events.
+ * Returns the causal history of the root events, which are the events that the violation is about.
  *
- * It contains all earlier events of a root's process and, for each message received, all events
- * before its send at the sender. It also contains messages that a root's process sent and that were
- * lost, because their absence may be the cause. All faults are included: a shrunk plan has only
- * faults that matter.
- *
- * @param isRoot returns whether the violation is about this event; if none is, the history is the
- *   whole trace
+ * It contains all earlier events of a root's process and, for each message received, the sender's
+ * events before the send. It also contains the lost messages of a root's process, because their
+ * absence may be the cause. All faults are included, since a shrunk plan has only faults that
+ * matter.
+ * @param isRoot selects the root events. Without any, the history is the whole trace
  * @param violatedMs if later than the last root and fault, the history is also the whole trace
  */
 export function causalHistoryOf(
@@ -113,10 +112,12 @@ export function causalHistoryOf(
   violatedMs = 0,
 ): CausalHistory {
   const rootPids = new Set(annotatedEvents.filter(isRoot).map(({ event }) => pidOf(event)))
-  // A check that fails later than its outputs may have read what any process did to a fake since.
+  // Include everything if a fake was called after the last root, because the check may have read
+  // the fake's state.
   const lastCall = annotatedEvents.findLastIndex(({ event }) => event.type === 'call')
   const lastRoot = annotatedEvents.findLastIndex(isRoot)
-  // A violation at a deadline is about something missing: its cause is what happened instead.
+  // Include everything if the violation is a missed deadline, because its cause is whatever
+  // happened instead.
   const lastFault = annotatedEvents.findLastIndex(({ event }) => event.type === 'fault')
   const isOverdue = violatedMs > (annotatedEvents[Math.max(lastRoot, lastFault)]?.event.atMs ?? 0)
   const includesAll = rootPids.size === 0 || lastCall > lastRoot || isOverdue
@@ -135,7 +136,8 @@ export function causalHistoryOf(
     if (event.type === 'fault') {
       if (!isLostToIsolation(event)) faults++
       if (event.envelope !== undefined) awaitedKeys.add(messageKey)
-      // A crash that loses messages makes sense only beside their sends.
+      // If a crash loses messages, include the crashed process, so that the diagram shows their
+      // sends.
       const senderText = LOSING_CRASH.exec(event.fault)?.[1]
       if (senderText !== undefined) activePids.add(Number(senderText))
       events.push(event)
@@ -144,7 +146,7 @@ export function causalHistoryOf(
     const isMistake = event.type === 'dead' && isUnsent(event)
     if (includesAll || isMistake || isRoot(annotatedEvent)) activePids.add(event.pid)
     if (event.type === 'call' || event.type === 'callback') {
-      // A fake passes on what any process did to it before.
+      // A call of a fake depends on all earlier calls of that fake, by any process.
       const [fake = ''] = event.name.split('.')
       if (event.type === 'call' && activeFakes.has(fake)) activePids.add(event.pid)
       if (!activePids.has(event.pid)) continue
@@ -154,12 +156,12 @@ export function causalHistoryOf(
       continue
     }
     if (event.type === 'sent' && awaitedKeys.has(messageKey)) activePids.add(event.pid)
-    // A message that was lost may be why the root's process received nothing later.
+    // Keep the lost messages of a root's process: they may explain why it received nothing later.
     const wasLost = lostKeys.has(messageKey) && rootPids.has(event.pid)
     if (!activePids.has(event.pid) && !wasLost) continue
     switch (event.type) {
       case 'sent':
-        // Other sends matter only if the message was lost.
+        // Skip a send unless the history includes its arrival or the message was lost.
         if (!awaitedKeys.has(messageKey) && !includesAll && !lostKeys.has(messageKey)) continue
         sends++
         break
@@ -180,7 +182,7 @@ function pidOf(event: TraceEvent): Pid | undefined {
   return 'pid' in event ? event.pid : undefined
 }
 
-/** Returns messages that were sent, not received, and sent too early to be in flight. */
+/** Returns the keys of messages that never arrived, and are too old to be still in flight. */
 function lostMessageKeys(annotatedEvents: readonly AnnotatedEvent[]): ReadonlySet<string> {
   const sentAt = new Map<string, number>()
   let maxDelayMs = 0

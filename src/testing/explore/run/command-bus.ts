@@ -1,4 +1,3 @@
-/** Delivers the commands of a plan to its processes. */
 import { type Observable, Subject, defer } from 'rxjs'
 import type { Pid } from '../../../common/model/pid.ts'
 import { type Crossing, copyValue } from '../../simulation/async/fakes/copy-value.ts'
@@ -7,8 +6,8 @@ import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { PlanCommand } from '../shared/plan.ts'
 
 /**
- * Delivers commands to processes. A paused process gets its commands when it resumes; those of a
- * dead process are dropped.
+ * Delivers a plan's commands to the processes. Commands are queued for a paused process, and
+ * dropped for a dead one.
  */
 export class CommandBus {
   /** Emits at the end of the plan, to unsubscribe the protocols. */
@@ -17,7 +16,7 @@ export class CommandBus {
   readonly lost: string[] = []
   /** The number of commands that a protocol received. */
   taken = 0
-  /** The commands that were lost because their process had never subscribed yet. */
+  /** The commands that were lost because they came before their process first subscribed. */
   readonly early: PlanCommand[] = []
   readonly #subscribed = new Set<Pid>()
   readonly #queued = new Map<Pid, PlanCommand[]>()
@@ -27,7 +26,7 @@ export class CommandBus {
     this.#onCommand = onCommand
   }
 
-  /** Returns the commands of a process, and notes when its protocol subscribes to them. */
+  /** Wraps the commands of a process, to record when its protocol subscribes. */
   watch(pid: Pid, commands: Observable<PlanCommand>): Observable<PlanCommand> {
     return defer(() => {
       this.#subscribed.add(pid)
@@ -72,7 +71,10 @@ export class CommandBus {
   }
 }
 
-/** Copies commands for one run. Each is copied by itself, as it is when a line is parsed. */
+/**
+ * Deep-copies commands for one run. Each is copied separately, so they share no objects, as in a
+ * parsed plan.
+ */
 export function copyCommands(commands: readonly PlanCommand[]): readonly PlanCommand[] {
   const crossing: Crossing = {
     function: (one) => one,

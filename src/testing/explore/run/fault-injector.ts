@@ -11,18 +11,21 @@ import type { Plan } from '../shared/plan.ts'
 /** How long a process that has exited stays down, in milliseconds. */
 const SUPERVISOR_MS = 100
 
-/** Skips faults that make no sense in the current state: any subset of a plan must run. */
+/**
+ * Injects faults, but skips those that are impossible in the current state, so that any subset of a
+ * plan can run.
+ */
 export class FaultInjector implements Search {
   readonly outages: Outages
   readonly #world: SimWorld
   readonly #commandBus: CommandBus
   readonly #skewed = new Set<Pid>()
   readonly #damagedDisks: DamagedDisks
-  /** Processes that may have given up, because a sync has failed. */
+  /** Processes that may have stopped working because a disk sync failed. */
   readonly #failedDisks = new Set<Pid>()
   /** Processes that were restarted after their exit. */
   readonly #restarted = new Set<Pid>()
-  /** Processes that nothing restarts any more. */
+  /** Processes that stay down for the rest of the run. */
   readonly #gone = new Set<Pid>()
   #isFaulty = false
   #isHealed = false
@@ -47,7 +50,7 @@ export class FaultInjector implements Search {
         if (fault.type === 'crash' && !world.alive(fault.pid)) return
         world.inject(fault)
         this.#failedDisks.delete(fault.pid)
-        // Drops the commands that were queued during the pause.
+        // Drop the commands that were queued during the pause: the process is dead now.
         if (commandBus.isPaused(fault.pid)) commandBus.resume(world, fault.pid)
         return
       case 'restart':
@@ -91,9 +94,9 @@ export class FaultInjector implements Search {
   }
 
   /**
-   * Heals the network and the disks, resumes and restarts all processes, and resets their clocks. A
-   * process whose disk has failed is restarted, too. Delayed envelopes arrive. The plan's nodes
-   * that stay down are the exception.
+   * Ends all faults: heals the network and the disks, resumes and restarts all processes, resets
+   * their clocks, and delivers delayed envelopes. A process whose disk has failed is restarted too.
+   * Only the nodes of `plan.down` stay down or cut off.
    */
   healAll({ down = [], isCutOff }: Plan): void {
     this.#isHealed = true
@@ -107,7 +110,8 @@ export class FaultInjector implements Search {
       if (this.#skewed.has(pid)) this.inject({ type: 'skew', pid, rate: 1, offsetMs: 0 })
     }
     for (const pid of this.#gone) this.inject({ type: 'crash', pid })
-    // `maxDown` counts blank nodes too: the rest may need every node to recover.
+    // Cut nodes off only if `maxDown` allows it. That limit includes restarted nodes that are still
+    // recovering, since recovery may need every node.
     if (
       isCutOff &&
       down.length > 0 &&
@@ -122,7 +126,7 @@ export class FaultInjector implements Search {
   }
 
   onExit(pid: Pid, cause: 'exit' | 'fault'): void {
-    // Until the healing, the plan decides when a process that has exited comes back.
+    // Until all faults have healed, leave it to the plan to restart a process that exited.
     if (cause === 'exit' && !this.#isHealed) return
     const world = this.#world
     world.schedule(world.nowMs + SUPERVISOR_MS, () => {

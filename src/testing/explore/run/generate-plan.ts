@@ -11,23 +11,25 @@ import { arrangeRounds, isInRounds, withStalledDisks } from '../targeting/rounds
 import { withEarlyCrashes, withLongOutage, withNodesDown } from '../faults/lasting-faults.ts'
 import { withProcessFaults } from '../faults/process-faults.ts'
 
-/** A plan and its run use different random numbers, although they have the same seed. */
+/** Added to the seed, so that generating a plan and running it use different random numbers. */
 const PLAN_SEED_OFFSET = 2 ** 40
 
-/** Delays are drawn apart from the faults, so that a seed keeps its faults with any delay. */
+/** Gives delays their own random sequence, so that a seed has the same faults with any delay. */
 const DELAY_SEED_OFFSET = 3 * PLAN_SEED_OFFSET
 const UNIFORM_MS_MAX = 80
 const EXPONENTIAL_MS_MAX = 30
 
 /**
- * Draws the delay of every path: undefined (1 ms) for half of the seeds, or different for
- * each frame, from a few milliseconds to tens. Where all frames take 1 ms, many protocols are
- * vulnerable for 1 ms only; where they take long, little happens between two faults.
- * Without any delay, a correct protocol that always answers at once would stop time.
+ * Picks the network delay: undefined (1 ms) for half of the seeds, or else random per frame, from a
+ * few to tens of milliseconds.
+ *
+ * Both are needed. With a 1 ms delay, many race windows are only 1 ms wide. With long delays,
+ * little happens between two faults. The delay is never always 0, because a correct protocol that
+ * always answers at once would stop virtual time.
  */
 function baseDelay(random: Random): Delay | undefined {
   const choice = random()
-  // Short times are as likely as long ones.
+  // Log-uniform, so that each order of magnitude is equally likely.
   const upTo = (maxMs: number): number => Math.ceil(maxMs ** random())
   if (choice < 0.5) return undefined
   if (choice < 0.85) return { kind: 'uniform', fromMs: 0, toMs: upTo(UNIFORM_MS_MAX) }
@@ -37,8 +39,9 @@ function baseDelay(random: Random): Delay | undefined {
 const DRIFT_SEED_OFFSET = 11 * PLAN_SEED_OFFSET
 
 /**
- * Draws the rate of each clock, for two of three seeds of a scenario with `skew`. A margin that is
- * too small shows only if one clock is as fast as it may be and another as slow, for a whole lease.
+ * Picks each node's clock rate, in two thirds of the seeds if `skew` faults are enabled. The rates
+ * are mostly at the limits. A lease margin that is too small shows only if one clock runs as fast
+ * as allowed, and another as slowly, for a whole lease.
  */
 function driftOf({ faults, spared }: Scenario, seed: number, peers: number): number[] | undefined {
   if (!faults || faults.kinds?.includes('skew') !== true) return undefined
@@ -61,7 +64,8 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   const peers = min + Math.floor(random() * (max - min + 1))
   const healedMs = Math.max(0, untilMs - (scenario.recoveryMs ?? Math.ceil(untilMs / 3)))
   const delayRandom = seededRandom(seed + DELAY_SEED_OFFSET)
-  // Faults on envelopes bring their own delays, and targeting them works best on a steady network.
+  // Prefer a constant network delay with targeted faults. They add their own delays, and are easier
+  // to time on a steady network.
   const hasRounds = isInRounds(scenario, seed)
   const isOnlyTargeted = !hasRounds && recoveryStyleOf(scenario, seed) !== undefined
   const isSteady =
@@ -94,7 +98,7 @@ export function generatePlan(scenario: Scenario, seed: number): Plan {
   return withProcessFaults(scenario, withEarlyCrashes(withLongOutage(scenario, arranged)))
 }
 
-/** Returns whether the search adds faults to a plan while it runs. */
+/** Returns whether the scenario has targeted faults, which are added to a plan while it runs. */
 export function hasTargetedFaults({
   envelopeFaults,
   fakeFaults,
@@ -103,14 +107,17 @@ export function hasTargetedFaults({
   return Boolean(envelopeFaults) || Boolean(fakeFaults) || Boolean(processFaults)
 }
 
-/** A service's processes have roles, so even a correct service may fail without one of them. */
+/**
+ * Returns the minimum number of nodes that shrinking must keep. An async scenario keeps more by
+ * default: its processes have roles, so even a correct service may fail without one.
+ */
 export function minPeersOf(scenario: Scenario): number {
-  // Fewer nodes may have no majority while some stay down.
+  // With `staysDown`, a smaller cluster might have no majority left.
   if (scenario.staysDown) return Math.max(scenario.minPeers ?? 0, peerRange(scenario)[0])
   return scenario.minPeers ?? (scenario.async === true ? peerRange(scenario)[0] : 2)
 }
 
-/** Minimum time with faults in a small plan, in milliseconds. */
+/** Minimum length of the fault period in a small plan. */
 const FAULTS_MS_MIN = 100
 
 /** Generates a plan that may have fewer nodes and less time than the scenario. */
@@ -127,7 +134,8 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
     { ...scenario, peers: peerCount, untilMs: faultsMs + recoveryMs, recoveryMs },
     seed,
   )
-  // A scenario with fixed commands may address nodes that only its full size has.
+  // Drop faults and commands for missing nodes, because a scenario's fixed commands may assume the
+  // full cluster.
   return {
     ...plan,
     faults: plan.faults.filter(({ fault }) => !('pid' in fault) || Number(fault.pid) <= peerCount),
@@ -136,10 +144,10 @@ export function generateSmallPlan(scenario: Scenario, seed: number): Plan {
 }
 
 /**
- * Generates a plan that has no faults but the targeted ones, on a steady network, with earlier
- * commands. A failure with several elections shrinks badly, because any change moves their timeouts.
- *
- * @param isCutShort ends the run with its faults
+ * Generates a plan for shrinking, with only targeted faults, a steady network and earlier commands.
+ * A failure with several elections otherwise shrinks badly, because any change moves their
+ * timeouts.
+ * @param isCutShort ends the run when the fault period ends
  */
 export function generateCalmPlan(scenario: Scenario, seed: number, isCutShort: boolean): Plan {
   const { delay: _, ...plan } = generatePlan(scenario, seed)

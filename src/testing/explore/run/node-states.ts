@@ -1,4 +1,4 @@
-/** What each node has saved and reported during a run, for the page of a failure. */
+/** Records what each node saves and reports during a run, for the HTML page of a failure. */
 import type { Pid } from '../../../common/model/pid.ts'
 import { LogEntries } from '../../../common/files/log-entries.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
@@ -6,7 +6,7 @@ import { jsonOf } from '../../values.ts'
 import { linesIn } from '../../../common/files/journal-file.ts'
 import { stateIn } from '../../../common/files/state-file.ts'
 
-/** A part of a node's state has changed. */
+/** A change in one part of a node's state. */
 export interface StateChange {
   /** The number of trace events before the change. */
   readonly position: number
@@ -18,14 +18,14 @@ export interface StateChange {
   readonly value: unknown
 }
 
-/** The part that `local.report` sets. */
+/** The name of the state part that `local.report` sets. */
 export const REPORTED = 'reported'
 
-/** Looks at every node after each event of a run. */
+/** Samples the state of every node after each event, and collects the changes. */
 export class NodeStates {
   readonly changes: StateChange[] = []
   readonly #texts = new Map<Pid, Map<string, string>>()
-  /** The texts of the files of a disk, which change far less often than they are looked at. */
+  /** Cache of each disk's files as text. Files change far less often than they are sampled. */
   readonly #files = new WeakMap<object, readonly (readonly [string, string])[]>()
 
   /** @param position returns the number of trace events so far */
@@ -44,7 +44,8 @@ export class NodeStates {
       }
     }
     world.always('states', () => (look(), true))
-    // A save comes before the answer that has waited for it, although both are in one event.
+    // Also sample at each send and output, so that a save is listed before the reply that waited
+    // for it.
     world.trace.subscribe(({ type }) => (type === 'sent' || type === 'output') && look())
   }
 
@@ -81,7 +82,7 @@ export function hasStates({ pids, cluster }: SimWorld): boolean {
   )
 }
 
-/** A state that cannot be shown must not hide the failure. */
+/** Serializes a state. Never throws, because an unprintable state must not hide the failure. */
 function textOf(state: unknown): string {
   try {
     const value: unknown = typeof state === 'function' ? state() : state
@@ -91,7 +92,9 @@ function textOf(state: unknown): string {
   }
 }
 
-/** Returns a durable state, a log's entries by index, or the size of any other file. */
+/**
+ * Decodes a file for display: a durable state, a log's entries by index, or else the file's size.
+ */
 function contentOf(name: string, bytes: Uint8Array): unknown {
   const state = name.endsWith('.state') ? stateIn(bytes) : undefined
   if (state !== undefined) return state

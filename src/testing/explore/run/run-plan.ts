@@ -42,26 +42,26 @@ export interface PlanRun {
   readonly faults: number
 }
 
-/** A run, with what only the search needs to know. */
+/** The result of a run, with extra fields for internal use. */
 export interface PlanOutcome extends PlanRun {
   /** The error behind the violation, if there is one. */
   readonly cause: unknown
   /** The number of commands that no protocol received. */
   readonly lostCommands: number
-  /** The name of each of these commands. */
+  /** The name of each command that no protocol received. */
   readonly lostNames: readonly string[]
   readonly takenCommands: number
   /** The commands that came before their process had ever subscribed. */
   readonly earlyCommands: readonly PlanCommand[]
   /** The methods of fakes that processes have called. */
   readonly methods: ReadonlySet<string>
-  /** Whether a node has saved or reported anything. Only a replay looks. */
+  /** Whether any node has saved or reported state. Always false except in a replay. */
   readonly hasStates: boolean
-  /** Whether the run got so far that the trace of its checks completed. */
+  /** Whether the run got far enough to complete the trace that its checks subscribe to. */
   readonly isComplete: boolean
-  /** If the violation is that of an `eventually`, when that check began. */
+  /** When the failed check began, if it is an `eventually`. */
   readonly awaitedSinceMs: number | undefined
-  /** The mistake that made a strict run fail, if any. */
+  /** The warning that failed a strict run, if any. */
   readonly mistake: ExploreWarning | undefined
 }
 
@@ -69,21 +69,27 @@ export interface PlanOutcome extends PlanRun {
 export interface PlanRunOptions {
   readonly keepTrace?: boolean
   /**
-   * Turns on targeted fault injection, and collects the faults that it adds during the run.
-   * The plan of the result includes them, and gives the same run without this option.
+   * Enables targeted fault injection, and collects the faults that it adds. The resulting plan
+   * includes them, and reproduces the run without this option.
    */
   readonly targetedFaults?: TimedFault[]
-  /** Called before the run, to add faults and commands while it goes on. */
+  /** Called before the run, so that the caller can add faults and commands during it. */
   readonly steer?: (world: SimWorld, send: (command: PlanCommand) => void) => void
   readonly coverage?: RunCoverage
   readonly states?: NodeStates
   /** Names of outputs that are hidden from the checks; see `outputName`. */
   readonly hiddenOutputs?: ReadonlySet<string>
-  /** Runs until the last deadline of `eventually`, even if all hold: saved lines rely on that. */
+  /**
+   * Runs until the last `eventually` deadline, even if all checks already hold. Saved plans rely on
+   * this.
+   */
   readonly isReplay?: boolean
 }
 
-/** Names an output by its process, that process's restarts, and its index there (from 0). */
+/**
+ * Identifies an output by its pid, the number of restarts so far, and its index since the last
+ * start.
+ */
 export function outputName(pid: Pid, restarts: number, index: number): string {
   return `${pid} ${restarts} ${index}`
 }
@@ -107,7 +113,7 @@ export function* planRun(
   const planSoFar = (): Plan =>
     targetedFaults ? { ...plan, faults: [...plan.faults, ...targetedFaults] } : plan
   let endMs = plan.untilMs
-  /** Sets up what a protocol may meet as it starts. */
+  /** Sets up everything that must be in place before the protocols start. */
   const equip = (world: SimWorld): FaultInjector => {
     const { runStats } = world
     runStats.allowed = allowedBy(scenario)
@@ -125,7 +131,10 @@ export function* planRun(
     world.latePids = latePids.filter((pid) => !scenario.spared?.includes(pid))
     return (world.search = new FaultInjector(world, commandBus, scenario))
   }
-  /** @returns the result of `checks` */
+  /**
+   * Registers the checks, and schedules the faults and commands.
+   * @returns the result of `checks`
+   */
   const prepare = (world: SimWorld, injector: FaultInjector): unknown => {
     options.coverage?.observe(world, plan)
     const stuck = log && new StuckRun(world, planSoFar, log)
@@ -138,7 +147,8 @@ export function* planRun(
     })
     options.states?.observe(world, () => events)
     const extendTo = (atMs: number): void => void (endMs = Math.max(endMs, atMs))
-    // The protocol may change its commands, and a check may compare them by identity.
+    // Copy the commands, because the protocol may mutate them. The checks get the same copies,
+    // since they may compare by identity.
     const own = { ...plan, commands: [...copyCommands(plan.commands)] }
     options.steer?.(world, (command) => {
       const [copy = command] = copyCommands([command])
@@ -156,7 +166,8 @@ export function* planRun(
     if (targetedFaults !== undefined && scenario.processFaults)
       targetProcesses(world, scenario, plan, targetedFaults)
     for (const { atMs, fault } of plan.faults.filter(inTime)) {
-      // Envelopes that a protocol sends to itself at its start are already under way.
+      // Inject envelope faults for time 0 at once: a protocol's first envelopes to itself are
+      // already in flight.
       if (atMs === 0 && fault.type === 'envelope') injector.inject(fault)
       else if (!isForOneCall(fault)) world.schedule(atMs, () => injector.inject(fault))
     }
@@ -181,10 +192,12 @@ export function* planRun(
     const injector = equip(world)
     runWorld(world, () => {
       const checked = prepare(world, injector)
-      // The run fails for the promise itself, so its rejection must not also end the process.
+      // Returning a promise already fails a sync run. Swallow its rejection, which would end the
+      // process.
       if (isPromise(checked)) checked.catch(() => undefined)
       world.run(plan.untilMs)
-      // Deadlines of `eventually` may end after the plan: the processes still have to run.
+      // Keep the processes running for any `eventually` whose deadline is after the end of the
+      // plan.
       const extraMs = Math.max(0, endMs - plan.untilMs)
       if (isReplay) world.run(extraMs)
       else world.runUntil(() => !world.isWaiting, extraMs)
@@ -240,14 +253,17 @@ function isForOneCall(fault: Fault): fault is CallFault {
   return fault.type === 'call' && fault.probability === undefined
 }
 
-/** An error of async `checks` is a failure to shrink, unless the checks have misused the world. */
+/**
+ * Turns an error of async `checks` into a violation to shrink. Rethrows errors from misuse of the
+ * API.
+ */
 function failAssertion(world: SimWorld, error: unknown): void {
   const code = error instanceof ClusterError ? error.code : undefined
   if (code === 'INVALID_ARGUMENT' || code === 'FAULT_INVALID') throw error
   world.violate('assertion', describeThrown(error), error)
 }
 
-/** Returns the protocol with the plan's commands. */
+/** Wraps the scenario's protocol, to connect it to the command bus. */
 function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol<PlanCommand> {
   return (node, local, commands) => {
     const result: ReturnType<Protocol> = scenario.protocol(
@@ -262,7 +278,10 @@ function withCommands(scenario: Scenario, commandBus: CommandBus): Protocol<Plan
   }
 }
 
-/** Returns the world with its whole trace, and reports the deadline of each `eventually`. */
+/**
+ * Returns the `world` that `checks` receives. It exposes the whole trace, and passes each
+ * `eventually` deadline to `onDeadline`.
+ */
 function worldForChecks(world: SimWorld, onDeadline: (atMs: number) => void): World {
   const eventually: World['eventually'] = (name, withinMs, holds) => {
     onDeadline(world.nowMs + withinMs)

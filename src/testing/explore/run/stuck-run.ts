@@ -1,4 +1,4 @@
-/** Tells of a run that takes very long. A run blocks its thread, so no timer can. */
+/** Reports a run that takes very long. A timer cannot do this, because a run blocks its thread. */
 import { countIn } from '../../../common/base/count-in.ts'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
@@ -7,16 +7,19 @@ import type { SimWorld } from '../../simulation/sim-world.ts'
 import { type Plan, renderPlan } from '../shared/plan.ts'
 import type { Log } from '../shared/runs.ts'
 
-/** Hundreds of times as long as an ordinary run. */
+/**
+ * Real time after which a run is reported. It is hundreds of times the length of an ordinary run.
+ */
 const STUCK_MS = 20_000
-/** Messages are counted only from then on, which an ordinary run never pays for. */
+/** Real time after which messages are counted, so that ordinary runs avoid the cost. */
 const COUNTING_MS = 250
-/** Reading the clock then costs far below 1% of a run. */
+/**
+ * Number of steps between reads of the real clock, which keeps their cost far below 1% of a run.
+ */
 const STEPS_PER_READ = 32
-/** Every string message may have a name of its own. */
+/** Maximum number of message names to count, because each string message may have its own name. */
 const NAMES_MAX = 1_000
 
-/** Watches one run. */
 export class StuckRun {
   readonly #world: SimWorld
   readonly #plan: () => Plan
@@ -31,7 +34,9 @@ export class StuckRun {
     this.#log = log
   }
 
-  /** Call it for each event of the trace, and without one for each event of the clock. */
+  /**
+   * Call this with each trace event, and without an argument after each task of the virtual clock.
+   */
   step(event?: TraceEvent): void {
     if (this.#counts !== undefined && event?.type === 'sent') {
       const channel = event.channel === undefined ? '' : ` on the channel ${event.channel}`

@@ -1,4 +1,7 @@
-/** Makes a run follow a schedule, and writes down the faults and commands that repeat that run. */
+/**
+ * Steers a run to follow a schedule (a given order of events), and records the faults and commands
+ * that reproduce the run.
+ */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { SentEvent } from '../../../node/recording/trace-event.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
@@ -12,16 +15,21 @@ import { type Step, fingerprintOf, isCause } from './schedule.ts'
 /** The resolution of virtual time. */
 const TICK_MS = 0.001
 
-/** What a director is to do, and what it may do. */
+/** The schedule for a `Director` to follow, and the limits on how it may steer. */
 export interface Direction {
   readonly steps: readonly Step[]
-  /** A step that has not come within this time does not come by itself. */
+  /** How long to wait for a step to happen by itself before firing a timer or skipping the step. */
   readonly quietMs: number
-  /** How often a step is waited for. Only a node's next timer can fire early, and it may have several. */
+  /**
+   * Number of attempts before a step is skipped. Each attempt can fire only a node's next timer,
+   * and the node may have several.
+   */
   readonly tries: number
-  /** Arrivals that were closer than this may change places, which saves faults. */
+  /**
+   * Arrivals less than this far apart in the schedule may be reordered, which needs fewer faults.
+   */
   readonly looseMs: number
-  /** Whether to drop the envelopes that the schedule does not have. */
+  /** Whether to drop envelopes that are not in the schedule. */
   readonly dropsOthers: boolean
   readonly mayDelay: boolean
   readonly spared: readonly Pid[]
@@ -29,7 +37,10 @@ export interface Direction {
   readonly endMs: number
 }
 
-/** Fires timers until a send comes, holds envelopes until their turn, and skips what cannot happen. */
+/**
+ * Enforces a schedule: fires timers early until an expected send happens, delays envelopes until
+ * they are due, and skips impossible steps.
+ */
 export class Director {
   readonly faults: TimedFault[] = []
   readonly commands: PlanCommand[] = []
@@ -45,7 +56,7 @@ export class Director {
   #quiet: Timer | undefined
   #isActing = false
   #tries = 0
-  /** The time, in the schedule, of the last step that has happened. */
+  /** The scheduled time of the most recently completed step. */
   #lastMs = 0
 
   constructor(world: SimWorld, send: (command: PlanCommand) => void, direction: Direction) {
@@ -64,7 +75,8 @@ export class Director {
     const { route, words } = fingerprintOf(sent)
     const dueMs = (this.#open[0]?.atMs ?? 0) + this.#direction.quietMs
     const own = this.#open.filter(({ pid }) => pid === sent.pid)
-    // What follows a later cause cannot be this send.
+    // Match this send only against steps before the node's next command, fault or distant timer.
+    // Any later step is a result of that event.
     const end = own.findIndex((one) => isCause(one) && (one.type !== 'send' || one.atMs >= dueMs))
     const like = own
       .slice(0, end < 0 ? undefined : end)
@@ -93,7 +105,9 @@ export class Director {
     return arrivals.flatMap((step) => this.#held.get(step)?.fault ?? [])
   }
 
-  /** Returns whether something else must happen to the receiver first. */
+  /**
+   * Returns whether the schedule has another step at the receiver that must precede this arrival.
+   */
   #isEarly(arrival: Step): boolean {
     const looseFromMs = arrival.atMs - this.#direction.looseMs
     return this.#open
@@ -124,7 +138,7 @@ export class Director {
     if (step && (step.type === 'fault' || step.type === 'command' || this.#held.has(step)))
       return this.#act(step, isQuiet ? 0 : Math.min(quietMs, step.atMs - this.#lastMs))
     const pid = step?.type === 'send' ? step.pid : undefined
-    // The timer of a spared node has to come by itself.
+    // Never fire the timer of a `spared` node early. Keep waiting for it instead.
     if (isQuiet && (pid === undefined || !spared.includes(pid))) {
       if (step === undefined) return this.#end()
       this.#tries++
@@ -136,7 +150,7 @@ export class Director {
   #skipMissing(): void {
     const [first] = this.#open
     if (first !== undefined && this.#tries >= this.#direction.tries) {
-      // The other copies of a broadcast will not come either.
+      // Also skip the node's other steps at that time, such as the other copies of a broadcast.
       this.#open = this.#open.filter(({ pid, atMs }) => pid !== first.pid || atMs !== first.atMs)
       this.#tries = 0
     }
@@ -165,7 +179,10 @@ export class Director {
     })
   }
 
-  /** Only a violation ends a run early. It is of no check, so the shrinker discards the run. */
+  /**
+   * Ends the run with a dummy violation, the only way to end it early. The shrinker discards the
+   * run, because no real check has failed.
+   */
   #end(): void {
     this.#world.violate('the end of a schedule', 'no check has failed')
   }

@@ -1,7 +1,7 @@
 /**
- * The schedule of a run: the order of its commands, faults, sends and arrivals. A plan leaves most of
- * that to random timers, so its run takes another course without any one fault. A part of a schedule
- * keeps its course (Scott et al., 2016).
+ * The schedule of a run: the order of its commands, faults, sends and arrivals. A plan leaves most
+ * of that order to random timers, so removing one fault changes the rest of the run. Removing steps
+ * from a schedule keeps the rest in order (Scott et al., 2016).
  */
 import type { Pid } from '../../../common/model/pid.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
@@ -13,7 +13,7 @@ import { toMicros } from '../../simulation/time/micros.ts'
 import type { AnnotatedEvent } from '../run/causal-history.ts'
 import type { Plan, PlanCommand } from '../shared/plan.ts'
 
-/** Identifies a send in another run, in which the numbers and lists of its message may differ. */
+/** Identifies the same send across runs, although numbers and lists in its message may differ. */
 interface Fingerprint {
   readonly route: string
   readonly words: string
@@ -28,14 +28,20 @@ type Action =
 /** A step of a schedule. `pid` is undefined for a fault of the network. */
 export type Step = Action & { readonly atMs: number; readonly pid: Pid | undefined }
 
-/** Reads the schedule of a run. Its sends and arrivals imply the faults on timers and envelopes. */
+/**
+ * Extracts the schedule of a run. Timer and envelope faults are omitted, because the sends and
+ * arrivals imply them.
+ */
 export function scheduleOf(plan: Plan, events: readonly AnnotatedEvent[]): readonly Step[] {
   const steps = plan.commands.map((command): Step => {
     const { atMs, pid } = command
     return { type: 'command', command, atMs, pid }
   })
   const sends = new Map<string, Step>()
-  /** The nodes that have received nothing since their last timer. */
+  /**
+   * The nodes that have received nothing since their last timer. Their sends are attributed to that
+   * timer.
+   */
   const timed = new Set<Pid>()
   for (const { event, messageKey = '' } of events) {
     const { atMs } = event
@@ -60,7 +66,10 @@ export function scheduleOf(plan: Plan, events: readonly AnnotatedEvent[]): reado
   return steps.toSorted((a, b) => a.atMs - b.atMs)
 }
 
-/** The checks may inject faults too. Those must keep their time, and may be of a forbidden kind. */
+/**
+ * Returns whether a fault comes from the plan and not from `checks`. Faults of `checks` must keep
+ * their time, and may be of a kind that the scenario forbids.
+ */
 function isOfPlan({ faults, healedMs }: Plan, { atMs, fault }: TimedFault): boolean {
   const isAt = (ms: number = NaN): boolean => toMicros(ms) === toMicros(atMs)
   return isAt(healedMs) || faults.some((one) => one.fault.type === fault.type && isAt(one.atMs))
@@ -73,7 +82,9 @@ export function fingerprintOf(sent: SentEvent): Fingerprint {
   return { route: `${messageName(sent)} ${sent.pid}>${sent.to}`, words }
 }
 
-/** Returns whether a step follows from no envelope. */
+/**
+ * Returns whether a step starts a causal chain: a command, a fault, or a send triggered by a timer.
+ */
 export function isCause(step: Step): boolean {
   return step.type === 'send' ? step.isByTimer : step.type !== 'arrival'
 }

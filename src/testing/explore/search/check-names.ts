@@ -11,18 +11,20 @@ import type { Plan } from '../shared/plan.ts'
 import type { Runs } from '../shared/runs.ts'
 
 const OTHER_SEEDS = 50
-/** Commands are drawn without a run, so as many seeds are cheap as a search has by default. */
+/**
+ * Number of seeds to sample for command names. It can be high, because generating commands needs no
+ * run.
+ */
 const COMMAND_SEEDS = 1_000
 const LISTED_MAX = 20
 
 const RENAME = 'Rename it in the line, or put the bug back and search for a new line'
 
 /**
- * A fix may rightly keep a message or a call out of this run, so a name is wrong only if other seeds
- * of the scenario do not have it either.
- *
- * @returns a warning for each unknown method or command. They are no errors, because a fix often
- *   replaces one method by another, and a line may have been written by hand
+ * Checks that the messages, fakes and commands in a replayed plan still exist. A bug fix may remove
+ * a message or call from this run, so other seeds are sampled before a name is reported.
+ * @returns a warning for each unknown method or command. These are not errors, because a fix often
+ *   replaces one method with another, and a plan may be handwritten
  * @throws ClusterError `FAULT_INVALID` for an unknown message or fake
  */
 export function* checkNames(scenario: Scenario, run: PlanOutcome): Runs<ExploreWarning[]> {
@@ -52,7 +54,8 @@ export function* checkNames(scenario: Scenario, run: PlanOutcome): Runs<ExploreW
       try {
         yield* sample()
       } catch {
-        // The error of another seed is for a search to report. This line has passed.
+        // Ignore errors of other seeds. The replayed plan has passed, and `explore` will report
+        // them.
       }
     }
     if (isCalled()) continue
@@ -73,7 +76,7 @@ function unknownCommands(scenario: Scenario, plan: Plan): ExploreWarning[] {
         given.add(name)
       }
     } catch {
-      // As above, a search reports the error of another seed.
+      // Ignore errors of other seeds, which `explore` will report.
     }
   }
   return [...unknown].map((name) => ({

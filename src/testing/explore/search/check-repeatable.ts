@@ -1,4 +1,6 @@
-/** Runs a seed again, which exposes state that a scenario keeps between runs. */
+/**
+ * Checks determinism by rerunning a seed, which exposes state that a scenario keeps between runs.
+ */
 import { inspect } from 'node:util'
 import { messageOf } from '../../../common/base/thrown-text.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
@@ -12,12 +14,12 @@ import { type Runs, finishNow } from '../shared/runs.ts'
 import { seedRun } from './try-seeds.ts'
 
 const SHOWN_MAX = 300
-/** Even the toss of one coin differs among so many draws. */
+/** How often to regenerate the commands of a seed: enough to detect even one unseeded coin toss. */
 const DRAWS = 20
 
 /**
- * Runs a seed. The function that it returns runs the seed again, and throws `NONDETERMINISTIC` with
- * the first event in which the traces differ. Its argument says when that is, as in `on a second run`.
+ * Runs a seed, and returns a function that reruns it. That function throws `NONDETERMINISTIC` with
+ * the first event that differs. Its argument `when` goes into the message, as in `on a second run`.
  */
 export function* rememberRun(scenario: Scenario, seed: number): Runs<(when: string) => Runs<void>> {
   suspectPackages.clear()
@@ -40,10 +42,9 @@ export function* rememberRun(scenario: Scenario, seed: number): Runs<(when: stri
 }
 
 /**
- * The same guard for a synchronous search, as a hint. It runs the seed once more.
- *
- * @param first its trace in the search, if that ran in this thread. A run before the search would
- *   change the state that the seeds meet
+ * Reruns a seed of a synchronous scenario, and returns a hint if the trace differs.
+ * @param first the seed's original trace, if it ran in this thread. An extra run beforehand would
+ *   change the state that the seeds see
  */
 export function repeatHint(
   scenario: Scenario,
@@ -69,7 +70,7 @@ function differenceOf(first: readonly string[], second: readonly string[]): stri
   return at < 0 ? undefined : `  first:  ${shown(first[at])}\n  second: ${shown(second[at])}`
 }
 
-/** Returns what to do if `commands` does not give the same commands for a seed each time. */
+/** Returns advice for the user if `commands` is not deterministic for a seed. */
 export function commandsAdvice(scenario: Scenario, seed: number): string | undefined {
   const drawn = new Set(Array.from({ length: DRAWS }, () => commandsOf(scenario, seed)))
   return drawn.size === 1
@@ -82,7 +83,7 @@ function commandsOf(scenario: Scenario, seed: number): string {
   return valueText(generatePlan(scenario, seed).commands)
 }
 
-/** Says when a seed is repeated at the end. */
+/** The `when` text for the rerun after all other seeds. */
 export const AFTER_THE_SEARCH = 'after the other seeds, which have left something behind'
 
 function* traceOf(scenario: Scenario, seed: number): Runs<readonly string[]> {
@@ -96,6 +97,6 @@ function shown(text = 'the end of the run'): string {
 /** Returns the text by which two events are compared. */
 export function textOf(event: TraceEvent): string {
   const options = { depth: 8, breakLength: Infinity, compact: true, maxArrayLength: null }
-  // The stack of an error depends on the caller of the run.
+  // Strip stack traces, because they depend on who started the run.
   return inspect(event, options).replaceAll(/\n\s+(at |\.\.\. ).*/g, '')
 }

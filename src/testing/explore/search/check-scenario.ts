@@ -1,4 +1,4 @@
-/** Checks a scenario, so that a misspelt name does not make a test pass. */
+/** Validates a scenario, so that a misspelled name cannot make a test pass. */
 import { truncate } from '../../../common/base/describe-value.ts'
 import {
   A_BOOLEAN,
@@ -20,7 +20,7 @@ import { CALL_ACTIONS, checkFault, unknownNode } from '../../simulation/faults/c
 import { checkLimitsAndConditions } from '../../simulation/check-options.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
 
-/** Longer runs take hours of real time. */
+/** Upper limit of the time options. Longer runs take hours of real time. */
 const MS_MAX = 2 ** 40
 const PEERS_MAX = 100_000
 const MS = numberFrom({ min: 0, max: MS_MAX })
@@ -126,7 +126,7 @@ export function checkScenario(call: string, scenario: Scenario): void {
 }
 
 /**
- * Checks that the faults and commands of a plan are for nodes that it has.
+ * Checks that the faults and commands of a plan refer only to existing nodes.
  *
  * @throws ClusterError `PLAN_INVALID`, `FAULT_INVALID`
  */

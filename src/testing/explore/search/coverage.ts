@@ -1,4 +1,4 @@
-/** Coverage: in how many seeds of a search each situation came up. */
+/** Coverage: counts the seeds in which each situation occurred. */
 import { isLibraryChannel } from '../../../common/model/channel.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { MsgId } from '../../../common/model/envelope.ts'
@@ -17,15 +17,24 @@ import { type Suspicions, joinSuspicions } from '../../simulation/run-stats/hint
 import type { Plan } from '../shared/plan.ts'
 import { TraceCounts } from '../summary/trace-counts.ts'
 
-/** Numbers of seeds, by the name of a situation or of a check of `sometimes`. */
+/**
+ * Statistics of a set of seeds. The counts are keyed by the name of a situation or `sometimes`
+ * check.
+ */
 export interface SeedCounts {
   readonly situations: ReadonlyMap<string, number>
   readonly checks: ReadonlyMap<string, number>
-  /** The seeds in which each fault that the scenario injects itself has met an envelope. */
+  /**
+   * For each fault that the scenario's own code injects, the number of seeds in which it matched an
+   * envelope or call.
+   */
   readonly faults: ReadonlyMap<string, number>
-  /** The sums of what the runs have counted. */
+  /** The counters of all runs, summed. */
   readonly runStats: Counts
-  /** Each mistake from its lowest seed, so that the report does not depend on the threads. */
+  /**
+   * Warnings by name. The one from the lowest seed is kept, so the report does not depend on thread
+   * timing.
+   */
   readonly mistakes: ReadonlyMap<string, ExploreWarning & { readonly seed: number }>
   readonly suspicions: Suspicions
   readonly firstErrors: Suspicions
@@ -51,7 +60,7 @@ const CALL_FATES: Readonly<Record<string, string>> = {
   lose: 'lost',
   delay: 'delayed',
 }
-/** Bounds the situations, because every string message may have a name of its own. */
+/** Maximum number of situations to track, because each string message may have its own name. */
 const SITUATIONS_MAX = 200
 
 /** Adds the counts of two sets of seeds. */
@@ -92,9 +101,9 @@ export function coverageOf({ situations, checks }: SeedCounts): Readonly<Record<
 }
 
 /**
- * Checks the faults that a scenario injects itself, after a search without a failure.
- *
- * @throws ClusterError `FAULT_INVALID` for one that has met no envelope in any seed
+ * Checks that each fault that the scenario injects itself has taken effect. Called if no seed
+ * fails.
+ * @throws ClusterError `FAULT_INVALID` for a fault that matched no envelope or call in any seed
  */
 export function checkFaultsMet({ faults, situations }: SeedCounts): void {
   const [fault] = [...faults].find(([, seeds]) => seeds === 0) ?? []
@@ -120,18 +129,22 @@ interface Cause {
   readonly sentMs: number
 }
 
-/** Notes the situations of one run. */
+/** Records the situations that occur in one run. */
 export class RunCoverage {
   readonly #situations = new Set<string>()
-  /** For each node, the node that began the round in which it now acts. Default: itself. */
+  /**
+   * Maps each node to the node whose command or timer caused its current activity. Default: itself.
+   */
   readonly #origins = new Map<Pid, Pid>()
   readonly #causes = new Map<Pid, Map<MsgId, Cause>>()
-  /** When an envelope of each node's round was last received. */
+  /**
+   * Maps each node to the last time that an envelope caused by its command or timer was received.
+   */
   readonly #activeMs = new Map<Pid, number>()
 
   #world: SimWorld | undefined
   #traceCounts: TraceCounts | undefined
-  /** Whether a partition has separated nodes that were connected. */
+  /** Whether a partition has separated nodes that were connected before. */
   #isInterrupted = false
 
   observe(world: SimWorld, plan: Plan): void {
@@ -140,7 +153,7 @@ export class RunCoverage {
     world.wholeTrace.subscribe((event) => this.#note(event))
   }
 
-  /** A node begins a round of its own. */
+  /** Marks a node as the origin of what it sends next, as after a command or a timer. */
   commanded(pid: Pid): void {
     this.#origins.delete(pid)
   }
@@ -173,7 +186,7 @@ export class RunCoverage {
     else if (event.type === 'paused') this.#situations.add('pause')
     else if (event.type === 'timer') this.commanded(event.pid)
     else if (event.type === 'started' && !event.isReopened) {
-      // The trace begins when all processes run.
+      // Every `started` event is a restart, because the trace begins after the first starts.
       this.#situations.add('restart')
       this.commanded(event.pid)
     } else if (event.type === 'fault' && event.envelope !== undefined) {
@@ -194,8 +207,8 @@ export class RunCoverage {
 
   #separated({ atMs, fault }: TraceEventOf<'fault'>): void {
     this.#situations.add('partition')
-    // The late links of `processFaults` are cuts at the start, which interrupt nothing. An isolation
-    // counts once it has hit an envelope.
+    // Ignore cuts at time 0, which only delay the first connection (`processFaults`). Also ignore
+    // an `isolate` fault here: it sets the flag once it drops an envelope.
     this.#isInterrupted ||= fault.startsWith('partition') || (fault.startsWith('cut') && atMs > 0)
   }
 

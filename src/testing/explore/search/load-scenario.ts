@@ -5,10 +5,10 @@ import { invalidScenario } from './check-scenario.ts'
 import { currentScenario } from '../../../common/compat/simulation.ts'
 
 /**
- * Returns the scenario itself, or imports the export of a module that a URL names.
+ * Returns the scenario itself, or imports it if given a module URL.
  *
- * @throws ClusterError `INVALID_ARGUMENT` that says what to do, if the module cannot be imported or
- *   does not export a scenario
+ * @throws ClusterError `INVALID_ARGUMENT` with advice, if the module cannot be imported or does not
+ *   export a scenario
  */
 export async function loadScenario(scenario: Scenario | URL): Promise<Scenario> {
   if (!isUrl(scenario)) {

@@ -17,7 +17,7 @@ export interface SeedResults {
   readonly seeds: number
   readonly events: number
   readonly faults: number
-  /** Smallest number of trace events of a seed. */
+  /** The smallest number of trace events in any seed. */
   readonly minEvents: number
   readonly minFaults: number
   readonly coverage: SeedCounts
@@ -42,8 +42,8 @@ export const NO_RESULTS: SeedResults = {
  * Runs seeds up to the first that fails.
  *
  * @param onTrace receives the trace of the first seed
- * @throws ClusterError that names the plan, if a run throws anything but a violation, which is then
- *   its cause
+ * @throws ClusterError if a run throws anything but a violation. It includes the plan, and has the
+ *   original error as its cause
  */
 export function* trySeeds(
   scenario: Scenario,
@@ -88,7 +88,7 @@ export function* seedRun(scenario: Scenario, seed: number, options: PlanRunOptio
   }
 }
 
-/** Adds two results; the lower failed seed counts. */
+/** Merges two results, keeping the lower failed seed. */
 export function mergeResults(a: SeedResults, b: SeedResults): SeedResults {
   const failedSeed = Math.min(a.failedSeed ?? Infinity, b.failedSeed ?? Infinity)
   return {

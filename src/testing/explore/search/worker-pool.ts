@@ -5,7 +5,10 @@ import { Worker } from 'node:worker_threads'
 import type { Log } from '../shared/runs.ts'
 import { isUnknownExtension } from './load-scenario.ts'
 
-/** The seeds `firstSeed` to `firstSeed + seeds - 1`. A worker's last range is empty. */
+/**
+ * The seeds `firstSeed` to `firstSeed + seeds - 1`. An empty range signals to a worker that it is
+ * done.
+ */
 export interface SeedRange {
   readonly firstSeed: number
   readonly seeds: number
@@ -14,11 +17,13 @@ export interface SeedRange {
 /** Seeds that are handed out in chunks of `chunkSize`. */
 export interface ChunkedSeedRange extends SeedRange {
   readonly chunkSize: number
-  /** After this time of `performance.now()`, a thread that has run a chunk gets no further one. */
+  /**
+   * The deadline, by `performance.now()`. After it, a thread that finishes a chunk gets no new one.
+   */
   readonly untilMs: number
 }
 
-/** The answer of a worker to a `SeedRange`. Before it, the worker may send lines of progress. */
+/** A worker's reply to a `SeedRange`. The worker may send progress lines before it. */
 export type WorkerReply =
   | { readonly results: SeedResults }
   | {
@@ -29,15 +34,17 @@ export type WorkerReply =
       readonly scenarioLoaded: boolean
     }
 
-/** A worker cannot import a module that the main thread could: the loaders differ. */
+/**
+ * Thrown if a worker cannot import a module that the main thread could, because their loaders
+ * differ.
+ */
 export class ScenarioLoadError extends Error {}
 
-/** Threads that run seeds of one scenario. */
 export class WorkerPool {
   readonly #workers: readonly Worker[]
   readonly #running = new Map<Worker, SeedRange & { readonly startedMs: number }>()
 
-  /** @param file the module of a worker */
+  /** @param file the entry point of the workers */
   constructor(file: URL, scenario: URL, size: number, log: Log) {
     const options = { workerData: scenario.href }
     this.#workers = Array.from({ length: size }, () => new Worker(file, options))
@@ -57,13 +64,14 @@ export class WorkerPool {
     const endSeed = firstSeed + seeds
     let results = NO_RESULTS
     let nextSeed = firstSeed
-    // Chunks are handed out in ascending order: if one fails, all lower seeds are running or done.
+    // Hand out chunks in ascending order, so that when a seed fails, all lower seeds are running or
+    // done.
     const runChunks = async (worker: Worker): Promise<void> => {
       while (nextSeed < endSeed && results.failedSeed === undefined) {
         const range = { firstSeed: nextSeed, seeds: Math.min(chunkSize, endSeed - nextSeed) }
         nextSeed += range.seeds
         this.#running.set(worker, { ...range, startedMs: performance.now() })
-        // `results` is read after the await: other workers change it meanwhile.
+        // Read `results` only after the await, because other workers update it meanwhile.
         const chunkResults = await runOnWorker(worker, range)
         this.#running.delete(worker)
         results = mergeResults(results, chunkResults)
@@ -76,7 +84,7 @@ export class WorkerPool {
     return results
   }
 
-  /** Returns the seeds that have been running for more than `ms` milliseconds, as text. */
+  /** Describes the seed ranges that have been running for more than `ms` milliseconds. */
   slowRanges(ms: number): readonly string[] {
     const slow = [...this.#running.values()].filter(
       ({ startedMs }) => performance.now() - startedMs > ms,
@@ -106,9 +114,10 @@ function runOnWorker(worker: Worker, range: SeedRange): Promise<SeedResults> {
     }
     const onError = (error: Error): void => {
       removeListeners()
-      // When the sources are tested, explore-worker.ts itself may be unreadable to the worker.
+      // When the library runs from source, the worker may be unable to load explore-worker.ts
+      // itself.
       if (isUnknownExtension(error)) return reject(new ScenarioLoadError(error.message))
-      // The error of a thread that dies does not name its seed.
+      // Add the seed range, which the error of a dying thread lacks.
       const advice = `to rerun in this thread, set cores: 1, firstSeed: ${range.firstSeed}`
       const message = `${error.message} (in ${formatSeeds(range)}; ${advice})`
       reject(new ClusterError('CHECK_FAILED', message, { cause: error }))

@@ -1,4 +1,7 @@
-/** A plan: everything that is done to a simulated cluster, as data and as one line of text. */
+/**
+ * The `Plan` type, which lists the faults and commands of one simulated run, and its one-line text
+ * form.
+ */
 import { escapeText, jsonLine } from '../../../common/base/escape-text.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Delay, TimedFault } from '../../simulation/faults/fault.ts'
@@ -95,13 +98,14 @@ function renderCommand({ atMs, pid, name, args }: PlanCommand): string {
 }
 
 function renderJson(value: unknown): string {
-  // A semicolon would end the part.
+  // Escape semicolons, because they separate the parts of a plan's line.
   return jsonLine(value).replaceAll(';', '\\u003b')
 }
 
 /**
- * `command 1 add` or `command 1: "add item"`, and then the arguments. The colon marks a name in
- * JSON, because quotes may also be part of a plain word. `tell` is the deprecated word.
+ * Matches `command 1 add` or `command 1: "add item"`, followed by the arguments. The colon marks a
+ * JSON-encoded name, because a plain name may contain quotes too. `tell` is a deprecated alias of
+ * `command`.
  */
 const COMMAND = /^(?:command|tell) (\d+)(?: (\S+)|: ("(?:[^"\\]|\\.)*"))(?: (.+))?$/
 const TIMED = /^(\d+(?:\.\d+)?(?:e[+-]\d+)?) (.+)$/

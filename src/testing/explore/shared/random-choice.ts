@@ -1,8 +1,8 @@
-/** Seeded random choices, from which faults and workloads are drawn. */
+/** Seeded random choices for generating faults and workloads. */
 import type { Random } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** Draws one of its arguments. */
+/** Returns one of its arguments at random. */
 export type OneOf = <T>(...items: readonly T[]) => T
 
 export function oneOfFrom(random: Random): OneOf {

@@ -1,22 +1,28 @@
-/** Lets one search serve both kinds of scenario: it pauses only where a run is async. */
+/** Generator-based tasks, so that the same code can run sync and async scenarios. */
 
-/** Work that runs plans. It yields the promise of each async run, and gets its result back. */
+/**
+ * A generator that runs plans. It yields the promise of each async run, and is resumed with the
+ * result.
+ */
 export type Runs<Result> = Generator<Promise<unknown>, Result, unknown>
 
-/** Takes a line of progress. */
+/** Receives a progress line. */
 export type Log = (line: string) => void
 
-/** The log of the search whose work is running now. Several searches may take turns. */
+/** The log of the `explore` call that is currently executing. Several calls may interleave. */
 export const running: { log: Log | undefined } = { log: undefined }
 
-/** Finishes work that has no async runs. */
+/** Runs a generator to completion synchronously. Throws if it yields an async run. */
 export function finishNow<Result>(runs: Runs<Result>): Result {
   const { done, value } = runs.next()
   if (done !== true) throw new Error('an async scenario cannot run synchronously')
   return value
 }
 
-/** Finishes work with runs of either kind. @param log is told of a run that is stuck */
+/**
+ * Runs a generator to completion, awaiting its async runs.
+ * @param log receives the warning about a stuck run
+ */
 export async function finish<Result>(runs: Runs<Result>, log?: Log): Promise<Result> {
   const resume = <T>(work: () => T): T => {
     running.log = log

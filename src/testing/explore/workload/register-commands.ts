@@ -1,4 +1,4 @@
-/** Draws the reads and writes of one seed. */
+/** Generates the reads and writes of one seed. */
 import type { Random } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import { POSSIBLE_PIDS } from '../targeting/rounds.ts'
@@ -6,11 +6,14 @@ import { oneOfFrom } from '../shared/random-choice.ts'
 import { shuffled } from '../shared/random-choice.ts'
 import type { Plan, PlanCommand } from '../shared/plan.ts'
 
-/** Bugs of elections need a quiet log, and those of pipelines a busy one. */
+/** Range of the number of calls. Election bugs need a quiet log, and pipelining bugs a busy one. */
 const CALLS_MIN = 3
 const CALLS_MAX = 60
 
-/** Returns commands whose argument is the id of the call. The last is a read after the healing. */
+/**
+ * Returns read and write commands, each with its call id as the argument. The last is a read after
+ * all faults have healed.
+ */
 export function registerCommands(
   random: Random,
   plan: Plan,
@@ -18,7 +21,7 @@ export function registerCommands(
 ): readonly PlanCommand[] {
   const oneOf = oneOfFrom(random)
   const { untilMs, healedMs = untilMs, down = [] } = plan
-  // Small workloads are the most likely, because they are quick to run and to read.
+  // Favor small workloads, because they are quick to run and to read.
   const count = Math.round(CALLS_MIN * (CALLS_MAX / CALLS_MIN) ** (random() ** 1.5))
   const [writes, bunching, gapMs] = [oneOf(0.4, 0.6, 0.8), oneOf(0, 0, 0.5, 0.9), oneOf(2, 10, 50)]
   const pids = shuffled(random, clients).slice(0, oneOf(1, 2, Infinity, Infinity, Infinity))

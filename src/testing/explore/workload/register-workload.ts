@@ -71,9 +71,12 @@ export interface RegisterWorkloadOptions<Output = unknown> {
 }
 
 const NAME = 'registerWorkload'
-/** About one election timeout of the Raft paper. */
+/** Default of `retryMs`: about one election timeout in the Raft paper. */
 const RETRY_MS = 300
-/** Longer than a simulated disk takes to open a state and a log. */
+/**
+ * Interval for polling whether the protocol has subscribed. A simulated disk opens a state and a
+ * log in less time.
+ */
 const START_POLL_MS = 20
 const AN_ENTRY = {
   expected: '{ index, command } with a number as the index, or undefined',
@@ -120,7 +123,7 @@ export function registerWorkload<Output>(
   const { appliedOf, answerOf, clients, retryMs = appliedOf ? RETRY_MS : Infinity } = options
   if ((appliedOf === undefined) === (answerOf === undefined))
     throw invalidArgument(NAME, ['pass either appliedOf, for a log, or answerOf'])
-  /** The outputs of the clients, which `appliedOf` does not expect. */
+  /** The outputs of the workload's own clients, which must not be passed to `appliedOf`. */
   const records = new WeakSet<object>()
   return {
     commands: (random, plan) => {
@@ -142,7 +145,8 @@ export function registerWorkload<Output>(
       checkArgument(NAME, 'the result of protocol', outputs, AN_OBSERVABLE)
       const apply = registerMachine()
       const emit = (output: Output): void => {
-        // The entry comes before its answer, so that a disagreement is reported as one.
+        // Output the entry before its answer, so that diverging logs fail the `agreement` check
+        // first.
         local.output(output)
         const answer = appliedOf ? apply(appliedOf(output)?.command) : answerOf?.(output)
         if (answer !== undefined) answers.next(answer)
@@ -154,7 +158,8 @@ export function registerWorkload<Output>(
             map(({ value }) => value ?? undefined),
           ),
           (retryMs < Infinity ? timer(0, retryMs) : timer(0)).pipe(
-            // A process that has just started may still be reading its disk.
+            // Wait until the protocol subscribes: a process that has just started may still be
+            // reading its disk.
             exhaustMap(() =>
               calls.observed ? [0] : interval(START_POLL_MS).pipe(first(() => calls.observed)),
             ),
@@ -195,7 +200,10 @@ function callOf({ name, args }: PlanCommand): RegisterCall {
   return name === 'read' ? { id, type: 'read' } : { id, type: 'write', value: id }
 }
 
-/** Returns the state machine of one process, which skips the duplicates that retries cause. */
+/**
+ * Returns the register state machine of one process. It skips the duplicate commands that retries
+ * cause.
+ */
 function registerMachine(): (command: unknown) => Answer | undefined {
   const applied = new Set<number>()
   let value: number | undefined
