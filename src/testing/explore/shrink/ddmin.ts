@@ -1,9 +1,9 @@
-/** Removes items from a list for as long as it still fails (delta debugging). */
+/** Delta debugging: minimizes a list that makes a test fail. */
 import type { Runs } from '../shared/runs.ts'
 
 /**
  * Removes items from a list while `fails` stays true: ddmin of Zeller and Hildebrandt (2002). If
- * `fails` is deterministic, the result is 1-minimal: without any single item it does not fail.
+ * `fails` is deterministic, the result is 1-minimal: removing any single item makes it pass.
  *
  * @param list must fail as a whole, which is not checked
  * @param fails returns whether a subset of the list, in its order, still fails

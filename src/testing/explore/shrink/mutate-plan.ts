@@ -9,14 +9,17 @@ import {
 } from './smaller-plans.ts'
 import type { Plan } from '../shared/plan.ts'
 
-/** With another seed, the same failure may happen a little later. */
+/**
+ * Factor by which a run is extended, because with another seed the failure may happen a little
+ * later.
+ */
 const TIME_FACTOR = 1.25
-/** Short seeds keep the replay line readable. */
+/** Largest seed that shrinking picks. Short seeds keep the replay line readable. */
 export const SEED_MAX = 10_000
 
 /**
- * Returns a plan that differs in one change: an event is moved or removed, or a node is removed.
- * The seed usually differs, too. The plan never gets more events, and keeps its time to recover.
+ * Returns a plan that has one change: an event is moved or removed, or a node is removed. The seed
+ * usually differs, too. The plan never gets more events, and keeps its time to recover.
  *
  * @param minPeers the minimum number of nodes
  */
@@ -39,7 +42,7 @@ export function mutatePlan(random: Random, plan: Plan, minPeers: number): Plan {
   return withPlanEvents(candidate, events.with(index, moveEvent(event, random, events, endMs)))
 }
 
-/** Moves an event to the time of another one, near its own time, or anywhere. */
+/** Moves an event to the time of another event, near its own time, or to a random time. */
 function moveEvent(
   event: PlanEvent,
   random: Random,

@@ -1,4 +1,4 @@
-/** Searches for a part of a failure's schedule that still fails. */
+/** Shrinks a failure by removing steps from its schedule (the order of its events). */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import { stepMsOf } from '../targeting/arrange-plan.ts'
 import { allowedKinds } from '../targeting/tactics.ts'
@@ -12,31 +12,39 @@ import type { Scenario } from '../scenario.ts'
 import { Director } from '../schedule/director.ts'
 import { type Step, isCause, scheduleOf } from '../schedule/schedule.ts'
 
-/** The search ends after this many attempts without a cheaper run: about one for each step of a schedule. */
+/** Maximum number of consecutive attempts without improvement: about one per step of a schedule. */
 const IDLE_ATTEMPTS_MAX = 150
-/** While a schedule can be reduced, about one in ten attempts is a gain. */
+/**
+ * Number of attempts without improvement after which the schedule is re-extracted from the best
+ * run. Normally about one in ten improves.
+ */
 const REREAD_ATTEMPTS = 30
-/** A fault weighs about as much as an envelope and its answer, which are four events of a trace. */
+/**
+ * The cost of a fault, in trace events. It equals a request and its reply, each sent and received.
+ */
 const FAULT_COST = 4
 
-/** What the search needs of the shrinker. */
+/** The part of the shrinker that `shrinkSchedule` uses. */
 export interface ScheduleJudge {
   isSpent(): boolean
-  /** Returns undefined unless the run has the same failure. */
+  /** Runs a plan. Returns undefined unless the run has the same failure. */
   attempt(plan: Plan, options: PlanRunOptions): Runs<PlanRun | undefined>
-  /** Runs a plan by itself, and keeps it if it is the cheapest failure. */
+  /** Runs a plan without steering, and keeps it if it is the smallest failure so far. */
   offer(plan: Plan): Runs<unknown>
 }
 
-/** Returns whether a scenario allows the faults by which a run follows a schedule. */
+/**
+ * Returns whether a scenario allows early timers and drops, which are needed to enforce a schedule.
+ */
 export function allowsSchedules(scenario: Scenario): boolean {
   const allowed = allowedKinds(scenario)
   return allowed.has('timeout') && allowed.has('drop')
 }
 
 /**
- * Returns whether a failure follows from an envelope or a command. One that follows from a timer may be
- * about a limit of rounds or retries, which early timers make a correct program exceed too.
+ * Returns whether an envelope or a command triggered the failure, rather than a timer. A failure at
+ * a timer may be an exceeded retry or round limit, which early timers would cause in a correct
+ * program too.
  */
 export function isReaction({ commands }: Plan, annotated: readonly AnnotatedEvent[]): boolean {
   const events = annotated.map(({ event }) => event).filter((event) => 'pid' in event)
@@ -45,7 +53,10 @@ export function isReaction({ commands }: Plan, annotated: readonly AnnotatedEven
   return last?.type !== 'timer' || commands.some((one) => one.pid === pid && one.atMs > last.atMs)
 }
 
-/** Gives the judge the plans of ever smaller schedules. @param frame a plan without events */
+/**
+ * Offers `judge` the plans of ever smaller schedules.
+ * @param frame a plan without faults or commands
+ */
 export function* shrinkSchedule(
   scenario: Scenario,
   frame: Plan,
@@ -57,7 +68,7 @@ export function* shrinkSchedule(
   const stepMs = stepMsOf(scenario, frame)
   const faithful = {
     seed: frame.seed,
-    // A reaction takes a message delay, and up to five syncs of a millisecond.
+    // Allow time for a reaction: a message delay, and up to five syncs of 1 ms each.
     quietMs: 2 * stepMs + 4,
     tries: 5,
     looseMs: 0,
@@ -78,11 +89,13 @@ export function* shrinkSchedule(
   let actual = schedule
   let sinceGain = 0
   for (let idle = 0; idle < IDLE_ATTEMPTS_MAX && !judge.isSpent(); idle++) {
-    // Steps that fail only by luck allow no reduction. The schedule of their run has that luck in it.
+    // If stuck, switch to the actual schedule of the best run. It includes any chance events that
+    // the failure depends on.
     if (++sinceGain === REREAD_ATTEMPTS)
       best = { steps: actual, settings: { ...best.settings, looseMs: 0 }, cost: Infinity }
     const hasFailed = best.cost < Infinity
-    // With other settings, the same steps may fail at all, or with fewer faults.
+    // Sometimes vary only the settings: the same steps may then start to fail, or need fewer
+    // faults.
     const keepsSteps = random() < (hasFailed ? 0.1 : 0.7)
     const steps = keepsSteps ? best.steps : oneOf(...REDUCTIONS)(best.steps, oneOf)
     const settings =
@@ -101,9 +114,11 @@ export function* shrinkSchedule(
       idle = 0
       yield* judge.offer({ ...plan, faults, commands })
     }
-    // The timers that were fired for a send may matter even if it has not come.
+    // Keep timer-triggered sends even if they never happened, because the timers fired for them may
+    // matter.
     const rest = steps.filter((step) => done.has(step) || isCause(step))
-    // Without a cause, a run may need more faults for now, but allows further reductions.
+    // Accept a run with fewer causes (commands, faults, timer sends) even if it costs more, because
+    // it allows further reductions.
     const isGain = cost < best.cost || causesIn(rest).length < causesIn(best.steps).length
     if (!isGain) continue
     sinceGain = 0
@@ -118,7 +133,9 @@ function causesIn(steps: readonly Step[]): readonly Step[] {
 
 type Reduction = (steps: readonly Step[], oneOf: OneOf) => readonly Step[]
 
-/** Removes a command, the faults of a node, or all that timers send with the same words. */
+/**
+ * Removes one command, all faults of one node, or all timer-triggered sends with the same strings.
+ */
 const withoutSort: Reduction = (steps, oneOf) => {
   const sortOf = (step: Step): unknown =>
     step.type === 'send' ? step.words : step.type === 'fault' ? step.pid : step
@@ -126,7 +143,7 @@ const withoutSort: Reduction = (steps, oneOf) => {
   return steps.filter((step) => !isCause(step) || sortOf(step) !== sort)
 }
 
-/** Removes what the nodes do from one cause to a later one. */
+/** Removes all node steps between two commands, faults or timer-triggered sends. */
 const withoutSpan: Reduction = (steps, oneOf) => {
   const times = [...new Set(causesIn(steps).map(({ atMs }) => atMs))]
   const fromMs = oneOf(...times)
@@ -134,13 +151,13 @@ const withoutSpan: Reduction = (steps, oneOf) => {
   return steps.filter(({ pid, atMs }) => pid === undefined || atMs < fromMs || atMs >= toMs)
 }
 
-/** Removes what happens to one node, or to the network, at one moment. */
+/** Removes all steps of one node, or of the network, at one point in time. */
 const withoutMoment: Reduction = (steps, oneOf) => {
   const gone = oneOf(...oneOf(steps, steps.filter(isCause))) as Step | undefined
   return steps.filter(({ pid, atMs }) => pid !== gone?.pid || atMs !== gone?.atMs)
 }
 
-/** Each is listed as often as it is to be tried. */
+/** The reductions to choose from at random. Repeating an entry raises its weight. */
 const REDUCTIONS: readonly Reduction[] = [
   withoutSort,
   withoutSort,

@@ -64,7 +64,7 @@ export interface ShrinkOptions {
   readonly schedule?: boolean | undefined
 }
 
-/** Watches shrinking in real time. */
+/** Gives the shrinker the real time, and receives its progress. */
 export interface ShrinkProgress {
   nowMs(): number
   /** Called for each run with the size of the smallest failure. Shrinking awaits the result. */
@@ -79,9 +79,12 @@ export interface ShrinkResult {
   readonly history: CausalHistory
   /** Number of runs that shrinking took. */
   readonly runs: number
-  /** Whether `seconds` has cut a stage short. */
+  /** Whether the `seconds` limit ended a shrinking stage early. */
   readonly isOutOfTime: boolean
-  /** The option that has cut a stage short and left the failure long, such as `runs: 2000`. */
+  /**
+   * The limit that ended a stage early, such as `runs: 2000`. Set only if the failure is still
+   * long.
+   */
   readonly spentBudget?: string | undefined
   /** The error that has ended shrinking early. */
   readonly error?: string
@@ -99,19 +102,25 @@ export function shrink(
   return shrinker.shrink(plan)
 }
 
-/** Number of failures that are shrunk: the cheapest start does not always end smallest. */
+/**
+ * Maximum number of failing plans to shrink. The smallest start does not always give the smallest
+ * result.
+ */
 const STARTS_MAX = 3
-/** The search ends after this many steps (plus the cost) without an improvement. */
+/** The random search ends after this many steps without improvement, plus the failure's `cost`. */
 const IDLE_STEPS_MAX = 300
-/** Number of additional runs for polishing, and to find out which outputs matter. */
+/** Number of extra runs for the final cleanup, and to find out which outputs matter. */
 const POLISH_RUNS_MAX = 500
-/** With at most this many faults, removing them one by one is as quick as by sort. */
+/** With at most this many faults, removing them singly is as quick as removing them by category. */
 const FEW_FAULTS = 8
-/** The part of `seconds` by which each stage ends. */
+/** The deadline of each shrinking stage, as a fraction of `seconds`. */
 const STAGE_ENDS = { patterns: 0.1, starts: 0.25, search: 0.8, polish: 0.92, outputs: 1 }
-/** A diagram of more events than this is long: it no longer fits on a screen. */
+/** Maximum number of events in a diagram that fits on one screen. */
 const READABLE_EVENTS = 60
-/** The part of `seconds` after which a failure of over twice that size is shrunk as a schedule. */
+/**
+ * The fraction of `seconds` after which a failure of over twice `READABLE_EVENTS` moves on to
+ * schedule shrinking.
+ */
 const SCHEDULE_START = 0.35
 
 /** A run that violates the check, and its causal history. */
@@ -136,21 +145,27 @@ class Shrinker {
   readonly #progress: ShrinkProgress
   readonly #startMs: number
   readonly #seconds: number
-  /** The part of `seconds` by which this stage ends. */
+  /** The deadline of the current stage, as a fraction of `seconds`. */
   #endPart = Infinity
   #isOutOfTime = false
   #isOutOfRuns = false
-  /** Whether a long failure is yet to be shrunk as a schedule. */
+  /** Whether schedule shrinking is still to come, if the failure stays long. */
   #awaitsSchedule = false
   #fewestEvents = Infinity
-  /** The cheapest failure so far, which is the result if shrinking throws. */
+  /** The failure with the lowest `cost` so far. It is the result if shrinking throws. */
   #cheapest: FailingRun | undefined
   readonly #cache = new Map<string, FailingRun | undefined>()
-  /** Patterns of the outputs that the check needs to fail. Undefined: not known yet. */
+  /** Patterns of the outputs without which the check would not fail. Undefined until determined. */
   #patterns: ReadonlySet<string> | undefined
-  /** The original run, if the checks may judge the final state. Smaller runs must be as fair. */
+  /**
+   * The original run, if the checks may depend on liveness or the final state. `isFair` compares
+   * shrunk runs with it.
+   */
   #original: PlanOutcome | undefined
-  /** Set if a check of the final state fails without any command, and so may expect them all. */
+  /**
+   * Minimum number of commands to keep. Set if a final-state check also fails without commands, and
+   * so may expect them all.
+   */
   #commandCount: number | undefined
 
   constructor(
@@ -169,7 +184,7 @@ class Shrinker {
     this.#seeds = seeds
     this.#budget = runs
     this.#wantsSchedule = options.schedule === true
-    // The first run is needed whatever the budget.
+    // Always allow the first run, even with a budget of 0.
     this.#runsLeft = Math.max(1, runs)
   }
 
@@ -200,7 +215,8 @@ class Shrinker {
       this.#cache.clear()
       this.#cheapest = original
     }
-    // New faults could make a correct program miss a deadline, or its final state.
+    // Skip schedule shrinking for liveness and final-state checks: its new faults could fail a
+    // correct program.
     this.#awaitsSchedule =
       this.#wantsSchedule &&
       this.#original === undefined &&
@@ -209,16 +225,17 @@ class Shrinker {
     this.#endBy(STAGE_ENDS.patterns)
     this.#patterns = yield* this.#neededPatterns(original)
     this.#endBy(STAGE_ENDS.starts)
-    // The patterns change the cost of a run, so that no smaller plan might beat the original's.
+    // Rerun the original plan, because `#patterns` has changed its cost. Otherwise smaller plans
+    // might never beat it.
     const first = isEventual ? yield* this.#run(plan) : undefined
     const starts = yield* this.#starts(first ?? original)
     let budget = this.#runsLeft
     let best: FailingRun | undefined
     for (const [index, start] of starts.entries()) {
-      // Each start gets its share of the budget, plus what earlier ones did not use.
+      // Give each starting plan its share of the runs, plus what earlier ones left unused.
       const budgetShare = Math.max(1, Math.floor(budget / (starts.length - index)))
       this.#runsLeft = budgetShare
-      // One start that is shrunk to the end is better than three that are not.
+      // Do not split the time: one fully shrunk plan is better than three half-shrunk ones.
       this.#endBy(STAGE_ENDS.search)
       const candidate = yield* this.#search(yield* this.#minimize(start))
       if (best === undefined || cost(candidate) < cost(best)) best = candidate
@@ -232,13 +249,13 @@ class Shrinker {
     return eventsOf(smaller) < eventsOf(result) ? smaller : { ...result, runs: this.#runs }
   }
 
-  /** Returns a failure with the history of the outputs that the check needs, and of no others. */
+  /** Builds the result, whose causal history covers only the outputs that the violation needs. */
   *#finish(best: FailingRun): Runs<ShrinkResult> {
     this.#endBy(STAGE_ENDS.outputs)
     return this.#resultOf(best, yield* this.#neededOutputs(best))
   }
 
-  /** Shrinks the schedule of a failure, within the period of faults of the plan that was found. */
+  /** Shrinks the schedule of a failure, within the fault period of the original plan. */
   *#smallerSchedule(long: FailingRun, { healedMs, untilMs }: Plan): Runs<FailingRun> {
     const { seed, peers, delay, drift } = long.run.plan
     const frame = {
@@ -252,7 +269,7 @@ class Shrinker {
     this.#awaitsSchedule = false
     this.#cheapest = long
     this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
-    // The last quarter of the runs, like the last part of the time, is for the resulting plan.
+    // Reserve a quarter of the runs to minimize the resulting plan.
     const reserve = this.#runsLeft >> 2
     this.#runsLeft -= reserve
     this.#endBy(STAGE_ENDS.search)
@@ -274,8 +291,9 @@ class Shrinker {
   }
 
   /**
-   * If an `eventually` began among the faults, bisects for an early healing with which it still fails.
-   * Otherwise a fault whose end is removed would last until the deadline, and fail a fixed program too.
+   * If an `eventually` began during the fault period, bisects for an early `healedMs` with which it
+   * still fails. Otherwise, removing the end of a fault would make it last until the deadline, and
+   * fail a fixed program too.
    */
   *#healedEarly(found: FailingRun, plan: Plan): Runs<FailingRun> {
     if ((found.run.awaitedSinceMs ?? Infinity) >= (plan.healedMs ?? 0)) return found
@@ -317,7 +335,7 @@ class Shrinker {
     this.#endPart = part
   }
 
-  /** Whether the runs or the time of this stage are used up. */
+  /** Whether the current stage is out of runs or time. */
   get #isSpent(): boolean {
     this.#isOutOfRuns ||= this.#runsLeft <= 0
     if (this.#runsLeft <= 0) return true
@@ -350,7 +368,9 @@ class Shrinker {
     return best
   }
 
-  /** Random search: accepts every mutation that does not cost more. */
+  /**
+   * Random search: mutates the plan, and accepts every failing mutation whose `cost` is no higher.
+   */
   *#search(start: FailingRun): Runs<FailingRun> {
     const random = seededRandom(start.run.plan.seed)
     const minPeers = minPeersOf(this.#scenario)
@@ -364,12 +384,13 @@ class Shrinker {
     return best
   }
 
-  /** Removes what is left to remove, then rounds the times. */
+  /** Final cleanup: removes remaining events, simplifies faults, and rounds the times. */
   *#polish(best: FailingRun): Runs<FailingRun> {
     this.#runsLeft += Math.min(POLISH_RUNS_MAX, this.#budget)
     const plainer = yield* this.#improve(yield* this.#fewerEvents(best), plainerEnvelopeFaults)
     const rounded = yield* this.#improve(yield* this.#improve(plainer, compressTime), roundTimes)
-    // Two isolations that are now at the same time are one.
+    // Remove events again, because rounding can put two isolations at the same time, making one
+    // redundant.
     return rounded.run.plan.faults.some(({ fault }) => fault.type === 'isolate')
       ? yield* this.#fewerEvents(rounded)
       : rounded
@@ -415,7 +436,7 @@ class Shrinker {
     return this.#original === undefined || isFair(run, this.#original)
   }
 
-  /** Runs a plan with targeted fault injection. */
+  /** Runs a plan with targeted fault injection. If the run fails, reruns the resulting plan. */
   *#runTargeted(plan: Plan): Runs<FailingRun | undefined> {
     if (this.#isSpent) return undefined
     const run = yield* this.#tryRun(plan, { targetedFaults: [] })
@@ -424,7 +445,10 @@ class Shrinker {
     return undefined
   }
 
-  /** Returns undefined if the run throws: a check may, for a smaller plan or hidden outputs. */
+  /**
+   * Runs a plan, or returns undefined if that throws. A check may throw for a smaller plan or
+   * hidden outputs.
+   */
   *#tryRun(plan: Plan, options: PlanRunOptions): Runs<PlanOutcome | undefined> {
     try {
       return yield* planRun(this.#scenario, plan, options)
@@ -433,7 +457,10 @@ class Shrinker {
     }
   }
 
-  /** Returns the cheapest failures to start from: small plans often fail as they are generated. */
+  /**
+   * Returns the smallest failures to start shrinking from. Tries newly generated small plans too,
+   * which often fail.
+   */
   *#starts(original: FailingRun): Runs<readonly FailingRun[]> {
     const starts = [original]
     const { faults, healedMs, seed: failedSeed } = original.run.plan
@@ -455,7 +482,10 @@ class Shrinker {
     return starts.toSorted((a, b) => cost(a) - cost(b)).slice(0, STARTS_MAX)
   }
 
-  /** Removes all faults of a sort at once: a style may add hundreds of irrelevant duplicates. */
+  /**
+   * Removes whole categories of faults at once, because a seed may have hundreds of irrelevant
+   * duplicates.
+   */
   *#fewerSorts(start: FailingRun): Runs<FailingRun> {
     let best = start
     for (const sortOf of start.run.plan.faults.length > FEW_FAULTS ? FAULT_SORTS : []) {
@@ -471,7 +501,7 @@ class Shrinker {
   *#fewerEvents(best: FailingRun): Runs<FailingRun> {
     const { plan } = best.run
     let smallest = best
-    // A round goes away only together with the faults on its envelopes.
+    // Sort by time, so that `ddmin` can remove a command together with the faults on its envelopes.
     const events = hasEnvelopeFaults(plan)
       ? planEventsOf(plan).toSorted((a, b) => timeOf(a) - timeOf(b))
       : planEventsOf(plan)
@@ -495,12 +525,16 @@ class Shrinker {
     return best
   }
 
-  /** Takes the first candidate that does not cost more, and repeats with its candidates. */
+  /**
+   * Greedy search: takes the first failing candidate whose `cost` is no higher, and repeats from
+   * there.
+   */
   *#improve(
     best: FailingRun,
     candidates: (plan: Plan, run: PlanRun) => Iterable<Plan>,
   ): Runs<FailingRun> {
-    // Truncation may undo a candidate's change, and a cached run uses no budget.
+    // Track visited plans to avoid an endless loop: truncation may undo a change, and cached runs
+    // use no budget.
     const visited = new Set([renderPlan(best.run.plan)])
     for (let previous; previous !== best;) {
       previous = best
@@ -525,7 +559,10 @@ class Shrinker {
     return cheapest
   }
 
-  /** Returns the patterns of outputs that the check needs to fail; none if it misses outputs. */
+  /**
+   * Returns the output patterns that the violation needs. Empty if the violation is about missing
+   * outputs.
+   */
   *#neededPatterns(original: FailingRun): Runs<ReadonlySet<string>> {
     const { annotatedEvents } = original
     const patterns = [...new Set(annotatedEvents.flatMap(({ pattern }) => pattern ?? []))]
@@ -539,7 +576,9 @@ class Shrinker {
     return new Set(needed)
   }
 
-  /** Returns the outputs that the check needs to fail; none if it misses outputs. */
+  /**
+   * Returns the outputs that the violation needs. Empty if the violation is about missing outputs.
+   */
   *#neededOutputs(best: FailingRun): Runs<ReadonlySet<string>> {
     const outputNames = best.annotatedEvents.flatMap(({ outputName }) =>
       outputName === undefined ? [] : [outputName],
@@ -552,14 +591,20 @@ class Shrinker {
     return new Set(needed)
   }
 
-  /** Another violation does not count: with a write hidden, a correct read would be wrong. */
+  /**
+   * Returns whether exactly the same violation occurs with some outputs hidden. Hiding a write
+   * could make a correct read cause another violation.
+   */
   *#failsWithout({ run, violation }: FailingRun, hidden: ReadonlySet<string>): Runs<boolean> {
     const other = (yield* this.#run(run.plan, hidden))?.violation
     return other?.atMs === violation.atMs && other.detail === violation.detail
   }
 }
 
-/** Every error fails the same few checks, so the line that threw it tells failures apart. */
+/**
+ * Returns the key by which failures are compared. All errors fail the same few checks, so their key
+ * includes the source line that threw.
+ */
 function identityOf({ check, detail }: Violation): string {
   const isOfError =
     /^(assertion|no (errors|unhandled rejections|uncaught exceptions)|\w+Error in .*)$/.test(check)
@@ -571,11 +616,14 @@ function eventsOf({ run, history }: Pick<ShrinkResult, 'run' | 'history'>): numb
   return run.plan.commands.length + faults + sends + timers + calls
 }
 
-/** How much a reader has to read. Faults and commands weigh more than their consequences. */
+/**
+ * Estimates the effort of reading a failure. Faults and commands weigh more than their
+ * consequences.
+ */
 function cost({ run, history, fullHistory }: FailingRun): number {
   const { faults, commands, delay } = run.plan
   const interventions = faults.length + commands.length + Number(delay !== undefined)
-  // The number of moments is the width of the drawing.
+  // The number of distinct milliseconds determines the width of the diagram.
   const moments = new Set(history.events.map(({ atMs }) => Math.floor(atMs))).size
   return (
     2 * interventions +

@@ -18,9 +18,8 @@ import type { Violation } from '../../simulation/world.ts'
 export type PlanEvent = { readonly fault: TimedFault } | { readonly command: PlanCommand }
 
 /**
- * Removes the events after a violation. A plan that was healed before keeps its end, because what
- * must happen after the recovery needs that time.
- *
+ * Removes the events after a violation. If the faults healed before the violation, the plan keeps
+ * its end, because liveness checks need that time.
  * @param keepsRecovery heals just after the violation, so that a fixed program can finish its work
  */
 export function truncateAtViolation(plan: Plan, { atMs }: Violation, keepsRecovery = false): Plan {
@@ -55,11 +54,11 @@ export function planEventsOf({ faults, commands }: Plan): readonly PlanEvent[] {
 
 const actionOf = ({ fault }: TimedFault): string => {
   if ('action' in fault) return `${fault.type} ${fault.action}`
-  // A crash is of no use without its restart.
+  // Group crashes with restarts, because they only make sense together.
   return ['crash', 'power-off', 'restart'].includes(fault.type) ? 'crash' : fault.type
 }
 
-/** Ways to sort faults, from coarse to fine. */
+/** Functions that assign a fault to a category, from coarse to fine. */
 export const FAULT_SORTS: readonly ((timed: TimedFault) => string)[] = [
   actionOf,
   (timed) => `${actionOf(timed)} ${'name' in timed.fault ? timed.fault.name : ''}`,
@@ -164,10 +163,9 @@ export function* compressTime(plan: Plan): Iterable<Plan> {
 }
 
 /**
- * Yields plans in which an event, and all after it, come whole rounds of a timer earlier. The event
- * keeps its distance to the timer that fired before it, because a failure may depend on that.
- *
- * @param trace what happened under the plan
+ * Yields plans in which an event, and all later ones, come whole timer periods earlier. The event
+ * keeps its distance from the preceding timer, because the failure may depend on that.
+ * @param trace the trace of the plan's run
  */
 export function* earlierRounds(plan: Plan, trace: readonly TraceEvent[]): Iterable<Plan> {
   const timers = new Map<Pid, number[]>()
@@ -195,7 +193,10 @@ export function* earlierRounds(plan: Plan, trace: readonly TraceEvent[]): Iterab
   }
 }
 
-/** Number of rounds of each process that are tried as the one before an event. */
+/**
+ * Number of a process's earliest timer firings that `earlierRounds` tries as the one preceding an
+ * event.
+ */
 const FIRST_ROUNDS = 3
 
 /** Returns whether a plan has faults on envelopes. */
@@ -235,7 +236,7 @@ export function* roundTimes(plan: Plan): Iterable<Plan> {
   }
 }
 
-/** Yields plans in which the delay or one fault is simpler, and one that is never healed. */
+/** Yields plans with one simplification each, such as a simpler delay or fault, or no healing. */
 export function* simplifyFaults(plan: Plan): Iterable<Plan> {
   const { healedMs, ...rest } = withAllUp(plan)
   if (healedMs !== undefined) yield rest
@@ -290,7 +291,7 @@ function fixedDelay(delay: Exclude<Delay, { readonly kind: 'fixed' }>): Delay {
   return { kind: 'fixed', ms: delay.kind === 'uniform' ? delay.toMs : delay.meanMs }
 }
 
-/** Returns the distinct times of all events and of the healing, in order. */
+/** Returns the distinct times of all events and `healedMs`, in ascending order. */
 function timesOf({ faults, commands, healedMs }: Plan): readonly number[] {
   const times = [...faults, ...commands].map(({ atMs }) => atMs)
   return [...new Set(healedMs === undefined ? times : [...times, healedMs])].toSorted(
@@ -298,7 +299,7 @@ function timesOf({ faults, commands, healedMs }: Plan): readonly number[] {
   )
 }
 
-/** Maps every time; the time after the healing keeps its length. */
+/** Transforms every time in a plan. The period after `healedMs` keeps its length. */
 function mapTimes(plan: Plan, mapTime: (atMs: number) => number): Plan {
   const { healedMs, ...rest } = plan
   const withMappedTime = <T extends TimedFault | PlanCommand>(event: T): T => ({

@@ -1,6 +1,6 @@
 /**
- * Injects targeted faults into a run while it goes on, by the tactics of its seed. It knows no
- * field of a message.
+ * Injects targeted faults during a run, following the seed's `Tactics`. It relies on no specific
+ * message field.
  */
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { isLibraryChannel } from '../../../common/model/channel.ts'
@@ -26,22 +26,26 @@ import { targetStragglers } from './stragglers.ts'
 import { targetSuccessors } from './successors.ts'
 import { type Release, type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
-/** A longer plan takes too long to shrink. */
+/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
 const FAULTS_MAX = 500
-/** A round is over when nothing has arrived for this many network delays. */
+/** A protocol round is considered over after this many network delays without an arrival. */
 const QUIET_STEPS = 6
 const ISOLATED_STEPS_MIN = 60
-/** For so many sends after a stall or a trickle, another one is rare. */
+/**
+ * Number of broadcasts for which `stall` and `trickle` faults (see `Tactics`) stay rare after one
+ * of them has occurred.
+ */
 const CALM_SENDS = 6
 const RESTART_MS = 1
 const HOLD_MS_MAX = 1_000
 /**
- * If a protocol sends heartbeats, the period of faults has this many parts, and a bridge stands in
- * every second one. With four, a run of a few seconds has time for an election in each part.
+ * Number of parts of the fault period, if the protocol sends heartbeats. The partial partition of
+ * `hasBridge` applies only in every second part. With four parts, a run of a few seconds has time
+ * for an election in each.
  */
 const BRIDGE_PARTS = 4
 
-/** An envelope, or a copy, that waits for its moment. */
+/** An envelope or a duplicate that is held back until its `release` condition is met. */
 interface Hold {
   readonly hit: Hit
   readonly route: Route
@@ -49,33 +53,32 @@ interface Hold {
   dueMs: number
 }
 
-/** What a seed does to the messages of one name. */
+/** The fault probabilities for all messages with the same name. */
 interface NameTactics {
   readonly withhold: number
   readonly strike: number
 }
 
-/** What happens to the envelopes of a send to several nodes. */
+/** What happens to the envelopes of one broadcast. */
 interface SendFate {
-  /** The receivers that get it; default: all. */
+  /** The receivers that get the message. Default: all. */
   readonly reached?: readonly Pid[]
   readonly isStalled?: boolean
-  /** The sender ends as soon as this receiver has it. */
+  /** The receiver at whose delivery the sender is crashed or paused. */
   readonly endsAt?: Pid | undefined
 }
 
-/** An envelope that the adversary has intercepted as it arrives, and may add faults to. */
+/** An arriving envelope to which the adversary may add faults. */
 interface Interception {
   readonly route: Route
-  /** Draws whether a fault happens; less often for a frequent message. */
+  /** Decides at random whether a fault happens. Frequent messages get a lower probability. */
   chance(probability: number): boolean
   add(action: EnvelopeFault['action'], ms?: number, pid?: Pid): Hit
 }
 
 /**
- * Targets the saves and envelopes of a world with faults.
- *
- * @param faults receives the injected faults, in the form that a plan has
+ * Sets up targeted faults on the envelopes and disk syncs of a simulation.
+ * @param faults receives the injected faults, in the format of a plan
  */
 export function targetSavesAndEnvelopes(
   world: SimWorld,
@@ -90,7 +93,7 @@ export function targetSavesAndEnvelopes(
     return targetStragglers(world, scenario, plan, targeted, outages)
   if (recoveryStyle === 'successors') return targetSuccessors(world, scenario, plan, targeted)
   targetSaves(world, scenario, targeted)
-  // Rounds have their own faults on envelopes.
+  // A seed that runs in rounds (see `rounds.ts`) already has its network faults in the plan.
   if (isInRounds(scenario, plan.seed)) return
   const style = turnoverOf(scenario, plan.seed)
   const turnover = style && new Turnover(world, scenario, plan, targeted, style)
@@ -118,20 +121,29 @@ class Adversary {
   readonly #endMs: number
   readonly #stepMs: number
   readonly #quietMs: number
-  /** The side of each node but the bridge; empty without a bridge. */
+  /**
+   * Maps each node to its side of the partition, except the bridge node that reaches both. Empty
+   * unless `hasBridge`.
+   */
   readonly #sides = new Map<Pid, number>()
   readonly #heartbeats = new Heartbeats()
   readonly #names = new Map<string, NameTactics>()
-  /** The envelopes of each kind so far. An empty heartbeat and a message with entries may share a name. */
+  /**
+   * Number of envelopes so far, keyed by kind. Names are too coarse: an empty heartbeat and a
+   * message with entries may share one.
+   */
   readonly #counts = new Map<string, number>()
   readonly #fates = new Map<Send, SendFate>()
-  /** Whom the last send of each node has missed, until the node gets an answer. */
+  /**
+   * Maps each node to the receivers that its last broadcast did not reach. The entry is removed
+   * when the node gets a reply.
+   */
   readonly #unanswered = new Map<Pid, readonly Pid[]>()
-  /** When each node was last left out of a majority, and when it last got an answer. */
+  /** When each node was last left out of a majority, and when it last got a reply. */
   readonly #missedMs = new Map<Pid, number>()
   readonly #answeredMs = new Map<Pid, number>()
   #calmSends = 0
-  /** Until when the answers to a node are held. */
+  /** Maps each node to the time until which replies to it are held back. */
   readonly #stalledUntilMs = new Map<Pid, number>()
   #isolated: { readonly pid: Pid; readonly untilMs: number; readonly hears: boolean } | undefined
   #holds: Hold[] = []
@@ -148,7 +160,8 @@ class Adversary {
     this.#stepMs = stepMsOf(scenario, plan)
     this.#quietMs = QUIET_STEPS * this.#stepMs
     if (!tactics.hasBridge) return
-    // The rivals come first, so they are on different sides. The last node is the bridge.
+    // Put the first two nodes that get commands on different sides. The last node in the list is
+    // the bridge, which reaches both sides.
     const rivals = rivalsOf(plan.commands, this.#startMs).flatMap(
       (at) => plan.commands[at]?.pid ?? [],
     )
@@ -158,7 +171,7 @@ class Adversary {
     for (const [index, pid] of pids.slice(0, -1).entries()) this.#sides.set(pid, index % 2)
   }
 
-  /** Looks for heartbeats among the application's messages. Only a bridge depends on them. */
+  /** Looks for heartbeats among the application's messages. Only `hasBridge` seeds need them. */
   noteSent(event: SentEvent): void {
     if (!this.#tactics.hasBridge || this.#heartbeats.areSeen) return
     if (!isLibraryChannel(event.channel)) this.#heartbeats.note(event, false)
@@ -189,7 +202,8 @@ class Adversary {
     else if (isMissed || this.#isAcrossBridge(route) || interception.chance(ofName.withhold))
       this.#withhold(interception)
     else if (fate?.isStalled || isAnswerStalled) this.#hold(interception, 'delay', 'after-round')
-    // A receiver that is hit mostly gets the envelope afterwards, as a new process.
+    // If the receiver is about to be crashed or paused, usually delay the envelope so that it
+    // arrives after the restart.
     else this.#letPass(interception, victim === to && this.#random() < 0.75 ? RESTART_MS + 2 : 0)
     if (victim !== undefined) this.#strike(interception, victim)
     return hits.map(({ fault }) => fault)
@@ -210,7 +224,7 @@ class Adversary {
     return from !== to || (this.#tactics.hitsSelf && this.#allowed.has('self'))
   }
 
-  /** Decides about a send when its first envelope arrives. */
+  /** Returns the fate of a broadcast, which is chosen when its first envelope arrives. */
   #fateOf(send: Send, interception: Interception): SendFate {
     const fate = this.#fates.get(send) ?? this.#drawFate(send, interception)
     this.#fates.set(send, fate)
@@ -237,7 +251,8 @@ class Adversary {
     }
     const minority = Math.max(1, Math.floor((pids.length - 1) / 2))
     const followsAnswer = nowMs - (this.#answeredMs.get(from) ?? -Infinity) < this.#quietMs
-    // The rounds after a stall or a trickle should mostly get through.
+    // Make `stall` and `trickle` faults rare just after one, so that the next rounds mostly
+    // succeed.
     const rarity = --this.#calmSends >= 0 ? 8 : 1
     if (chance(trickle / (followsAnswer ? rarity : 3 * rarity))) {
       this.#calmSends = CALM_SENDS
@@ -246,13 +261,15 @@ class Adversary {
     }
     if (chance(stall / rarity)) {
       this.#calmSends = CALM_SENDS
-      // To hold the first send of a round would only begin the round later.
+      // Hold a broadcast only in the middle of a round. Holding the first would merely delay the
+      // round, so hold its replies instead.
       if (followsAnswer) return { isStalled: true }
       this.#stalledUntilMs.set(from, nowMs + this.#quietMs)
       return {}
     }
     if (!chance(cut)) return {}
-    // Mostly miss those who know the most, so that successive majorities overlap as little as they can.
+    // Usually skip the most up-to-date nodes, so that successive majorities overlap as little as
+    // possible.
     const sinceMissed = (pid: Pid): number => this.#missedMs.get(pid) ?? -1
     const order =
       random() < 0.85 ? targets.toSorted((a, b) => sinceMissed(a) - sinceMissed(b)) : targets
@@ -261,7 +278,10 @@ class Adversary {
     return { reached: receivers.filter((to) => !missed.includes(to)) }
   }
 
-  /** Only a send that is answered makes a majority: an announcement does not. */
+  /**
+   * Records a reply to a node. Only a broadcast that gets replies forms a majority, so only now are
+   * the nodes that it skipped marked as left out.
+   */
   #noteAnswer(to: Pid): void {
     const { nowMs } = this.#world
     this.#answeredMs.set(to, nowMs)
@@ -270,8 +290,9 @@ class Adversary {
   }
 
   /**
-   * Returns whether a seed with a bridge holds back its faults, so that all nodes hear the leader.
-   * Behind a bridge that stands from the start, a node lacks the leader's entries and wins no election.
+   * Returns whether the partial partition of `hasBridge` and all other envelope faults are
+   * suspended, so that all nodes catch up with the leader. A node that is partitioned from the
+   * start lacks the leader's entries, and wins no election.
    */
   #isSettling(): boolean {
     const part = Math.floor((BRIDGE_PARTS * this.#world.nowMs) / this.#endMs)
@@ -312,7 +333,8 @@ class Adversary {
       (!canDelay || (release === 'timed' && this.#random() < 0.1))
     if (swaps) return void add('reorder')
     if (!this.#allowed.has(action)) return
-    // A late copy is out of order.
+    // Deliver a duplicate at once unless reordering is allowed, because a late copy is out of
+    // order.
     if (release === 'at-once' || (!canDelay && !this.#allowed.has('reorder')))
       return void add(action)
     if (release === 'timed') {
@@ -323,7 +345,10 @@ class Adversary {
     this.#holds.push({ hit, route, release, dueMs: Infinity })
   }
 
-  /** Lets held envelopes follow one that passes. @returns whether any is to arrive ahead of it */
+  /**
+   * Releases the held envelopes that were waiting for an envelope such as this one.
+   * @returns whether any of them must arrive ahead of it
+   */
   #releaseHolds({ to, name }: Route): boolean {
     const { nowMs } = this.#world
     const quietMs = this.#quietMs
@@ -331,7 +356,7 @@ class Adversary {
     this.#holds = this.#holds.filter((hold) => {
       const { hit, route, release } = hold
       if (hold.dueMs <= nowMs + 0.001) return false
-      // What arrives soon after an envelope belongs to the same round.
+      // Keep holding: an envelope that arrives this soon belongs to the same protocol round.
       if (nowMs - hit.sinceMs < (release === 'after-round' ? quietMs / 2 : quietMs)) return true
       if (release === 'after-round') {
         hold.dueMs = this.#faults.release(hit, quietMs)

@@ -1,4 +1,4 @@
-/** What a seed of an async scenario does around its commands, where a service has work half done. */
+/** Adjusts the plan of an async scenario, to interrupt a service while a command is half done. */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
 import type { Scenario } from '../scenario.ts'
@@ -8,7 +8,9 @@ import { allowedKinds } from './tactics.ts'
 const SEED_OFFSET = 7 * 2 ** 40
 const WORK_MS_MAX = 100
 
-/** Moves commands into bursts, in their order, and crashes processes just after some. */
+/**
+ * Moves commands into bursts, keeping their order, and crashes processes just after some commands.
+ */
 export function arrangeAsyncPlan(scenario: Scenario, plan: Plan): Plan {
   const random = seededRandom(plan.seed + SEED_OFFSET)
   const oneOf = (...items: readonly number[]): number =>
@@ -21,7 +23,7 @@ export function arrangeAsyncPlan(scenario: Scenario, plan: Plan): Plan {
     : plan.commands
         .toSorted((a, b) => a.atMs - b.atMs)
         .map((command) => {
-          // Whole milliseconds keep the line of a shrunk plan readable.
+          // Round to whole milliseconds, to keep the shrunk plan readable.
           const atMs = Math.ceil(command.atMs)
           const isMoved = random() < crowd && atMs < healedMs
           previousMs = isMoved ? Math.min(atMs, previousMs + Math.floor(random() * gapMs)) : atMs

@@ -1,23 +1,27 @@
-/** The part of the tactics that is known before a run: the times of commands, and restarts. */
+/** The part of a seed's `Tactics` that is planned before the run: command times and restarts. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TimedFault } from '../../simulation/faults/fault.ts'
 import type { Scenario } from '../scenario.ts'
 import type { Plan, PlanCommand } from '../shared/plan.ts'
 import { type Tactics, allowedKinds, crashKindOf, tacticsOf } from './tactics.ts'
 
-/** Enough for a process to read its state before its command. */
+/** How long before a command its process restarts: enough time to read its state. */
 const RESTART_LEAD_MS = 10
 
-/** Moves commands closer together, in their order, and restarts processes just before some. */
+/**
+ * Moves commands closer together, keeping their order, and restarts processes just before some
+ * commands.
+ */
 export function arrangePlan(scenario: Scenario, plan: Plan): Plan {
   const { tactics, random } = tacticsOf(plan.seed)
-  // Whole milliseconds keep the line of a shrunk plan readable.
+  // Round to whole milliseconds, to keep the shrunk plan readable.
   const sorted = plan.commands
     .map((command) => ({ ...command, atMs: Math.ceil(command.atMs) }))
     .toSorted((a, b) => a.atMs - b.atMs)
   const [first, second] = rivalsOf(sorted, startMsOf(plan, tactics))
   const gapMs = tactics.gap * stepMsOf(scenario, plan)
-  // Commands that come after the faults have ended may be there to check the result.
+  // Do not move commands that follow the fault period, because they may be there to check the
+  // result.
   const isMovable = ({ atMs }: PlanCommand): boolean => atMs < (plan.healedMs ?? Infinity)
   let previousMs = Infinity
   const commands = sorted.map((command, index) => {
@@ -40,7 +44,10 @@ export function arrangePlan(scenario: Scenario, plan: Plan): Plan {
   return { ...plan, commands, faults: [...plan.faults, ...restarts] }
 }
 
-/** Returns the indexes of the first command from a time on, and of the next one for another node. */
+/**
+ * Returns the indexes of two competing commands: the first from `fromMs` on, and the next for a
+ * different node.
+ */
 export function rivalsOf(commands: readonly PlanCommand[], fromMs: number): [number, number] {
   const first = commands.findIndex(({ atMs }) => atMs >= fromMs)
   const isRival = ({ pid }: PlanCommand, index: number): boolean =>
@@ -48,12 +55,12 @@ export function rivalsOf(commands: readonly PlanCommand[], fromMs: number): [num
   return [first, commands.findIndex(isRival)]
 }
 
-/** Returns when the tactics begin to apply. */
+/** Returns the time at which a seed's targeted faults begin. */
 export function startMsOf({ healedMs, untilMs }: Plan, { start }: Tactics): number {
   return start * (healedMs ?? untilMs)
 }
 
-/** Returns the usual delay of the network, the unit of all times that the tactics choose. */
+/** Returns the typical network delay, which is the time unit of the targeted faults. */
 export function stepMsOf({ conditions }: Scenario, { delay = conditions?.delay }: Plan): number {
   if (delay === undefined) return 1
   if (delay.kind === 'uniform') return Math.max(1, (delay.fromMs + delay.toMs) / 2)

@@ -1,9 +1,9 @@
 /**
- * Targets the calls of fakes with faults. It reads only the name of a call, and the words of a
- * statement.
+ * Injects targeted faults into the calls of fakes. It reads only a call's name and, for a statement
+ * such as SQL, its words.
  *
- * A bug of a service needs one or two faults at the right call, and enough calm to show its effect. So
- * each seed picks a few kinds of faults, a few methods to apply them to, and a rate.
+ * A bug in a service needs one or two faults at the right call, and then a quiet period to show its
+ * effect. So each seed picks a few kinds of faults, a few methods to apply them to, and a rate.
  */
 import { defined } from '../../../common/base/defined.ts'
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
@@ -17,13 +17,13 @@ import { allowedKinds } from './tactics.ts'
 import { Arrivals } from './targeted-faults.ts'
 
 const SEED_OFFSET = 6 * 2 ** 40
-/** A longer plan takes too long to shrink. */
+/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
 const FAULTS_MAX = 200
-/** Longer than the usual timeouts and leases. */
+/** Maximum duration of a fault. It exceeds the usual timeouts and leases. */
 const STALL_MS_MAX = 8_000
 /**
- * The number of calls of one method that are hit at the full rate. Faults on later calls get rarer,
- * because polling would otherwise take all the faults.
+ * Number of calls per method that get faults at the full rate. Later calls get fewer, because
+ * polling would otherwise attract all the faults.
  */
 const UNDAMPED_CALLS_MAX = 12
 
@@ -41,9 +41,8 @@ const MOVES: readonly Move[] = [
 ]
 
 /**
- * Targets the fakes of a world with faults.
- *
- * @param faults receives the injected faults, in the form that a plan has
+ * Sets up targeted faults on the fakes of a simulation.
+ * @param faults receives the injected faults, in the format of a plan
  */
 export function targetCalls(
   world: SimWorld,
@@ -59,7 +58,10 @@ export function targetCalls(
   const moves = some.length > 0 || possible.length === 0 ? some : [oneOf(...possible)]
   const [rate, reach] = oneOf([0.08, 1], [0.2, 1], [0.25, 0.5], [0.5, 0.35], [0.9, 0.2])
   const arrivals = new Arrivals()
-  /** For each move and kind of call: whether it is hit in this seed, and how often it came. */
+  /**
+   * For each pair of fault and kind of call: whether this seed targets it, and how often it
+   * occurred.
+   */
   const targets = new Map<string, { readonly isChosen: boolean; count: number }>()
   const isHit = ({ action, leg }: Move, passage: Passage): boolean => {
     if (leg !== passage.leg || passage.allowed?.includes(action) === false) return false
@@ -67,7 +69,7 @@ export function targetCalls(
     const target = targets.get(key) ?? { isChosen: random() < reach, count: 0 }
     targets.set(key, target)
     const damping = Math.min(1, UNDAMPED_CALLS_MAX / ++target.count)
-    // A process that crashes at every other call gets nothing done.
+    // Halve the rate of crashes, because a process that keeps crashing makes no progress.
     return target.isChosen && random() < rate * damping * (action === 'crash' ? 0.5 : 1)
   }
   world.calls.targetedFaultsFor = (passage) => {
@@ -94,7 +96,10 @@ function movesOf(scenario: Scenario): readonly Move[] {
   return MOVES.filter(({ action }) => listed.includes(action) && isAllowed(action))
 }
 
-/** One method such as `query` may do everything, so a statement counts as a method of its own. */
+/**
+ * Returns the kind of a call: its method name, plus any statement without its literals. One method
+ * such as `query` may run many different statements.
+ */
 function kindOf({ name, args: [first] }: Passage): string {
   const isStatement = typeof first === 'string' && /^\s*[a-z]+\s+\S+\s+\S/i.test(first)
   return isStatement ? `${name} ${first.slice(0, 200).replaceAll(/'[^']*'|\d+/g, '')}` : name
@@ -109,7 +114,7 @@ function durationOf(
   const between = (min: number, max: number): number => Math.ceil(min * (max / min) ** random())
   if (action === 'fail' || action === 'lose') return undefined
   if (action === 'crash') return random() < 0.7 ? between(1, 30) : between(30, STALL_MS_MAX)
-  // Work that is held until one of the next commands has been served races with that command.
+  // Sometimes hold the call until just after an upcoming command, so that the two race.
   const later = commands.filter(({ atMs }) => atMs > nowMs).toSorted((a, b) => a.atMs - b.atMs)
   const rival = later[Math.floor(random() ** 2 * Math.min(3, later.length))]
   const choice = random()

@@ -1,19 +1,21 @@
-/** Tells the messages that carry something new from those that repeat, without knowing any field. */
+/**
+ * Distinguishes novel messages from repeats such as heartbeats, without relying on specific fields.
+ */
 import { isBytes } from '../../../common/base/built-ins.ts'
 import { jsonText } from '../../../common/codec/json-message.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { SentEvent } from '../../../node/recording/trace-event.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 
-/** A message or an output that its process has not given before. */
+/** A message or output that its process has not produced before. */
 export interface NovelMessage {
-  /** Its name, with its flags and whether each of its lists is empty. */
+  /** The message name, plus its boolean fields and markers for its non-empty lists and objects. */
   readonly kind: string
-  /** Whether it has an object, a list or bytes inside, as entries of a log usually are. */
+  /** Whether the message contains a non-empty object, list or bytes, as log entries usually do. */
   readonly hasPayload: boolean
 }
 
-/** Returns the kind of a message or an output. */
+/** Classifies a message or an output by its name and shape. */
 export function kindOf(msg: unknown): NovelMessage {
   const marks =
     typeof msg === 'object' && msg !== null && !isBytes(msg)
@@ -29,18 +31,21 @@ function markOf(field: unknown): string {
   return size > 0 ? '+' : ''
 }
 
-/** Remembers the messages and outputs of each process, to tell novel ones from repeats. */
+/** Remembers the messages and outputs of each process, to detect repeats. */
 export class SeenMessages {
   readonly #texts = new Map<Pid, Set<string>>()
 
-  /** Returns undefined if the process has sent or output this value before. */
+  /**
+   * Records a value, and returns its classification. Returns undefined if the process has sent or
+   * output it before.
+   */
   note(pid: Pid, value: unknown): NovelMessage | undefined {
     const texts = this.#texts.get(pid) ?? new Set<string>()
     this.#texts.set(pid, texts)
     try {
       return texts.size < texts.add(jsonText(value)).size ? kindOf(value) : undefined
     } catch {
-      // An output need not be JSON.
+      // Treat an output that is not serializable as a repeat.
       return undefined
     }
   }
@@ -50,20 +55,26 @@ export class SeenMessages {
   }
 }
 
-/** So many messages of a kind on one path are heartbeats, even if their intervals vary. */
+/**
+ * Number of messages of one kind on one path after which they are taken for heartbeats, even at
+ * irregular intervals.
+ */
 const BEATS_MAX = 12
 
-/** Notices that a node sends one kind of message again and again, as a leader does. */
+/** Detects heartbeats: one kind of message that a node sends repeatedly, as a leader does. */
 export class Heartbeats {
   /** Whether any node has sent heartbeats. */
   areSeen = false
   readonly #times = new Map<string, number[]>()
-  /** Until when each node seems to lead: its next heartbeat is due then. */
+  /** Maps each apparent leader to the time at which its next heartbeat is due. */
   readonly #leadsUntilMs = new Map<Pid, number>()
   readonly #beatKinds = new Set<string>()
   readonly #leaderKinds = new Set<string>()
 
-  /** @returns whether the send keeps the interval of the last two of its kind */
+  /**
+   * Records a send.
+   * @returns whether it is periodic: its interval equals the previous interval of its kind
+   */
   note({ pid, to, msg, atMs }: SentEvent, isAnswer: boolean): boolean {
     const { kind } = kindOf(msg)
     const times = this.#times.get(`${pid} ${to} ${kind}`) ?? []
@@ -80,8 +91,8 @@ export class Heartbeats {
   }
 
   /**
-   * Returns whether leaders send this kind between heartbeats: it then has a payload, even if its
-   * fields are flat.
+   * Returns whether leaders send this kind of message between heartbeats. If so, it is assumed to
+   * carry a payload, even without nested fields.
    */
   isWork(kind: string): boolean {
     return this.#leaderKinds.has(kind) && !this.#beatKinds.has(kind)

@@ -1,6 +1,6 @@
 /**
- * The part of `processFaults` that injects targeted faults during a run. A message is on its way
- * for about a millisecond, so a crash at a random time hardly ever meets one.
+ * The `processFaults` that are injected during a run. They are targeted because a message is in
+ * flight for about a millisecond, which a crash at a random time would hardly ever hit.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -16,17 +16,25 @@ import { TargetedFaults } from './targeted-faults.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 61 * 2 ** 40
-/** A supervisor's quickest restart, an ordinary one, and none until the faults end. */
+/**
+ * Possible downtimes after a crash: a supervisor's quickest restart, an ordinary restart, or until
+ * the faults end.
+ */
 const DOWN_MS = [30, 300, Infinity]
-/** The chance that the only receiver of a cut send dies too, as it passes the message on. */
+/**
+ * If a crash lets a message reach only one node, the probability that this node also crashes as it
+ * relays the message.
+ */
 const RELAY_CHANCE = 0.5
-/** How long a resume comes before the one that it replaces: the resolution of targeted faults. */
+/**
+ * How much earlier an injected resume comes than the pause's own end. This is the time resolution
+ * of targeted faults.
+ */
 const RESUME_LEAD_MS = 0.1
 
 /**
- * Targets the processes of a world with faults.
- *
- * @param faults receives the injected faults, in the form that a plan has
+ * Sets up targeted crashes and resumes in a simulation.
+ * @param faults receives the injected faults, in the format of a plan
  */
 export function targetProcesses(
   world: SimWorld,
@@ -41,7 +49,10 @@ export function targetProcesses(
   if (isInboxFirst) injectResumes(world, faults, targeted)
 }
 
-/** Crashes up to three processes just after a send or an arrival, and loses some of what they sent. */
+/**
+ * Crashes up to three processes just after a send or an arrival, and drops some of their messages
+ * in flight.
+ */
 function injectCrashes(
   world: SimWorld,
   scenario: Scenario,
@@ -54,9 +65,9 @@ function injectCrashes(
   const oneOf = oneOfFrom(random)
   const moment = oneOf('sent', 'sent', 'received')
   const commandMs = plan.commands[Math.floor(random() * plan.commands.length)]?.atMs ?? 0
-  // Without a later beginning, the messages of the start would use up the crashes.
+  // Often begin later, or the startup messages would use up the crashes.
   let fromMs = oneOf(0, commandMs, commandMs, random() * targeted.endMs)
-  // `maxDown` does not count the nodes that have yet to start.
+  // Wait until all late nodes have started, because `maxDown` does not include them.
   for (const { atMs, fault } of plan.faults)
     if (fault.type === 'restart' && fault.isLate) fromMs = Math.max(fromMs, atMs)
   let crashesLeft = oneOf(1, 2, 3)
@@ -64,7 +75,7 @@ function injectCrashes(
   const counts = new Map<string, number>()
   const maybeCrash = (pid: Pid, name: string): void => {
     if (crashesLeft === 0 || world.nowMs < fromMs || spared?.includes(pid)) return
-    // A frequent message is hit less often, or heartbeats would take every crash.
+    // Lower the probability for frequent messages, or heartbeats would attract every crash.
     const count = (counts.get(name) ?? plan.peers) + 1
     counts.set(name, count)
     if (random() >= (pid === relay ? RELAY_CHANCE : 1 / count)) return
@@ -82,15 +93,15 @@ function injectCrashes(
       if (moment === 'sent') senders.add(event.pid)
       maybeCrash(event.pid, `${event.channel} ${messageName(event)}`)
     } else if (event.type === 'link' && event.state === 'up' && senders.has(event.pid)) {
-      // What was sent without a link, as at the start, leaves only now.
+      // Also crash when a link comes up, because messages that were queued for it leave only now.
       maybeCrash(event.pid, 'link')
     }
   })
 }
 
 /**
- * Resumes a process just before the end of a pause that targets an envelope or a call, so that it
- * reads its inbox first. The end of the pause would run its timers first.
+ * Ends each pause from an envelope or call fault slightly early, with a resume that reads the inbox
+ * first. The pause's own end would fire the timers first.
  */
 function injectResumes(
   world: SimWorld,

@@ -1,6 +1,7 @@
 /**
- * The faults of `timingFaults`. A search in rounds, after Twins (Bano et al., 2021), picks a leader
- * and a split of the network for each command. Rounds are too short for a natural timeout.
+ * Implements `timingFaults`. Some seeds run in rounds, as in Twins (Bano et al., 2021): each
+ * command gets a chosen leader and network partition. Timers are fired early, because a round is
+ * too short for a real timeout.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -17,24 +18,36 @@ import { oneOfFrom } from '../shared/random-choice.ts'
 const SHARE_SEED_OFFSET = 23 * 2 ** 40
 const ROUNDS_SEED_OFFSET = 29 * 2 ** 40
 const STALL_SEED_OFFSET = 31 * 2 ** 40
-/** The share of seeds in rounds. It leaves the other styles more than half of their seeds. */
+/**
+ * The fraction of seeds that run in rounds. The other fault styles keep more than half of their
+ * seeds.
+ */
 const SHARE = 0.35
-/** Connecting, or two round trips with their saves, take at most this many network delays. */
+/**
+ * Length of a round, in network delays. It suffices to connect, or for two round trips with their
+ * disk writes.
+ */
 export const ROUND_STEPS = 20
-/** The rounds of a protocol without commands, such as an election. */
+/** Number of rounds for a protocol without commands, such as an election. */
 const EMPTY_ROUNDS = 8
 
-/** The nodes to which the search may move a command. Only a ready workload has such commands. */
+/**
+ * Maps a command to the nodes that it may be redirected to. Only `registerWorkload` creates such
+ * commands.
+ */
 export const POSSIBLE_PIDS = new WeakMap<PlanCommand, readonly Pid[]>()
 
-/** Returns whether a seed runs in rounds, and so has no other faults but crashes after saves. */
+/**
+ * Returns whether a seed runs in rounds, with a chosen leader and partition per command. The rounds
+ * replace the seed's random faults and envelope faults.
+ */
 export function isInRounds(scenario: Scenario, seed: number): boolean {
   const style = recoveryStyleOf(scenario, seed)
   if (style !== undefined) return style === 'comeback'
   return Boolean(scenario.timingFaults) && seededRandom(seed + SHARE_SEED_OFFSET)() < SHARE
 }
 
-/** Gives each command before the healing a round, in their order. */
+/** Rewrites a plan so that each command in the fault period gets its own round, in order. */
 export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
   const random = seededRandom(plan.seed + ROUNDS_SEED_OFFSET)
   const oneOf = oneOfFrom(random)
@@ -61,7 +74,10 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     if (allowed.has('drop') && `${sorted}` !== `${isolated}`)
       add({ type: 'isolate', pids: (isolated = sorted) })
   }
-  /** Returns up to `max` nodes, mostly with the leader and without its predecessor, its rival. */
+  /**
+   * Picks up to `max` nodes for one side of a partition, usually including the leader and excluding
+   * the former leader.
+   */
   const sideOf = (pids: readonly Pid[], max: number): readonly Pid[] => {
     const rankOf = (pid: Pid): number => Number(pid === former) - Number(pid === leader)
     const order = shuffled(random, pids)
@@ -72,7 +88,8 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     )
   }
   const elect = (pid: Pid): void => {
-    // Leave the candidate a majority. It learns the least from one without the former leader.
+    // Isolate only a minority, so that the candidate can win. It usually includes the old leader,
+    // so that the candidate learns as little as possible.
     if (isolated.length > 0 || random() < odds.split)
       isolate(
         sideOf(
@@ -82,13 +99,17 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
       )
     former = leader
     leader = pid
-    // A node that has missed an election needs a second attempt.
+    // Sometimes fire the timer twice, because a node that has missed an election needs a second
+    // attempt.
     for (let attempts = oneOf(1, 1, 2); attempts > 0 && allowed.has('timeout'); attempts--) {
       add({ type: 'timeout', pid })
       wait(oneOf(ROUND_STEPS, ROUND_STEPS, ROUND_STEPS, ROUND_STEPS, 2))
     }
   }
-  /** @returns when the command of the round is due */
+  /**
+   * Adds the random faults of one round.
+   * @returns the time of the round's command
+   */
   const randomRound = (pid: Pid): number => {
     if (targets.includes(pid) && pid !== leader && (leader === undefined || random() < odds.timer))
       elect(pid)
@@ -105,7 +126,8 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
       restartOf(crash, victim, isStalled).forEach(add)
       wait(ROUND_STEPS / 2)
     }
-    // Some splits last until the protocol's own timers have fired: above all, rivals in two halves.
+    // Sometimes keep the partition until the protocol's own timers fire, especially with rival
+    // leaders in two equal halves.
     const isTie = former !== undefined && 2 * isolated.length === targets.length
     if (nowMs < healedMs / 2 && random() < (isTie ? 0.7 : odds.rest))
       nowMs += Math.ceil(healedMs / 4)
@@ -120,8 +142,9 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     }
   }
   /**
-   * A comeback takes three rounds. A leader works in a minority. Its successor works in about half
-   * of the cluster. The former leader then returns in the other half, which has missed that work.
+   * Adds one of the three rounds of the `comeback` style. First a leader works in a minority. Then
+   * its successor works in about half of the cluster. Finally the former leader returns in the
+   * other half, which has missed that work.
    */
   const comebackRound = (pid: Pid): number => {
     const hasReturned = former !== undefined
@@ -140,7 +163,8 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
     }
     const atMs = ++nowMs
     wait(ROUND_STEPS)
-    // Its first timer may be a heartbeat, and its first campaign may be for a term that is taken.
+    // Fire the former leader's timer repeatedly: the first may be a heartbeat, and its first
+    // campaign may use a term that is taken.
     if (!hasReturned && former !== undefined) promote(former, oneOf(2, 3))
     if (hasReturned && isHeard) {
       leader = former = undefined
@@ -166,7 +190,10 @@ export function arrangeRounds(scenario: Scenario, plan: Plan): Plan {
   return { ...plan, faults, commands }
 }
 
-/** In some seeds of the other styles, stalls a disk at some commands, and then cuts its power. */
+/**
+ * In some seeds that do not run in rounds, stalls a disk when a command arrives, and then cuts the
+ * node's power.
+ */
 export function withStalledDisks(scenario: Scenario, plan: Plan): Plan {
   const allowed = allowedKinds(scenario)
   if (!allowed.has('disk-stall') || !allowed.has('power-off')) return plan

@@ -1,4 +1,7 @@
-/** Injects crashes at the end of a save, which no message marks: the next save may be under way. */
+/**
+ * Injects crashes just after a disk sync, when the next write may be under way. No message marks
+ * that moment.
+ */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import type { Scenario } from '../scenario.ts'
@@ -7,16 +10,27 @@ import { allowedKinds, crashKindOf } from './tactics.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 37 * 2 ** 40
-/** The share of seeds with such crashes. The rest keep the faults of their style undisturbed. */
+/**
+ * The fraction of seeds with crashes after a sync. The other seeds keep their faults undisturbed.
+ */
 const SHARE = 0.25
-/** More crashes would keep a protocol that saves every message from getting anywhere. */
+/**
+ * Maximum number of crashes per part of the fault period. With more, a protocol that syncs every
+ * message would make no progress.
+ */
 const CRASHES_MAX = 3
-/** Each part of the period of faults has that many, or the saves of the start would use them up. */
+/**
+ * Number of parts of the fault period. Each gets its own crash budget, or the syncs at startup
+ * would use it all.
+ */
 const PARTS = 8
-/** Before the next write has begun, and after a save's last calls but before the next sync ends. */
+/**
+ * Possible delays from a disk sync to the crash. The shorter one crashes before the next write
+ * begins. The longer one crashes after the save's last calls, but before the next sync ends.
+ */
 const DELAYS_MS = [0.001, 0.1]
 
-/** In some seeds, restarts a process just after some syncs of its disk. */
+/** In some seeds, crashes and restarts a process just after some of its disk syncs. */
 export function targetSaves(world: SimWorld, scenario: Scenario, targeted: TargetedFaults): void {
   const type = crashKindOf(allowedKinds(scenario))
   const random = seededRandom(world.seed + SEED_OFFSET)

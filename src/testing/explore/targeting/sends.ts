@@ -1,11 +1,11 @@
-/** Finds the envelopes that belong to one send: a broadcast, or a loop over the peers. */
+/** Groups envelopes into sends. A send is one broadcast, or one loop over the peers. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent } from '../../../node/recording/trace-event.ts'
 import type { Route } from '../../simulation/envelopes/envelope-faults.ts'
 import { messageName } from '../../simulation/envelopes/message-name.ts'
 import { kindOf } from './novel-messages.ts'
 
-/** Messages of one name that a node has sent in a row, each to another receiver. */
+/** Consecutive messages with the same name from one node, each to a different receiver. */
 export interface Send {
   readonly from: Pid
   readonly name: string
@@ -13,7 +13,7 @@ export interface Send {
   readonly receivers: Pid[]
 }
 
-/** Follows the trace. */
+/** Maps each envelope in the trace to its `Send`. */
 export class Sends {
   readonly #byEnvelope = new Map<string, Send>()
   readonly #kinds = new Map<string, string>()
@@ -40,7 +40,7 @@ export class Sends {
     return this.#kinds.get(`${from} ${to} ${msgId}`) ?? name
   }
 
-  /** Returns the send of an arriving envelope, if it went to several nodes. */
+  /** Returns the `Send` of an arriving envelope, or undefined unless it had several receivers. */
   of({ from, to, msgId }: Route): Send | undefined {
     const send = this.#byEnvelope.get(`${from} ${to} ${msgId}`)
     return send !== undefined && send.receivers.length > 1 ? send : undefined

@@ -1,10 +1,12 @@
 /**
- * Holds messages while a node crashes and recovers. A node that recovers from its peers learns only
- * what has reached them, so it may contradict what is still on its way (Michael et al., 2017).
+ * The fault style `stragglers`: delays messages while a node crashes and recovers. A node that
+ * recovers from its peers learns only what has reached them, so it may contradict messages that are
+ * still in flight (Michael et al., 2017).
  *
- * A run is a series of episodes. Each holds the copies of a message and crashes a victim: the sender,
- * or a receiver that has answered. Once the victim has recovered, some receivers get their copies.
- * These witnesses then know what the victim has forgotten. The other copies wait until all faults end.
+ * A run is a series of episodes. Each holds back the copies of a message and crashes a victim: the
+ * sender, or a receiver that has replied. Once the victim has recovered, some receivers (the
+ * witnesses) get their copies, and so know what the victim has forgotten. The other copies are held
+ * until all faults end.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -26,11 +28,16 @@ import { allowedKinds, crashKindOf } from './tactics.ts'
 import { oneOfFrom } from '../shared/random-choice.ts'
 
 const SEED_OFFSET = 71 * 2 ** 40
-/** A longer plan takes too long to shrink. */
+/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
 const FAULTS_MAX = 200
-/** An early timer leaves time for two quick recoveries before the next command. */
+/**
+ * How long before the next command a node's timer is fired early, in rounds. This leaves time for
+ * two quick recoveries.
+ */
 const LEAD_ROUNDS = 2
-/** The chance that a message begins an episode although it only repeats, as a heartbeat does. */
+/**
+ * Factor on the probability of holding a message back if it is only a repeat, such as a heartbeat.
+ */
 const RARE = 0.02
 
 interface Episode {
@@ -38,18 +45,29 @@ interface Episode {
   readonly victim: Pid
   readonly send: Send | undefined
   readonly held: { readonly to: Pid; readonly hit: Hit }[]
-  /** The episode ends at this time unless its victim is down: not every message gets an answer. */
+  /** When the episode ends unless its victim is down. Some messages never get a reply. */
   readonly deadlineMs: number
-  /** The victim awaits the message, crashes as its own next message arrives, and starts again. */
+  /**
+   * The victim's progress: waiting for the message, about to crash when its own next message
+   * arrives, crashed, or restarted.
+   */
   phase: 'awaiting' | 'speaking' | 'crashed' | 'restarted'
 }
 
-/** When the next episode may begin. */
+/**
+ * The conditions under which the next episode (holding a message and crashing a node) may begin.
+ */
 interface Cue {
   readonly atMs: number
-  /** The next victim, if it sends within a round: it has had an early timer, or is a witness. */
+  /**
+   * The next node to crash, if it sends within a round. Either its timer was fired early, or it has
+   * just received a held message.
+   */
   readonly actor?: Pid | undefined
-  /** The victim whose witness the actor is. */
+  /**
+   * The node that crashed previously, if `actor` received a message that was held during that
+   * crash.
+   */
   readonly former?: Pid
 }
 
@@ -83,7 +101,10 @@ export function targetStragglers(
   world.trace.subscribe(note)
   world.envelopes.targetedFaultsFor = faultsFor
 
-  /** Returns the time until the first command after `minMs` from now, or else `minMs`. */
+  /**
+   * Returns the time until the first command that is at least `minMs` away, or `minMs` if there is
+   * none.
+   */
   function untilCommandMs(minMs: number): number {
     return commandTimes.map((atMs) => atMs - world.nowMs).find((ms) => ms >= minMs) ?? minMs
   }
@@ -94,7 +115,7 @@ export function targetStragglers(
     const leadMs = LEAD_ROUNDS * roundMs
     const inMs = untilCommandMs(restMs + leadMs) - leadMs
     const timeout = { type: 'timeout', pid: actor } as const
-    // The first timer may only set another one, as that of `debounceTime` does.
+    // Fire a second timer, because the first may only start another, as in `debounceTime`.
     faults.inject([timeout], inMs + 2 * stepMs)
     return { actor, atMs: faults.inject([timeout], inMs) }
   }
@@ -148,9 +169,9 @@ export function targetStragglers(
     const { sender, victim } = current
     current.phase = 'crashed'
     faults.inject([{ type, pid: victim }], 0)
-    // By then, the rest of what it has sent is held too.
+    // Restart after two network delays, when the victim's remaining messages have been held too.
     faults.inject([{ type: 'restart', pid: victim }], 2 * stepMs)
-    // The sender would remind the victim of what it has answered.
+    // Sometimes isolate the sender, which would otherwise remind the victim of its reply.
     if (victim !== sender && oneOf(true, false)) isolate([sender], 0, roundMs)
   }
 
@@ -158,11 +179,13 @@ export function targetStragglers(
     episode = undefined
     const receivers = shuffled(random, [...new Set(held.map(({ to }) => to))])
     const count = oneOf(1, 1, Math.ceil(random() * receivers.length))
-    // A former victim gets the answers to what it no longer knows that it has sent.
+    // Prefer the previous victim as the receiver: it then gets replies to messages that it has
+    // forgotten sending.
     const former = receivers.find((pid) => pid === cue.former)
     const witnesses = former === undefined ? receivers.slice(0, count) : [former]
     const isChained = former === undefined && random() < odds.chain
-    // The others serve a command without the witnesses, before or after these get their copies.
+    // Let the other nodes serve a command without the witnesses (the receivers of held messages),
+    // before or after the messages are released.
     const workMs = untilCommandMs(stepMs) + roundMs
     const isLate = !isChained && oneOf(true, false)
     for (const [index, { to, hit }] of held.entries())

@@ -1,7 +1,7 @@
 /**
- * Isolates a node while only some nodes have its latest novel message, and then a node that sends a
- * kind of message that is new to it, as a successor does. It suits logs whose followers pull, where
- * a leader has no broadcast to cut.
+ * The fault style `successors`. Isolates a node while only some peers have its latest novel
+ * message. Then isolates a node that sends a kind of message for the first time, as a new leader
+ * does. It suits logs whose followers pull, where there is no broadcast to interrupt.
  */
 import { seededRandom } from '../../../common/base/seeded-random.ts'
 import { isLibraryChannel } from '../../../common/model/channel.ts'
@@ -14,15 +14,21 @@ import { SeenMessages } from './novel-messages.ts'
 import type { TargetedFaults } from './targeted-faults.ts'
 
 const SEED_OFFSET = 79 * 2 ** 40
-/** An isolation or a calm takes this share of the time with faults, which leaves room for a few episodes. */
+/**
+ * Mean length of an isolation, as a fraction of the fault period. Several isolations fit into a
+ * run.
+ */
 const WHILE_SHARE = 1 / 6
-/** The first isolation begins after so many network delays, so that only the first answers leave. */
+/** Network delays until the leader is isolated, so that only its first replies get out. */
 const LEAD_STEPS = 1.5
-/** Not every new kind ends an episode, because followers also send new kinds. */
+/**
+ * Probability that the sender of a new kind of message is taken for the successor. Followers send
+ * new kinds too.
+ */
 const SUCCESSOR_CHANCE = 0.4
 
 /**
- * Injects the faults of a seed in which one leader after another is lost with its work half done.
+ * Injects the faults of a seed in which successive leaders are isolated with their work half done.
  */
 export function targetSuccessors(
   world: SimWorld,
@@ -36,10 +42,13 @@ export function targetSuccessors(
   const aWhileMs = (): number => (0.5 + random()) * targeted.endMs * WHILE_SHARE
   const isolate = (pids: readonly Pid[], inMs: number): number =>
     targeted.inject([{ type: 'isolate', pids }], inMs)
-  /** The node that is isolated first in this episode, from `fromMs` on. */
+  /** The presumed leader, which is isolated from `fromMs` on. */
   let leader: Pid | undefined
   let fromMs = aWhileMs() / 2
-  /** Until a message has a payload, entries may be in flat fields, so any novel message counts. */
+  /**
+   * Whether all messages so far had only primitive fields. Log entries may then be in such fields,
+   * so any non-repeated message triggers an isolation.
+   */
   let isFlat = true
   world.trace.subscribe((event) => {
     if (event.type !== 'sent' || event.to === event.pid || isLibraryChannel(event.channel)) return

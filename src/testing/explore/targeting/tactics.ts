@@ -1,6 +1,7 @@
 /**
- * How one seed attacks a protocol. A bug of a quorum protocol needs several faults that fit together,
- * which independent draws rarely give. So each seed follows one style, and draws only its details.
+ * The fault styles of `envelopeFaults`. A bug in a quorum protocol needs several faults that fit
+ * together, which independent random choices rarely produce. So each seed follows one style, and
+ * randomizes only its details.
  */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
@@ -14,67 +15,80 @@ const PROCESS_KINDS: readonly string[] = ['crash', 'power-off', 'pause']
 const SEED_OFFSET = 5 * 2 ** 40
 
 /**
- * When a held envelope arrives: once another round has passed, just ahead of the next message of
- * its name to its receiver, after a random time, or at once.
+ * When a held envelope is delivered: after another round, just before the next message with the
+ * same name and receiver, after a random time, or at once.
  */
 export type Release = 'after-round' | 'ahead-of-next' | 'timed' | 'at-once'
 
-/** The tactics of a seed. A number is a probability unless it says otherwise. */
+/** The fault settings of one seed. Numbers are probabilities unless stated otherwise. */
 export interface Tactics {
-  /** The fraction of the fault period before the tactics apply, so that some runs begin calmly. */
+  /**
+   * When the faults begin, as a fraction of the fault period, so that some runs start without
+   * faults.
+   */
   readonly start: number
-  /** Whether what a node sends to itself is hit like any other envelope. */
+  /** Whether envelopes that a node sends to itself get faults too. */
   readonly hitsSelf: boolean
-  /** Whether two sides of the cluster hear each other only through one node, the bridge. */
+  /**
+   * Whether the cluster is partitioned into two sides, with one node (the bridge) that reaches
+   * both.
+   */
   readonly hasBridge: boolean
-  /** A send to several nodes reaches a bare majority. */
+  /** Probability that a broadcast reaches only a bare majority. */
   readonly cut: number
-  /** A send to several nodes, or the answers to it, wait until another round has passed. */
+  /** Probability that a broadcast, or its replies, are held until another round has passed. */
   readonly stall: number
-  /** A send to several nodes reaches a minority, and the rest is withheld. */
+  /** Probability that a broadcast reaches only a minority. */
   readonly trickle: number
-  /** A node is cut off in the middle of a send, for a while. */
+  /** Probability that a node is isolated for a while in the middle of a broadcast. */
   readonly isolate: number
-  /** A process ends in the middle of a send, which only some receivers get. */
+  /** Probability that a process crashes or pauses in the middle of a broadcast. */
   readonly interrupt: number
   readonly withhold: number
-  /** A withheld envelope is lost; otherwise it is held. */
+  /** Probability that a withheld envelope is dropped rather than delayed. */
   readonly drop: number
-  /** When a withheld envelope arrives, if it does. */
+  /** When a withheld envelope is delivered, unless it is dropped. */
   readonly release: Release
   readonly duplicate: number
-  /** When a copy arrives. */
+  /** When a duplicate is delivered. */
   readonly repeat: Release
-  /** Each envelope is late by up to this many network delays. */
+  /** Maximum random extra delay of each envelope, in network delays. */
   readonly jitter: number
-  /** A process is hit when an envelope arrives. */
+  /** Probability that an envelope's arrival crashes or pauses a process. */
   readonly strike: number
-  /** A strike hits the envelope's sender; otherwise its receiver. */
+  /**
+   * Probability that a crash or pause from `strike` hits the envelope's sender rather than its
+   * receiver.
+   */
   readonly strikesSender: number
-  /** Only the bridge is hit, so that the rivals see their rounds through. */
+  /**
+   * Whether crashes and pauses hit only the node that bridges the partition, so that the nodes on
+   * both sides finish their rounds.
+   */
   readonly strikesBridgeOnly: boolean
-  /** A struck process stays away or paused for long; otherwise it restarts at once. */
+  /** Probability that a process stays down or paused for long, rather than restarting at once. */
   readonly outage: number
-  /** `withhold` and `strike` apply to the messages of a name. */
+  /** Probability that `withhold` or `strike` is enabled for a given message name. */
   readonly names: number
   /**
-   * The number of messages of one kind that are hit at the full rate. Faults on later ones get
-   * rarer, because heartbeats would otherwise take all the faults.
+   * Number of messages per kind that get faults at the full rate. Later messages get fewer, because
+   * heartbeats would otherwise attract all the faults.
    */
   readonly undampedMax: number
-  /** Whether the first commands of two nodes are moved together. */
+  /** Whether the first commands of two nodes are moved close together, so that they compete. */
   readonly hasRivals: boolean
-  /** Any other command is moved up to the one before it. */
+  /** Probability that a command is moved close to the previous command. */
   readonly crowd: number
-  /** The gap before a moved command is up to this many network delays. */
+  /** Maximum gap before a moved command, in network delays. */
   readonly gap: number
-  /** Processes restart just before a command. */
+  /** Probability that processes restart just before a command. */
   readonly amnesia: number
 }
 
-/** The styles, each with its share of the seeds. */
+/** The fault styles, each with its fraction of the seeds. */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[] = [
-  // Two majorities share one node, which restarts after each answer, or whose answers repeat.
+  // Bridge: two majorities share one node, which restarts after replying, or whose replies are
+  // duplicated.
   [
     0.24,
     (oneOf) => ({
@@ -82,7 +96,8 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       hasRivals: true,
       gap: oneOf(2, 8),
       jitter: oneOf(5, 8, 8),
-      // A message that crossed late would tell the sides of each other.
+      // Always drop, because a late message across the partition would reveal the sides to each
+      // other.
       drop: 1,
       release: 'ahead-of-next',
       ...oneOf<Partial<Tactics>>(
@@ -94,7 +109,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       undampedMax: 256,
     }),
   ],
-  // A round stops halfway, and goes on after a rival round with another majority.
+  // Stall: a round stops halfway, and continues after a competing round with another majority.
   [
     0.22,
     (oneOf) => ({
@@ -105,9 +120,9 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       gap: 40,
     }),
   ],
-  // A minority knows something that later majorities see or miss.
+  // Trickle: a message reaches only a minority, which later majorities may or may not include.
   [0.12, (oneOf) => ({ trickle: oneOf(0.3, 0.6), cut: 1, drop: oneOf(0.7, 1) })],
-  // Old messages come again, in a later round or to a later process.
+  // Replay: old messages are delivered again, in a later round or after a restart.
   [
     0.14,
     (oneOf) => ({
@@ -118,7 +133,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       crowd: 0,
     }),
   ],
-  // A node is lost with its work half done, and comes back when the others have gone on.
+  // Interrupt: a node fails with its work half done, and returns after the others have moved on.
   [
     0.15,
     (oneOf) => ({
@@ -129,7 +144,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
       hasRivals: oneOf(true, false),
     }),
   ],
-  // A little of everything.
+  // Mixed: a little of every kind of fault.
   [
     0.13,
     (oneOf) => ({
@@ -148,7 +163,7 @@ const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<Tactics>])[]
   ],
 ]
 
-/** Returns the tactics of a seed, and the random numbers for what else is drawn for it. */
+/** Returns the tactics of a seed, and the random generator for its further choices. */
 export function tacticsOf(seed: number): { readonly tactics: Tactics; readonly random: Random } {
   const random = seededRandom(seed + SEED_OFFSET)
   const oneOf = oneOfFrom(random)
@@ -166,7 +181,7 @@ export function tacticsOf(seed: number): { readonly tactics: Tactics; readonly r
     withhold: 0,
     drop: oneOf(0, 0.5, 1),
     release: 'timed',
-    // Copies do not keep a protocol from making progress, so they suit every style.
+    // Allow duplicates in every style, because they do not block a protocol's progress.
     duplicate: oneOf(0, 0, 0.5, 1),
     repeat: oneOf('at-once', 'ahead-of-next', 'ahead-of-next', 'after-round', 'timed'),
     jitter: 0,
@@ -202,7 +217,7 @@ export function allowedKinds({
   ])
 }
 
-/** Returns the hardest way to end a process that is allowed, if any. */
+/** Returns the most severe kind of crash that is allowed, if any. */
 export function crashKindOf(allowed: ReadonlySet<string>): 'power-off' | 'crash' | undefined {
   return (['power-off', 'crash'] as const).find((kind) => allowed.has(kind))
 }

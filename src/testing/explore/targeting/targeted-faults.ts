@@ -1,6 +1,6 @@
 /**
- * Records the targeted faults of a run, which the search chooses by watching its traffic, so that a
- * plan can repeat the run without the search.
+ * Records the targeted faults of a run, which are chosen by watching its traffic, so that a plan
+ * can replay them.
  */
 import { defined } from '../../../common/base/defined.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -9,22 +9,31 @@ import type { EnvelopeFault, Fault, TimedFault } from '../../simulation/faults/f
 import type { SimWorld } from '../../simulation/sim-world.ts'
 import { toMicros } from '../../simulation/time/micros.ts'
 
-/** A fault is armed this early if it can be, so that it still hits when shrinking shifts the run. */
+/**
+ * How long before its envelope a fault is armed, if possible. It then still hits when shrinking
+ * shifts the timing.
+ */
 const LEAD_MS = 50
 
 /** A fault that has hit an envelope. */
 export interface Hit {
   readonly fault: EnvelopeFault
   readonly sinceMs: number
-  /** Its place in the list of faults. */
+  /** The fault's index in the list of recorded faults. */
   readonly index: number
 }
 
-/** Remembers when envelopes or calls came, to describe one as the nth from some time on. */
+/**
+ * Records when envelopes or calls arrive, so that a fault can identify one as the nth after a given
+ * time.
+ */
 export class Arrivals {
   readonly #times = new Map<string, number[]>()
 
-  /** @returns when to arm a fault that is to hit this arrival, and its `nth` unless that is 1 */
+  /**
+   * Records an arrival.
+   * @returns when to arm a fault for this arrival, and its `nth` (undefined for 1)
+   */
   note(key: string, nowMs: number): { readonly atMs: number; readonly nth: number | undefined } {
     const times = this.#times.get(key) ?? []
     this.#times.set(key, times)
@@ -36,7 +45,7 @@ export class Arrivals {
   }
 }
 
-/** The faults of one run. */
+/** Injects and records the targeted faults of one run. */
 export class TargetedFaults {
   /** When the period of faults ends. */
   readonly endMs: number
@@ -55,7 +64,10 @@ export class TargetedFaults {
     return this.#faults.length
   }
 
-  /** Call it for every envelope. @returns a function that adds a fault for this envelope */
+  /**
+   * Call this for every arriving envelope.
+   * @returns a function that adds a fault for the envelope
+   */
   arrived({
     from,
     to,
@@ -78,9 +90,8 @@ export class TargetedFaults {
   }
 
   /**
-   * Applies faults after about `inMs`, unless all faults have ended by then.
-   *
-   * @returns when
+   * Injects faults after about `inMs`, unless the fault period is over by then.
+   * @returns the scheduled time
    */
   inject(faults: readonly Fault[], inMs: number): number {
     return this.injectAt(faults, Math.floor((this.#world.nowMs + inMs) * 10 + 1) / 10)
@@ -90,7 +101,8 @@ export class TargetedFaults {
   injectAt(faults: readonly Fault[], fromMs: number): number {
     const { clock, search } = this.#world
     let atMs = toMicros(fromMs)
-    // A replay sets these timers first, which would change their order among tasks of the same moment.
+    // Avoid a time that already has a task. A replay schedules the faults first, which would change
+    // the order of ties.
     while (clock.hasTaskAt(atMs)) atMs = toMicros(atMs + 0.001)
     for (const fault of atMs < this.endMs ? faults : []) {
       this.#faults.push({ atMs, fault })
@@ -99,11 +111,15 @@ export class TargetedFaults {
     return atMs
   }
 
-  /** Lets a held envelope arrive after about `inMs`, instead of when it was due. @returns when */
+  /**
+   * Reschedules a held envelope to arrive after about `inMs`.
+   * @returns the new arrival time
+   */
   release({ fault, sinceMs, index }: Hit, inMs: number): number {
     const { nowMs, clock, envelopes } = this.#world
     let ms = Math.ceil((nowMs - sinceMs + inMs) * 10) / 10
-    // A replay sets this timer earlier, which would change its order among tasks of the same moment.
+    // Avoid a time that already has a task. A replay sets this timer earlier, which would change
+    // the order of ties.
     while (clock.hasTaskAt(toMicros(sinceMs + ms))) ms = toMicros(ms + 0.001)
     envelopes.reschedule(fault, ms)
     const { atMs } = this.#faults[index] as TimedFault

@@ -1,4 +1,4 @@
-/** The styles that force one change of leader after another. */
+/** The turnover fault styles, which force repeated leader changes. */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Scenario } from '../scenario.ts'
 import { allowedKinds } from './tactics.ts'
@@ -9,52 +9,72 @@ import { isInRounds } from './rounds.ts'
 const SEED_OFFSET = 13 * 2 ** 40
 
 /**
- * When a node is isolated: before its novel message arrives, before the answers do, or just after
- * them.
+ * When a node is isolated: before its novel (non-repeated) message arrives, before the replies
+ * arrive, or just after the replies.
  */
 export type Moment = 'unheard' | 'unanswered' | 'answered'
 
-/** The tactics of a seed. A number is a probability unless it says otherwise. */
+/** The turnover settings of one seed. Numbers are probabilities unless stated otherwise. */
 export interface TurnoverTactics {
-  /** Whether the seed follows its other style until a node sends heartbeats, as a leader does. */
+  /**
+   * Whether these faults begin only once a node sends heartbeats. Until then, the seed uses its
+   * ordinary `Tactics`.
+   */
   readonly needsLeader: boolean
-  /** A novel message with a payload gets its sender hit. */
+  /**
+   * Probability that a novel (non-repeated) message with a payload triggers a fault on its sender.
+   */
   readonly payload: number
-  /** A new answer to a message with a payload gets its sender hit. */
+  /**
+   * Probability that a novel (non-repeated) reply to a message with a payload triggers a fault on
+   * the replying node.
+   */
   readonly answers: number
-  /** Any other kind of novel message is among those that get their sender hit. */
+  /**
+   * Probability that a given kind of message is selected, so that its novel (non-repeated) messages
+   * trigger faults on their senders.
+   */
   readonly kinds: number
   /**
-   * The sender loses power while its novel message is in flight, and the isolation moves to a
-   * receiver.
+   * Probability that the fault restarts the sender while its message is in flight, and isolates a
+   * receiver instead.
    */
   readonly forget: number
-  /** Otherwise the isolation moves to the sender, at one of these moments. */
+  /** The possible moments at which the sender is isolated, if `forget` does not apply. */
   readonly moments: readonly Moment[]
-  /** The isolated node also restarts, and so stops leading. */
+  /** Probability that the isolated node also restarts, and so loses its leadership. */
   readonly restart: number
-  /** The isolation then stays for up to this fraction of the fault period. */
+  /**
+   * Roughly how long an isolation stays before it may move on, as a fraction of the fault period.
+   */
   readonly dwell: number
-  /** Whether some node is isolated from the start, so that the others are a bare majority. */
+  /** Whether a node is isolated from the start, so that the others are a bare majority. */
   readonly startsIsolated: boolean
-  /** A new answer comes again when its receiver says something of the same kind much later. */
+  /**
+   * Probability that a reply is delivered again much later, when its receiver sends the same kind
+   * of request.
+   */
   readonly echo: number
 }
 
-/** The styles, each with its share of the seeds. The other seeds have none of them. */
+/**
+ * The turnover styles, each with its fraction of the seeds. The remaining seeds have no turnover.
+ */
 const STYLES: readonly (readonly [number, (oneOf: OneOf) => Partial<TurnoverTactics>])[] = [
-  // Each leader is cut off with entries that few or none of the others have.
+  // Turnover: isolate each leader while few or no followers have its entries.
   [0.14, (oneOf) => ({ payload: oneOf(0.5, 1, 1) })],
-  // The same, and a leader that comes back gets the answers to what it sent in its earlier term.
+  // Echo: isolate each leader, and when it returns, deliver the replies from its earlier term.
   [0.14, (oneOf) => ({ payload: 1, echo: 1, forget: oneOf(0, 0.5, 0.5), startsIsolated: true })],
-  // A leader is cut off after its work, and believes for long that it still leads.
+  // Depose: isolate a leader after its work is acknowledged, so it long believes that it still
+  // leads.
   [
     0.09,
     (oneOf) => ({ payload: 1, kinds: oneOf(0, 0.3), moments: ['answered'], restart: 0, dwell: 1 }),
   ],
-  // Random kinds of novel messages get their sender hit, since it is not known which ones matter.
+  // Fatal kinds: isolate the senders of random kinds of messages, since it is unknown which kinds
+  // matter.
   [0.09, (oneOf) => ({ payload: oneOf(0, 0.5), kinds: oneOf(0.2, 0.4), echo: oneOf(0, 0, 1) })],
-  // A node forgets what it has just sent, and the node that received it is cut off.
+  // Forget: restart a node just after a send, and isolate the receiver.
   [
     0.1,
     (oneOf) => ({
@@ -72,7 +92,7 @@ function styleAt(choice: number): (typeof STYLES)[number][1] | undefined {
   return STYLES.find(([share]) => (choice -= share) < 0)?.[1]
 }
 
-/** Yields the seeds from 1 on that have the same style as this one. */
+/** Yields the seeds from 1 on that have the same fault style as `seed`. */
 export function* seedsLike(scenario: Scenario, seed: number): Generator<number, never> {
   const styleOf = (one: number): unknown =>
     recoveryStyleOf(scenario, one) ??

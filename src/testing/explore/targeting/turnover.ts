@@ -1,4 +1,7 @@
-/** Hands an isolation from one node to the next, at the moments when a node says something new. */
+/**
+ * Forces leader changes by moving an isolation from node to node, triggered by novel (non-repeated)
+ * messages.
+ */
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { isLibraryChannel } from '../../../common/model/channel.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -16,13 +19,16 @@ import { allowedKinds, crashKindOf } from './tactics.ts'
 import { type OneOf, oneOfFrom } from '../shared/random-choice.ts'
 import type { Moment, TurnoverTactics } from './turnover-tactics.ts'
 
-/** A longer plan takes too long to shrink. */
+/** Maximum number of targeted faults per run. A longer plan takes too long to shrink. */
 const FAULTS_MAX = 200
-/** A round trip, with a save at each end, takes at most this many network delays. */
+/** Maximum length of a round trip with a disk write at each end, in network delays. */
 const ROUND_STEPS = 10
-/** The number of novel messages of one kind after which their senders are hit less often. */
+/**
+ * Number of novel (non-repeated) messages per kind that trigger faults at the full rate. Later ones
+ * trigger fewer.
+ */
 const UNDAMPED_MESSAGES_MAX = 24
-/** The chance that any other novel message gets its sender hit. */
+/** Probability that a novel (non-repeated) message triggers a fault if no tactic selects it. */
 const RARE = 0.02
 const STEPS: Readonly<Record<Moment, number>> = {
   unheard: 0,
@@ -30,16 +36,16 @@ const STEPS: Readonly<Record<Moment, number>> = {
   answered: ROUND_STEPS,
 }
 
-/** The copy of an answer, which waits for a later request of the same kind. */
+/** A duplicate of a reply, held until its receiver sends another request of the same kind. */
 interface Echo {
   readonly hit: Hit
   readonly to: Pid
   readonly request: string
 }
 
-/** Injects the faults of a seed with a style of turnover. */
+/** Injects the faults of a seed that has a turnover style. */
 export class Turnover {
-  /** Whether it has taken over from the other style of the seed. */
+  /** Whether this class has taken over fault injection from the seed's ordinary `Tactics`. */
   isActive: boolean
   readonly #heartbeats = new Heartbeats()
   readonly #world: SimWorld
@@ -53,9 +59,12 @@ export class Turnover {
   readonly #endMs: number
   readonly #seen = new SeenMessages()
   readonly #kinds = new Map<string, { readonly fatal: number | undefined; count: number }>()
-  /** Until when a move of the isolation is under way. */
+  /** The time before which the isolation must not move again. */
   #busyUntilMs = 0
-  /** The last envelope on each path, and the envelopes that are new answers to one. */
+  /**
+   * The last envelope received on each path. `#requests` maps each novel reply to the kind of its
+   * request.
+   */
   readonly #heard = new Map<string, { readonly msg: unknown; readonly atMs: number }>()
   readonly #requests = new Map<string, string>()
   #echoes: readonly Echo[] = []
@@ -99,7 +108,8 @@ export class Turnover {
     const request = this.#requests.get(`${from} ${to} ${msgId}`)
     this.#requests.delete(`${from} ${to} ${msgId}`)
     if (request === undefined || this.#random() >= this.#tactics.echo) return []
-    // A late copy is repeated and out of order. Across the isolation, it is the only one to arrive.
+    // Duplicate the reply or, if the isolation would drop it, delay it. Both need `delay` to be
+    // allowed, because a late copy is out of order.
     const action = this.#world.envelopes.separates(route) ? 'delay' : 'duplicate'
     if (!this.#allowed.has(action) || !this.#allowed.has('delay')) return []
     const hit = add(action, Math.ceil(this.#endMs - this.#world.nowMs))
@@ -119,7 +129,7 @@ export class Turnover {
       if (this.isActive && startsIsolated && this.#targets.includes(to)) this.#isolate(to, 0)
       return
     }
-    // A heartbeat with a counter is always new.
+    // Ignore repeats, and heartbeats without a payload: a counter makes every heartbeat look novel.
     if (novel === undefined || (isBeat && !novel.hasPayload)) return
     const request = isAnswer ? kindOf(heard.msg) : undefined
     const answersPayload = request !== undefined && this.#hasPayload(request)
@@ -137,7 +147,10 @@ export class Turnover {
     return hasPayload || this.#heartbeats.isWork(kind)
   }
 
-  /** @returns whether an old answer is on its way */
+  /**
+   * Releases the held replies to earlier requests of this kind.
+   * @returns whether it released any
+   */
   #releaseEchoes(pid: Pid, { kind }: NovelMessage): boolean {
     const oldMs = this.#world.nowMs - 4 * ROUND_STEPS * this.#stepMs
     const due = this.#echoes.filter(
@@ -149,7 +162,10 @@ export class Turnover {
     return true
   }
 
-  /** @param usual the chance of a hit, unless the kind is one of the fatal ones */
+  /**
+   * Decides whether a novel message or output triggers a fault, and injects it.
+   * @param usual the probability of a fault, unless this kind was chosen as `fatal`
+   */
   #react(pid: Pid, kind: string, usual: number, receiver?: Pid): void {
     const { nowMs, envelopes } = this.#world
     const { kinds, moments, restart, forget, dwell } = this.#tactics
@@ -186,7 +202,10 @@ export class Turnover {
     this.#busyUntilMs += dwell * (0.2 + random()) * this.#endMs
   }
 
-  /** In a larger cluster the node may take others along, so that the rest is a bare majority. */
+  /**
+   * Isolates a node. In a larger cluster it may isolate further nodes, so that the rest is a bare
+   * majority.
+   */
   #isolate(pid: Pid, inSteps: number, further: readonly Fault[] = []): void {
     const room = Math.max(0, Math.floor((this.#targets.length - 1) / 2) - 1)
     const others = shuffled(this.#random, this.#targets).filter((other) => other !== pid)
