@@ -1,4 +1,4 @@
-/** Checks the arguments of the functions that take a history. */
+/** Validates the arguments of the functions that take a history. */
 import {
   AN_OBJECT,
   type Rule,

@@ -1,4 +1,6 @@
-/** A history: what clients have asked of an object, and what they were answered. */
+/**
+ * The types of a history: the operations that clients performed on an object, with their results.
+ */
 
 /**
  * An operation performed by a client. All times must come from the same clock, or be positions in a

@@ -1,4 +1,4 @@
-/** Whether a history could have happened one operation after the other. */
+/** The linearizability checker. */
 import type { Linearizability, Model, Operation } from './history.ts'
 import { Search } from './search.ts'
 import { checkHistory, checkModelAndOptions } from './check-history.ts'
@@ -12,7 +12,10 @@ export interface LinearizableOptions {
 }
 
 const CONFIGURATIONS_MAX = 5_000_000
-/** The parts take turns: one may be known to be wrong soon while another takes for ever. */
+/**
+ * Search steps per turn. The partitions of a history take turns, because one may fail quickly while
+ * another takes forever.
+ */
 const STEPS_PER_TURN = 20_000
 
 /**
@@ -82,10 +85,13 @@ function partsOf<State, Input, Output>(
   return [...parts.values()]
 }
 
-/** The operations that ended just before the blocked one began, as a share of its window. */
+/** Maximum number of preceding operations in the `window` of a violation. */
 const BEFORE_MAX = 3
 
-/** Returns the blocked operation, those at the same time, and the last ones before them. */
+/**
+ * Returns the operation that no order explains, the operations that overlap it, and the last few
+ * before it.
+ */
 function windowOf<Input, Output>(
   operations: readonly Operation<Input, Output>[],
   index = 0,

@@ -1,4 +1,4 @@
-/** Draws a history: a lane for each client, and a letter for each operation. */
+/** Draws a history, with a lane for each client and a letter for each operation. */
 import { textOf } from '../values.ts'
 import type { Operation } from './history.ts'
 import { checkHistory } from './check-history.ts'

@@ -1,16 +1,16 @@
 /**
- * The search for an order of operations that explains all answers.
+ * Backtracking search for an order of operations that explains all answers.
  *
- * Source: Wing and Gong, "Testing and Verifying Concurrent Objects", JPDC 17, 1993; with the memory
- * of visited configurations of Lowe, "Testing for Linearizability", CCPE 29(4), 2017.
+ * Source: Wing and Gong, "Testing and Verifying Concurrent Objects", JPDC 17, 1993; with the
+ * memoization of visited configurations from Lowe, "Testing for Linearizability", CCPE 29(4), 2017.
  */
 import { stateKeyOf } from '../values.ts'
 import type { Model, Operation } from './history.ts'
 
-/** The end of a search; undefined where it has only used up its turn. */
+/** The verdict of a finished search: whether the operations are linearizable. */
 export type SearchResult = 'yes' | 'no'
 
-/** A point at which the search can go back. */
+/** A backtracking point. */
 interface Choice<State> {
   readonly operation: number
   readonly state: State
@@ -19,28 +19,29 @@ interface Choice<State> {
 }
 
 /**
- * Looks for an order of the operations of one part, a number of steps at a time.
+ * Searches for a valid order of the operations in one partition of a history. It runs
+ * incrementally.
  *
- * Operations without an answer are tried last, where nothing else explains the next answer: most of
- * them were never done, or changed nothing that was seen, and each doubles the orders.
+ * Unanswered operations are tried last, when nothing else explains the next answer. Most of them
+ * never took effect or were never observed, and each doubles the number of orders.
  */
 export class Search<State, Input, Output> {
   /** The operation whose answer no order could explain, at the deepest point of the search. */
   blocked: number | undefined
-  /** Configurations that were visited. */
+  /** Number of configurations (model state plus set of ordered operations) visited so far. */
   visitedCount = 0
   readonly #operations: readonly Operation<Input, Output>[]
   readonly #model: Model<State, Input, Output>
   /**
-   * The calls and answers that are not in the order yet, as a list: entry 2n is the call of
-   * operation n, entry 2n + 1 its answer. The calls without an answer are in a list of their own.
-   * The last two entries are the heads.
+   * Doubly linked lists of the calls and answers that are not ordered yet. Entry 2n is the call of
+   * operation n, and entry 2n + 1 its answer. Unanswered calls have their own list. The last two
+   * entries are the list heads.
    */
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #head: number
   readonly #unansweredHead: number
-  /** The position of each entry in time. */
+  /** The chronological rank of each entry. */
   readonly #ranks: Int32Array
   readonly #done: Uint32Array
   readonly #choices: Choice<State>[] = []
@@ -48,7 +49,10 @@ export class Search<State, Input, Output> {
   readonly #stateIds = new Map<string, number>()
   readonly #texts = new WeakMap<object, string>()
   readonly #opaqueNames = new Map<object, string>()
-  /** A state that cannot be read equals only itself, which costs time but changes no verdict. */
+  /**
+   * Gives a unique name to an object that cannot be compared by value. This slows the search, but
+   * changes no verdict.
+   */
   readonly #nameOpaque = (value: object): string => {
     const names = this.#opaqueNames
     if (!names.has(value)) names.set(value, `object ${names.size}`)
@@ -57,7 +61,7 @@ export class Search<State, Input, Output> {
   #state: State
   #stateId: number
   #cursor: number
-  /** The next answer, while operations without one are tried. */
+  /** The entry of the next answer. Set only while unanswered operations are being tried. */
   #barrier: number | undefined
   #deepest = -1
 
@@ -77,11 +81,11 @@ export class Search<State, Input, Output> {
     this.#cursor = this.#next[this.#head] as number
   }
 
-  /** Goes on for a number of steps. */
+  /** Continues the search for up to `steps` steps. Returns undefined if it is not finished. */
   run(steps: number): SearchResult | undefined {
     for (let step = 0; step < steps; step++) {
       const entry = this.#cursor
-      // Only operations without an answer are left: they need not have been done.
+      // Succeed if only unanswered operations are left, because they need not have taken effect.
       if (entry === this.#head) return 'yes'
       if (this.#isAtEnd(entry)) {
         if (!this.#goBack(((this.#barrier as number) - 1) / 2)) return 'no'
@@ -93,14 +97,16 @@ export class Search<State, Input, Output> {
     return undefined
   }
 
-  /** Whether every operation that was called before the next answer was tried. */
+  /** Returns whether all operations that began before the next answer have been tried. */
   #isAtEnd(entry: number): boolean {
     if (this.#barrier === undefined) return false
     if (entry === this.#unansweredHead) return true
     return (this.#ranks[entry] as number) > (this.#ranks[this.#barrier] as number)
   }
 
-  /** Puts an operation next in the order, unless that is impossible or was tried. */
+  /**
+   * Appends an operation to the order. Returns false if that is impossible or was already tried.
+   */
   #tryOperation(operation: number): boolean {
     const { input, output, end } = this.#operations[operation] as Operation<Input, Output>
     const answer = end === Infinity ? undefined : { output: output as Output }
@@ -126,7 +132,10 @@ export class Search<State, Input, Output> {
     return true
   }
 
-  /** The answer of `blocked` came before this point of the order: an earlier choice was wrong. */
+  /**
+   * Backtracks by one choice, because the current order cannot explain the answer of `blocked`.
+   * Returns false if no choice is left.
+   */
   #goBack(blocked: number): boolean {
     if (this.#choices.length > this.#deepest) {
       this.#deepest = this.#choices.length
@@ -144,7 +153,10 @@ export class Search<State, Input, Output> {
     return true
   }
 
-  /** Orders calls and answers by time; calls come first, which allows more orders. */
+  /**
+   * Builds the lists in chronological order. On a tie, calls precede answers, which allows more
+   * orders.
+   */
   #link(): void {
     const entries: { readonly entry: number; readonly at: number }[] = []
     for (const [index, { start, end }] of this.#operations.entries()) {
@@ -185,7 +197,7 @@ export class Search<State, Input, Output> {
     this.#previous[next] = previous
   }
 
-  /** Puts the entries back where they were: they still know their neighbors. */
+  /** Reinserts an operation's entries, which still point to their former neighbors. */
   #relink(operation: number): void {
     if (this.#operations[operation]?.end !== Infinity) this.#restore(2 * operation + 1)
     this.#restore(2 * operation)
@@ -201,7 +213,10 @@ export class Search<State, Input, Output> {
     this.#done[word] = (this.#done[word] as number) ^ (1 << (operation & 31))
   }
 
-  /** Names the set of operations that are done. All of the first words are usually full. */
+  /**
+   * Returns a key for the bit set of ordered operations. Skips the leading words, which are usually
+   * all ones.
+   */
   #doneText(): string {
     const done = this.#done
     let from = 0

@@ -1,4 +1,4 @@
-/** Liveness of the calls of `recordCalls`. */
+/** Liveness check for the calls of `recordCalls`. */
 import { Subject } from 'rxjs'
 import {
   AN_OBJECT,
@@ -41,7 +41,8 @@ export function answersEveryCall(
   const { healedMs, down = [] } = plan
   const { withinMs = 10_000 } = options
   const calm = down.length === 0 ? 'without faults' : `with only node ${down.join(' and ')} away`
-  // A run ends before the deadline of an answered call, for which `world.at` would give a hint.
+  // Prefer `schedule`: a run may end before the deadline of an answered call, and `world.at` would
+  // report that in a hint.
   const at = ((world as Partial<SimWorld>).schedule ?? world.at).bind(world)
   const calls = new TracedCalls()
   const problems = new Subject<string>()
@@ -49,7 +50,8 @@ export function answersEveryCall(
     if (!calls.isAwaited(call) || down.includes(call.client)) return
     const problem = `${describeCall(call)} has no answer after ${withinMs} ms ${calm}`
     at(world.nowMs + withinMs, () => calls.isAwaited(call) && problems.next(problem))
-    // Keeps the run going. It is due later, because its failure would not name the call.
+    // This `eventually` only keeps the run going. It is due 1 ms later, because its failure would
+    // not identify the call.
     world.eventually(EVERY_CALL_ANSWERED, withinMs + 1, () => !calls.isAwaited(call))
   }
   let isAnswered = false

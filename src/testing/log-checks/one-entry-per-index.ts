@@ -1,4 +1,4 @@
-/** State machine safety, the same entry at each index on all nodes, as a check over the trace. */
+/** A trace check of state machine safety: all nodes apply the same entry at each index. */
 import { type Observable, defer, mergeMap } from 'rxjs'
 import { A_FUNCTION, type Rule, checkArgument } from '../../common/model/check-arguments.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -51,7 +51,7 @@ export function oneEntryPerIndex<Output = unknown>(
           checkArgument('oneEntryPerIndex', 'the result of appliedOf', applied, AN_ENTRY)
           const { entry } = applied
           if (entry !== undefined) countRead()
-          // Texts are kept, because the protocol may go on to change its entry.
+          // Store the entry as text, because the protocol may mutate it later.
           const key = keyOf(entry)
           const first = firsts.get(applied.index) ?? { pid, key, text: textOf(entry) }
           firsts.set(applied.index, first)

@@ -1,4 +1,4 @@
-/** The operator `recordCalls`, and the calls that its outputs leave in a trace. */
+/** The operator `recordCalls`, and a reader that extracts its calls from a trace. */
 import { type Observable, type OperatorFunction, defer, map, mergeMap, startWith, take } from 'rxjs'
 import { A_FUNCTION, checkArgument, invalidArgument } from '../../common/model/check-arguments.ts'
 import type { Pid } from '../../common/model/pid.ts'
@@ -40,7 +40,10 @@ export function recordCalls<Input, Output>(
   )
 }
 
-/** A call as an operation of a history, whose times are positions among all calls and answers. */
+/**
+ * A call as an operation of a history. `start` and `end` are positions in the sequence of all calls
+ * and answers.
+ */
 export interface TracedCall {
   readonly client: Pid
   readonly input: unknown
@@ -89,12 +92,14 @@ export class TracedCalls {
   }
 }
 
-/** Says who made a call, and when. */
+/** Describes a call by its input, node and time. */
 export function describeCall({ client, input, calledMs }: TracedCall): string {
   return `${textOf(input)} of node ${client} at ${Math.floor(calledMs)} ms`
 }
 
-/** A process may answer with its own Set or array, and go on to change it. */
+/**
+ * Deep-copies a value, because a process may answer with its own Set or array and mutate it later.
+ */
 function snapshotOf<T>(value: T): T {
   return copyValue(value, { function: (one) => one, object: () => undefined })
 }

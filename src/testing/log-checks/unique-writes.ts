@@ -1,14 +1,18 @@
 /**
- * Linearizability of a register whose writes all differ. The general search is exponential in the
- * calls that wait during an outage. Here each read names its write, so it is enough that no two
- * values must each precede the other (Gibbons and Korach, "Testing Shared Memories", 1997).
+ * A fast linearizability check for a register whose written values are unique. The general search
+ * is exponential in the number of calls pending during an outage. Here each read identifies its
+ * write, so it suffices to check that no two values must each precede the other (Gibbons and
+ * Korach, "Testing Shared Memories", 1997).
  */
 import { type Observable, defer, mergeMap } from 'rxjs'
 import type { TraceEvent } from '../../node/recording/trace-event.ts'
 import { textOf } from '../values.ts'
 import { type TracedCall, TracedCalls, describeCall } from './record-calls.ts'
 
-/** The call that ended first and the call that began last, among a value's write and reads. */
+/**
+ * Among the write and the reads of one value, the call that ended first and the call that began
+ * last.
+ */
 interface Zone {
   first: TracedCall | 'initial'
   last?: TracedCall

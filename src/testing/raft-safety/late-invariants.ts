@@ -1,14 +1,20 @@
-/** The checks of a group that was already running: they need nothing from before their start. */
+/**
+ * Safety checks for a Raft group that was already running when checking began. They need no earlier
+ * history.
+ */
 import type { Index, Term } from '../../raft/consensus/raft/raft-log.ts'
 import type { Raft, RaftEffect, RaftEvent } from '../../raft/consensus/raft/raft-state.ts'
 import type { Pid } from '../../common/model/pid.ts'
 
-/** Checks leaders, committed entries and reads, but not disks and votes. */
+/**
+ * Checks leaders, committed entries and reads of a group that was already running. Cannot check
+ * disks or votes.
+ */
 export class LateInvariants {
   readonly #fail: (violation: string) => void
   readonly #leaders = new Map<Term, Pid>()
   readonly #committed = new Map<Index, Term>()
-  /** What was committed when each read was asked. */
+  /** The highest commit index when each read was requested, keyed by ticket. */
   readonly #reads = new Map<unknown, Index>()
   #commitIndex = 0
 
@@ -35,7 +41,10 @@ export class LateInvariants {
     }
   }
 
-  /** Logs that have the same entry agree before it, so the last one stands for all. */
+  /**
+   * Checks that replicas agree on committed entries. By log matching, comparing the last entry
+   * covers all earlier ones.
+   */
   #checkCommit({ pid, log }: Raft, index: Index): void {
     for (const at of [Math.min(index, this.#commitIndex), index]) {
       const [term, known] = [log.termAt(at), this.#committed.get(at)]

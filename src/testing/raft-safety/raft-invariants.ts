@@ -1,9 +1,9 @@
 /**
- * What must hold after every step of a group (thesis, figure 3.2), and what a disk must never
- * break.
+ * The invariants that must hold after every step of a Raft group (thesis, figure 3.2), and those of
+ * durability.
  *
- * Nothing of a replica is trusted but what it has promised: a model of each disk follows its
- * writes, and is compared with what the replica reads after a restart.
+ * A replica's own state is not trusted. A model of each disk tracks its writes, and is compared
+ * with what the replica reads after a restart.
  */
 import type { LogWrite, SavedSnapshot } from '../../raft/consensus/log/saved-state.ts'
 import type { Raft, RaftEffect, RaftEvent } from '../../raft/consensus/raft/raft-state.ts'
@@ -20,39 +20,45 @@ interface DiskModel {
   votedFor: Pid | undefined
   /** The term of each entry, by index; index 0 is the entry before the first one. */
   terms: Term[]
-  /** The last entry of its snapshot. */
+  /** The index of the last entry in the disk's snapshot. */
   snapshotIndex: Index
   /** Writes that are not durable yet, oldest first. */
   pending: LogWrite[]
 }
 
-/** Checks the replicas of one group. Every violation is reported once. */
+/** Checks the replicas of one group, and calls `fail` for each violation. */
 export class RaftInvariants {
-  /** The term of every committed entry. */
+  /** The term of every committed entry, by index. */
   readonly committed: Term[] = [0]
-  /** Reads that were answered. */
+  /** Number of reads that were served. */
   served = 0
   /** When the leader of each term was elected. */
   readonly elections: { readonly term: Term; readonly atMs: number }[] = []
   readonly #fail: (violation: string) => void
-  /** The term in which each entry was committed first. */
+  /** The term in which each entry was first committed, by index. */
   readonly #committedIn: Term[] = [0]
   readonly #leaders = new Map<Term, Pid>()
   readonly #votes = new Map<string, Pid>()
   readonly #disks = new Map<Pid, DiskModel>()
   /**
-   * The state of each disk before it lost data. Acknowledgements of that data may arrive later, and
-   * a recovering replica votes for no log that lacks it.
+   * The state of each disk before it lost data. It still counts towards a quorum: its
+   * acknowledgements may arrive late, and a recovering replica votes for no log that lacks the
+   * data.
    */
   readonly #lost = new Map<Pid, DiskModel>()
-  /** Each block's preceding term and bytes, by its term and first index. All logs must agree. */
+  /**
+   * The preceding term and the bytes of each block (a batch of commands), keyed by term and first
+   * index. All logs must agree.
+   */
   readonly #blocks = new Map<string, string>()
-  /** The replicas that a leader has asked to stand for election, and in which term. */
+  /**
+   * The leadership transfers so far: each target replica, with the term in which it may campaign.
+   */
   readonly #orders = new Set<string>()
-  /** The voters that an entry brings, by its term and index. */
+  /** The voters of each membership entry, keyed by term and index. */
   readonly #memberships = new Map<string, string>()
   readonly #commitIndex = new WeakMap<Raft, Index>()
-  /** The highest committed index when each read was asked. */
+  /** The highest commit index when each read was requested, keyed by ticket. */
   readonly #reads = new Map<unknown, Index>()
 
   constructor(fail: (violation: string) => void) {
@@ -63,13 +69,14 @@ export class RaftInvariants {
     return this.committed.length - 1
   }
 
-  /** The disk of a replica was wiped, or replaced by an older copy. */
+  /** Records that a replica's disk was wiped, or replaced by an older copy. */
   forget(pid: Pid): void {
     const disk = this.#disks.get(pid)
     if (disk === undefined) return
     this.#lost.set(pid, disk)
     this.#disks.delete(pid)
-    // After its restart, the replica may rewrite the blocks that no other disk has.
+    // Forget the log entries that no other disk has, because the replica may rewrite them after its
+    // restart.
     const others = [...this.#disks.values()]
     for (const key of this.#blocks.keys()) {
       const [term, first] = key.split('/').map(Number)
@@ -79,8 +86,8 @@ export class RaftInvariants {
   }
 
   /**
-   * A replica has read its disk. It has what was durable, with the first few of the later writes;
-   * or it knows that it has lost something.
+   * Checks a replica that has just read its disk. It must have everything that was durable, plus
+   * some prefix of the pending writes, unless it knows that it has lost data.
    */
   started(raft: Raft): void {
     const { pid, log, term, votedFor, recovering, identity } = raft
@@ -106,8 +113,9 @@ export class RaftInvariants {
       this.#lost.set(pid, before)
       return
     }
-    // The disk had finished a snapshot, and the process has ended before it knew, or before its
-    // log had replaced the uncommitted entries that the snapshot contradicts.
+    // Add a snapshot that the model lacks. The process may have crashed after the snapshot became
+    // durable, but before it was notified, or before it replaced the conflicting uncommitted
+    // entries.
     if (snapshotIndex > before.snapshotIndex || log.last.index === snapshotIndex) {
       const known = before.terms[snapshotIndex]
       if (known !== undefined && known !== this.committed[snapshotIndex]) before.terms = []
@@ -125,8 +133,9 @@ export class RaftInvariants {
   }
 
   /**
-   * Entry 1 is written without an election, so a founder that crashes before it is durable writes
-   * another one in the same term. That is safe only while no replica has the former one.
+   * Allows entry 1 to be rewritten if no replica has it. That entry is written without an election,
+   * so a replica that crashes while bootstrapping the group writes a different one in the same
+   * term.
    */
   #forgetUnsavedFounding(before: DiskModel): void {
     const isSaved = ({ terms }: DiskModel): boolean => terms.length > 1
@@ -137,9 +146,9 @@ export class RaftInvariants {
     if (!isKnown) this.#blocks.delete('1/1')
   }
 
-  /** A replica has made a step. */
+  /** Checks one step of a replica: an event and its effects. */
   stepped(raft: Raft, event: RaftEvent, effects: readonly RaftEffect[], nowMs: number): void {
-    // A replica may have started before the checks.
+    // Register a replica that started before checking began.
     if (!this.#disks.has(raft.pid)) this.started(raft)
     const disk = this.#disks.get(raft.pid) as DiskModel
     if (event.type === 'written') this.#persist(disk, event.number)
@@ -161,7 +170,10 @@ export class RaftInvariants {
     }
   }
 
-  /** Election safety, and leader completeness: a leader has the commits of all earlier terms. */
+  /**
+   * Checks election safety and leader completeness: a leader has all entries committed in earlier
+   * terms.
+   */
   #checkLeader(raft: Raft, nowMs: number): void {
     const { pid, role, term, log, recovering } = raft
     if (role !== 'leader') return
@@ -188,7 +200,9 @@ export class RaftInvariants {
     }
   }
 
-  /** A snapshot has what is committed, and the commit index does not fall. */
+  /**
+   * Checks that a restored snapshot contains only committed entries, and advances the commit index.
+   */
   #checkRestore(raft: Raft, disk: DiskModel, { last }: SavedSnapshot, isRestart: boolean): void {
     const { pid } = raft
     const before = this.#commitIndex.get(raft) ?? 0
@@ -212,7 +226,7 @@ export class RaftInvariants {
           `node ${pid} removes the entries after index ${last.index}, although they match the snapshot`,
         )
       }
-      // Neither what the disk has nor what it is about to get is part of the log any more.
+      // The log restarts after the snapshot, so discard both its durable and its pending entries.
       disk.terms = []
       const nothing = { truncateFrom: undefined, blocks: [] }
       disk.pending = disk.pending.map((write) => ({ ...write, ...nothing }))
@@ -225,13 +239,13 @@ export class RaftInvariants {
     this.#fillFromSnapshot(disk)
   }
 
-  /** A log that ends before its snapshot begins behind it. */
+  /** Replaces a log that ends before its snapshot with the committed entries up to the snapshot. */
   #fillFromSnapshot({ terms, snapshotIndex }: DiskModel): void {
     if (terms.length > snapshotIndex) return
     terms.splice(0, Infinity, ...this.committed.slice(0, snapshotIndex + 1))
   }
 
-  /** Applies the writes up to `number` to a disk. */
+  /** Makes the pending writes up to `number` durable in the disk model. */
   #persist(disk: DiskModel, number: number): void {
     while ((disk.pending[0]?.number ?? Infinity) <= number) {
       const write = disk.pending.shift() as LogWrite
@@ -246,13 +260,19 @@ export class RaftInvariants {
     }
   }
 
-  /** The vote of the disk that the membership names. */
+  /**
+   * Returns the key into `#votes`. It includes the id of the disk that the membership lists for the
+   * voter.
+   */
   #voteKey({ identities }: Membership, pid: Pid, term: Term): string {
     const replicaId = identities.get(pid)?.replicaId ?? this.#disks.get(pid)?.replicaId
     return `${pid} ${replicaId} ${term}`
   }
 
-  /** Log matching: the same block has the same bytes and the same entry before it. */
+  /**
+   * Checks a write, including log matching: entries with the same term and index have the same
+   * bytes and preceding term.
+   */
   #checkWrite(raft: Raft, disk: DiskModel, write: LogWrite, committed: Index): void {
     const { pid, log, role } = raft
     disk.pending.push(write)
@@ -276,7 +296,10 @@ export class RaftInvariants {
     }
   }
 
-  /** One change of the voters at a time, none before the leader has committed an own entry. */
+  /**
+   * Checks a change of voters: only one at a time, and only after the leader has committed an entry
+   * of its own term.
+   */
   #checkChange(raft: Raft, index: Index, membership: Membership): void {
     const { pid, log, commitIndex, term, role } = raft
     const votersText = textOf(membership)
@@ -296,7 +319,7 @@ export class RaftInvariants {
     if (!isJoint) this.#fail(`node ${pid} changes the voters without joint consensus`)
   }
 
-  /** The latest membership in the log is in force, also where later ones were removed. */
+  /** Checks that the replica uses the latest membership in its log, even after a truncation. */
   #checkMembership({ pid, log }: Raft): void {
     const found = textOf(log.membership)
     let expected: string | undefined
@@ -308,7 +331,7 @@ export class RaftInvariants {
       this.#fail(`node ${pid} has the voters ${found}, but its log says ${expected}`)
   }
 
-  /** State machine safety: an index is committed once, with what a quorum has on its disks. */
+  /** Checks state machine safety: each index commits only one entry, which a quorum has on disk. */
   #checkCommit(raft: Raft, to: Index, membership: Membership): void {
     const { pid, log } = raft
     const from = this.#commitIndex.get(raft) ?? log.base.index
@@ -358,7 +381,7 @@ export class RaftInvariants {
     return voteResult(membership, hasEntry) === 'won'
   }
 
-  /** A read sees what was committed when it was asked. */
+  /** Checks that a read sees everything that was committed when it was requested. */
   #checkRead(pid: Pid, { ticket, index }: Extract<RaftEffect, { type: 'readable' }>): void {
     const committed = this.#reads.get(ticket) ?? 0
     this.#reads.delete(ticket)
@@ -371,8 +394,8 @@ export class RaftInvariants {
   }
 
   /**
-   * No promise leaves before the disk has it, and no two votes in one term. No replica deposes a
-   * leader that has not asked for it.
+   * Checks an outgoing message. Votes and acknowledgements must be durable before they are sent. A
+   * replica may vote only once per term, and force an election only in a leadership transfer.
    */
   #checkPromise({ pid }: Raft, disk: DiskModel, to: Pid, message: RaftMessage): void {
     if (message.type === 'timeout-now') this.#orders.add(`${to} ${message.term + 1}`)
@@ -406,7 +429,10 @@ function textOf({ voters, outgoing }: Voters): string {
   return outgoing.length === 0 ? `${voters}` : `${voters} and ${outgoing}`
 }
 
-/** Returns the membership by which a leader has counted, before it appended the next one. */
+/**
+ * Returns the membership whose quorum the leader used to commit, ignoring any that it appended in
+ * the same step.
+ */
 function membershipBefore({ log }: Raft, effects: readonly RaftEffect[]): Membership {
   const written = effects.flatMap((effect) => (effect.type === 'write' ? effect.write.blocks : []))
   const next = written.find(({ first, membership }) => {
@@ -415,7 +441,10 @@ function membershipBefore({ log }: Raft, effects: readonly RaftEffect[]): Member
   return next === undefined ? log.membership : log.membershipAt(next.first - 1)
 }
 
-/** Returns how a log that was read differs from what should be there. */
+/**
+ * Describes how the state read after a restart differs from the disk model. Undefined if they
+ * match.
+ */
 function differenceOf(
   disk: Pick<DiskModel, 'term' | 'votedFor' | 'terms'>,
   { term, votedFor, terms }: Pick<DiskModel, 'term' | 'votedFor' | 'terms'>,

@@ -1,4 +1,4 @@
-/** The checks of replicated state machines in a simulation. */
+/** `raftSafety`: safety checks for the Raft groups of a simulation. */
 import { createHash } from 'node:crypto'
 import { checkArgument, withMethods } from '../../common/model/check-arguments.ts'
 import type { CommandHeader } from '../../raft/consensus/log/command.ts'
@@ -13,7 +13,7 @@ import { observation } from '../../raft/replication/replica-observer.ts'
 import { keyOf, textOf, withUndefined } from '../values.ts'
 
 const A_WORLD = withMethods('the world provided by simulate or explore', 'check', 'inject')
-/** A fault after which a disk has forgotten what was durable. */
+/** Matches the faults after which a disk has lost durable data. */
 const FORGETS = /^disk (\d+) (?:wipe|rewind)$/
 const OUTCOME_LENGTH_MAX = 200
 
@@ -49,7 +49,8 @@ export function raftSafety(world: World): void {
     const key = `${raft.pid} ${group}`
     let checks = groups.find((one) => one.group === group && one.includes(raft))
     if (checks === undefined) {
-      // The history of a folder from elsewhere is unknown, so nothing can be said of it.
+      // Ignore violations of a data folder from another group with the same name, because its
+      // history is unknown.
       const isForeign = groups.some((one) => one.group === group)
       checks = new GroupChecks(group, (violation) => {
         if (!isForeign) violations.next(`group "${group}": ${violation}`)
@@ -88,15 +89,21 @@ export function raftSafety(world: World): void {
   })
 }
 
-/** The checks of one group. A folder of another group with the same name gets its own. */
+/**
+ * The checks of one group. A data folder from another group with the same name gets its own
+ * instance.
+ */
 class GroupChecks {
   readonly group: string
   readonly invariants: RaftInvariants
   readonly #fail: (violation: string) => void
-  /** The outcome of the command at each index, and its session and number. */
+  /**
+   * The outcome of the command at each index. `#commands` maps each command's session and number to
+   * its index.
+   */
   readonly #outcomes = new Map<number, string>()
   readonly #commands = new Map<string, number>()
-  /** The last index that each replica's state includes. */
+  /** The applied index of each replica. */
   readonly #appliedIndex = new Map<Pid, Index>()
 
   readonly #disks = new Set<number>()
@@ -108,7 +115,10 @@ class GroupChecks {
     this.invariants = new RaftInvariants(fail)
   }
 
-  /** Returns whether a replica is empty, or has met a disk of this group. */
+  /**
+   * Returns whether a replica belongs to this group: it has no membership yet, or it knows a disk
+   * of this group.
+   */
   includes(raft: Raft): boolean {
     return (
       raft.log.membership.identities.size === 0 || disksOf(raft).some((id) => this.#disks.has(id))
@@ -163,7 +173,10 @@ function disksOf({ identity, log }: Raft): readonly number[] {
   return [identity, ...log.membership.identities.values()].map(({ replicaId }) => replicaId)
 }
 
-/** The text of every outcome is kept, so a long one ends with its hash. */
+/**
+ * Formats an outcome. A long text is truncated and ends with its hash, because all outcomes stay in
+ * memory.
+ */
 function outcomeText(outcome: unknown): string {
   const key = withUndefined(keyOf(outcome, textOf))
   if (key.length <= OUTCOME_LENGTH_MAX) return key

@@ -2,25 +2,28 @@
 import { escapeText } from '../../../common/base/escape-text.ts'
 import { withUndefined } from '../../values.ts'
 
-/** A value up to this length is written whole. */
+/** Maximum length of a value that is not abbreviated. */
 const WHOLE_MAX = 160
-/** A part of a longer value is written whole up to this length. */
+/** Maximum length of a nested value that is not abbreviated. */
 const PART_MAX = 48
-/** The characters of a long string that are shown at its start and around a difference. */
+/** Number of characters of a long string to show at its start, and on each side of a difference. */
 const WINDOW = 16
 const FIELDS_MAX = 12
-/** The items within this many characters of a list's or an object's start are never hidden. */
+/** Items that start within this many characters of a list or object are always shown. */
 const BEGINNING = 20
 const LIKES_MAX = 200
 
-/** The keys that lead to a part of a value. In a string, the key is an offset. */
+/** The path to a nested value. Within a string, the key is an offset. */
 type Place = readonly string[]
 
-/** Knows the values of a diagram, as JSON has them, in groups such as the messages of one name. */
+/**
+ * Abbreviates the JSON values of a diagram. Values are compared within a group, such as all
+ * messages with one name.
+ */
 export class Abbreviations {
   readonly #groups = new Map<string, Map<string, unknown>>()
 
-  /** @returns a function that writes the value; call it once all values have been added */
+  /** @returns a function that formats the value. Call it after all values have been added */
   add(group: string, json: unknown): () => string {
     const text = JSON.stringify(json)
     const likes = this.#groups.get(group) ?? new Map<string, unknown>()
@@ -35,7 +38,7 @@ export class Abbreviations {
   }
 }
 
-/** Returns the first place in each field at which two values differ. */
+/** Returns the path of the first difference within each field of two values. */
 function differences(a: unknown, b: unknown): readonly Place[] {
   if (!isContainer(a) || !isContainer(b) || Array.isArray(a)) return firstDifference(a, b)
   return Object.keys(a).flatMap((key) =>

@@ -15,9 +15,9 @@ import { jsonOf, keyOf } from '../../values.ts'
 export interface TracedEnvelope {
   readonly sent: SentEvent
   readonly name: string
-  /** The message or the error, as JSON has it. */
+  /** The message or the error, as a JSON value. */
   readonly json: unknown
-  /** Equal for envelopes with the same channel, content and headers. */
+  /** A comparison key, equal for envelopes with the same channel, content and headers. */
   readonly text: string
   readonly hits: TraceEventOf<'fault'>[]
   readonly arrivals: ReceivedEvent[]
@@ -25,10 +25,8 @@ export interface TracedEnvelope {
 }
 
 /**
- * Returns the envelope of each send, arrival and hit among the events. The library's handshakes
- * have none.
- *
- * @param trace the whole run, which has the earlier parts of a packet and the names of calls
+ * Maps each send, arrival and envelope fault to its envelope. The library's handshakes are omitted.
+ * @param trace the whole run, needed for the earlier parts of a packet and the names of calls
  */
 export function envelopesOf(
   events: readonly TraceEvent[],
@@ -37,7 +35,9 @@ export function envelopesOf(
   const flow = flowMessagesOf(trace)
   const envelopes = new Map<TraceEvent, TracedEnvelope>()
   const latest = new Map<string, TracedEnvelope>()
-  /** The key contains the message, because a restarted process uses the same `msgId` again. */
+  /**
+   * Envelopes keyed by route and content, because a restarted process reuses its `msgId` values.
+   */
   const byContent = new Map<string, TracedEnvelope>()
   for (const event of events) {
     let envelope: TracedEnvelope | undefined
@@ -50,7 +50,7 @@ export function envelopesOf(
     } else if (event.type === 'received') {
       const { from, pid, msgId, channel } = event
       envelope = byContent.get(`${from} ${pid} ${msgId} ${textOf(event)}`)
-      // The envelope may have been sent before the trace began.
+      // Make up the send if it is missing, because it may precede the trace.
       if (channel !== FLOW_CHANNEL)
         envelope ??= envelopeOf({ ...event, type: 'sent', pid: from, to: pid })
       envelope?.arrivals.push(event)
@@ -83,7 +83,7 @@ function envelopeOf(sent: SentEvent, flow?: readonly object[]): TracedEnvelope |
   }
 }
 
-/** Returns a text that is equal for events with the same channel, content and headers. */
+/** Returns a comparison key, equal for events with the same channel, content and headers. */
 export function textOf({ channel, msg, error, headers }: SentEvent | ReceivedEvent): string {
   return keyOf(jsonOf([channel, msg, error, headers]))
 }

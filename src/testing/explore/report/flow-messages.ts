@@ -1,4 +1,6 @@
-/** Reads the packets of streams, services, topics and presence as what the application has sent. */
+/**
+ * Decodes the packets of streams, services, topics and presence into the application's messages.
+ */
 import { isBytes, isError } from '../../../common/base/built-ins.ts'
 import { CellCodec } from '../../../services/flow/association/cells.ts'
 import {
@@ -22,8 +24,8 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { SentEvent, TraceEvent } from '../../../node/recording/trace-event.ts'
 
 /**
- * Returns the content of each envelope of the flow channel. It is empty for handshakes, demand and
- * the like, and for all but the last envelope of a packet.
+ * Maps each send on the flow channel to the application messages in it. The list is empty for
+ * control messages such as handshakes and demand, and for all but the last envelope of a packet.
  */
 export function flowMessagesOf(
   trace: readonly TraceEvent[],
@@ -41,9 +43,9 @@ export function flowMessagesOf(
 class FlowReader {
   readonly #codec = new CellCodec({ ...DEFAULT_LIMITS, maxMessageValues: 2 ** 30 })
   readonly #parts = new Map<string, Uint8Array[]>()
-  /** The service of each call, such as `request pay`, by its caller, provider and id. */
+  /** The service of each call, such as `request pay`, keyed by caller, provider and id. */
   readonly #services = new Map<string, string>()
-  /** What each record has announced, by its owner and ref. */
+  /** The announced offers, listeners and presence entries, keyed by path and record number. */
   readonly #records = new Map<string, object>()
 
   read({ pid, to, msg }: SentEvent): readonly object[] {

@@ -8,34 +8,43 @@ import type { TracedEnvelope } from './envelopes.ts'
 import { jsonOf, keyOf } from '../../values.ts'
 import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
 
-/** A shorter series is drawn whole: the bug may be that something happens three times. */
+/**
+ * Minimum length of a series to collapse. Shorter ones are drawn, because the bug may be that
+ * something happens three times.
+ */
 const SERIES_MIN = 4
-/** A node's action this soon after an event counts as its reaction. This allows for one save. */
+/**
+ * Maximum time from an event to an action that is considered its reaction. It allows for one disk
+ * write.
+ */
 const REACTION_MS = 5
-/** Without faults and with a delay of 1 ms, nodes exchange their offers well within this time. */
+/**
+ * Length of the startup phase, in which nodes announce their services. It is ample with a 1 ms
+ * delay and no faults.
+ */
 const START_MS = 50
 
 /** The events that a diagram leaves out. */
 export interface Folding {
   readonly idle: ReadonlySet<TraceEvent>
-  /** For the first send or output of a series, the number of those that are left out. */
+  /** Maps the first send or output of a series to the number of omitted repeats. */
   readonly repeats: ReadonlyMap<TraceEvent, number>
 }
 
-/** A send or an output. */
+/** A send or an output that may be part of a repeating series. */
 interface Item {
   readonly event: TraceEvent & { readonly pid: Pid }
   readonly json: unknown
   /** What became of the envelope. */
   readonly fate: string
-  /** Whether a timer has led to the event, directly or through other messages. */
+  /** Whether a timer caused the send, directly or through other messages. */
   readonly isTimed: boolean
   readonly envelope: TracedEnvelope | undefined
 }
 
 /**
- * Folds each series of equal messages on a path, or of equal outputs, to its first and its last. A
- * message stays if a targeted fault has hit it, or if its receiver has done something new with it.
+ * Collapses each series of equal messages on a path, or of equal outputs, to its first and last.
+ * Keeps a message if a targeted fault hit it, or if its receiver reacted with something new.
  */
 export function foldIdleRounds(
   events: readonly TraceEvent[],
@@ -98,7 +107,9 @@ function isAction(
     : ['output', 'failed', 'call'].includes(event.type)
 }
 
-/** Groups the sends by path and kind, and the outputs by node. A restart begins new groups. */
+/**
+ * Groups the sends by path and kind, and the outputs by node and kind. A restart begins new groups.
+ */
 function streamsOf(
   events: readonly TraceEvent[],
   envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
@@ -141,7 +152,7 @@ function streamsOf(
   return [...streams.values()]
 }
 
-/** Splits a stream where an item differs from the one before, in more than a counter or a time. */
+/** Splits a group of items into series of equal items, ignoring counters and timestamps. */
 function seriesOf(stream: readonly Item[]): readonly (readonly Item[])[] {
   const timed = stream
     .filter(({ isTimed }) => isTimed)
@@ -170,16 +181,17 @@ function seriesOf(stream: readonly Item[]): readonly (readonly Item[])[] {
 }
 
 /**
- * Returns each call that was made twice with that result since the last fault, and the middle of a
- * series of polls since then, whatever their arguments. A poll is the calls that follow a timer,
- * and two are alike as far as their names and results are.
+ * Returns the repetitive calls of fakes, which a diagram omits. Each fault resets the detection.
+ * - Identical calls with the same result, from the third on.
+ * - The middle of a series of similar polls. A poll is the calls that follow a timer. Polls are
+ *   compared by method names and results, not by arguments.
  */
 function pollingIn(
   events: readonly TraceEvent[],
   commands: readonly PlanCommand[],
 ): readonly TraceEvent[] {
   const series = new Map<string, TraceEvent[]>()
-  /** The poll of each node, with a number that stands for its calls so far. */
+  /** The current poll of each node. `calls` is an id for its sequence of calls so far. */
   const polls = new Map<Pid, { readonly atMs: number; readonly calls: number }>()
   const numbers = new Map<string, number>()
   const found: TraceEvent[] = []
@@ -195,7 +207,7 @@ function pollingIn(
     const { pid, atMs } = event
     const poll = polls.get(pid)
     if (event.type === 'timer') polls.set(pid, { atMs, calls: 0 })
-    // Further calls may be for the work that has come in.
+    // End the poll, because further calls may be handling the work that has arrived.
     if (poll?.calls && (event.type === 'received' || event.type === 'callback')) polls.delete(pid)
     if (event.type !== 'call') continue
     const { name, args, result, error } = event
@@ -215,7 +227,10 @@ function pollingIn(
   return found
 }
 
-/** Returns the events of the nodes' initial offers, if there are many and all arrive. */
+/**
+ * Returns the events of the initial service announcements, for a diagram to omit. Empty unless
+ * there are many and all arrive.
+ */
 export function firstOffersIn(
   envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
 ): readonly TraceEvent[] {
@@ -237,14 +252,17 @@ export function firstOffersIn(
   return offers.flatMap(({ sent, arrivals }) => [sent, ...arrivals])
 }
 
-/** Returns the timers that led only to idle events, and the middle of a series without effect. */
+/**
+ * Returns the timers to omit: those that caused only omitted events, and the middle of a series
+ * without effect.
+ */
 function idleTimersIn(
   events: readonly TraceEvent[],
   envelopes: ReadonlyMap<TraceEvent, TracedEnvelope>,
   idle: ReadonlySet<TraceEvent>,
 ): readonly TraceEvent[] {
   const found: TraceEvent[] = []
-  /** The timers of each node since its last action. */
+  /** The timers of each node since its last send, output or call. */
   const silent = new Map<Pid, TraceEvent[]>()
   const lastTimers = new Map<Pid, TraceEvent>()
   const busy = new Set<TraceEvent>()

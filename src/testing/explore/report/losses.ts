@@ -1,4 +1,4 @@
-/** Finds the envelopes of a failure that have not arrived, and that no fault on envelopes explains. */
+/** Finds the envelopes that never arrived, although no envelope fault explains the loss. */
 import { isLibraryChannel } from '../../../common/model/channel.ts'
 import type { DeadReason } from '../../../common/model/dead-letter.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -9,16 +9,18 @@ import { pidsOf } from '../../simulation/faults/check-fault.ts'
 import { parseFault } from '../../simulation/faults/fault-syntax.ts'
 import type { Delay, Fault } from '../../simulation/faults/fault.ts'
 
-/** The faults that neither lose nor hold up what has been sent. */
+/** The fault types that neither lose nor delay envelopes. */
 const HARMLESS = new Set<Fault['type']>(['skew', 'disk', 'timeout', 'call', 'role'])
-/** An exponential delay exceeds this many times its mean in less than 1% of the trips. */
+/**
+ * The longest plausible exponential delay, as a multiple of its mean. Under 1% of delays exceed it.
+ */
 const MEANS_MAX = 5
 
-/** An envelope that had not arrived at the violation. */
+/** An envelope that had not arrived by the time of the violation. */
 export interface Loss {
-  /** Whether it was sent so late that it may still be on its way. */
+  /** Whether the envelope was sent so late that it may still be in flight. */
   readonly isInFlight: boolean
-  /** Set if it became a dead letter. */
+  /** Set if the envelope became a dead letter. */
   readonly reason?: DeadReason | undefined
 }
 
@@ -32,26 +34,28 @@ interface Pending {
   reason?: DeadReason
 }
 
-/** The envelopes with one id. Dead letters are apart, so that a search need not pass them all. */
+/**
+ * The pending envelopes with one id. Dead letters are kept separately, so that most lookups skip
+ * them.
+ */
 interface Queue {
   readonly living: Pending[]
   readonly dead: Pending[]
 }
 
 /**
- * Returns the losses of a whole run by their sends.
- *
- * @param endMs the time of its violation
- * @param delay that of a path without a fault
+ * Returns the losses of a run, keyed by their `sent` events.
+ * @param endMs the time of the violation
+ * @param delay the network delay without faults
  */
 export function lossesIn(
   run: readonly AnnotatedEvent[],
   endMs: number,
   delay: Delay | undefined,
 ): ReadonlyMap<TraceEvent, Loss> {
-  /** A key has a queue, because the retries of a request share their `msgId`. */
+  /** Each key has a queue, because the retries of a request share one `msgId`. */
   const queues = new Map<string, Queue>()
-  /** For each fault so far, the nodes that it names. One without any affects all. */
+  /** The nodes that each fault so far affects. An empty list means all nodes. */
   const faults: (readonly Pid[])[] = []
   const down = new Set<Pid>()
   const isUndisturbed = ({ sent, faults: before, wasReceiverDown, reason }: Pending): boolean =>
@@ -60,7 +64,7 @@ export function lossesIn(
     faults
       .slice(before)
       .every((pids) => pids.length > 0 && !pids.includes(sent.pid) && !pids.includes(sent.to))
-  /** The longest trip without a fault. */
+  /** The longest delivery time of an envelope that no fault affected. */
   let delayMs = longestMsOf(delay)
   for (const { event, messageKey } of run) {
     if (event.type === 'crashed') down.add(event.pid)
@@ -100,7 +104,10 @@ export function lossesIn(
   return losses
 }
 
-/** A dead letter whose outcome is unknown may still arrive, so those are searched too. */
+/**
+ * Finds a pending envelope. Also searches the dead letters, because one with an unknown outcome may
+ * still arrive.
+ */
 function findIn({ living, dead }: Queue, matches: (one: Pending) => boolean): Pending | undefined {
   return living.find(matches) ?? dead.find(matches)
 }
@@ -121,7 +128,7 @@ export function lossText({ isInFlight, reason }: Loss, receivers?: string): stri
   return `does not arrive${receivers ? ` at ${receivers}` : ''}${reason ? `: ${reason}` : ''}`
 }
 
-/** Describes the losses among the copies of a message, with one note for those that are alike. */
+/** Describes the lost copies of a message, with one note per kind of loss. */
 export function lossNotes(
   copies: readonly { readonly sent: SentEvent; readonly loss?: Loss | undefined }[],
 ): readonly string[] {

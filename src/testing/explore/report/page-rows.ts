@@ -1,4 +1,6 @@
-/** The rows of a failure's page: each step, save and violation, with the words that describe it. */
+/**
+ * Builds the rows of a failure's HTML page: each step, save and violation, with its description.
+ */
 import type { Pid } from '../../../common/model/pid.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
 import { fateOf } from '../../simulation/envelopes/message-name.ts'
@@ -14,30 +16,31 @@ export interface Row {
   readonly kind: Step['kind'] | 'save' | 'violation'
   readonly atMs: number
   readonly pids: readonly Pid[]
-  /** The text in the diagram: a word in bold, and the rest. */
+  /** The label in the diagram. `name` is printed in bold. */
   readonly label: readonly [name: string, rest: string]
   /** The heading above the value while the row is selected. */
   readonly title: string
   readonly json?: unknown
-  /** Of an arrival or a hit: the send that an arrow comes from. */
+  /** For an arrival or an envelope fault, the row of the send, where the arrow starts. */
   readonly source?: Row | undefined
-  /** Of a fault: its text. Of a hit: what became of the envelope. */
+  /** The text of a fault or, for an envelope fault, its effect, such as `dropped`. */
   readonly fault?: string
-  /** The number of state changes that have happened with this row. */
+  /** The number of node state changes up to and including this row. */
   changes: number
 }
 
-/** An envelope that arrives more than this many rows after its send is named again there. */
+/** An arrival more than this many rows after its send is labeled with the message name again. */
 const PROMPT_ROWS = 8
-/** A saved value of this length fits into the narrowest row, with its name. */
+/**
+ * Maximum length of a saved value that is shown in full. It fits the narrowest row, with its name.
+ */
 const WHOLE_MAX = 32
-/** The characters of a text that are shown before its first difference. */
+/** Number of characters of a string to show before its first difference. */
 const CONTEXT = 8
 
 /**
- * Merges the steps with the saves of the nodes.
- *
- * @param all the steps before shortening. A save that follows an omitted one has no row
+ * Builds the rows by merging the steps with the nodes' saves.
+ * @param all the steps before shortening. A save that follows an omitted step gets no row
  */
 export function rowsOf(
   steps: readonly Step[],
@@ -46,7 +49,10 @@ export function rowsOf(
   all: readonly Step[] = steps,
 ): readonly Row[] {
   const drawn = new Set(steps)
-  /** The number of steps up to the latest save. Saves come in the order of time, so it only grows. */
+  /**
+   * Cursor into `all`: the number of steps up to the latest save. Saves are chronological, so it
+   * only advances.
+   */
   let passed = 0
   const isOmitted = (atMs: number): boolean => {
     while ((all[passed]?.atMs ?? Infinity) <= atMs) passed++
@@ -81,7 +87,8 @@ export function rowsOf(
   }
   for (const [at, step] of steps.entries()) {
     if (isTimerOf(step, steps[at + 1])) continue
-    // A change is noticed just after the send or the output that has waited for it.
+    // Look one event ahead for a send or output: the save that it waited for is recorded just after
+    // it.
     addChanges(
       step.position + (step.kind === 'send' || step.kind === 'output' ? 1 : 0.5),
       step.atMs,
@@ -104,7 +111,7 @@ export function rowsOf(
   ]
 }
 
-/** A timer that only sends has no row of its own. */
+/** Returns whether a timer directly triggers a send. Such a timer gets no row of its own. */
 function isTimerOf(timer: Step | undefined, send: Step | undefined): boolean {
   return (
     timer?.kind === 'timer' &&
@@ -183,7 +190,7 @@ function wholeOf({ json, sent: { headers, error } }: TracedEnvelope): unknown {
   return headers === undefined ? json : { msg: json, headers }
 }
 
-/** Leaves out the field that is the name. */
+/** Formats the fields of a message, except the field that holds its name. */
 function fieldsOf({ json, name }: TracedEnvelope): string {
   if (json === name) return ''
   if (!isRecord(json)) return compact(json)
@@ -193,7 +200,7 @@ function fieldsOf({ json, name }: TracedEnvelope): string {
   return compact(Object.fromEntries(fields)).slice(1, -1)
 }
 
-/** Writes the fields that a save has changed. */
+/** Formats the fields that a save has changed. */
 function changeText(before: unknown, after: unknown): string {
   if (!isRecord(before) || !isRecord(after))
     return isRecord(after) ? compact(after).slice(1, -1) : changedPart(before, after)
@@ -203,7 +210,10 @@ function changeText(before: unknown, after: unknown): string {
     .join(' ')
 }
 
-/** Writes a value. A long one begins where it differs, because the row clips its end. */
+/**
+ * Formats a changed value. A long value is shown from its first difference, because the row clips
+ * the end.
+ */
 function changedPart(before: unknown, after: unknown): string {
   const whole = compact(after)
   if (whole.length <= WHOLE_MAX) return whole
@@ -222,7 +232,7 @@ function changedPart(before: unknown, after: unknown): string {
   return `[${[...(same > 0 ? [`(${same} same)`] : []), ...removed, ...items].join(', ')}]`
 }
 
-/** Writes JSON without the quotes of keys, which would fill the row. */
+/** Formats JSON without quotes around keys, to save space. */
 function compact(json: unknown): string {
   if (Array.isArray(json)) return `[${json.map(compact).join(', ')}]`
   if (!isRecord(json)) return JSON.stringify(json)
@@ -232,7 +242,7 @@ function compact(json: unknown): string {
     .join(' ')}}`
 }
 
-/** Writes a time with at most one decimal place. */
+/** Formats a time with at most one decimal place. */
 export function timeText(atMs: number): string {
   return `${Math.floor(atMs * 10 + 1e-6) / 10}`
 }

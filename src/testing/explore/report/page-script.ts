@@ -1,4 +1,7 @@
-/** The script of a failure's page. It writes values with `textContent` alone, so none is read as markup. */
+/**
+ * The script of a failure's HTML page. It inserts values only through `textContent`, so none is
+ * parsed as markup.
+ */
 export const PAGE_SCRIPT = String.raw`
 const { rows, changes, pids } = JSON.parse(document.getElementById('data').textContent)
 const byId = (id) => document.getElementById(id)

@@ -1,4 +1,4 @@
-/** The style sheet of a failure's page, in the colors of the marble pictures. */
+/** The style sheet of a failure's HTML page, in the colors of the marble diagrams. */
 import { COLORS, DARK, FAULT_COLORS, LIGHT, type Scheme } from '../../marbles/svg/theme.ts'
 
 function variablesOf({ node, ...colors }: Scheme): string {

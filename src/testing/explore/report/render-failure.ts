@@ -14,25 +14,25 @@ import { hasEnvelopeFaults } from '../shrink/smaller-plans.ts'
 import { keyOf } from '../../values.ts'
 
 const NETWORK = 'network'
-/** A diagram has at most this many moments, besides its faults and commands. */
+/** Maximum number of distinct milliseconds per diagram, not counting faults and commands. */
 const MOMENTS_MAX = 200
 const COLUMNS = 100
-/** Letters for when the plain letters and digits are used up. Numbers follow these. */
+/**
+ * Extra symbols for when the ASCII letters and digits are used up. After these, numbers are used.
+ */
 const MORE_LETTERS = 'àáâäåçèéêëìíîïñòóôöùúûüÀÁÂÄÅÇÈÉÊËÑÒÓÔÖÙÚÛÜ'
 
 /**
- * Renders what a violation depends on, in the grammar of network lanes.
- *
- * - A character is a millisecond, `(ab)` happens in one millisecond, and ` 250ms ` stands for 250
- *   milliseconds without an event. Blanks only align the lanes.
- * - A letter is defined below the lanes. That of a message stands in the lanes of its sender and
- *   its receivers; that of a fault in the lane of the network and of the node that it affects.
- * - A message that a fault hits also stands in the lane of the network, and its definition says what
- *   became of it. So does that of a message that does not arrive.
+ * Renders the causal history of a violation as a marble diagram.
+ * - One character is one millisecond. `(ab)` happens within one millisecond, and ` 250ms ` stands
+ *   for 250 milliseconds without events. Spaces only align the lanes.
+ * - Letters are defined below the lanes. A message appears in the lanes of its sender and
+ *   receivers. A fault appears in the network lane and in the lane of the affected node.
+ * - A message that a fault hits also appears in the network lane. Its definition states what became
+ *   of it, as does the definition of any message that does not arrive.
  * - `*` is a timer, and `#` the violation.
- *
  * @param trace the whole run
- * @param waiting set if the failed check has waited for something
+ * @param waiting the period for which a failed liveness check waited
  */
 export function renderFailure(
   plan: Plan,
@@ -42,13 +42,14 @@ export function renderFailure(
   waiting?: WaitingTime,
 ): string {
   const story = storyOf(plan, history.events, trace, violation.atMs)
-  // A service's final state is checked long after the cause, which comes early in a shrunk plan.
+  // For a final-state check, keep the start of a long diagram: in a shrunk plan, the cause comes
+  // early.
   const isFinal =
     violation.check === 'assertion' || (history.calls > 0 && violation.atMs >= plan.untilMs)
   const { steps, omitted } = shortened(story.steps, MOMENTS_MAX, isFinal, waiting)
   const marks = marksOf(steps, hasEnvelopeFaults(plan)).toSorted((a, b) => a.atMs - b.atMs)
   const lanes = [NETWORK, ...Array.from({ length: plan.peers }, (_, index) => laneName(index + 1))]
-  // The violation is drawn after its causes, even if they are in the same millisecond.
+  // Draw the violation after its causes, even if they are in the same millisecond.
   const atMs = Math.max(violation.atMs, (marks.at(-1)?.atMs ?? -1) + 1)
   const end: TimelineMark = { atMs, lane: NETWORK, meaning: violation.check, sign: '#' }
   const layout = {
@@ -79,7 +80,10 @@ function laneName(pid: Pid): string {
 
 function marksOf(steps: readonly Step[], mergesAnswers: boolean): readonly TimelineMark[] {
   const describe = describerOf(steps, mergesAnswers)
-  /** The whole content tells steps apart, in case their short texts do not. */
+  /**
+   * The distinct full contents behind each abbreviated text, so that different steps get different
+   * labels.
+   */
   const variants = new Map<string, string[]>()
   const meaningOf = (step: Step): string => {
     const text = 'message' in step ? describe(step.message) : step.text()
@@ -110,7 +114,10 @@ function marksOf(steps: readonly Step[], mergesAnswers: boolean): readonly Timel
   })
 }
 
-/** @param mergesAnswers gives equal answers of several nodes one letter, to shorten the legend */
+/**
+ * Returns a function that describes a message for the legend.
+ * @param mergesAnswers gives equal replies from several nodes one letter, to shorten the legend
+ */
 function describerOf(steps: readonly Step[], mergesAnswers: boolean): (message: Message) => string {
   const answerKeyOf = ({
     envelopes: [{ sent, text, hits, loss }, other],

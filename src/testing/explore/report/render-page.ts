@@ -1,4 +1,4 @@
-/** Renders a failure as one HTML page that needs nothing else. */
+/** Renders a failure as one self-contained HTML page. */
 import { createHash } from 'node:crypto'
 import { escapeXml } from '../../marbles/svg/text.ts'
 import { nodeClass } from '../../marbles/svg/theme.ts'
@@ -12,7 +12,7 @@ import { conditionsOf, renderSequence } from './sequence-diagram.ts'
 import { type WaitingTime, shortened } from './shorten.ts'
 import type { Story } from './story.ts'
 
-/** A browser is slow with many more. */
+/** Maximum number of distinct milliseconds to draw. Many more would make a browser slow. */
 const MOMENTS_MAX = 2_000
 const CAUSES: ReadonlySet<Row['kind']> = new Set(['fault', 'command', 'output', 'violation'])
 
@@ -21,10 +21,10 @@ export interface PageContent {
   readonly plan: Plan
   readonly violation: Violation
   readonly story: Story
-  /** Set if the failed check has waited for something. */
+  /** The period for which the check waited, if it is a liveness check. */
   readonly waiting?: WaitingTime | undefined
   readonly changes: readonly StateChange[]
-  /** The seed and the size. */
+  /** A line with the seed and the size of the failure. */
   readonly summary: string
   readonly replay: string
 }

@@ -6,19 +6,19 @@ import { nodeClass } from '../../marbles/svg/theme.ts'
 import { parseFault } from '../../simulation/faults/fault-syntax.ts'
 import { type Row, timeText } from './page-rows.ts'
 
-/** The room for the times. */
+/** Width of the left margin, which holds the timestamps. */
 const GUTTER = 64
 const WIDTH_MIN = 900
 const COLUMN_MIN = 130
 const ROW_HEIGHT = 22
-/** The height of a row without words. */
+/** The height of a minor row, such as a timer or an unlabeled arrival. */
 const THIN_HEIGHT = 13
 /** The width of a character of a label. */
 const CHARACTER = 7.3
-/** A longer time without a step is marked. */
+/** Minimum time between two rows that is marked as a gap. */
 const PAUSE_MS = 20
 
-/** The heads of the columns, which stay in view, and the diagram, as SVG of the same width. */
+/** Renders two SVGs of equal width: the sticky column headers, and the diagram. */
 export function renderSequence(
   rows: readonly Row[],
   peers: number,
@@ -86,7 +86,10 @@ function heightOf({ kind, label }: Row): number {
   return kind === 'timer' || kind === 'hit' || label.join('') === '' ? THIN_HEIGHT : ROW_HEIGHT
 }
 
-/** An envelope that is hit ends short of its receiver. */
+/**
+ * Returns the x position of a row's mark. The arrow of an envelope fault ends short of the
+ * receiver.
+ */
 function endX({ kind, pids: [pid = 1], source }: Row, xOf: (pid: Pid) => number): number {
   return (
     xOf(pid) + (kind === 'hit' ? 26 * (Math.sign(xOf(source?.pids[0] ?? pid) - xOf(pid)) || 1) : 0)
@@ -103,7 +106,7 @@ function arrowOf(
   const from = source.pids[0] as Pid
   const [x1, y1, x2, y2] = [xOf(from), yOf(source), endX(row, xOf), yOf(row)]
   const isLoop = from === row.pids[0]
-  // The line leaves below the label of its send.
+  // Bend the arrow so that it passes below the label of its send.
   const [bendX, bendY] = isLoop
     ? [x1 - 36, (y1 + y2) / 2]
     : [x1 + (x2 - x1) * 0.08, Math.min(y2, y1 + 20)]
@@ -135,7 +138,10 @@ function markOf({ kind }: Row, x: number, y: number, pid: Pid): string {
   return element('rect', { class: 'mark', x: x - 5, y: y - 5, width: 10, height: 10, rx: 2 })
 }
 
-/** Writes to the right of the mark, unless only the left has the room. */
+/**
+ * Renders a row's label to the right of its mark, or to the left if there is more room for a long
+ * label.
+ */
 function labelOf(
   { kind, label: [name, rest], source, pids }: Row,
   x: number,
@@ -150,7 +156,7 @@ function labelOf(
   const room = Math.floor(isLeft ? left : right)
   const shown = truncate(name, room)
   const tail = room - shown.length > 2 ? truncate(rest, room - shown.length - 1) : ''
-  // The word of a hit stands beyond the line of its receiver.
+  // Put the label of an envelope fault beyond the receiver's lifeline.
   const offset = kind === 'hit' ? 34 : 12
   return (
     `<text x="${px(isLeft ? x - offset : x + offset)}" y="${px(y + 4)}" class="label${isLeft ? ' left' : ''}">` +
@@ -158,7 +164,7 @@ function labelOf(
   )
 }
 
-/** What holds of a node from a row on: `down`, `paused`, `isolated`, or nothing. */
+/** Returns, for each row, the nodes that are `down`, `paused` or `isolated`. */
 export function conditionsOf(rows: readonly Row[]): readonly Readonly<Record<Pid, string>>[] {
   const processes: Record<Pid, string> = {}
   let isolated: Record<Pid, string> = {}

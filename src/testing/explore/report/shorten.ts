@@ -1,18 +1,21 @@
-/** Chooses the moments of a long failure that its text and its page draw. */
+/** Chooses which moments (distinct milliseconds) of a long failure are drawn. */
 import { type Step, isCause } from './story.ts'
 
-/** This many moments after a fault or a command are drawn with it. */
+/** Number of distinct milliseconds to keep after each fault or command, to show its effect. */
 const EFFECT_MOMENTS = 3
-/** The moments in one drawn stretch of a wait: a few rounds of gossip among four nodes, or one page of text. */
+/**
+ * Length of each excerpt that is drawn of a long liveness wait, in distinct milliseconds. That is a
+ * few gossip rounds among four nodes, or one page of text.
+ */
 const STRETCH = 25
 
-/** The time in which a check has waited in vain. */
+/** The period for which a failed liveness check waited. */
 export interface WaitingTime {
   readonly fromMs: number
   readonly toMs: number
 }
 
-/** When the wait of a story begins, and those of its moments that are drawn. */
+/** When the wait of a liveness check begins, and which of its milliseconds are drawn. */
 interface Wait {
   readonly afterMs: number
   readonly kept: readonly number[]
@@ -21,9 +24,9 @@ interface Wait {
 const NO_WAIT: Wait = { afterMs: Infinity, kept: [] }
 
 /**
- * Keeps the faults and commands, what follows each at once, and the last moments or else the first.
- *
- * @returns the steps, and a sentence if some are left out
+ * Shortens a long list of steps. Keeps the faults and commands, their immediate effects, and the
+ * end of the run (the start, with `keepsFirst`).
+ * @returns the steps, and a note if some are omitted
  */
 export function shortened(
   all: readonly Step[],
@@ -33,7 +36,8 @@ export function shortened(
 ): { readonly steps: readonly Step[]; readonly omitted?: string } {
   const wait = waiting === undefined ? NO_WAIT : waitIn(all, waiting)
   const isEarly = (atMs: number): boolean => atMs <= wait.afterMs
-  // Changes of peers need not be related to the failure, so they must not displace other steps.
+  // Limit peer changes separately: they may be unrelated to the failure, and must not displace
+  // other steps.
   const isChange = ({ kind }: Step): boolean => kind === 'peers'
   const changes = momentsOf(all.filter(isChange))
   const others = momentsOf(all.filter((step) => !isChange(step)))
@@ -56,9 +60,12 @@ export function shortened(
 }
 
 /**
- * Finds the wait: it begins with the check, but not before the last fault, and earlier if nothing new
- * happens any more. It keeps a stretch at its start, one on each side of the last novel step, and
- * the last output of each node. A wait that is no longer than these stretches is kept whole.
+ * Chooses what to draw of a liveness check's wait. The wait begins with the check or the last fault
+ * or command, whichever is later. If the last new step (see `lastNovelMs`) is earlier, it begins
+ * there.
+ *
+ * Keeps an excerpt at the start, an excerpt on each side of the last new step, and each node's last
+ * output. A short wait is kept whole.
  */
 function waitIn(all: readonly Step[], { fromMs, toMs }: WaitingTime): Wait {
   const novelMs = lastNovelMs(all, (fromMs + toMs) / 2)
@@ -78,8 +85,9 @@ function waitIn(all: readonly Step[], { fromMs, toMs }: WaitingTime): Wait {
 }
 
 /**
- * Returns the last moment with a novel step. A timer is never novel. A message is novel only if it
- * is its sender's first of that name, or the last before a silence that lasts from `silentMs` on.
+ * Returns the time of the last step that shows something new. Timers never do. A message does if it
+ * is its sender's first with that name. So does the sender's last with that name, if it was sent
+ * before `silentMs`.
  */
 function lastNovelMs(all: readonly Step[], silentMs: number): number {
   const sends = all.filter((step) => step.kind === 'send')

@@ -1,4 +1,4 @@
-/** The steps of a failure, which its text and its page both draw. */
+/** Turns a failure into the steps that both its marble diagram and its HTML page draw. */
 import { truncate } from '../../../common/base/describe-value.ts'
 import { escapeText } from '../../../common/base/escape-text.ts'
 import { FLOW_CHANNEL } from '../../../common/model/channel.ts'
@@ -17,21 +17,21 @@ import { describeUnsent } from '../../simulation/run-stats/unsent.ts'
 
 const ERROR_LENGTH_MAX = 160
 
-/** The same content, sent by one node to one or more at the same moment. */
+/** One message that a node sent to one or more receivers in the same millisecond. */
 export interface Message {
   readonly envelopes: [TracedEnvelope, ...TracedEnvelope[]]
-  /** Writes the content on one line. */
+  /** Formats the content on one line. */
   readonly text: () => string
 }
 
-/** Something that happened. */
+/** One event to draw. */
 export type Step = {
   readonly atMs: number
   /** The number of events of the whole trace before the step. */
   readonly position: number
-  /** The nodes in whose lanes the step stands. */
+  /** The nodes in whose lanes the step is drawn. */
   readonly pids: readonly Pid[]
-  /** How many equal steps follow, and are left out. */
+  /** Number of equal steps that follow and are omitted. */
   repeats: number
 } & (
   | { readonly kind: 'send'; readonly message: Message }
@@ -45,19 +45,19 @@ export type Step = {
     }
   | {
       readonly kind: 'fault' | 'command' | 'timer' | 'output' | 'call' | 'failed' | 'peers'
-      /** Of a command: its name. */
+      /** The name, if the step is a command. */
       readonly name?: string
       readonly text: () => string
-      /** The whole value of the step, as JSON has it. */
+      /** The step's full value, as JSON. */
       readonly json?: unknown
     }
 )
 
-/** The steps in the order of time, without idle rounds. */
+/** The steps of a failure in chronological order, without repetitive events such as heartbeats. */
 export interface Story {
   readonly steps: readonly Step[]
   readonly hasPolling: boolean
-  /** Whether the offers of services at the start are left out. */
+  /** Whether the initial service announcements are omitted. */
   readonly hidesOffers: boolean
 }
 
@@ -95,7 +95,7 @@ export function storyOf(
     const json = args === undefined ? undefined : jsonOf(args)
     const argsText = json === undefined ? undefined : abbreviations.add(`command ${name}`, json)
     const text = (): string => escapeText(`command ${name}${argsText ? ` ${argsText()}` : ''}`)
-    // The faults of a plan come before its commands.
+    // Place the command after any faults at the same time, which is the order in which a plan runs.
     const next = trace.findIndex(
       (event) => event.atMs > atMs || (event.atMs === atMs && !isFaultOrEffect(event)),
     )
@@ -145,8 +145,8 @@ export function storyOf(
 }
 
 /**
- * Selects the events of a history, the lost copies of its messages, and the changes of peers. The
- * history leaves those out, because its size decides how a plan is shrunk.
+ * Returns a filter for the events to draw: the causal history, plus lost copies of its messages and
+ * peer changes. The history itself omits those extras, because its size guides shrinking.
  */
 function isDrawnWith(
   history: readonly TraceEvent[],
@@ -160,7 +160,7 @@ function isDrawnWith(
   return (event) => given.has(event) || event.type === 'peers' || isLostCopy(event)
 }
 
-/** Returns whether a diagram has to show a step, however long it is. */
+/** Returns whether a step is a fault or a command, which even a shortened diagram must show. */
 export function isCause(step: Step): boolean {
   return step.kind === 'hit'
     ? fateOf(step.fault) !== 'lost'
@@ -188,7 +188,10 @@ type PlainStep = Pick<Extract<Step, { readonly text: unknown }>, 'kind' | 'text'
   readonly pids?: readonly Pid[]
 }
 
-/** Starts, crashes and pauses have no step, because their faults do. */
+/**
+ * Converts an event without an envelope. Starts, crashes and pauses get no step, because their
+ * faults are drawn.
+ */
 function plainStepOf(event: TraceEvent, abbreviations: Abbreviations): PlainStep | undefined {
   switch (event.type) {
     case 'fault':
@@ -254,7 +257,7 @@ function pidsOf(text: string): readonly Pid[] {
     })
 }
 
-/** Writes an error or a violation on one line of bounded length. */
+/** Formats an error or a violation on one line of bounded length. */
 export function oneLine(text: string): string {
   return truncate(escapeText(text.replaceAll(/\s+/g, ' ')), ERROR_LENGTH_MAX)
 }

@@ -1,25 +1,36 @@
-/** Finds what has happened in no seed, although the scenario seems to be about it. */
+/**
+ * Finds coverage gaps: things that a scenario seems meant to test, but that happened in no seed.
+ */
 import { isMethodOf } from '../../simulation/faults/call-faults.ts'
 import type { Counts, ExploreWarning, Subject } from '../../simulation/run-stats/counts.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedCounts } from '../search/coverage.ts'
 
-/** With fewer commands or calls than this, faults alone may explain why none succeeded. */
+/**
+ * Minimum number of commands or calls for a warning that none succeeded. With fewer, faults alone
+ * may be the cause.
+ */
 const ATTEMPTS_MIN = 5
 
-/** With fewer seeds than this, faults alone may explain why something never happened. */
+/**
+ * Minimum number of seeds for a warning that something never happened. With fewer, faults alone may
+ * be the cause.
+ */
 const SEEDS_MIN = 10
 
-/** Something that has happened in no seed. */
+/** A coverage gap. */
 export interface Finding extends ExploreWarning {
-  /** Whether a correct test may cause it too, so that it must not fail a strict search. */
+  /** Whether a correct test can have this gap too, so that it must not fail a strict scenario. */
   readonly isHint: boolean
 }
 
-/** Numbers by outcome. */
+/** Counts keyed by outcome. */
 export type Outcomes = Readonly<Record<string, number>>
 
-/** Returns a subject's names in alphabetical order, each with the outcomes that occurred. */
+/**
+ * Returns the counters of one subject, such as `handler`, sorted by name. Outcomes with a count of
+ * 0 are omitted.
+ */
 export function rowsOf(counts: Counts, subject: Subject): (readonly [string, Outcomes])[] {
   const byName = ([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number =>
     a < b ? -1 : 1
@@ -31,7 +42,7 @@ export function rowsOf(counts: Counts, subject: Subject): (readonly [string, Out
     ])
 }
 
-/** Writes outcomes as `5 ok, 2 OVERLOADED`. */
+/** Formats outcomes as `5 ok, 2 OVERLOADED`. */
 export function outcomesText({ ok = 0, ...others }: Outcomes): string {
   return Object.entries({ ok, ...others })
     .map(([outcome, count]) => `${count} ${outcome}`)
@@ -45,7 +56,7 @@ export function uncalledHandlers(counts: Counts): readonly string[] {
     .map(([name]) => name)
 }
 
-/** Yields each coverage gap in the counts of a whole search. */
+/** Yields each coverage gap in the statistics of all seeds. */
 export function* coverageGapsIn(
   seedCounts: SeedCounts,
   scenario: Scenario,
@@ -91,7 +102,10 @@ export function* coverageGapsIn(
     }
 }
 
-/** Yields the work that was never done. Faults can cause each of these in a single run. */
+/**
+ * Yields a warning for each kind of work that never succeeded. In a single run, faults can cause
+ * any of these.
+ */
 function* missingWork(
   { runStats: counts, firstErrors }: SeedCounts,
   scenario: Scenario,
@@ -116,7 +130,8 @@ function* missingWork(
     else yield warning(`${name} never answered`, 'the handler sent no reply', 'Let it return one')
   }
   for (const [name, outcomes] of rowsOf(counts, 'caller')) {
-    // A stream, or the watch of a store, often ends only with its caller.
+    // Unfinished calls may still have been served: a stream or a store watch often ends only with
+    // its caller.
     const mayBeServed = openOf(outcomes) > (handlers.has(name) ? 0 : totalOf(outcomes) / 2)
     if (outcomes['ok'] || totalOf(outcomes) === 0) continue
     const remedy =
@@ -128,7 +143,8 @@ function* missingWork(
     const remedy = 'Look at the error of its `call` events'
     if (!outcomes['ok']) yield neverAnswered(name, outcomes, 'its calls:', remedy)
   }
-  // A fake at module level may belong to another scenario, so only those count that a run touched.
+  // Consider only fakes that a run touched, because a module-level fake may belong to another
+  // scenario.
   const fakes = rowsOf(counts, 'fake')
   for (const [name] of fakes) {
     const remedy = 'Pass it to your code, and add a command that needs it'
@@ -154,7 +170,10 @@ function* missingWork(
     )
 }
 
-/** The replies of a NestJS handler are not observed, so its open streams may have had some. */
+/**
+ * Returns whether a handler's replies are counted. Those of NestJS handlers are not, so their open
+ * streams may have replied.
+ */
 function isObserved(counts: Counts, handler: string): boolean {
   return counts.get('handler')?.get(handler)?.has('replies') === true
 }

@@ -1,4 +1,4 @@
-/** The report at the end of a search: what it has exercised, and what looks wrong. */
+/** The report at the end of `explore`: what the seeds exercised, and what looks wrong. */
 import { stripVTControlCharacters } from 'node:util'
 import { escapeText } from '../../../common/base/escape-text.ts'
 import type { Counts, ExploreWarning, Subject } from '../../simulation/run-stats/counts.ts'
@@ -45,7 +45,10 @@ export interface ExploreReport {
   readonly seedsWithLostPeer: number
   /** What looks wrong, except what the scenario allows. Each of these fails a strict search. */
   readonly warnings: readonly ExploreWarning[]
-  /** What a test may still mean, except what the scenario allows. These fail nothing. Always set. */
+  /**
+   * Findings that may be intentional, except those that the scenario allows. They fail nothing.
+   * Always set.
+   */
   readonly hints?: readonly ExploreWarning[] | undefined
   /** The report as it is printed. */
   readonly text: string
@@ -53,7 +56,7 @@ export interface ExploreReport {
 
 const COLUMNS = 100
 const LABEL_COLUMNS = 12
-/** A row of the text lists at most this many names. The data has all. */
+/** Maximum number of names per row of the text report. The report's data fields list all. */
 const LISTED_MAX = 16
 
 const HOW_TO_LOSE_A_PEER = [
@@ -61,7 +64,10 @@ const HOW_TO_LOSE_A_PEER = [
   `set untilMs: 30_000 (faults need ${OUTAGE_ROOM_MS / 1_000} s), allow partitions, and set no faults.durationMs.`,
 ].map((line) => ' '.repeat(LABEL_COLUMNS) + line)
 
-/** Creates the report of a search. @param hint one that no single run has given */
+/**
+ * Creates the report for all seeds.
+ * @param hint an extra hint that comes from no single run
+ */
 export function reportOf(
   scenario: Scenario,
   results: SeedResults,
@@ -141,7 +147,7 @@ export function reportOf(
   return { ...report, text: lines.map(escapeText).join('\n') }
 }
 
-/** Lists the warnings of a search. */
+/** Formats the warnings of a report. */
 export function warningLines(
   warnings: readonly ExploreWarning[],
   { strict }: Scenario,
@@ -150,7 +156,7 @@ export function warningLines(
   return listLines('explore: the scenario may not test what it should', warnings, note)
 }
 
-/** Lists the hints of a search. */
+/** Formats the hints of a report. */
 export function hintLines(hints: readonly ExploreWarning[] = []): readonly string[] {
   return listLines(
     'explore: the scenario may not test what you mean (hints)',
@@ -159,7 +165,7 @@ export function hintLines(hints: readonly ExploreWarning[] = []): readonly strin
   )
 }
 
-/** Lists warnings or hints with their remedies. An empty list has no lines. */
+/** Formats warnings or hints with their remedies. An empty list gives no lines. */
 export function listLines(
   title: string,
   found: readonly ExploreWarning[],
@@ -195,7 +201,7 @@ function callsText(name: string, outcomes: Outcomes): string {
   return `${name}: ${outcomesText(outcomes)}`
 }
 
-/** Wraps the items of a table into lines, behind a label. */
+/** Formats a table as a label followed by its items, wrapped into lines. */
 function row<T>(
   label: string,
   table: Readonly<Record<string, T>>,

@@ -1,14 +1,17 @@
-/** The lines of a report that name the faults which a search has left out, or has hardly tried. */
+/** The report lines about faults that `explore` never or rarely injected. */
 import { DEFAULT_EVERY_MS, DEFAULT_KINDS } from '../faults/chaos-options.ts'
 import type { Scenario } from '../scenario.ts'
 import type { SeedResults } from '../search/try-seeds.ts'
 
-/** With fewer seeds, chance may explain why a fault is rare. */
+/** Minimum number of seeds to report a rare fault. With fewer, chance may be the cause. */
 const SEEDS_MIN = 100
-/** With the default faults, runs of 1 s stay well below this share of seeds, and runs of 4 s exceed it. */
+/**
+ * A fault is rare if it occurs in less than this fraction of seeds. With the default faults, 1 s
+ * runs stay well below it, and 4 s runs exceed it.
+ */
 const RARE_SHARE = 1 / 20
 
-/** Yields the lines for a search. They neither warn nor fail. */
+/** Yields the `not tried` lines of a report. They are only informational. */
 export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterable<string> {
   const { processFaults, envelopeFaults, recoveryFaults, isRecovered } = scenario
   if (!processFaults && !envelopeFaults)
@@ -24,19 +27,22 @@ export function* notTriedLines(scenario: Scenario, results: SeedResults): Iterab
 }
 
 /**
- * Names the partitions and pauses that a scenario turns on, and that were rare. Each is judged on its
- * own, because `staysDown` and targeted isolations make partitions at any rate of faults.
+ * Lists which of partitions and pauses were enabled but rare. Each is judged separately, because
+ * `staysDown` and targeted isolations cause partitions at any fault rate.
  */
 function rareOutages(scenario: Scenario, { seeds, coverage }: SeedResults): string {
   const counts = coverage.runStats.get('run')?.get('seeds')
-  // At the advised rate, the limit does not grow with the seeds, so that more seeds are a remedy.
+  // At the recommended fault rate, use a fixed limit, so that running more seeds clears the notice.
   const limit = (hasAdvisedRate(scenario) ? SEEDS_MIN : seeds) * RARE_SHARE
   const isRare = (kind: string): boolean => (counts?.get(kind) ?? 0) < limit
   const rare = possibleOutages(scenario).filter(isRare)
   return rare.map((kind) => `${kind}s`).join(' and ')
 }
 
-/** A partition needs two nodes, and a pause needs one that is not spared. */
+/**
+ * Returns which of partitions and pauses can occur. A partition needs two nodes, and a pause a node
+ * that is not `spared`.
+ */
 function possibleOutages({ faults = {}, peers, spared = [] }: Scenario): readonly string[] {
   const kinds: readonly string[] = faults === false ? [] : (faults.kinds ?? DEFAULT_KINDS)
   const nodes = Math.max(...[peers].flat())
@@ -53,7 +59,7 @@ function remedyFor(scenario: Scenario): string {
     : 'set faults.everyMs to a tenth of untilMs'
 }
 
-/** Returns whether faults come at least ten times in the length of a run, as the manual advises. */
+/** Returns whether a run averages at least ten faults, as the manual recommends. */
 function hasAdvisedRate({ faults, untilMs }: Scenario): boolean {
   const { everyMs = DEFAULT_EVERY_MS } = faults || {}
   return everyMs <= untilMs / 10

@@ -1,4 +1,4 @@
-/** Counts what the report of a search takes from the trace of a run. */
+/** Collects statistics from the trace of a run, for the report of `explore`. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { TraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
 import { GRACE_MS } from '../../../services/flow/tuning.ts'
@@ -6,18 +6,19 @@ import { isLostToIsolation, messageName } from '../../simulation/envelopes/messa
 import type { RunStats } from '../../simulation/run-stats/run-stats.ts'
 import type { Plan } from '../shared/plan.ts'
 
-/** Faults that only end others. */
+/** Matches the faults that only end other faults. */
 const RECOVERY =
   /^(heal|restore|restart|resume|isolate none|disk \d+ (run|room)|\w+ 0%|skew \d+ x1 )/
 const OF_FRAMES = /^(drop|duplicate|reorder|delay) [\d~]/
 
-/** Follows the trace of one run. */
 export class TraceCounts {
   readonly #runStats: RunStats
   readonly #untilMs: number
-  /** The links that have been up between running processes. `sinceMs` is when a link failed. */
+  /**
+   * The links between running processes that have ever been up. `sinceMs` is when a link went down.
+   */
   readonly #links = new Map<string, { readonly ends: readonly Pid[]; sinceMs?: number }>()
-  /** When each open call of `recordCalls` began, by its node and number. */
+  /** When each call of `recordCalls` began, keyed by pid and call number. */
   readonly #calledMs = new Map<string, number>()
   #messages = 0
   #hasLostPeer = false
@@ -48,7 +49,10 @@ export class TraceCounts {
       this.#endLinks(event.atMs, event.pid)
   }
 
-  /** @returns whether a node was cut off from a running peer for long enough to give it up */
+  /**
+   * Finishes the counts.
+   * @returns whether a node was cut off from a running peer long enough to consider it lost
+   */
   end(nowMs: number): boolean {
     this.#endLinks(nowMs)
     this.#runStats.count('run', 'calls', 'messages', this.#messages)
@@ -64,7 +68,7 @@ export class TraceCounts {
       this.#runStats.count('run', 'calls', 'made')
     }
     const calledMs = typeof answer === 'number' ? this.#calledMs.get(`${pid} ${answer}`) : undefined
-    // Two digits keep the histogram small.
+    // Round to two significant digits, to keep the histogram small.
     if (calledMs !== undefined)
       this.#runStats.count('run', 'latency', Math.round(atMs - calledMs).toPrecision(2))
   }
