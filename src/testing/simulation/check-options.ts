@@ -1,4 +1,4 @@
-/** Checks the options of `simulate`, so that a misspelt name does not make a test pass. */
+/** Validates the options of `simulate`, so that a misspelt option cannot make a test pass. */
 import {
   A_BOOLEAN,
   A_FUNCTION,
@@ -14,16 +14,16 @@ import type { SimulationOptions } from './world.ts'
 import { conditionsProblem } from './faults/check-fault.ts'
 import { limitIssues } from '../../node/config/decode-limits.ts'
 
-/** Pids of a simulation are below 2^20: a path between two of them is one number. */
+/** Pids in a simulation are below 2^20, so that a pair of pids fits into one numeric key. */
 const SIM_PID_MAX = 2 ** 20 - 1
-/** More nodes than this do not fit into the memory of a machine. */
+/** Maximum number of nodes. More would not fit into one machine's memory. */
 const NODES_MAX = 100_000
 
-/** Limits and conditions are checked separately, field by field. */
+/** The rule for `limits` and `conditions`, which are validated separately, field by field. */
 const ANYTHING: Rule = { expected: 'anything', accepts: () => true }
 const FRAME_MS_MAX = 2 ** 31 - 1
 
-/** Accepts seeds. */
+/** The validation rule for a random seed. */
 export const A_SEED: Rule = integerFrom({
   min: Number.MIN_SAFE_INTEGER,
   max: Number.MAX_SAFE_INTEGER,
@@ -69,8 +69,7 @@ export function checkSimulationOptions(call: string, options: SimulationOptions)
 }
 
 /**
- * Checks options that scenarios have, too.
- *
+ * Validates `limits` and `conditions`, two options that `explore` scenarios also have.
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 export function checkLimitsAndConditions(

@@ -1,4 +1,4 @@
-/** What a test has scheduled to happen to its nodes: envelopes, commands and faults. */
+/** The inputs that a test schedules for its nodes: envelopes, commands and faults. */
 import { formatPath } from '../../common/base/describe-value.ts'
 import {
   AN_OBJECT,
@@ -25,7 +25,7 @@ interface InputMark {
   readonly inMs: number
 }
 
-/** The inputs of one simulation. None of them extends the run. */
+/** The scheduled inputs of one simulation. A pending input does not extend the run. */
 export class Inputs {
   readonly #host: Host
   readonly #frameMs: number
@@ -36,7 +36,10 @@ export class Inputs {
     this.#frameMs = frameMs
   }
 
-  /** Schedules an input. @param what names it in a sentence */
+  /**
+   * Schedules an input.
+   * @param what describes the input, for a warning message
+   */
   add(what: string, inMs: number, work: () => void): void {
     const input = { what, atMs: this.#host.nowMs + inMs }
     this.#waiting.add(input)
@@ -77,11 +80,12 @@ export class Inputs {
     }
   }
 
-  /** Gives a command to a process now, or after its pause. */
+  /** Delivers a command to a process now or, if the process is paused, when it resumes. */
   command(pid: Pid, command: unknown): void {
     const { runStats, cluster } = this.#host
     const process = cluster.instances.get(pid)?.process
-    // A fault may cost a node some of its commands, but is hardly meant to cost it all.
+    // Warn only if the node never receives any command. A fault may be meant to lose some commands,
+    // but hardly all.
     const name = `node ${pid} took no command`
     const remedy = 'Send one while its process is running'
     runStats.suspicions.raise(name, () => ({ name, problem: 'it was down or paused', remedy }))
@@ -93,7 +97,7 @@ export class Inputs {
     })
   }
 
-  /** Gives a hint if the run has ended before an input. */
+  /** Adds a warning if the run ended before a scheduled input was due. */
   noteUnused(): void {
     const [first, ...others] = [...this.#waiting].sort((a, b) => a.atMs - b.atMs)
     if (first === undefined) return
@@ -103,7 +107,10 @@ export class Inputs {
     runStats.hint('the run ended too early', problem, 'Move it, or let the run last longer')
   }
 
-  /** Reads the marbles of any input lane. A final `|` is ignored, because an input never ends. */
+  /**
+   * Parses the marbles of `sends` or `commands`. Ignores a final `|`, because inputs never
+   * complete.
+   */
   #marksOf(call: string, marbles: string, values: object = {}): InputMark[] {
     checkArgument(call, 'marbles', marbles, A_STRING)
     checkArgument(call, 'values', values, SOME_VALUES)
@@ -112,7 +119,7 @@ export class Inputs {
       if (mark.kind === 'complete') return []
       if (mark.kind !== 'next')
         throw new DrawingError(`"${marbles}": the marbles of ${call} have no #, ^ or !`)
-      // Only a letter stands for itself: a digit without a value may be a mistyped time.
+      // Without a value, a mark must be a letter, or this throws. A digit may be a mistyped time.
       if (!(mark.letter in values)) parseDrawing(mark.letter)
       return { letter: mark.letter, inMs: mark.frame * this.#frameMs }
     })
@@ -120,8 +127,8 @@ export class Inputs {
 }
 
 /**
- * Checks that the marbles use every value. Beside a letter without one, it was meant for that letter.
- *
+ * Checks that the marbles use every key of `values`. Called when a letter has no value, because an
+ * unused key is then probably a typo for that letter.
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 function checkValuesUsed(marks: readonly InputMark[], values: object): void {
@@ -141,8 +148,8 @@ const AN_ENVELOPE: Rule = {
 }
 
 /**
- * Checks an envelope that a test sends: an invalid one would be a dead letter, which few tests see.
- *
+ * Validates an envelope that a test sends. An invalid envelope would otherwise become a dead
+ * letter, which few tests notice.
  * @throws ClusterError `INVALID_ARGUMENT`
  */
 function checkEnvelope(letter: string, envelope: OutgoingEnvelope): OutgoingEnvelope {

@@ -53,21 +53,28 @@ import { callSiteOf, harmlessly } from './time/call-site.ts'
 import { Replacements } from './time/replacements.ts'
 import { TraceChecks } from './checks/trace-checks.ts'
 
-/** The interval of the accounting check, in virtual milliseconds. */
+/** How often to check that each node's envelope counters add up, in virtual milliseconds. */
 const AUDIT_INTERVAL_MS = 5_000
-/** Nodes always close within this time. */
+/** How long to wait for the nodes to close at the end of a run. They always close sooner. */
 const CLOSE_TIMEOUT_MS = 20_000
 
-/** Virtual time is finite: waiting without an end would never return. */
+/**
+ * The validation rule for a virtual time. It rejects `Infinity`, because that wait would never end.
+ */
 export const MILLISECONDS: Rule = numberFrom({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
-/** A search judges `sometimes` over all its runs, and allows faults that hit nothing. */
+/**
+ * The hooks that `explore` installs in each run of a search over many seeds. In such a run,
+ * `sometimes` is evaluated across all seeds, and a fault that hits nothing is not an error.
+ */
 export interface Search {
-  /** Applies a fault that an envelope has set off, unless it cannot happen now. */
+  /**
+   * Injects a fault that an envelope or a call has triggered, unless the fault is impossible now.
+   */
   inject(fault: Fault): void
-  /** A process has ended itself, or a fault on a fake has kept it from starting. */
+  /** Called when a process exits by itself, or fails to start because of a fault on a fake. */
   onExit(pid: Pid, cause: 'exit' | 'fault'): void
-  /** Returns true, once, for a process that the search has restarted after its exit. */
+  /** Returns whether `explore` has restarted this process after its exit. True once per restart. */
   hasRestarted(pid: Pid): boolean
 }
 
@@ -76,7 +83,9 @@ export class SimWorld implements World {
   readonly seed: number
   readonly pids: readonly Pid[]
   readonly trace: Observable<TraceEvent>
-  /** `trace`, after the events of the protocols' start if time has not passed yet. */
+  /**
+   * Like `trace`, but first replays the events of the protocols' startup if no time has passed yet.
+   */
   readonly wholeTrace: Observable<TraceEvent> = defer(() => concat(this.#startEvents, this.trace))
   readonly clock = new VirtualClock()
   readonly microtasks = new MicrotaskQueue()
@@ -89,20 +98,28 @@ export class SimWorld implements World {
   readonly hints: RunHints
   readonly inputs: Inputs
   readonly traceChecks: TraceChecks
-  /** Whether each check of `sometimes` has held. */
+  /** Whether each `sometimes` check has matched an event, keyed by the check's name. */
   readonly happened = new Map<string, boolean>()
-  /** Whether the run has ended. Time still passes while the nodes close, but no check extends it. */
+  /**
+   * Whether the run has ended. Time still passes while the nodes close, but new checks no longer
+   * extend the run.
+   */
   isOver = false
-  /** Set if this run is one of many in a search. */
+  /** Set if this run is part of an `explore` search. */
   search: Search | undefined
   /** Called after each event. */
   onEvent: (() => void) | undefined
-  /** Called while the run may never end. It throws if its verdict is certain. */
+  /**
+   * Called when the run is so busy that it may never end. Throws if the test is certain to fail.
+   */
   onRunaway: (() => void) | undefined = () => this.#expectations.failEarly()
-  /** The nodes that `start` leaves to a fault `late-start`. */
+  /** The nodes that `start` skips, because a `late-start` fault starts them later. */
   latePids: readonly Pid[]
   readonly time: VirtualTime
-  /** Set by `conclude` for a lane that lacks values. The run goes on, to show where they come. */
+  /**
+   * Set by `conclude` if a marble expectation failed with too few values. The run then continues,
+   * so that the error can show when the missing values arrive.
+   */
   protected shortLane: FailedExpectation | undefined
   readonly #initialConditions: Conditions
   #failure: { readonly error: unknown } | undefined
@@ -118,7 +135,7 @@ export class SimWorld implements World {
   readonly #checks: Checks
   readonly #roles: Roles
   readonly #lateChecks = new LateChecks(this)
-  /** Its stack leads to the test, and is formatted only for a hint. */
+  /** Captures the test's stack, so that a warning can show its line. Formatted only when needed. */
   readonly #origin = new Error('a simulation')
   #startEvents: TraceEvent[] = []
   /** When the body of the test began. */
@@ -187,12 +204,12 @@ export class SimWorld implements World {
     return this.cluster.shared
   }
 
-  /** Whether an `eventually` check has yet to hold. */
+  /** Whether any `eventually` check is still pending. */
   get isWaiting(): boolean {
     return this.#checks.isWaiting
   }
 
-  /** If the violation is that of an `eventually`, when that check began. */
+  /** When the failed `eventually` check began. Undefined for any other kind of violation. */
   get awaitedSinceMs(): number | undefined {
     return this.#checks.awaitedSinceMs
   }
@@ -207,11 +224,12 @@ export class SimWorld implements World {
    * @param onBegin called before any protocol runs
    */
   start(onBegin: () => void = () => undefined): void {
-    // Under the faults of a search, most warnings of a node would say nothing about the test.
+    // Report the nodes' warnings only outside `explore`, whose faults would make most of them
+    // noise.
     if (this.search === undefined && this.#options.strict !== false)
       this.cluster.warningsOf = (pid) => this.hints.warningsOf(pid)
     if (this.#options.connected !== true) onBegin()
-    // The start events omit `started`, by which checks recognise a restart.
+    // Record the startup events, except `started`, which checks would mistake for a restart.
     const recording = this.trace.subscribe((event) => {
       if (event.type !== 'started' && this.#options.connected !== true)
         this.#startEvents.push(event)
@@ -224,7 +242,7 @@ export class SimWorld implements World {
     this.conditions.setInitial(this.#initialConditions)
     this.#beganMs = this.nowMs
     onBegin()
-    // Scheduled, so that `body` can set its expectations first.
+    // Start the protocols in a later event, so that `body` can set its expectations first.
     this.schedule(this.nowMs, () => this.cluster.startProtocols())
     this.#scheduleFaults()
   }
@@ -258,7 +276,10 @@ export class SimWorld implements World {
     this.#finishEvent()
   }
 
-  /** Adds an event to the trace. Checks run as the test: a crash must not end their timers. */
+  /**
+   * Adds an event to the trace. Subscribers run as the test, not as the current process, so that a
+   * crash does not cancel the timers of checks.
+   */
   emit(event: TraceEvent): void {
     const { microtasks } = this
     const { process } = microtasks
@@ -295,7 +316,7 @@ export class SimWorld implements World {
   awaitLinks(withinMs?: number): void {
     if (withinMs !== undefined) checkArgument('awaitLinks', 'withinMs', withinMs, MILLISECONDS)
     awaitLinks(this, this.cluster.instances, () => this.conditions.lossy, withinMs)
-    // Lets the nodes emit the last link events.
+    // Let the nodes emit the last link events.
     this.run(0)
   }
 
@@ -304,13 +325,14 @@ export class SimWorld implements World {
     const site = callSiteOf(SimWorld.prototype.at)
     this.schedule(atMs, () => {
       this.#lateChecks.noteReached(site)
-      // A late function still runs, because a saved plan may fail through it.
+      // Run `work` even after the end of the run: a saved `explore` plan may need it to reproduce
+      // its failure.
       work()
     })
     this.#lateChecks.addAt(site, atMs)
   }
 
-  /** Like `at`, for the library's own work, which need not run. */
+  /** Like `at`, but for internal work: there is no warning if the run ends before `atMs`. */
   schedule(atMs: number, work: () => void): void {
     checkArgument('at', 'atMs', atMs, MILLISECONDS)
     this.clock.at(atMs, work)
@@ -328,10 +350,11 @@ export class SimWorld implements World {
         this.#roles.apply(one)
         continue
       }
-      // The checks of a scenario may act as a supervisor too.
+      // Skip the restart if `explore` has already done it: a scenario's checks may restart
+      // processes too.
       if (one.type === 'restart' && this.search?.hasRestarted(one.pid) === true) continue
       const event = { atMs: this.nowMs, type: 'fault', fault: renderFault(one) } as const
-      // A fault for one envelope or call is traced when it hits.
+      // A fault that waits for one envelope or call is traced when it hits, not now.
       const isArmed =
         (one.type === 'envelope' || one.type === 'call') && one.probability === undefined
       if (this.#trace.observed && !isArmed) this.emit(event)
@@ -373,7 +396,7 @@ export class SimWorld implements World {
     this.eventuallyFrom(callSiteOf(SimWorld.prototype.eventually), name, withinMs, holds)
   }
 
-  /** Like `eventually`, for a wrapper of it, which passes its own call site. */
+  /** Like `eventually`, but takes the call site as an argument. For wrappers of `eventually`. */
   eventuallyFrom(
     site: string,
     name: string,
@@ -396,7 +419,8 @@ export class SimWorld implements World {
     }
     if (isWaiting || this.nowMs > 0) this.runStats.suspicions.clear(hint.name)
     else if (this.search !== undefined) this.runStats.suspicions.raise(hint.name, () => hint)
-    // Ensures that there is an event at the deadline. A closure would keep `holds` in memory until then.
+    // Schedule an event at the deadline, so that the check is evaluated then. Use `noop`, because a
+    // closure would keep `holds` in memory.
     this.schedule(this.nowMs + withinMs, noop)
   }
 
@@ -430,7 +454,9 @@ export class SimWorld implements World {
     return this.#lanes.expectDead(pid)
   }
 
-  /** These are bound, so that they can be destructured like the helpers of RxJS. */
+  /**
+   * The following helpers are arrow functions, so that tests can destructure them, as with RxJS.
+   */
   readonly expectObservable: World['expectObservable'] = (...args) =>
     this.#observables.expectObservable(...args)
   readonly expectSubscriptions: World['expectSubscriptions'] = (...args) =>
@@ -457,17 +483,17 @@ export class SimWorld implements World {
     this.#failure ??= { error }
   }
 
-  /** Runs work that is no part of the simulation, and so may use timers and I/O. */
+  /** Runs `work` outside the simulation, where it may use real timers and I/O. */
   outside(work: () => void): void {
     harmlessly(work)
   }
 
-  /** Fails a check. */
+  /** Records a violation of the named check. */
   violate(check: string, detail: string, cause?: unknown): void {
     this.#checks.fail(check, detail, cause)
   }
 
-  /** When the pending checks and expectations will be decided. */
+  /** The latest deadline of the pending `eventually` checks and marble expectations. */
   protected get settledMs(): number {
     return Math.max(this.#checks.deadlineMs, this.#expectations.untilMs)
   }
@@ -477,7 +503,7 @@ export class SimWorld implements World {
     return this.#expectations.untilMs
   }
 
-  /** Evaluates what is only known at the end. */
+  /** Marks the run as over, and evaluates the checks that can only be decided at its end. */
   protected conclude(): void {
     this.isOver = true
     if (this.search === undefined) this.#checkAllHappened()
@@ -498,7 +524,7 @@ export class SimWorld implements World {
    */
   end(): void {
     if (this.settledMs > this.nowMs) this.run(this.settledMs - this.nowMs)
-    // RxJS throws the error of a condition in a timer.
+    // Run due timers, because RxJS rethrows the error of a `sometimes` predicate in a timer.
     if (this.search === undefined && this.happened.size > 0) this.run(0)
     this.conclude()
     const { shortLane } = this
@@ -506,7 +532,7 @@ export class SimWorld implements World {
       try {
         this.runUntil(() => !shortLane.isShort(), SILENCE_MS)
       } catch {
-        // The lane has failed first, and this error comes after the end of the test.
+        // Ignore errors after the end of the test. The marble expectation failed first.
       }
       throw shortLane.error()
     }
@@ -523,7 +549,7 @@ export class SimWorld implements World {
     this.runUntil(() => this.cluster.closed, CLOSE_TIMEOUT_MS)
     this.cluster.audit()
     for (const [pid, instance] of instances) this.cluster.checkAccounted(pid, instance)
-    // RxJS throws the errors of subscribers in a timer.
+    // Run due timers, because RxJS rethrows the errors of subscribers in a timer.
     this.run(0)
     const replacements = new Replacements()
     try {
@@ -534,16 +560,19 @@ export class SimWorld implements World {
     }
   }
 
-  /** Completes the trace of each check, and notes the checks that came too late. */
+  /**
+   * Completes the trace of each `check`, and warns of `at` or `eventually` calls that came too
+   * late.
+   */
   protected completeChecks(replacements: Replacements): void {
     this.traceChecks.complete(replacements)
     this.#lateChecks.raiseHints(this.search !== undefined)
   }
 
   /**
-   * Shows the warnings and hints of a simulation outside a search. Call it in real time.
-   *
-   * @param prefix names the test. Without it, a text has the file and line of the test
+   * Prints the warnings and hints of this run, unless it is part of `explore`. Call it after real
+   * time is restored.
+   * @param prefix identifies the test. By default, each message shows the test's file and line
    */
   warn(prefix?: string): void {
     if (this.search !== undefined) return
@@ -573,7 +602,7 @@ export class SimWorld implements World {
     if (fault.type === 'restart' ? !isAlive : isAlive) this.inject(fault)
   }
 
-  /** Schedules the faults of the options, counted from now. */
+  /** Schedules the faults of the `network` option, relative to the current time. */
   #scheduleFaults(): void {
     for (const { atMs, fault } of this.#faults)
       this.inputs.add(`the fault "${renderFault(fault)}"`, atMs, () => this.inject(fault))
@@ -623,7 +652,10 @@ export class SimWorld implements World {
   }
 }
 
-/** Returns the faults of the option `network`. @throws ClusterError `FAULT_INVALID` */
+/**
+ * Parses and validates the fault schedule in the `network` option.
+ * @throws ClusterError `FAULT_INVALID`
+ */
 function faultsOf(
   { network = [], frameMs }: SimulationOptions,
   pids: readonly Pid[],

@@ -62,7 +62,8 @@ export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
   } catch (error) {
     throw withMoment(error, world.nowMs, world.seed)
   } finally {
-    // The observer of `raftSafety` would check later replicas with real disks.
+    // Remove the observer of `raftSafety`, or it would also check later replicas that use real
+    // disks.
     observation.observer = undefined
     handlers.observer = observer
     world.warn()
@@ -70,7 +71,7 @@ export function runWorld<T>(world: SimWorld, body: (world: SimWorld) => T): T {
 }
 
 function rejectAsyncBody(promise: Promise<unknown>): never {
-  // The error below reports it, so a rejection must not also end the process.
+  // Swallow a rejection, so that it does not end the process. The error below reports the mistake.
   promise.catch(() => undefined)
   const advice = 'use simulateAsync, or remove `async` and let time pass with world.run(ms)'
   throw new ClusterError('NONDETERMINISTIC', `the body of simulate must not be async: ${advice}`)

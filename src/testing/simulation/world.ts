@@ -43,8 +43,9 @@ export interface SimulatedLocal extends Local {
   /** Adds an `output` event to the trace. It works at any time, also while the process starts. */
   readonly output: (value: unknown) => void
   /**
-   * Sets the state that the page of a failure shows for this process, beside what it has saved.
-   * Pass a value whenever it changes, or once a function that returns it. No check sees it.
+   * Sets the state that a failure's HTML page shows for this process, beside what the process has
+   * saved. Either pass the value whenever it changes, or pass a function that returns it, once. No
+   * check sees the state.
    */
   readonly report: (state: unknown) => void
 }
@@ -66,7 +67,7 @@ export type Protocol<Command = never> = (
 
 /**
  * A protocol that may be async. An async protocol can resolve with its Observable or Subscription.
- * `local` is a `SimulatedLocal`. Its type is loose for callers, who may pass only a part of it.
+ * `local` is a `SimulatedLocal`. Its type is loose, so that callers may pass only a part of it.
  */
 // oxlint-disable-next-line typescript/no-explicit-any
 export type AsyncProtocol<Command = never> = <Given extends SimulatedLocal = any>(
@@ -85,7 +86,8 @@ export interface SimulationOptions extends FormerSimulationOptions {
   readonly peersOf?: ((pid: Pid) => readonly Pid[]) | undefined
   /**
    * The code of each process. It gets the commands of `world.commands` if it declares a third
-   * parameter without a default. One with a default keeps it, and so may have any type.
+   * parameter without a default. A third parameter with a default keeps that default, and so may
+   * have any type.
    */
   readonly protocol?:
     // oxlint-disable-next-line typescript/no-explicit-any
@@ -119,8 +121,8 @@ export interface SimulationOptions extends FormerSimulationOptions {
   readonly connected?: boolean | undefined
   /**
    * Completes the trace of each `check` before the verdict, so that `count` and `toArray` work.
-   * Default: false, with which a check that emits only at completion causes a warning. Passing
-   * `false` also turns off the hints, such as that for a check that saw no event.
+   * Default: false, in which case a check that emits only at completion causes a warning. Passing
+   * `false` also turns off the hints, such as the one for a check that saw no event.
    */
   readonly strict?: boolean | undefined
 }
@@ -222,8 +224,8 @@ export interface World<Output = unknown> extends Expectations, FormerWorld {
    * Adds a check over the trace: each value that the Observable emits is a violation. If time has
    * not passed yet, the trace begins with what the protocols did as they started.
    *
-   * The `EmptyError` of `first` or `throwIfEmpty()` passes with a hint. To fail, give
-   * `throwIfEmpty` your own error. No fault stops the timers of a check.
+   * An `EmptyError` from `first` or `throwIfEmpty()` causes only a hint, not a failure. To fail,
+   * give `throwIfEmpty` your own error. No fault stops the timers of a check.
    */
   check(
     name: string,

@@ -6,16 +6,19 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { LaneKind } from '../../marbles/trace-lanes.ts'
 import { channelField } from '../../../common/model/channel.ts'
 
-/** The kinds of lanes below the line; `frames` shows the protocol frames that a node sends. */
+/**
+ * The kinds of output lanes (diagram rows) in a marble test. `frames` shows the wire frames that a
+ * node sends.
+ */
 type OutputLaneKind = LaneKind | 'frames'
 
 const OUTPUT_LANE_KINDS: readonly OutputLaneKind[] = ['inbox', 'output', 'links', 'dead', 'frames']
 
-/** A kind of lane to show, for one node or for all. */
+/** A kind of lane (diagram row) that `show=` selects, for one node or, without `pid`, for all. */
 export interface LaneSelection {
   readonly kind: OutputLaneKind
   readonly pid?: Pid
-  /** For the inbox of a channel. */
+  /** The channel whose inbox to show. Default: the node's own inbox. */
   readonly channel?: string
 }
 
@@ -27,7 +30,7 @@ export interface ClusterCall {
   /** The name of the protocol that every node runs. */
   readonly protocol?: string
   readonly lanes: readonly LaneSelection[]
-  /** Whether time 0 is when every link is up, instead of when the nodes open. */
+  /** Whether time 0 is the moment when all links are up, rather than when the nodes open. */
   readonly connected: boolean
   readonly limits: Partial<Limits>
 }

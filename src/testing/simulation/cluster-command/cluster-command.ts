@@ -70,7 +70,7 @@ function runClusterTest(
     connected,
     limits: { startMsgId: 1, ...limits },
     frameMs: tickMs,
-    // A text test always passes the commands, however the protocol declares its parameters.
+    // Always pass `commands`, regardless of how many parameters the protocol declares.
     protocol: protocol ? (node, local, commands) => protocol(node, local, commands) : listen,
   })
   for (const { kind, pid } of call.lanes) {
@@ -111,7 +111,7 @@ interface TimedAction {
 }
 
 /**
- * Returns the actions of the lanes above the line. At the same moment faults come first, then
+ * Returns the actions drawn in the test's input lanes. Within one frame, faults come first, then
  * commands, then envelopes.
  */
 function actionsOf(
@@ -142,7 +142,7 @@ function actionsOf(
   })
 }
 
-/** A mark of a lane above the line, with the pid in the name of the lane. */
+/** One letter in an input lane, with the kind, pid and channel from the lane's name. */
 interface InputMark {
   readonly kind: string
   readonly pid: Pid
@@ -151,7 +151,9 @@ interface InputMark {
   readonly notation: MarbleNotation | undefined
 }
 
-/** Parses the action of a mark, so that errors are thrown before the cluster runs. */
+/**
+ * Parses the action that a letter stands for, so that errors are thrown before the cluster runs.
+ */
 function parseAction(
   { kind, pid, channel, letter, notation }: InputMark,
   testRun: TestRun,

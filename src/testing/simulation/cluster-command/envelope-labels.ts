@@ -1,4 +1,7 @@
-/** Assigns letters to envelopes: the same letter in the outbox of the sender and in inboxes. */
+/**
+ * Assigns marble letters to envelopes, so that each has the same letter in the outbox and in
+ * inboxes.
+ */
 import { marbleProblem } from '../../marbles/marble-test.ts'
 import type { Incarnation, MsgId } from '../../../common/model/envelope.ts'
 import type { NodeTraceEvent, TraceEventOf } from '../../../node/recording/trace-event.ts'
@@ -6,23 +9,24 @@ import { type MarbleNotation, renderContent } from '../../marbles/notation.ts'
 import { LiteralNotation, contentNotation } from '../../marbles/values.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** A sent envelope. */
 interface SentEnvelope {
-  /** The letter of the outbox lane, if a lane sent it. */
+  /**
+   * The envelope's letter in the test's `outboxN` lane. Undefined if it was not sent from there.
+   */
   readonly letter?: string | undefined
   readonly event: TraceEventOf<'sent'>
 }
 
-/** A mark to draw: an assigned letter, or a value that needs one. */
+/** What to draw in a marble diagram: a known letter, or a value that still needs a letter. */
 export type LabelRequest =
   { readonly letter: string } | { readonly value: unknown; readonly preferred?: string | undefined }
 
-/** Records every sent envelope, and finds the letter of a delivered or dead one. */
+/** Records every sent envelope, to look up its letter when it is delivered or dead-lettered. */
 export class EnvelopeLabels {
-  /** Set while an outbox lane sends: the letter of its mark. */
+  /** The letter of the envelope that an `outboxN` lane is sending right now, if any. */
   sendingLetter: string | undefined
   readonly #sent = new Map<string, SentEnvelope>()
-  /** The current incarnation of each pid, and the number of each incarnation, from 1. */
+  /** The current incarnation of each pid. `#numbers` numbers each pid's incarnations from 1. */
   readonly #incarnations = new Map<Pid, Incarnation>()
   readonly #numbers = new Map<Incarnation, number>()
   readonly #senders = new Map<string, Pid>()
@@ -41,7 +45,7 @@ export class EnvelopeLabels {
     this.#sent.set(this.#key(event.pid, event.msgId), { letter, event })
   }
 
-  /** Returns the mark of a delivered envelope. */
+  /** Returns the letter or value to draw for a delivered envelope. */
   received(event: TraceEventOf<'received'>): LabelRequest {
     const { pid, from, incarnation, msgId, re } = event
     const letter = this.#sent.get(`${incarnation} ${msgId}`)?.letter
@@ -58,7 +62,7 @@ export class EnvelopeLabels {
     return { value: new LiteralNotation(notation) }
   }
 
-  /** Returns the mark of a dead letter: `A = a to 2: expired, not-delivered`. */
+  /** Returns the value to draw for a dead letter, as in `A = a to 2: expired, not-delivered`. */
   dead({ pid, to, msgId, reason, outcome }: TraceEventOf<'dead'>): LabelRequest {
     const sent = msgId === undefined ? undefined : this.#sent.get(this.#key(pid, msgId))
     const name =
@@ -71,7 +75,7 @@ export class EnvelopeLabels {
     return `${this.#incarnations.get(pid)} ${msgId}`
   }
 
-  /** Each letter belongs to one sender, because a letter in an inbox must identify it. */
+  /** Reserves a letter for one sender, because a letter in an inbox must identify its sender. */
   #claimLetter(letter: string, pid: Pid): void {
     const other = this.#senders.get(letter)
     this.#senders.set(letter, pid)
@@ -82,7 +86,7 @@ export class EnvelopeLabels {
   }
 }
 
-/** Returns a value that is written as this text. */
+/** Returns a value that is rendered as exactly this text. */
 export function literal(text: string): LiteralNotation {
   return new LiteralNotation({ kind: 'literal', text })
 }

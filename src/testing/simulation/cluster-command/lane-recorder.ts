@@ -1,4 +1,6 @@
-/** Records a simulated cluster, and draws the lanes below the line of a cluster marble test. */
+/**
+ * Records a simulated cluster, and draws the output lanes (diagram rows) of a cluster marble test.
+ */
 import { type LabelRequest, EnvelopeLabels, literal } from './envelope-labels.ts'
 import { type LaneMark, frameAt, laneMarks } from '../../marbles/trace-lanes.ts'
 import { type Labels, assignLabels, assignTwice } from '../../marbles/labels.ts'
@@ -23,7 +25,9 @@ import { hasDiverged } from '../checks/compare-marbles.ts'
 import { EXTRA_MARKS_MAX, renderOrList } from '../checks/marble-difference.ts'
 import { STOPPED } from '../checks/runaway.ts'
 
-/** Nobody wants a longer lane written into a file. */
+/**
+ * Maximum number of marks per lane for a busy run whose output is being written into the test file.
+ */
 const MARKS_MAX = 10_000
 
 interface SentFrame {
@@ -38,14 +42,14 @@ export class LaneRecorder {
   readonly #call: ClusterCall
   readonly #events: TraceEvent[] = []
   readonly #frames: SentFrame[] = []
-  /** The mark of each event, determined when it happened. */
+  /** The letter or value to draw for each event, determined when the event happened. */
   readonly #labels = new Map<TraceEvent, LabelRequest>()
 
   constructor(call: ClusterCall) {
     this.#call = call
   }
 
-  /** Discards the records so far; call it at time 0. */
+  /** Discards the events and frames recorded so far. Call it at time 0. */
   reset(): void {
     this.#events.length = 0
     this.#frames.length = 0
@@ -60,7 +64,7 @@ export class LaneRecorder {
       this.#labels.set(event, this.envelopes.dead(event))
   }
 
-  /** Records a frame that a node sent, or a dial, which has no frame. */
+  /** Records a frame that a node sent or, without `parts`, a connection attempt. */
   frameSent(atMs: number, from: Pid, to: Pid, parts?: Frame): void {
     const receiver = this.#call.pids.length > 2 ? ` to ${to}` : ''
     const text = parts === undefined ? 'CONNECT' : describeFrame(decodeFrame(parts))
@@ -86,7 +90,7 @@ export class LaneRecorder {
     })
   }
 
-  /** Throws if a lane can no longer match, or if no drawing could show it. */
+  /** Throws if a lane can no longer match the expected marbles, or is too long or dense to draw. */
   failEarly(test: MarbleTest, fromMs: number, frames: number, nowMs: number): void {
     const { tickMs } = this.#call
     const nowFrame = Math.min(frames, frameAt(nowMs, fromMs, tickMs))
@@ -145,7 +149,9 @@ export class LaneRecorder {
     })
   }
 
-  /** Returns one mark for all frames of the same tick. */
+  /**
+   * Returns the marks for the wire frames that a node sent. Frames of the same tick share one mark.
+   */
   #frameMarks(pid: Pid, at: (atMs: number) => number): readonly LaneMark<LabelRequest>[] {
     const ticks = new Map<number, SentFrame[]>()
     for (const sent of this.#frames.filter(({ from }) => from === pid)) {
@@ -163,7 +169,10 @@ export class LaneRecorder {
   }
 }
 
-/** Returns the letters above the line with their values; an undefined letter means itself. */
+/**
+ * Returns the letters of the test's input with their values. A letter without a definition stands
+ * for a broadcast of that letter.
+ */
 function labelledValuesOf({
   given,
 }: MarbleTest): readonly (readonly [letter: string, value: unknown])[] {
@@ -185,7 +194,7 @@ function isDrawable(marks: readonly LaneMark<unknown>[]): boolean {
     renderDrawing({ marks: marks.map((mark) => ({ ...mark, letter: 'a' })), frames: 0 })
     return true
   } catch {
-    // Its only error says that the marks are too dense.
+    // `renderDrawing` throws only if the marks are too dense to draw.
     return false
   }
 }

@@ -1,4 +1,7 @@
-/** Parses the text of a lane `commandN`, such as `add 3` or `close`, to a call of the node. */
+/**
+ * Parses an action in a marble test's `commandN` lane, such as `add 3` or `close`, into a call on
+ * the node.
+ */
 import { marbleProblem } from '../../marbles/marble-test.ts'
 import type { Unsubscribable } from 'rxjs'
 import type { ClusterNode } from '../../../node/cluster-node.ts'
@@ -7,10 +10,13 @@ import type { ClusterNode } from '../../../node/cluster-node.ts'
 export type NodeAction = (node: ClusterNode) => void
 
 const FORMS = 'add 3, add 3 at tcp://node-4:7000, remove 3, pause inbox, resume inbox, or close'
-/** The pause of each paused inbox. */
+/** The handle that resumes each paused inbox, keyed by mailbox. */
 const pauses = new WeakMap<object, Unsubscribable>()
 
-/** Parses a node action. @throws ClusterError `INVALID_ARGUMENT` that lists the known ones */
+/**
+ * Parses a node action.
+ * @throws ClusterError `INVALID_ARGUMENT` that lists the valid actions
+ */
 export function parseNodeAction(text: string): NodeAction {
   const [, action, pid, endpoint] = /^(add|remove) (\d+)(?: at (\S+))?$/.exec(text) ?? []
   if (action === 'remove' && endpoint === undefined) return (node) => node.removePeer(Number(pid))

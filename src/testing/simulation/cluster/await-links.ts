@@ -6,14 +6,14 @@ import { Subscription } from 'rxjs'
 import type { World } from '../world.ts'
 import { isUsable } from '../../../common/model/peer.ts'
 
-/** Without faults all links are up much earlier. */
+/** The default timeout of `awaitLinks`. Without faults, all links are up much sooner. */
 const LINKS_UP_TIMEOUT_MS = 10_000
 
 /**
  * Lets time pass until every link between running processes is up.
  *
  * @param instances the running processes
- * @param isLossy whether frames may be lost, which the message explains
+ * @param isLossy whether frames may be lost, which selects the advice in the error
  * @throws SimulationError that names a link which is not up within `withinMs`
  */
 export function awaitLinks(
@@ -41,8 +41,8 @@ export function awaitLinks(
 type Direction = readonly [pid: Pid, to: Pid]
 
 /**
- * Follows which links are up. It is asked after every event, so it looks at one pending link; all
- * links are searched only when none of those is left that were pending at the last search.
+ * Tracks whether all links are up. `allUp` runs after every event, so it usually checks just one
+ * link that was down. It rescans all links only when those found down by the last scan are up.
  */
 class LinkWatch {
   readonly #instances: ReadonlyMap<Pid, NodeInstance>
@@ -54,7 +54,7 @@ class LinkWatch {
     this.#instances = instances
   }
 
-  /** A link that was not up at the last look. */
+  /** A link that was down when it was last checked. */
   get pending(): Direction | undefined {
     return this.#pending.at(-1)
   }
@@ -91,7 +91,7 @@ class LinkWatch {
     return down
   }
 
-  /** Returns the peers of a node whose link is up, kept up to date by its events. */
+  /** Returns the peers to which a node's link is up. The node's events keep the set up to date. */
   #upLinks(instance: NodeInstance): ReadonlySet<Pid> {
     const known = this.#up.get(instance)
     if (known !== undefined) return known

@@ -1,4 +1,7 @@
-/** The trace events of envelopes, which a simulation and a replay must build alike. */
+/**
+ * Builds the trace events for envelopes. Shared, so that simulation and replay build identical
+ * events.
+ */
 import { channelField } from '../../../common/model/channel.ts'
 import { type Envelope, optionalFields } from '../../../common/model/envelope.ts'
 import type { Pid } from '../../../common/model/pid.ts'

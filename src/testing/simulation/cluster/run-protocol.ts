@@ -15,7 +15,7 @@ const A_SUBSCRIPTION = withMethods('an Observable, a Subscription or nothing', '
 /** Observes the protocol of one process. */
 export interface ProtocolObserver {
   output(value: unknown): void
-  /** The protocol threw, or its Observable errored. */
+  /** Called when the protocol throws, or its Observable errors. */
   failed(text: string, cause: unknown): void
 }
 
@@ -29,7 +29,7 @@ export function environmentOf(process: SimProcess): Environment {
   }
 }
 
-/** Returns the scheduler for a protocol; `onFired` is called before the work of each timer. */
+/** Returns the scheduler for a protocol. It calls `onFired` before each timer's callback. */
 export function protocolScheduler(process: SimProcess, onFired: () => void): VirtualScheduler {
   return new VirtualScheduler({
     get nowMs() {
@@ -43,7 +43,7 @@ export function protocolScheduler(process: SimProcess, onFired: () => void): Vir
   })
 }
 
-/** Returns the environment for the protocol of a process. */
+/** Returns the `local` argument for the protocol of a process. */
 export function localOf(process: SimProcess, scheduler: VirtualScheduler): SimulatedLocal {
   const { pid, restarts, storage, shared, random } = process
   return {
@@ -63,12 +63,13 @@ export function localOf(process: SimProcess, scheduler: VirtualScheduler): Simul
   }
 }
 
-/** The values that a `Subject` has emitted to nobody while its process was starting. */
+/** The values that each `Subject` emitted without subscribers while its process was starting. */
 export const EARLY_OUTPUTS = new WeakMap<object, unknown[]>()
 
 /**
- * Turns the promise of an async protocol into an Observable: of its outputs if it resolves with
- * them, or one that owns its Subscription. Other values, such as the application, are no outputs.
+ * Turns the promise of an async protocol into an Observable of its outputs. If the promise resolves
+ * with a Subscription, the Observable owns it. Any other value, such as an application object, is
+ * ignored.
  */
 function outputsOf(result: Promise<unknown>, process: SimProcess): Observable<unknown> {
   const started = (value: unknown): Observable<unknown> => {
@@ -84,14 +85,16 @@ function outputsOf(result: Promise<unknown>, process: SimProcess): Observable<un
 }
 
 /**
- * Returns whether a protocol gets its commands. `length` omits a third parameter with a default, which
- * has another purpose and keeps it. It is 0 for a wrapper with `(...args)`.
+ * Returns whether a protocol takes the `commands` argument. A third parameter with a default has
+ * another purpose, and `length` does not count it. A `(...args)` wrapper has a `length` of 0.
  */
 export function takesCommands({ length }: NonNullable<SimulationOptions['protocol']>): boolean {
   return length === 0 || length >= 3
 }
 
-/** Runs a protocol; call it as its process. Unsubscribing ends the protocol. */
+/**
+ * Runs a protocol, which ends when the result is unsubscribed. Call it as the protocol's process.
+ */
 export function runProtocol(
   protocol: NonNullable<SimulationOptions['protocol']>,
   node: ClusterNode,
@@ -108,7 +111,8 @@ export function runProtocol(
     process.isStarting = true
     const commands = takesCommands(protocol) ? [process.commands.asObservable()] : []
     const returned = protocol(node, localOf(process, scheduler), ...commands)
-    // `isPromise` comes last, because it reads `then`, which starts the costly watch for awaited calls.
+    // Test `isPromise` last: it reads `then`, which triggers the costly detection of awaited
+    // Observables.
     process.isStarting = simulation.standIns !== undefined && isPromise(returned)
     const result = process.isStarting ? outputsOf(returned as never, process) : returned
     const next = (value: unknown): void => observer.output(value)

@@ -25,18 +25,18 @@ import { type Setup, openConfigured } from '../../../node/open-configured.ts'
 import { simConfig } from './sim-config.ts'
 import { simTransport } from '../network/sim-transport.ts'
 
-/** A running process with its node; a restart creates another one. */
+/** A running process with its node. A restart creates a new instance. */
 export interface NodeInstance {
   readonly process: SimProcess
   /** In an async simulation, the application may replace this node with its own. */
   readonly node: ClusterNode
   readonly config: NodeConfig
-  /** The scheduler of the protocol, which traces its timers. */
+  /** The protocol's scheduler, which adds a trace event whenever a timer fires. */
   readonly scheduler: VirtualScheduler
   readonly probe: SimProbe
   /** The subscriptions of the protocol. */
   readonly running: Subscription
-  /** How far `close` of the node has come. */
+  /** Whether the node is open, closing or closed. */
   phase: 'open' | 'closing' | 'closed'
   /** Whether the process is started again as soon as its node has closed. */
   restartsOnceClosed: boolean
@@ -47,13 +47,16 @@ export class SimCluster {
   readonly instances = new Map<Pid, NodeInstance>()
   readonly disks: SimDisks
   readonly options: SimulationOptions
-  /** Decides which outputs the checks do not see, to find out which ones a failure needs. */
+  /**
+   * Returns whether to hide an output from the checks. Shrinking uses it to find the outputs that a
+   * failure depends on.
+   */
   hidesOutput: ((pid: Pid, restarts: number, index: number) => boolean) | undefined
-  /** Returns true if it has dealt with the error of a protocol, which then fails no check. */
+  /** Returns true if it has handled a protocol's error, in which case the error fails no check. */
   excusesError: ((process: SimProcess, error: unknown) => boolean) | undefined
-  /** Returns where the warnings of a node go. Default: nowhere. */
+  /** Returns the handlers for a node's warnings. By default, warnings are discarded. */
   warningsOf: ((pid: Pid) => Partial<Environment>) | undefined
-  /** The rate of each node's clocks in all its processes; default: 1. */
+  /** The clock rate of each node, which persists across restarts. Default: 1. */
   readonly rates = new Map<Pid, number>()
   /** The `local.storage` of each node. */
   readonly storages = new Map<Pid, Map<string, unknown>>()
@@ -95,7 +98,7 @@ export class SimCluster {
     this.#deliveryCheck = new DeliveryCheck(this.#config.onRestart === 'resend')
   }
 
-  /** Whether every node of a running process has closed. */
+  /** Whether the nodes of all running processes have closed. */
   get closed(): boolean {
     return this.#open.size === 0
   }
@@ -119,10 +122,9 @@ export class SimCluster {
   }
 
   /**
-   * Starts a process again that crashed, or whose node has closed; where the node is still closing,
-   * as soon as it has.
-   *
-   * @returns false, and does nothing, if its node is open
+   * Restarts a process that has crashed, or whose node has closed. If the node is still closing,
+   * the restart happens once it has closed.
+   * @returns false if the node is open, in which case nothing happens
    */
   restart(pid: Pid): boolean {
     const instance = this.instances.get(pid)
@@ -133,7 +135,9 @@ export class SimCluster {
     return true
   }
 
-  /** Runs the protocol on all processes; later ones run it when they start. */
+  /**
+   * Starts the protocol on all running processes. Processes that start later run it immediately.
+   */
   startProtocols(): void {
     this.#protocolsStarted = true
     for (const instance of this.instances.values())
@@ -165,7 +169,7 @@ export class SimCluster {
     process.resume(isInboxFirst)
   }
 
-  /** Traces that a timer of a protocol fired. */
+  /** Adds a `timer` event to the trace when a protocol's timer fires. */
   timer(pid: Pid): void {
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'timer' })
   }
@@ -173,7 +177,7 @@ export class SimCluster {
   /** Checks the invariant `sent = delivered + dead + inFlight` on every node. */
   audit(): void {
     for (const [pid, { node, probe }] of this.instances) {
-      // Skips nodes whose counters cannot have changed.
+      // Skip nodes whose counters cannot have changed.
       if (!probe.changedSinceAudit) continue
       probe.changedSinceAudit = false
       const stats = node.stats()
@@ -203,7 +207,7 @@ export class SimCluster {
     }
   }
 
-  /** Ends a process whose node has closed, and starts the next one. */
+  /** Replaces a process whose node has closed with a new process. */
   #replace(pid: Pid, instance: NodeInstance): void {
     // The process may have crashed in the meantime.
     if (this.instances.get(pid) !== instance) return
@@ -231,14 +235,16 @@ export class SimCluster {
     if (this.#protocolsStarted) this.#runProtocol(instance)
   }
 
-  /** Closes the node of a process without a trace, so that `reopen` can give it another one. */
+  /**
+   * Closes a process's node without emitting trace events, so that `reopen` can replace the node.
+   */
   retire({ node, probe }: NodeInstance): Promise<void> {
     probe.onEvent = () => undefined
     this.#open.delete(node)
     return node.close()
   }
 
-  /** Gives a running process another node, after its former one has closed. */
+  /** Opens a new node for a running process whose previous node has closed. */
   reopen(instance: NodeInstance, config: NodeConfig, setup: Setup): ClusterNode {
     if (config.onRestart === 'resend') this.#deliveryCheck.allowResending()
     Object.assign(instance, this.openNode(instance.process, config, setup))
@@ -246,7 +252,7 @@ export class SimCluster {
     return instance.node
   }
 
-  /** Opens the node of a process. It is not private, so that tests can add to the setup. */
+  /** Opens the node of a process. Not private, so that tests can wrap it and extend `setup`. */
   openNode(
     process: SimProcess,
     config: NodeConfig,
@@ -261,7 +267,7 @@ export class SimCluster {
     return { node, config, probe, phase: 'open' }
   }
 
-  /** Follows the node that an instance has just opened. */
+  /** Traces the start, links, peers and closing of a newly opened node. */
   #observe(instance: NodeInstance, started: { readonly isReopened?: true }): void {
     const { node, probe } = instance
     const { pid, incarnation } = node
@@ -273,7 +279,8 @@ export class SimCluster {
     this.#open.add(node)
     this.#sink.runStats.watch(node)
     this.#emit({ atMs: this.#clock.nowMs, pid, type: 'started', incarnation, ...started })
-    // Not a subscription of `node.events`: it would hide errors that nothing else sees.
+    // Use the probe, because subscribing to `node.events` would hide errors that nothing else
+    // observes.
     probe.onEvent = (event) => {
       if (event.type === 'link' && event.channel === undefined) {
         const { pid: peer, state, reason } = event
@@ -299,13 +306,14 @@ export class SimCluster {
     const { protocol } = this.options
     if (protocol === undefined) return
     const { pid } = process
-    // The continuations of an async process can outlast it, until the end of the event.
+    // Mute a dead async process: its pending continuations can still run until the current event
+    // ends.
     const { native } = this.#microtasks
     const isMuted = (): boolean => !process.alive && native !== undefined
     let index = 0
     const observer = {
       output: (value: unknown) => {
-        // A fake may report through the `local` of a process that has ended.
+        // Keep the output if no process is running: a fake may use the `local` of a dead process.
         if (isMuted() && this.#microtasks.process !== undefined) return
         if (this.hidesOutput?.(pid, process.restarts, index++) === true) return
         this.#emit({ atMs: this.#clock.nowMs, pid, type: 'output', value })
@@ -324,7 +332,7 @@ export class SimCluster {
     return { ...environmentOf(process), ...this.warningsOf?.(process.pid) }
   }
 
-  /** Returns the config of a node: `peersOf` may give each node other peers. */
+  /** Returns the config of a node, with the peers that the `peersOf` option gives it. */
   configOf(pid: Pid): Config {
     const { peersOf } = this.options
     if (peersOf === undefined) return this.#config

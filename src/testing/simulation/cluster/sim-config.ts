@@ -5,7 +5,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { SimulationOptions } from '../world.ts'
 import { defined } from '../../../common/base/defined.ts'
 
-/** Every simulated process listens on this port. */
+/** The port on which every simulated process listens. */
 export const SIM_PORT = 7000
 
 /** Returns the host of a simulated process. */

@@ -1,4 +1,7 @@
-/** The probe of a simulated node: checks every envelope, and traces it if the trace is observed. */
+/**
+ * The `Probe` (instrumentation hooks) of a simulated node. It checks every envelope, and traces it
+ * if the trace has a subscriber.
+ */
 import type { DeadReason, Outcome } from '../../../common/model/dead-letter.ts'
 import type { Envelope, Incarnation, MsgId } from '../../../common/model/envelope.ts'
 import type { NodeEvent } from '../../../common/model/node-event.ts'
@@ -12,9 +15,9 @@ import { channelField } from '../../../common/model/channel.ts'
 import type { RunStats } from '../run-stats/run-stats.ts'
 import type { RunHints } from '../run-stats/run-hints.ts'
 
-/** Where trace events and violations of a simulated cluster go. */
+/** Receives the trace events and violations of a simulated cluster. */
 export interface TraceSink {
-  /** False while nothing observes the trace: then no event need be built. */
+  /** Whether the trace has a subscriber. If not, callers can skip building events. */
   readonly traced: boolean
   trace(event: TraceEvent): void
   readonly runStats: Pick<RunStats, 'dead' | 'watch'>
@@ -24,9 +27,11 @@ export interface TraceSink {
 
 /** Observes one node, from its start to its end. */
 export class SimProbe implements Probe {
-  /** Set when the node is open; it sends nothing before. */
+  /** Set once the node has opened. The node sends nothing before that. */
   incarnation = '' as Incarnation
-  /** Whether an envelope was sent or dead-lettered since the last audit. */
+  /**
+   * Whether an envelope was sent or dead-lettered since `audit` last checked the node's counters.
+   */
   changedSinceAudit = false
   /** Handles the events of the node; set when the node is open. */
   onEvent: (event: NodeEvent) => void = () => undefined
@@ -93,7 +98,10 @@ export class SimProbe implements Probe {
     )
   }
 
-  /** Traces an envelope that has passed the faults on envelopes, which come after `received`. */
+  /**
+   * Traces an envelope that reaches the inbox. Called after `received`, unless an injected fault
+   * withholds the envelope.
+   */
   admitted(envelope: Envelope, channel: string | undefined): void {
     if (!this.#sink.traced) return
     this.#sink.trace(receivedEvent({ atMs: this.#clock.nowMs, pid: this.#pid }, envelope, channel))

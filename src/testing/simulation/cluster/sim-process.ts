@@ -1,4 +1,4 @@
-/** A simulated process: its clock, its random source, and whether it runs. */
+/** A simulated process, with its own clock, random source and state (running, paused or dead). */
 import { Subject } from 'rxjs'
 import {
   ScheduledTask,
@@ -19,7 +19,7 @@ import { atOrAfter, toMicros } from '../time/micros.ts'
 /** A timer that belongs to a process. */
 class ProcessTimer extends ScheduledTask {
   readonly #process: SimProcess
-  /** Undefined once cancelled, which is possible even while it is deferred by a pause. */
+  /** Undefined once the timer is cancelled, which can also happen while a pause defers it. */
   #work: Work | undefined
 
   constructor(process: SimProcess, work: Work) {
@@ -32,7 +32,7 @@ class ProcessTimer extends ScheduledTask {
     if (this.#work !== undefined) this.#process.runTimer(this)
   }
 
-  /** Runs its work, unless it was cancelled while a pause deferred it. */
+  /** Runs the callback, unless the timer was cancelled while a pause deferred it. */
   fire(): void {
     if (this.#work !== undefined) this.#process.run(this.#work)
   }
@@ -43,7 +43,7 @@ class ProcessTimer extends ScheduledTask {
   }
 }
 
-/** A timer of the protocol, which `fireNextTimer` can bring forward. */
+/** A timer set by the protocol. `fireNextTimer` can make it fire early. */
 class ProtocolTimer implements Timer {
   readonly #pending: Set<ProtocolTimer>
   readonly #work: Work
@@ -77,23 +77,23 @@ class ProtocolTimer implements Timer {
 export class SimProcess implements TimedProcess {
   readonly pid: Pid
   readonly restarts: number
-  /** When it started, on its monotonic clock. */
+  /** When the process started, on its monotonic clock. */
   readonly startedMs: number
   readonly random: Random
   readonly storage: Map<string, unknown>
   readonly shared: Map<unknown, unknown>
-  /** The third argument of its protocol. */
+  /** The commands that the protocol receives as its third argument. */
   readonly commands = new Subject<unknown>()
   /** Receives the values of `local.output`. */
   onOutput: ((value: unknown) => void) | undefined
-  /** Whether its protocol has yet to return, or to resolve. */
+  /** Whether the protocol function has not yet returned or, if it is async, resolved. */
   isStarting = false
-  /** The argument of the last `local.report`. */
+  /** The latest value passed to `local.report`. */
   reported: unknown
-  /** Whether `fireNextTimer` has found no timer, and waits for the protocol to set one. */
+  /** Whether `fireNextTimer` found no timer, and is waiting for the protocol to set one. */
   awaitsTimer = false
   #protocolTimers: Set<ProtocolTimer> | undefined
-  /** How far `fireNextTimer` has moved the protocol's clocks ahead of those of its node. */
+  /** How far `fireNextTimer` has moved the protocol's clocks ahead of the node's. */
   #aheadMs = 0
   #endings: (() => void)[] | undefined
   readonly #clock: VirtualClock
@@ -103,13 +103,16 @@ export class SimProcess implements TimedProcess {
   #diskCalls: DiskCalls | undefined
   #files: Files | undefined
   #state: 'running' | 'paused' | 'dead' = 'running'
-  /** What became due, or arrived, while the process was paused. */
+  /** The microtasks, timers and packets that were deferred while the process was paused. */
   #deferredMicrotasks: Work[] = []
   #deferredTimers: ProcessTimer[] = []
   #deferredPackets: Work[] = []
-  /** How many deferred packets have not been received since the process was resumed. */
+  /** The number of deferred packets that are still to be handled after a resume. */
   #backlog = 0
-  /** Local time is `#localMs + (now - #worldMs) * #rate`, where `now` is the time of the world. */
+  /**
+   * The clock rate. Local time is `#localMs + (now - #worldMs) * #rate`, where `now` is the global
+   * virtual time.
+   */
   #rate: number
   #localMs = 0
   #worldMs = 0
@@ -122,7 +125,7 @@ export class SimProcess implements TimedProcess {
       readonly pid: Pid
       readonly restarts: number
       readonly seed: number
-      /** The rate of its machine's clocks since time 0. Default: 1. */
+      /** The rate at which the machine's clocks have run since time 0. Default: 1. */
       readonly rate?: number | undefined
     },
     storage = new Map<string, unknown>(),
@@ -142,7 +145,7 @@ export class SimProcess implements TimedProcess {
     this.#worldMs = clock.nowMs
   }
 
-  /** The folder on its disk. */
+  /** The process's folder on its simulated disk. */
   get disk(): Files {
     this.#diskCalls ??= new DiskCalls(this, this.#clock, this.#disks.of(this.pid))
     return (this.#files ??= new ProcessFiles(this.#diskCalls))
@@ -156,17 +159,21 @@ export class SimProcess implements TimedProcess {
     return this.#state === 'paused'
   }
 
-  /** Its monotonic clock, in milliseconds. It may run fast or slow, but never goes back. */
+  /**
+   * The process's monotonic clock, in milliseconds. It may run fast or slow, but never goes back.
+   */
   get nowMs(): number {
     return this.#localMs + (this.#clock.nowMs - this.#worldMs) * this.#rate
   }
 
-  /** Its wall clock, which `skew` may set wrong. */
+  /** The process's wall clock, which a `skew` fault may shift. */
   get wallMs(): number {
     return this.protocolMs + this.#offsetMs
   }
 
-  /** Its monotonic clock, as the protocol reads it. */
+  /**
+   * The monotonic clock as the protocol sees it, including the time that `fireNextTimer` skipped.
+   */
   get protocolMs(): number {
     return this.nowMs + this.#aheadMs
   }
@@ -179,8 +186,8 @@ export class SimProcess implements TimedProcess {
   }
 
   /**
-   * Moves the protocol's clocks ahead to its next timer. Firing the timer alone would not do:
-   * operators such as `debounceTime` read the clock, and wait again.
+   * Advances the protocol's clocks to its next timer. Just firing the timer is not enough, because
+   * operators such as `debounceTime` would read the clock and wait again.
    */
   fireNextTimer(): void {
     const timers = [...(this.#protocolTimers ?? [])]
@@ -197,14 +204,17 @@ export class SimProcess implements TimedProcess {
     }
   }
 
-  /** Schedules `work` at `atMs` of its own clock. */
+  /** Schedules `work` at `atMs` on this process's clock. */
   at(atMs: number, work: Work): Timer {
     const { nowMs } = this.#clock
     const inMs = (atMs - this.nowMs) / this.#rate
     return this.#clock.schedule(atOrAfter(nowMs + inMs, nowMs), new ProcessTimer(this, work))
   }
 
-  /** Runs `work` as this process: now, after its resume, or never if it is dead. */
+  /**
+   * Runs `work` as this process. Defers it if the process is paused, and drops it if the process is
+   * dead.
+   */
   run(work: Work): void {
     if (this.#state === 'paused') this.#deferredMicrotasks.push(work)
     if (this.#state !== 'running') return
@@ -221,13 +231,13 @@ export class SimProcess implements TimedProcess {
     }
   }
 
-  /** Fires a timer that is due: now, or after the resume. */
+  /** Fires a due timer, or defers it if the process is paused. */
   runTimer(timer: ProcessTimer): void {
     if (this.#state === 'paused') this.#deferredTimers.push(timer)
     else timer.fire()
   }
 
-  /** Runs `work` for a packet that arrived: now, or after the packets that arrived before. */
+  /** Runs the handler of an incoming packet, after any packets that a pause has deferred. */
   receive(work: Work): void {
     if (this.#backlog === 0) this.#receiveNow(work)
     else this.#clock.at(this.#clock.nowMs, () => this.receive(work))
@@ -260,8 +270,9 @@ export class SimProcess implements TimedProcess {
   }
 
   /**
-   * Schedules the deferred work now, each piece as an event of its own. A real process that was stopped
-   * while idle runs its overdue timers first. One that stalled in a handler may read its sockets first.
+   * Resumes the process, and schedules each deferred task as a separate event. By default, overdue
+   * timers run before packets, as in a real process that was stopped while idle. `isInboxFirst`
+   * reverses that, as can happen after a stall inside a handler.
    */
   resume(isInboxFirst = false): void {
     if (this.#state !== 'paused') return
@@ -308,12 +319,12 @@ export class SimProcess implements TimedProcess {
     ;(this.#endings ??= []).push(work)
   }
 
-  /** Returns whether it is a process of the simulation with this queue. */
+  /** Returns whether this process belongs to the simulation that owns `microtasks`. */
   isOf(microtasks: MicrotaskQueue): boolean {
     return microtasks === this.#microtasks
   }
 
-  /** Sets the rate of its clocks, and moves its wall clock ahead by `offsetMs`. */
+  /** Sets the rate of the process's clocks, and moves its wall clock ahead by `offsetMs`. */
   skew(rate: number, offsetMs: number): void {
     this.#offsetMs += offsetMs
     this.#localMs = this.nowMs

@@ -1,4 +1,7 @@
-/** Applies faults to the envelopes of the application, between a session and its inbox. */
+/**
+ * Injects faults into application envelopes, after the link protocol has delivered them and before
+ * they reach the inbox.
+ */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import { fromJson, toJson } from '../../../common/codec/json-message.ts'
 import type { Envelope, MsgId } from '../../../common/model/envelope.ts'
@@ -12,22 +15,26 @@ import { toMicros } from '../time/micros.ts'
 import type { Timer, VirtualClock } from '../time/virtual-clock.ts'
 import { messageName } from './message-name.ts'
 
-/** How long `reorder` waits for an envelope to overtake, unless the fault says otherwise. */
+/**
+ * By default, a `reorder` fault holds an envelope at most this long for a later one to overtake it.
+ */
 const REORDER_MS = 100
-/** Other random numbers than those of the network, which stay the same without these faults. */
+/** Gives these faults their own random sequence, so that they do not shift the network's. */
 const SEED_OFFSET = 2 ** 42
 const LISTED_MAX = 12
 const NAMES_MAX = 10_000
 
-/** An envelope that a session has carried to a process. */
+/** An envelope that has arrived at a process, but has not yet reached its inbox. */
 export interface Arrival {
   readonly envelope: Envelope
   readonly to: Pid
-  /** Passes an envelope to the inbox of the current process with that pid, if there is one. */
+  /**
+   * Delivers an envelope to the inbox of the current process with the pid `to`, if there is one.
+   */
   readonly release: (envelope: Envelope) => void
 }
 
-/** What faults know of an arriving envelope. */
+/** The properties of an arriving envelope that faults can match on. */
 export interface Route {
   readonly from: Pid
   readonly to: Pid
@@ -35,16 +42,16 @@ export interface Route {
   readonly msgId: MsgId
 }
 
-/** What the faults act on. */
+/** The parts of the simulation that envelope faults and call faults use. */
 export interface EnvelopeHost {
   readonly clock: VirtualClock
   readonly seed: number
   trace(event: TraceEvent): void
-  /** Applies a fault of a process, unless it cannot happen now. */
+  /** Injects a process fault, such as a crash or restart, unless it is impossible now. */
   injectIfPossible(fault: Fault): void
 }
 
-/** An envelope, or a copy of one, that is on its way again. */
+/** An envelope that a fault has delayed, reordered or duplicated, and that awaits delivery. */
 interface Held {
   readonly arrival: Arrival
   readonly fault: EnvelopeFault
@@ -52,27 +59,34 @@ interface Held {
   timer: Timer
 }
 
-/** The faults on envelopes that are in force, and the envelopes that they hold. */
+/** The active envelope faults, and the envelopes that they are holding back. */
 export class EnvelopeFaults {
   /**
-   * Returns further faults for an arriving envelope. A search sets it to inject targeted faults.
+   * Returns extra faults for an arriving envelope. `explore` sets it for targeted fault injection.
    */
   targetedFaultsFor: ((route: Route) => readonly EnvelopeFault[]) | undefined
-  /** Whether each fault that names an envelope has met one. */
+  /**
+   * Whether each fault has found its envelope. Omits probabilistic faults without a message name.
+   */
   readonly met = new Map<EnvelopeFault, boolean>()
-  /** The path of the last envelope of each name that has arrived from another node. */
+  /** The sender and receiver of the latest envelope between two nodes, keyed by message name. */
   readonly latest = new Map<string, Pick<Route, 'from' | 'to'>>()
-  /** Told of each envelope that arrives from another node, before the faults on it. */
+  /** Called for each envelope that arrives from another node, before faults are applied to it. */
   onArrival: ((route: Route) => void) | undefined
   #isolated: readonly Pid[] = []
   readonly #host: EnvelopeHost
   readonly #random: Random
-  /** Faults that hit once, and how many envelopes each still waits for. */
+  /**
+   * The pending one-shot faults. `left` counts down the matching envelopes until the fault hits.
+   */
   #armed: { readonly fault: EnvelopeFault; left: number }[] = []
-  /** Faults with a probability, by their text without it. */
+  /** The probabilistic faults, keyed by their text without the probability and delay. */
   readonly #probabilistic = new Map<string, EnvelopeFault>()
   readonly #held = new Set<Held>()
-  /** What has arrived since the first fault, for the error of a fault that hits nothing. */
+  /**
+   * The paths on which each message name has arrived since the first fault. They are listed in the
+   * error for a fault that hits nothing.
+   */
   readonly #seen = new Map<string, Set<string>>()
   #phase: 'unused' | 'used' | 'stopped' = 'unused'
 
@@ -96,7 +110,7 @@ export class EnvelopeFaults {
     else this.#probabilistic.set(key, fault)
   }
 
-  /** The nodes that exchange no envelopes with the others. */
+  /** The nodes that an `isolate` fault has cut off from all other nodes. */
   get isolated(): readonly Pid[] {
     return this.#isolated
   }
@@ -105,25 +119,25 @@ export class EnvelopeFaults {
     this.#isolated = pids
   }
 
-  /** Returns whether the isolation loses an envelope. */
+  /** Returns whether an `isolate` fault separates the envelope's sender from its receiver. */
   separates({ from, to }: Route): boolean {
     const pids = this.#isolated
     return pids.length > 0 && pids.includes(from) !== pids.includes(to)
   }
 
-  /** Ends the isolation, and the faults that have a probability. */
+  /** Ends the `isolate` fault and all probabilistic faults. */
   heal(): void {
     this.#isolated = []
     this.#probabilistic.clear()
   }
 
-  /** Ends all faults for good, and lets the held envelopes arrive. */
+  /** Disables all faults permanently, and delivers the held envelopes. */
   stop(): void {
     this.#phase = 'stopped'
     for (const held of [...this.#held]) this.#release(held)
   }
 
-  /** Changes the delay of the envelope that a fault of `targetedFaultsFor` holds. */
+  /** Changes the delay of the envelope held by `fault`, which came from `targetedFaultsFor`. */
   reschedule(fault: EnvelopeFault, delayMs: number): void {
     for (const held of this.#held) {
       if (held.fault !== fault) continue
@@ -132,7 +146,10 @@ export class EnvelopeFaults {
     }
   }
 
-  /** Applies the faults to an envelope. @returns whether the inbox gets it now */
+  /**
+   * Applies the faults to an envelope.
+   * @returns whether to deliver the envelope to the inbox now
+   */
   admit(envelope: Envelope, to: Pid, release: Arrival['release']): boolean {
     if (this.#phase === 'stopped') return true
     const from = envelope.pid
@@ -180,7 +197,7 @@ export class EnvelopeFaults {
   #remember(name: string, from: Pid, to: Pid): void {
     const former = this.latest.get(name)
     if (former?.from === from && former.to === to) return
-    // Messages that are words may each have a name of their own.
+    // Bound the map: a message that is a plain word is its own name, so names can be unlimited.
     if (former === undefined && this.latest.size >= NAMES_MAX) this.latest.clear()
     this.latest.set(name, { from, to })
   }
@@ -209,7 +226,7 @@ export class EnvelopeFaults {
     const delay = ms === undefined ? undefined : ({ kind: 'fixed', ms } as const)
     this.#trace({ type: 'envelope', action, name, path: { from, to }, delay }, arrival)
     if (action === 'drop') return
-    // The application may change the envelope that it gets first.
+    // Hold a copy, because the application may mutate the envelope that it receives first.
     const envelope = fromJson(toJson(arrival.envelope)) as Envelope
     const atMs = toMicros(clock.nowMs + (ms ?? (action === 'reorder' ? REORDER_MS : 0)))
     const timer = clock.at(atMs, () => this.#release(held))
@@ -228,7 +245,7 @@ export class EnvelopeFaults {
     const inject = (type: 'crash' | 'power-off' | 'pause' | 'restart' | 'resume'): void => {
       if (this.#phase !== 'stopped') this.#host.injectIfPossible({ type, pid })
     }
-    // As an event of its own: the receiver handles the envelope first.
+    // Inject the fault in a separate event, so that the receiver handles the envelope first.
     clock.at(clock.nowMs, () => inject(action as 'crash' | 'power-off' | 'pause'))
     if (delay === undefined) return
     const endMs = toMicros(clock.nowMs + sampleDelayMs(delay, this.#random))
@@ -252,7 +269,10 @@ export class EnvelopeFaults {
   }
 }
 
-/** What a node sends to itself matches only a path that says so. */
+/**
+ * Returns whether a fault applies to an envelope. An envelope that a node sends to itself matches
+ * only if the fault's path specifies both ends.
+ */
 function matches({ name, path = {} }: EnvelopeFault, route: Route): boolean {
   if (route.from === route.to && (path.from === undefined || path.to === undefined)) return false
   const { from = route.from, to = route.to } = path

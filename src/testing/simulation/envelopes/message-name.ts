@@ -1,7 +1,10 @@
-/** The name of a message, by which faults and the coverage of a search refer to it. */
+/**
+ * Derives a name from a message. Faults and the coverage report of `explore` refer to it by that
+ * name.
+ */
 import type { Envelope } from '../../../common/model/envelope.ts'
 
-/** Fields that say what kind of message it is, in the order in which they are tried. */
+/** The fields that may hold the kind of a message, in order of preference. */
 const TAGS = ['type', 'kind', 'request', 'tag', '_tag', 'op', 'cmd', 'action', 'method', 't']
 const FATES: Readonly<Record<string, string>> = {
   drop: 'dropped',
@@ -13,13 +16,13 @@ const FATES: Readonly<Record<string, string>> = {
 const TAG_SET = new Set(TAGS)
 const KEYS_MAX = 4
 const NAME = /^(?!envelopes?$)[\p{L}\p{N}_.:,/@$-]{1,64}$/u
-/** In a fault, these words stand for any message. */
+/** In a fault's text, `envelope` and `envelopes` match any message. */
 export const ANY_MESSAGE = /^envelopes?$/
 
-/** The last text that matched `NAME`: most envelopes have the name of the one before. */
+/** Caches the last text that matched `NAME`, because consecutive envelopes usually share a name. */
 let latestName = 'message'
 
-/** Returns whether a fault can name a message by this text. */
+/** Returns whether `text` is valid as a message name in a fault. */
 export function isMessageName(text: unknown): text is string {
   if (text === latestName) return true
   if (typeof text !== 'string' || !NAME.test(text)) return false
@@ -37,7 +40,8 @@ export function messageName({ msg, error }: Pick<Envelope, 'msg' | 'error'>): st
   if (Array.isArray(msg)) return nameOr(msg[0])
   const fields = msg as Readonly<Record<string, unknown>>
   if (isMessageName(fields['type'])) return fields['type']
-  // Every envelope of a simulation gets a name, and looking up absent tags would cost most.
+  // Scan the keys once instead of looking up each tag. This runs for every envelope, and lookups of
+  // absent fields would dominate its cost.
   let keys = ''
   let count = 0
   let hasTag = false
@@ -53,13 +57,15 @@ function nameOr(text: unknown): string {
   return isMessageName(text) ? text : 'message'
 }
 
-/** Says what a fault has done to an envelope: `dropped` for `drop next accept 1>2`. */
+/** Returns what a fault did to an envelope, such as `dropped` for `drop next accept 1>2`. */
 export function fateOf(fault: string): string {
   const [action = ''] = fault.split(' ')
   return FATES[action] ?? action
 }
 
-/** Returns whether a `fault` event is an envelope that met an isolation, and no new fault. */
+/**
+ * Returns whether a `fault` event reports an envelope lost to an active `isolate`, not a new fault.
+ */
 export function isLostToIsolation(event: {
   readonly fault: string
   readonly envelope?: unknown

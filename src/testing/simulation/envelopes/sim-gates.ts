@@ -6,28 +6,32 @@ import type { SimProbe } from '../cluster/sim-probe.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 import type { EnvelopeFaults } from './envelope-faults.ts'
 
-/** The gates of all inboxes. A delayed envelope outlives a restart of its receiver, as in a network. */
+/**
+ * Creates the gates that apply envelope faults in front of each inbox. As in a real network, a
+ * delayed envelope survives a restart of its receiver.
+ */
 export class SimGates {
   readonly #faults: EnvelopeFaults
-  /** Passes an envelope to the latest inbox of a pid and channel. */
+  /** The function that delivers an envelope to the newest inbox, keyed by pid and channel. */
   readonly #inboxes = new Map<string, (envelope: Envelope) => void>()
 
   constructor(faults: EnvelopeFaults) {
     this.#faults = faults
   }
 
-  /** Returns the gates for the node of a process. */
+  /** Returns the factory for the inbox gates of a process's node. */
   of(process: SimProcess, probe: SimProbe): GateFactory {
     return (channel, add) => {
       const admit = (envelope: Envelope): true => (probe.admitted(envelope, channel), true)
-      // Do not disturb the library's channels: they assume ordered delivery.
+      // Inject no faults into the library's own channels, which assume ordered delivery.
       if (isLibraryChannel(channel)) return admit
       const key = `${process.pid} ${channel ?? ''}`
       const toThisInbox = (envelope: Envelope): void =>
         process.receive(() => add({ envelope, bytes: 0, take: () => admit(envelope) }))
       this.#inboxes.set(key, toThisInbox)
       const release = (envelope: Envelope): void => {
-        // A successor numbers its requests anew, and would take the reply for that of another one.
+        // Never deliver a held reply to a restarted process. It reuses request ids, and would match
+        // the reply to the wrong request.
         const inbox = envelope.re === undefined ? this.#inboxes.get(key) : toThisInbox
         inbox?.(envelope)
       }

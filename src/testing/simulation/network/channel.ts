@@ -10,7 +10,7 @@ import { ScheduledTask, type VirtualClock } from '../time/virtual-clock.ts'
 import { sampleDelayMs } from './sample-delay.ts'
 import { toMicros } from '../time/micros.ts'
 
-/** What a channel needs of the network that it is part of. */
+/** The parts of the simulated network that a channel uses. */
 export interface Medium {
   readonly clock: VirtualClock
   readonly conditions: NetworkConditions
@@ -42,11 +42,11 @@ export class SimChannel {
   readonly #to: Pid
   /** Packets that wait while the path is blocked; undefined if none, which is the usual case. */
   #held: Packet[] | undefined = undefined
-  /** Packets that are not reordered arrive at or after this time. */
+  /** The earliest arrival time of the next in-order packet, so that it overtakes no other. */
   #lastArrivalMs = 0
-  /** Earlier packets use the bandwidth until this time. */
+  /** When the earlier packets will have been transmitted, given the bandwidth limit. */
   #busyUntilMs = 0
-  /** Packets of an earlier generation are lost. */
+  /** Incremented by `discard`. Packets sent in an earlier generation are dropped on arrival. */
   #generation = 0
 
   constructor(medium: Medium, from: Pid, to: Pid) {
@@ -64,10 +64,10 @@ export class SimChannel {
     else this.#transmit(packet)
   }
 
-  /** Delivers a packet, unless its generation was discarded. */
+  /** Delivers a packet, unless `discard` was called after the packet was sent. */
   arrive(packet: Packet, generation: number): void {
     if (generation !== this.#generation) return
-    // If the path was blocked meanwhile, TCP would send the packet again later.
+    // Hold the packet if the path became blocked in transit: TCP would retransmit it later.
     if (this.#held !== undefined || this.blocked) this.#hold(packet)
     else packet.arrive()
   }
@@ -109,7 +109,7 @@ export class SimChannel {
     const delayMs = sampleDelayMs(delay, random)
     let atMs = Math.max(nowMs, this.#busyUntilMs) + delayMs
     if (!packet.reliable && reorder > 0 && random() < reorder) {
-      // Later packets overtake this one.
+      // Delay this packet further, so that later packets overtake it.
       atMs = Math.max(atMs, this.#lastArrivalMs) + (1 + 2 * random()) * Math.max(1, delayMs)
     } else {
       atMs = Math.max(atMs, this.#lastArrivalMs)

@@ -6,7 +6,7 @@ import { type OptionalFields, defined } from '../../../common/base/defined.ts'
 import type { Conditions, Path } from '../faults/fault.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 
-/** The default conditions of every path, and those after a heal. */
+/** The default conditions of every path: a delay of 1 ms, and no faults. */
 export const IDEAL_CONDITIONS: Conditions = {
   delay: { kind: 'fixed', ms: 1 },
   drop: 0,
@@ -23,10 +23,13 @@ export function pathKey(from: Pid, to: Pid): number {
   return from * PID_RANGE + to
 }
 
-/** Holds the shaped conditions, cuts and partitions of a network. */
+/** Holds a network's path conditions (such as delay and loss), cuts and partitions. */
 export class NetworkConditions {
   #initial: Conditions
-  /** All changes in order; a later one overrides an earlier one of the same path. */
+  /**
+   * The changes made by `shape`, in order. A later change overrides an earlier one on the same
+   * path.
+   */
   #shaped: { readonly path: Path; readonly changes: Partial<Conditions> }[] = []
   readonly #cache = new Map<number, Conditions>()
   readonly #cuts = new Set<number>()
@@ -42,12 +45,12 @@ export class NetworkConditions {
     this.#cache.clear()
   }
 
-  /** Whether frames of a path may be lost. */
+  /** Whether any path may drop frames. */
   get lossy(): boolean {
     return this.#initial.drop > 0 || this.#shaped.some(({ changes }) => (changes.drop ?? 0) > 0)
   }
 
-  /** Returns the conditions for a frame. */
+  /** Returns the current conditions of the path from `from` to `to`. */
   between(from: Pid, to: Pid): Conditions {
     if (this.#shaped.length === 0) return this.#initial
     const key = pathKey(from, to)
@@ -63,7 +66,7 @@ export class NetworkConditions {
     return cached
   }
 
-  /** Returns whether a cut or a partition blocks all frames. */
+  /** Returns whether a cut or a partition blocks the path from `from` to `to`. */
   blocked(from: Pid, to: Pid): boolean {
     if (this.#cuts.size > 0 && this.#cuts.has(pathKey(from, to))) return true
     if (this.#groups === undefined || from === to) return false

@@ -4,18 +4,19 @@ import type { Runnable } from '../time/virtual-clock.ts'
 import type { Frame } from '../../../common/ports/transport.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 
-/** A packet in one direction; a duplicated one arrives more than once. */
+/** A packet in transit. If it is duplicated, `arrive` is called more than once. */
 export interface Packet {
   readonly bytes: number
-  /** Whether it is exempt from loss, duplication and reordering. */
+  /** Whether the packet is exempt from loss, duplication and reordering. */
   readonly reliable: boolean
   arrive(): void
 }
 
 /**
- * Opens or closes a connection, by calling one of its methods as a process if one is given.
+ * A packet that opens or closes a connection. On arrival, it calls a method of the connection, as
+ * `process` if one is given.
  *
- * A class with its fields, not a closure: large simulations create many.
+ * It is a class, not a closure, because large simulations create many of these packets.
  */
 export class ControlPacket<Target, Argument> implements Packet, Runnable {
   readonly #process: SimProcess | undefined
@@ -53,7 +54,9 @@ export class ControlPacket<Target, Argument> implements Packet, Runnable {
   }
 }
 
-/** A frame, handed to a method of the connection as the receiving process. */
+/**
+ * A packet that carries a frame. On arrival, it calls a method of the connection as the receiver.
+ */
 export class FramePacket<Target> implements Packet, Runnable {
   readonly #process: SimProcess
   readonly #handler: (this: Target, frame: Frame) => void
@@ -90,7 +93,8 @@ export class FramePacket<Target> implements Packet, Runnable {
 }
 
 /**
- * Copies large parts, which the receiver owns. Small parts are borrowed and never written again.
+ * Copies the large parts of a frame, because the receiver owns them. Small parts are shared,
+ * because nobody modifies them later.
  */
 function transferred(frame: Frame): Frame {
   for (const part of frame) if (isLarge(part)) return frame.map(copied)

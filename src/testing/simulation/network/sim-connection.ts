@@ -37,12 +37,12 @@ export interface SimDialer {
   readonly security: ConnectionSecurity | undefined
 }
 
-/** What a connection needs of the network that it is part of. */
+/** The parts of the simulated network that a connection uses. */
 export interface ConnectionHost extends Medium {
-  /** Observes every frame that leaves a process, and every dial, which has no frame. */
+  /** Observes every frame that a process sends, and every connection attempt (without `frame`). */
   readonly tap: ((from: Pid, to: Pid, frame?: Frame) => void) | undefined
   listenerAt(endpoint: string): SimListener | undefined
-  /** The pid of the host in an endpoint; 0, which no process has, if it names none. */
+  /** Returns the pid of the endpoint's host, or 0 if the host is not a simulated node. */
   pidOf(endpoint: string): Pid
   remove(connection: SimConnection): void
 }
@@ -51,7 +51,8 @@ export interface ConnectionHost extends Medium {
  * A connection: `dialing` until the listener accepts it, then `open`, then `closed`.
  *
  * When one end closes it, the other end is notified after all frames that were sent before. When it
- * is severed, both ends are notified as soon as they run, and frames on the wire are lost.
+ * is severed, both ends are notified as soon as their processes run, and frames on the wire are
+ * lost.
  */
 export class SimConnection implements Connection {
   readonly id: ConnectionId
@@ -68,9 +69,9 @@ export class SimConnection implements Connection {
   readonly #toListener: SimChannel
   readonly #toDialer: SimChannel
   #phase: 'dialing' | 'open' | 'closed' = 'dialing'
-  /** Whether the dialer was notified of the end, which happens once. */
+  /** Whether the dialing end has closed. Its handler is notified at most once. */
   #dialerClosed = false
-  /** Whether the listener has it among its connections. */
+  /** Whether this connection is in the listener's `connections`. */
   #isAccepted = false
 
   constructor(host: ConnectionHost, id: ConnectionId, dialer: SimDialer) {
@@ -88,12 +89,12 @@ export class SimConnection implements Connection {
     dialer.process.microtask(new ControlPacket(undefined, this, this.#dial, undefined))
   }
 
-  /** Whether the dialer hears nothing, although its own frames may arrive. */
+  /** Whether the path to the dialer is blocked. The dialer's own frames may still arrive. */
   get isDialerCutOff(): boolean {
     return this.#toDialer.blocked
   }
 
-  /** Whether at least one of its directions is blocked. */
+  /** Whether at least one direction is blocked. */
   get blocked(): boolean {
     return this.#toListener.blocked || this.#toDialer.blocked
   }
@@ -107,7 +108,7 @@ export class SimConnection implements Connection {
     return (from === a && to === b) || (from === b && to === a)
   }
 
-  /** Sends held packets, where the path is no longer blocked. */
+  /** Sends the held packets of each direction that is no longer blocked. */
   resume(): void {
     this.#toListener.resume()
     this.#toDialer.resume()
@@ -139,7 +140,7 @@ export class SimConnection implements Connection {
     if (!this.#dialerClosed) this.#handler.frame(frame)
   }
 
-  /** Closes it from the dialer; sent frames still arrive if `lingerMs > 0`. */
+  /** Closes the connection from the dialer's end. Sent frames still arrive if `lingerMs > 0`. */
   close(lingerMs: number): void {
     if (this.#phase === 'closed') return
     this.#phase = 'closed'
@@ -149,7 +150,7 @@ export class SimConnection implements Connection {
     this.#process.microtask(new ControlPacket(undefined, this, this.#onClosed, 'closed'))
   }
 
-  /** Closes it from the listener; sent frames still arrive if `lingerMs > 0`. */
+  /** Closes the connection from the listener's end. Sent frames still arrive if `lingerMs > 0`. */
   closeFromListener(lingerMs: number): void {
     if (this.#phase === 'closed') return
     this.#phase = 'closed'
@@ -160,7 +161,10 @@ export class SimConnection implements Connection {
     this.#sendToDialer(this.#onClosed, reason)
   }
 
-  /** Breaks it at both ends at once. A paused process first reads what has arrived. */
+  /**
+   * Breaks the connection at both ends at once. A paused process first reads what had already
+   * arrived.
+   */
   sever(reason: string): void {
     this.#phase = 'closed'
     this.#toListener.discard()
@@ -171,8 +175,8 @@ export class SimConnection implements Connection {
   }
 
   /**
-   * Ends it because a process died. The other end still receives what was sent before, unless its
-   * pid is in `losing`. In both cases it is notified of the end.
+   * Ends the connection if `process` owns one of its ends, and notifies the other end. Frames in
+   * transit still reach that end, unless its pid is in `losing`.
    */
   onProcessDied(process: SimProcess, losing: readonly Pid[]): void {
     if (!this.touches(process)) return
@@ -190,13 +194,13 @@ export class SimConnection implements Connection {
     this.#releaseIfClosed()
   }
 
-  /** Removes it from the connections of the listener. */
+  /** Removes this connection from the listener's `connections`. */
   #detachListener(): void {
     this.#isAccepted = false
     this.#listener?.connections.delete(this.id)
   }
 
-  /** Removes it from the network once both ends were notified. */
+  /** Removes this connection from the network once both ends have closed. */
   #releaseIfClosed(): void {
     if (this.#dialerClosed && !this.#isAccepted) this.#host.remove(this)
   }
@@ -207,7 +211,7 @@ export class SimConnection implements Connection {
     this.#toListener.send(new ControlPacket(undefined, this, this.#onDialArrived, undefined))
   }
 
-  /** Runs when the dial has reached the host. */
+  /** Called when the connection request reaches the listener's host. */
   #onDialArrived(): void {
     if (this.#phase === 'closed') return
     const listener = this.#host.listenerAt(this.#endpoint)
@@ -243,7 +247,7 @@ export class SimConnection implements Connection {
     this.#toDialer.send(new ControlPacket(this.#process, this, handler, argument))
   }
 
-  /** Notifies the listener of the end, after all frames that were sent before. */
+  /** Notifies the listener that the connection has ended, after all frames sent before. */
   #sendEndToListener(): void {
     const process = this.#listener?.process
     if (process !== undefined)

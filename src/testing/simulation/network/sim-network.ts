@@ -12,7 +12,7 @@ import {
   type SimListener,
 } from './sim-connection.ts'
 
-/** Like ZMTP heartbeats: a connection without frames for this time breaks. */
+/** A connection breaks after this long without a frame, as it would with ZMTP heartbeats. */
 const SILENCE_TIMEOUT_MS = 6_000
 
 /** Connects the transports of all processes of a world. */
@@ -20,7 +20,7 @@ export class SimNetwork implements ConnectionHost {
   readonly clock: VirtualClock
   readonly conditions: NetworkConditions
   readonly random: Random
-  /** Observes every frame that leaves a process, and every dial, which has no frame. */
+  /** Observes every frame that a process sends, and every connection attempt (without `frame`). */
   tap: ((from: Pid, to: Pid, frame?: Frame) => void) | undefined
   readonly #listeners = new Map<string, SimListener>()
   readonly #connections = new Set<SimConnection>()
@@ -67,7 +67,10 @@ export class SimNetwork implements ConnectionHost {
     this.#connections.delete(connection)
   }
 
-  /** Resumes held packets, and breaks connections that stay blocked. Call after each change. */
+  /**
+   * Sends held packets on unblocked paths, and breaks connections that stay blocked for too long.
+   * Call it whenever a path is blocked or unblocked.
+   */
   conditionsChanged(): void {
     for (const connection of this.#connections) {
       connection.resume()
@@ -75,7 +78,7 @@ export class SimNetwork implements ConnectionHost {
     }
   }
 
-  /** Breaks the connections of a process, unless it is resumed in time. */
+  /** Breaks the connections of a paused process, unless it resumes within `SILENCE_TIMEOUT_MS`. */
   processPaused(process: SimProcess): void {
     const connections = [...this.#connections].filter((connection) => connection.touches(process))
     this.#breakAfterSilence(() => process.alive && process.paused, connections)
