@@ -17,7 +17,7 @@ export class Checks {
   violation: Violation | undefined
   /** The error behind the violation, if there is one. */
   cause: unknown
-  /** If the violation is that of an `eventually`, when that check began. */
+  /** When the failed `eventually` check began. Undefined for any other kind of violation. */
   awaitedSinceMs: number | undefined
   readonly #world: World
   readonly #always: { name: string; holds: (world: World) => boolean | string }[] = []
@@ -32,7 +32,7 @@ export class Checks {
     return Math.max(0, ...this.#eventual.map(({ untilMs }) => untilMs))
   }
 
-  /** Whether an `eventually` check has yet to hold. */
+  /** Whether any `eventually` check is still pending. */
   get isWaiting(): boolean {
     return this.#eventual.length > 0
   }
@@ -42,7 +42,7 @@ export class Checks {
     this.evaluate()
   }
 
-  /** @returns whether the check has to wait */
+  /** @returns whether the check is still pending after its first evaluation */
   eventually(name: string, withinMs: number, holds: (world: World) => boolean): boolean {
     const sinceMs = this.#world.nowMs
     const check = { name, withinMs, sinceMs, untilMs: sinceMs + withinMs, holds }

@@ -1,4 +1,4 @@
-/** The comparison behind every `toBe` of values. */
+/** Compares actual values with expected marbles, for `toBe`. */
 import { isDeepStrictEqual } from 'node:util'
 import { isError, isPlainObject } from '../../../common/base/built-ins.ts'
 import type { MarbleDrawing } from '../../marbles/drawing.ts'
@@ -6,7 +6,7 @@ import { type ActualMark, type Legend, renderDifference, valueOf } from './marbl
 
 type Letter = { readonly letter: string }
 
-/** Returns whether a drawing shows exactly what has happened. */
+/** Returns whether the actual events match the expected marbles exactly. */
 export function isDrawn(
   { marks }: MarbleDrawing,
   actual: readonly ActualMark[],
@@ -21,7 +21,10 @@ export function isDrawn(
   return actual.length === marks.length && actual.every(isSame)
 }
 
-/** Returns whether a mark is missing, misplaced or one too many, whatever comes from `nowFrame` on. */
+/**
+ * Returns whether a mark is already missing, misplaced or extra, so that no event from `nowFrame`
+ * on can make the marbles match.
+ */
 export function hasDiverged(
   { marks }: MarbleDrawing,
   actual: readonly Pick<ActualMark, 'frame' | 'kind'>[],
@@ -31,7 +34,10 @@ export function hasDiverged(
   return actual.some(({ frame, kind }, at) => marks[at]?.frame !== frame || marks[at].kind !== kind)
 }
 
-/** Renders both drawings if they can no longer match. A test may still change its values, so none is compared. */
+/**
+ * Renders the expected and actual marbles if they can no longer match. Compares only the positions
+ * of marks, because the test may still mutate its values.
+ */
 export function earlyDifferenceOf(
   drawing: MarbleDrawing,
   actual: readonly ActualMark[],
@@ -42,7 +48,10 @@ export function earlyDifferenceOf(
   return differenceOf(drawing, actual, { ...legend, stoppedFrame: nowFrame })
 }
 
-/** Renders both drawings. A value that a matcher accepts is drawn with that matcher's letter. */
+/**
+ * Renders the expected and actual marbles. An actual value that an asymmetric matcher accepts gets
+ * that matcher's letter.
+ */
 export function differenceOf(
   drawing: MarbleDrawing,
   actual: readonly ActualMark[],
@@ -59,7 +68,7 @@ export function differenceOf(
 
 /** Compares deeply, and applies the asymmetric matchers of Jest and Vitest. */
 function matches(actual: unknown, expected: unknown): boolean {
-  // First, because the walk below would not end in a value with a cycle.
+  // Try this first, because the recursion below would never end on a cyclic value.
   if (isDeepStrictEqual(actual, expected)) return true
   const { asymmetricMatch } = Object(expected) as { readonly asymmetricMatch?: unknown }
   if (typeof asymmetricMatch === 'function') return asymmetricMatch.call(expected, actual) === true
@@ -71,7 +80,10 @@ function matches(actual: unknown, expected: unknown): boolean {
   return keys.every((key) => key in found && matches(found[key], wanted[key]))
 }
 
-/** An error has more fields than a test wants to list, so an object names only some of them. */
+/**
+ * Compares an error with the expected one. Only the fields in `expected` must match, because errors
+ * have more fields than a test wants to list.
+ */
 function isExpectedError(actual: unknown, expected: unknown): boolean {
   if (typeof actual !== 'object' || actual === null) return matches(actual, expected)
   const fields = isError(expected)

@@ -1,40 +1,48 @@
 /**
- * Follows each envelope to an inbox or a dead letter; reports duplicates, wrong order and wrong
- * outcomes.
+ * Tracks each envelope until it is delivered or dead-lettered. Reports duplicates, reordering and
+ * wrong dead-letter outcomes.
  */
 import type { Incarnation, MsgId } from '../../../common/model/envelope.ts'
 import type { Outcome } from '../../../common/model/dead-letter.ts'
 import { EMPTY_LIST, append } from '../../../common/base/list.ts'
 
-/** Rare state of a pair, created on demand. */
+/** The rarely needed state of a sender-receiver pair, created on demand. */
 interface Anomalies {
-  /** Envelopes that a later delivery overtook, with their count: each must become a dead letter. */
+  /**
+   * Envelopes that a later delivery overtook, with a count per id. Each must become a dead letter.
+   */
   readonly overtaken: Map<MsgId, number>
   /** Dead letters with the outcome `unknown`: each may still be delivered, once. */
   readonly inDoubt: Set<MsgId>
   /**
-   * Replies that overtook envelopes which still wait, with their receivers. If the session ends, they
-   * share the fate of those: a dead letter, or a delivery to the next incarnation.
+   * Maps each reply that overtook pending envelopes to the incarnation that received it. If the
+   * session ends, the reply may be dead-lettered or resent to the next incarnation, along with
+   * those envelopes.
    */
   readonly early: Map<MsgId, Incarnation>
 }
 
-/** With `resend`: everything sent, since each incarnation of the receiver may get it again. */
+/**
+ * Every envelope sent to one pid. Kept with `onRestart: 'resend'`, where each incarnation of the
+ * receiver may get an envelope again.
+ */
 interface History {
   readonly sent: MsgId[]
   readonly cursors: Map<Incarnation, Cursor>
 }
 
-/** What one incarnation has received of a history, as indexes. */
+/** What one incarnation of the receiver has received, as indexes into `History.sent`. */
 interface Cursor {
-  /** Follows the last envelope that is no reply. */
+  /** The index after the last received envelope that is not a reply. */
   next: number
-  /** Follows the furthest envelope. */
+  /** The index after the furthest received envelope, including replies. */
   end: number
   readonly replies: Set<number>
 }
 
-/** Returns whether a history allows a delivery, and notes it. */
+/**
+ * Records a delivery in the receiver's cursor. Returns false if it is a duplicate or out of order.
+ */
 function advance(
   { sent, cursors }: History,
   msgId: MsgId,
@@ -53,9 +61,14 @@ function advance(
   return true
 }
 
-/** The envelopes that one incarnation sent to one pid, until they are accounted for. */
+/**
+ * Tracks the envelopes from one incarnation to one pid, until each is delivered or dead-lettered.
+ */
 class Pair {
-  /** Envelopes in the order of sending, from `#first` on; undefined where one is dead. */
+  /**
+   * The pending envelopes in send order, starting at `#first`. A slot is undefined if its envelope
+   * was dead-lettered, or was a reply that arrived early.
+   */
   #pending: (MsgId | undefined)[] = EMPTY_LIST
   #first = 0
   #anomalies: Anomalies | undefined = undefined
@@ -63,7 +76,8 @@ class Pair {
   #unaccounted = 0
 
   constructor(isResent: boolean) {
-    // Large clusters have many pairs, most with one envelope at a time: keep a pair small.
+    // Allocate a history only if needed. Large clusters have many pairs, most with one envelope at
+    // a time.
     this.#history = isResent ? { sent: [], cursors: new Map() } : undefined
   }
 
@@ -107,7 +121,8 @@ class Pair {
       this.#unaccounted--
       return undefined
     }
-    // An outcome `unknown` allows an earlier delivery; `not-delivered` does not.
+    // The envelope was already delivered. The outcome `unknown` allows that, but `not-delivered`
+    // does not.
     return outcome === 'unknown' || this.#anomalies?.early.delete(msgId) === true
       ? undefined
       : 'was delivered, but also reported as a dead letter with the outcome "not-delivered"'
@@ -117,7 +132,11 @@ class Pair {
     return (this.#anomalies ??= { overtaken: new Map(), inDoubt: new Set(), early: new Map() })
   }
 
-  /** Takes a reply that overtakes, or that did so at another incarnation. @returns whether it is one */
+  /**
+   * Records a reply that overtakes pending envelopes, or that already did so at another incarnation
+   * of the receiver.
+   * @returns whether this is such a reply
+   */
   #takeEarly(msgId: MsgId, receiver: Incarnation): boolean {
     const pending = this.#pending
     while (this.#first < pending.length && pending[this.#first] === undefined) this.#first++
@@ -166,7 +185,7 @@ export class DeliveryCheck {
   #isResent: boolean
   readonly #pairs = new Map<Incarnation, Map<number, Pair>>()
   readonly #channels = new Map<string, DeliveryCheck>()
-  /** Envelopes come in batches. */
+  /** Caches the last pair looked up, because envelopes come in batches. */
   #last: { readonly from: Incarnation; readonly to: number; readonly pair: Pair } | undefined
 
   /** @param isResent whether a restarted receiver gets unacknowledged envelopes again */
@@ -174,13 +193,13 @@ export class DeliveryCheck {
     this.#isResent = isResent
   }
 
-  /** From now on a restarted receiver may get unacknowledged envelopes again. */
+  /** Allows a restarted receiver to get unacknowledged envelopes again, from now on. */
   allowResending(): void {
     this.#isResent = true
     for (const check of this.#channels.values()) check.allowResending()
   }
 
-  /** Returns the check of a channel: there is no order between channels. */
+  /** Returns the separate check for a channel, because order is not guaranteed across channels. */
   on(channel: string | undefined): DeliveryCheck {
     if (channel === undefined) return this
     let check = this.#channels.get(channel)
@@ -208,7 +227,10 @@ export class DeliveryCheck {
     return this.#pair(from, to).deadLettered(msgId, outcome)
   }
 
-  /** Returns the receivers of envelopes that are neither delivered nor dead, with their counts. */
+  /**
+   * Returns the number of envelopes that are neither delivered nor dead-lettered, for each receiver
+   * that has any.
+   */
   unaccounted(from: Incarnation): readonly (readonly [to: number, count: number])[] {
     const pairs = [this, ...this.#channels.values()].flatMap((one) => [
       ...(one.#pairs.get(from) ?? []),

@@ -38,7 +38,8 @@ export interface Expectations {
    */
   expectInbox(pid: Pid, from?: Pid, channel?: string): Expectation
   /**
-   * Expects the values that a node's protocol emits. For its end, use `expectObservable`.
+   * Expects the values that a node's protocol emits. To expect its completion, use
+   * `expectObservable`.
    *
    * To expect its error, call the protocol inside `expectObservable`, with a folder as its disk and
    * a `cold` as its commands.
@@ -139,7 +140,10 @@ export interface SubscriptionsExpectation {
 
 /** The result of `cold`. */
 export interface ColdObservable<T> extends Observable<T> {
-  /** In milliseconds since the start. `unsubscribedMs` is Infinity while it is open. */
+  /**
+   * The subscription times, in milliseconds since the start. `unsubscribedMs` is Infinity while a
+   * subscription is open.
+   */
   readonly subscriptions: readonly {
     readonly subscribedMs: number
     readonly unsubscribedMs: number

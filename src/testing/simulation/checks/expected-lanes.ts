@@ -1,4 +1,7 @@
-/** Records the lanes that a test expects, and compares them at the end. */
+/**
+ * Records the inboxes, outputs, links and dead letters that a test has marbles for, and compares
+ * them at the end.
+ */
 import type { Expectation } from './expectations.ts'
 import {
   EVENT_TYPES,
@@ -24,7 +27,7 @@ interface LaneQuery {
   readonly channel?: string | undefined
 }
 
-/** The value of each event on a lane. */
+/** Extracts the value to compare from a trace event, for each kind of lane (diagram row). */
 const LANE_VALUES = {
   inbox: ({ msg }: { readonly msg: unknown }): unknown => msg,
   output: ({ value }: { readonly value: unknown }): unknown => value,
@@ -49,7 +52,7 @@ export class ExpectedLanes {
   readonly #host: ExpectationHost
   readonly #frameMs: number
   readonly #pending: PendingExpectations
-  /** For each lane, tells its latest expectation that another one has taken over. */
+  /** For each lane, a callback that notifies its latest expectation when a newer one takes over. */
   readonly #handOvers = new Map<string, () => void>()
 
   constructor(host: ExpectationHost, pending: PendingExpectations, frameMs: number) {
@@ -81,7 +84,10 @@ export class ExpectedLanes {
     const fromMs = this.#host.nowMs
     const events: TraceEvent[] = []
     let count = 0
-    /** How many of the events came before the next expectation of this lane, and when that began. */
+    /**
+     * The number of events recorded before the next expectation on this lane took over.
+     * `handedOverMs` is when that happened.
+     */
     let own = Infinity
     let handedOverMs: number | undefined
     const key = JSON.stringify(query)
@@ -145,7 +151,8 @@ export class ExpectedLanes {
     const marks = this.#marksOf(lane, events).filter((mark) => mark.kind === 'next')
     const [first, ...others] = marks.filter(({ frame }) => frame >= lane.drawing.frames)
     if (first === undefined) return
-    // A lane that has not fallen silent is endless, and a test can draw only its beginning.
+    // Give no warning if the lane is still emitting at its usual rate. It is then endless, and a
+    // test can only draw its beginning.
     const frames = marks.map(({ frame }) => frame)
     const silence = frameAt(endMs, lane.fromMs, this.#frameMs) - (frames.at(-1) ?? 0)
     if (frames.some((frame, at) => at > 0 && frame - (frames[at - 1] ?? 0) >= silence)) return
@@ -169,7 +176,7 @@ export class ExpectedLanes {
 const LETTERS_ONLY =
   'a cluster lane may only contain letters and a final |: to expect an error, use expectObservable'
 
-/** Marbles that take no time would expect nothing. */
+/** Rejects blank marbles, which cover no time and so would assert nothing. */
 const MARBLES: Rule = {
   expected: "marbles, such as '--a', or ' 100ms ' to expect no events for that long",
   accepts: (value) => typeof value === 'string' && value.trim() !== '',

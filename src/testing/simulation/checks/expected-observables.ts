@@ -1,4 +1,4 @@
-/** Marbles for the application's own Observables, with the meaning that RxJS gives them. */
+/** Marble tests for the application's own Observables, with the same semantics as in RxJS. */
 import { isDeepStrictEqual } from 'node:util'
 import { Observable, type Subscription, isObservable, timer } from 'rxjs'
 import {
@@ -23,7 +23,7 @@ import type {
   SubscriptionsExpectation,
 } from './expectations.ts'
 
-/** For how long an Observable that is expected to stay open must then be silent. */
+/** How long an Observable must stay silent after marbles that neither complete nor error. */
 export const SILENCE_MS = 10_000
 
 const ENDLESS =
@@ -44,12 +44,14 @@ const LOGS = new WeakSet<object>()
 type Source = Parameters<Expectations['expectObservable']>[1]
 type Span = ColdObservable<unknown>['subscriptions'][number]
 
-/** The Observables that one simulation records. */
+/** Implements `expectObservable`, `expectSubscriptions` and `cold` for one simulation. */
 export class ExpectedObservables {
   readonly #host: ExpectationHost
   readonly #pending: PendingExpectations
   readonly #frameMs: number
-  /** When `expectObservable` was called last. Subscriptions are drawn below its marbles. */
+  /**
+   * When `expectObservable` was last called. The frames of `expectSubscriptions` count from then.
+   */
   #lastFromMs: number | undefined
 
   constructor(host: ExpectationHost, pending: PendingExpectations, frameMs: number) {
@@ -75,7 +77,8 @@ export class ExpectedObservables {
           else if (mark.kind === 'error') subscriber.error(error)
           else subscriber.complete()
         }
-        // The timer belongs to the subscriber's process, and follows its pauses and its crash.
+        // The timer belongs to the subscriber's process, so it pauses and crashes with that
+        // process.
         subscriber.add(timer(mark.frame * this.#frameMs).subscribe(emit))
       }
     })
@@ -128,7 +131,10 @@ export class ExpectedObservables {
         const frames = Math.max(0, ...expected.flat().filter(Number.isFinite)) + 1
         const isOpen = expected.length === 0 || expected.some(([, until]) => until === Infinity)
         const untilMs = fromMs + frames * this.#frameMs + (isOpen ? SILENCE_MS : 0)
-        /** Compares what has happened before a frame. */
+        /**
+         * Compares the subscriptions before `endFrame`. A mismatch lists at most `shown` actual
+         * ones.
+         */
         const compare = (endFrame: number, shown: number): string | undefined => {
           const actual = log.map((one) => [frameOf(one.subscribedMs), frameOf(one.unsubscribedMs)])
           const isSame = isDeepStrictEqual(
@@ -143,7 +149,7 @@ export class ExpectedObservables {
           return difference && `${difference}; ${STOPPED}`
         }
         const evaluate = (): string | undefined => compare(Infinity, Infinity)
-        // First, because the end of `expectObservable` unsubscribes.
+        // Evaluate this first, because evaluating `expectObservable` unsubscribes from the source.
         this.#pending.addFirst(expectation, untilMs, { evaluate, evaluateEarly })
       },
     }
@@ -169,7 +175,7 @@ export class ExpectedObservables {
       }),
     )
     const stop = (): void => {
-      // A process that has crashed runs no teardown.
+      // Do not unsubscribe in a crashed process, which runs no teardown logic.
       if (!host.alive(pid)) return
       host.as(pid, (_, { restarts }) => {
         if (running?.restarts === restarts) running.subscription.unsubscribe()

@@ -1,4 +1,6 @@
-/** The hints about calls of `world.at` and `world.eventually` that come too late for their run. */
+/**
+ * Warns about `world.at` and `world.eventually` calls that are due only after the run has ended.
+ */
 import type { RunStats } from '../run-stats/run-stats.ts'
 import { isOwn, placeIn } from '../time/call-site.ts'
 
@@ -6,21 +8,21 @@ const IN_A_SIMULATION = 'Give it an earlier time, or let the run last longer'
 const IN_A_SEARCH =
   'Give it an earlier time, or raise untilMs. If its time counts from healedMs, raise recoveryMs by as much'
 
-/** The part of a world that the hints need. */
+/** The parts of the simulation that `LateChecks` uses. */
 interface Host {
   readonly isOver: boolean
   readonly runStats: RunStats
 }
 
 /**
- * Follows the calls of one run by their call site. A site gets a hint only if none of its calls, in
- * any seed, came in time, because the last of a series is rarely meant to run.
+ * Tracks the `at` and `eventually` calls of one run by call site. A site gets a warning only if all
+ * its calls were too late, in every seed, because the last call of a series is rarely meant to run.
  */
 export class LateChecks {
   readonly #host: Host
-  /** For each site that has called `at`, the earliest time that it has given. */
+  /** The earliest time passed to `at`, keyed by call site. */
   readonly #timesOfAt = new Map<string, number>()
-  /** For each site that has called `eventually`, the name of its last check. */
+  /** The name of the latest `eventually` check, keyed by call site. */
   readonly #namesOfEventually = new Map<string, string>()
 
   constructor(host: Host) {
@@ -31,18 +33,24 @@ export class LateChecks {
     this.#timesOfAt.set(site, Math.min(atMs, this.#timesOfAt.get(site) ?? Infinity))
   }
 
-  /** Leaves out the library's own calls, as in `answersEveryCall`, which a test cannot move. */
+  /**
+   * Records an `eventually` call. Ignores the library's own calls, as in `answersEveryCall`,
+   * because a test cannot move them.
+   */
   addEventually(site: string, name: string): void {
     if (isOwn(site)) return
     this.#namesOfEventually.set(site, name)
   }
 
-  /** Notes that a function of `at` begins, or that an `eventually` holds. */
+  /** Records that an `at` callback is starting, or that an `eventually` condition holds. */
   noteReached(site: string): void {
     if (!this.#host.isOver) this.#host.runStats.suspicions.clear(site)
   }
 
-  /** Suspects each site that was not reached in time. Call it once, after the nodes have closed. */
+  /**
+   * Adds a tentative warning for each call site that was not reached in time. Call it once, after
+   * the nodes have closed.
+   */
   raiseHints(isSearch: boolean): void {
     const { suspicions } = this.#host.runStats
     const remedy = isSearch ? IN_A_SEARCH : IN_A_SIMULATION

@@ -1,4 +1,4 @@
-/** Shows how what has happened differs from the expected marbles. */
+/** Renders the difference between the expected marbles and the actual events. */
 import { inspect } from 'node:util'
 import { isError } from '../../../common/base/built-ins.ts'
 import { AN_OBJECT, type Rule, anyOf } from '../../../common/model/check-arguments.ts'
@@ -10,34 +10,37 @@ import type { LaneMark } from '../../marbles/trace-lanes.ts'
 import { notationOf } from '../../marbles/values.ts'
 import { STOPPED } from './runaway.ts'
 
-/** Something that has happened, with its frame. */
+/** An actual value, completion or error, with its frame. */
 export type ActualMark =
   LaneMark<unknown> | { readonly frame: number; readonly kind: 'error'; readonly error: unknown }
 
-/** What the marks of a drawing stand for. */
+/** The context for comparing and rendering marbles, such as the values of their letters. */
 export interface Legend {
   readonly values: object
-  /** The expected error, if the test names one. */
+  /** The expected error, if the test specifies one. */
   readonly error?: unknown
   readonly frameMs: number
-  /** The advice for a source that has more values than are shown. */
+  /** The advice to print if the source emitted more values than the report shows. */
   readonly endless?: string
-  /** Set if the run was stopped before its end. */
+  /** The frame at which the run was stopped early, if it was. */
   readonly stoppedFrame?: number
 }
 
-/** Accepts the values of marbles. */
+/** The validation rule for the `values` argument of marbles. */
 export const SOME_VALUES: Rule = anyOf(AN_OBJECT, { expected: 'an array', accepts: Array.isArray })
 
-/** An endless source is shown up to this many marks beyond the expected ones. */
+/**
+ * Maximum number of marks that a report shows beyond the expected ones, in case a source is
+ * endless.
+ */
 export const EXTRA_MARKS_MAX = 5
 
-/** Returns what a letter stands for: its value, or else itself. */
+/** Returns the value of a marble letter, or the letter itself if it has no value. */
 export function valueOf(letter: string, values: object): unknown {
   return letter in values ? (values as Record<string, unknown>)[letter] : letter
 }
 
-/** Renders both drawings below each other, with the values of new letters. */
+/** Renders the expected marbles above the actual ones, followed by the values of their letters. */
 export function renderDifference(
   drawing: MarbleDrawing,
   all: readonly ActualMark[],
@@ -97,7 +100,10 @@ const UNFINISHED =
 const SAME_TEXT =
   'the values print the same, but their types differ, or only one has a key set to undefined'
 
-/** Returns a line for the value of each letter, and says in which drawing it is. */
+/**
+ * Returns the lines that define each letter's value. They flag letters that are only in the
+ * expected or only in the actual marbles.
+ */
 function definitionLines(
   expected: readonly MarbleMark[],
   actual: readonly MarbleMark[],
@@ -125,12 +131,12 @@ function definitionLines(
   return [...expectedLines, ...others]
 }
 
-/** Returns the letters of the values among marks. */
+/** Returns the letters of the `next` marks. */
 export function lettersOf(marks: readonly MarbleMark[]): readonly string[] {
   return marks.flatMap((mark) => (mark.kind === 'next' ? [mark.letter] : []))
 }
 
-/** Renders a drawing; one that is too dense becomes a list. */
+/** Renders marbles as a diagram, or as a list if they are too dense to draw. */
 export function renderOrList(drawing: MarbleDrawing, frameMs: number): string {
   try {
     return renderDrawing(drawing, undefined, frameMs)

@@ -8,7 +8,7 @@ import { toMicros } from '../time/micros.ts'
 import type { World } from '../world.ts'
 import { SimulationError } from './simulation-error.ts'
 
-/** The part of a world that expectations need. */
+/** The parts of the simulation that expectations use. */
 export interface ExpectationHost extends Pick<
   World,
   'alive' | 'as' | 'nowMs' | 'pids' | 'seed' | 'trace'
@@ -23,25 +23,30 @@ interface Announced {
   toBe(...args: never[]): void
 }
 
-/** Returns what is wrong, if anything. */
+/** Evaluates an expectation. Returns a description of the mismatch, or undefined if it is met. */
 type Evaluate = () => string | undefined
 
 interface Verdicts {
   readonly evaluate: Evaluate
-  /** Before the end: returns only what no later event can mend. */
+  /**
+   * Like `evaluate`, but for a run in progress: reports only a mismatch that no later event can
+   * fix.
+   */
   readonly evaluateEarly: Evaluate
-  /** Returns whether fewer values have come than are drawn. */
+  /** Returns whether fewer values have arrived than the marbles expect. */
   readonly isShort?: () => boolean
 }
 
 interface Pending extends Verdicts {
   readonly name: string
   readonly untilMs: number
-  /** Its stack begins where `toBe` was called. */
+  /** The stack of the `toBe` call. */
   readonly callSite: { readonly stack: string }
 }
 
-/** A failed expectation. If values are missing, its error shows those that come until it is made. */
+/**
+ * A failed expectation. `error` builds the error lazily, so it includes values that arrived late.
+ */
 export interface FailedExpectation {
   readonly isShort: () => boolean
   readonly error: () => SimulationError
@@ -49,19 +54,25 @@ export interface FailedExpectation {
 
 const NEVER_SHORT = (): boolean => false
 
-/** Each is announced by its `expect…` method, and added by its `toBe`. */
+/**
+ * Collects a run's expectations. Each `expect…` method calls `announce`, and its `toBe` calls
+ * `add`.
+ */
 export class PendingExpectations {
   readonly #host: ExpectationHost
   readonly #pending: Pending[] = []
   readonly #names = new Map<Announced, string>()
-  /** Those without marbles, which would always hold. */
+  /**
+   * The expectations whose `toBe` has not been called. They would always pass, so they are an
+   * error.
+   */
   readonly #unset = new Set<Announced>()
 
   constructor(host: ExpectationHost) {
     this.#host = host
   }
 
-  /** The time at which all of them can be evaluated. */
+  /** The time by which all expectations can be evaluated. */
   get untilMs(): number {
     return Math.max(0, ...this.#pending.map(({ untilMs }) => untilMs))
   }
@@ -80,7 +91,7 @@ export class PendingExpectations {
     this.#pending.unshift(this.#complete(expectation, untilMs, verdicts))
   }
 
-  /** @throws SimulationError for the first that can no longer hold */
+  /** @throws SimulationError for the first expectation that can no longer be met */
   failEarly(): void {
     for (const one of this.#pending) {
       const detail = one.evaluateEarly()
@@ -88,7 +99,9 @@ export class PendingExpectations {
     }
   }
 
-  /** An expectation of a node that does not exist would always hold. */
+  /**
+   * Throws for an unknown pid, because an expectation about a nonexistent node would always pass.
+   */
   checkPid(pid: Pid): void {
     const { pids } = this.#host
     if (pids.includes(pid)) return
@@ -96,7 +109,7 @@ export class PendingExpectations {
   }
 
   /**
-   * @returns the first that fails, if any; the stack of its error is that of its `toBe`
+   * @returns the first failed expectation, if any. Its error has the stack of its `toBe` call
    * @throws ClusterError `INVALID_ARGUMENT` for an expectation without `toBe`
    */
   evaluate(): FailedExpectation | undefined {

@@ -1,43 +1,57 @@
 /**
- * Decides when a run with a wrong lane is given up. A whole run gives the better report, so only one
- * that may never end is. Work is counted and not timed, so that a seed always gives the same report.
+ * Decides when a run is so busy that it should be aborted if its marbles can no longer match. A
+ * complete run gives a better report, so only a run that may never end is aborted. Work is counted,
+ * not timed, so that a seed always gives the same report.
  *
- * Only the positions of marks count here; values are compared at the end. A text test that is being
- * rewritten, or has no output yet, throws only if a lane cannot be drawn.
+ * The early check compares only the positions of marks. Values are compared at the end. A marble
+ * test file whose expected output is missing or being rewritten is aborted only if its output is
+ * too long or dense to draw.
  */
 
-/** Work is counted in envelopes. This many events of the clock take about as long as one. */
+/**
+ * Work is measured in envelopes. Eight clock events take about as much real time as one envelope.
+ */
 const EVENTS_PER_ENVELOPE = 8
-/** More than an ordinary marble test has. */
+/** The work at which measuring starts. An ordinary marble test stays below it. */
 const WORK_MIN = 2 ** 11
-/** A few seconds of real time. */
+/** The work at which any run counts as a runaway. It takes a few seconds of real time. */
 const WORK_MAX = 2 ** 19
-/** A burst, or a change of pace, makes one or two doublings quick. */
+/**
+ * The number of consecutive quick doublings of the work that indicates exponential growth. A burst
+ * or a change of rate causes only one or two.
+ */
 const QUICK_DOUBLINGS_MIN = 3
-/** Each doubling takes twice as long as the last at a steady pace, and as long in a storm. */
+/**
+ * A doubling of the work is quick if it takes less than this multiple of the previous doubling's
+ * time. The ratio is 2 at a steady rate, and 1 under exponential growth.
+ */
 const QUICK_RATIO = 1.5
 
-/** What the report of such a run says. */
+/** The explanation in the report of an aborted run. */
 export const STOPPED =
   'the run was stopped early, because it is very busy and this lane can no longer match'
 
-/** Looks at a run whenever its work has doubled. */
+/** Detects a run that may never end, by checking its growth each time its work has doubled. */
 export class Runaway {
   #nextWork = WORK_MIN
   #lastMs: number | undefined
   /**
-   * The virtual time of the last doubling, or of the quickest in a series. In a ramp, each doubling
-   * takes only a little longer than the last, so that comparison alone would take it for a storm.
+   * How much virtual time the last doubling of the work took or, in a series of quick doublings,
+   * the quickest one. Comparing only with the last doubling would mistake a steadily rising rate
+   * for exponential growth.
    */
   #doublingMs = 0
   #quickDoublings = 0
 
-  /** Returns true if the work grows exponentially or is very large, at most once for each doubling. */
+  /**
+   * Returns true if the work is growing exponentially or is very large, at most once per doubling.
+   */
   isAt(events: number, envelopes: number, nowMs: number): boolean {
     const work = envelopes + events / EVENTS_PER_ENVELOPE
     if (work < this.#nextWork) return false
     const isLarge = work >= WORK_MAX
-    // `LivelockDetector` has the better advice for events that stop time.
+    // If virtual time stands still, leave the report to `LivelockDetector`, which gives better
+    // advice.
     if (nowMs === this.#lastMs && envelopes < WORK_MAX) return false
     const tookMs = nowMs - (this.#lastMs ?? nowMs)
     this.#quickDoublings = tookMs < QUICK_RATIO * this.#doublingMs ? this.#quickDoublings + 1 : 0

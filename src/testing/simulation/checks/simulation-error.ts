@@ -12,7 +12,9 @@ export class SimulationError extends ClusterError {
   readonly seed: number
   /** The diagram of the run, if `replay`, `replayAsync` or `explore` has thrown the error. */
   declare readonly marbles?: string | undefined
-  /** Returns the page of the run, as that of an `ExploreFailure` does. It is set with `marbles`. */
+  /**
+   * Returns an HTML page of the run, like `ExploreFailure.toHtml`. It is set whenever `marbles` is.
+   */
   declare readonly toHtml?: (() => string) | undefined
 
   constructor(violation: Violation, seed: number, cause?: unknown) {
@@ -25,9 +27,12 @@ export class SimulationError extends ClusterError {
 
 nameErrors(SimulationError, 'SimulationError')
 
-/** Writes the name of a check and its detail, which are users' text, for a terminal. */
+/**
+ * Formats a violation for a terminal. Escapes the check's name and detail, which come from the
+ * user.
+ */
 export function violationText({ check, detail }: Violation): string {
-  // Marbles begin on a line of their own.
+  // Omit the space if the detail starts on a new line, as marbles do.
   const separator = detail.startsWith('\n') ? ':' : ': '
   return escapeText(`${check}${separator}`) + escapeMessage(detail)
 }

@@ -1,4 +1,7 @@
-/** The checks of `world.check`, whose trace completes at the end of a run. */
+/**
+ * Runs the checks added with `world.check`. The trace that they observe completes when the run
+ * ends.
+ */
 import { type Observable, Subject, type Subscriber, defer, first, merge, takeUntil } from 'rxjs'
 import { describeValue } from '../../../common/base/describe-value.ts'
 import { textProperty } from '../../../common/base/thrown-text.ts'
@@ -12,21 +15,25 @@ import type { Replacements } from '../time/replacements.ts'
 const NO_MATCH = /^(Empty|NotFound|ArgumentOutOfRange)Error$/
 
 /**
- * No exact rule tells an endless `repeat` from a long series of stages. A check may have this many,
- * which is more than anyone writes by hand, and one more for each event, such as one for each key.
+ * The base limit on how often a check may resubscribe to the completed trace. Each trace event adds
+ * one, to allow for example one stage per key. A limit is needed because an endless `repeat` looks
+ * like a long `concat`. Nobody writes 20 stages by hand.
  */
 const STAGES_MIN = 20
 
 const READ_COUNTERS = new WeakMap<object, (by?: number) => void>()
 
-/** Returns the function with which a ready-made check counts the outputs that it has understood. */
+/**
+ * Returns a function that a built-in check, such as `oneLeaderPerTerm`, calls to count each output
+ * that it recognises.
+ */
 export function readCounterOf(trace: object): () => void {
   const countRead = READ_COUNTERS.get(trace) ?? ((): void => undefined)
   countRead(0)
   return countRead
 }
 
-/** The part of a world that the checks need. */
+/** The parts of the simulation that `TraceChecks` uses. */
 interface Host {
   readonly nowMs: number
   readonly isOver: boolean
@@ -36,14 +43,20 @@ interface Host {
   violate(check: string, detail: string, cause?: unknown): void
 }
 
-/** A value emitted at completion fails only a strict run, as `debounceTime` emits then too. */
+/**
+ * Runs the trace checks of one simulation. A value that a check emits only when the trace completes
+ * fails only a strict run, because operators such as `debounceTime` also flush then.
+ */
 export class TraceChecks {
   isComplete = false
   readonly #host: Host
   readonly #isStrict: boolean
-  /** Completes the trace of each check. */
+  /** One function per check, which completes that check's trace. */
   readonly #completers: (() => void)[] = []
-  /** Subscribers of a completed Subject, such as a group of `groupBy`, that have yet to be told. */
+  /**
+   * New subscribers of an already completed Subject, such as a `groupBy` group, whose completion is
+   * deferred.
+   */
   readonly #latecomers: Subscriber<unknown>[] = []
   readonly #names = new Set<string>()
 
@@ -55,14 +68,14 @@ export class TraceChecks {
   add(name: string, violations: (trace: Observable<TraceEvent>) => Observable<string>): void {
     const { trace: later, wholeTrace, runStats, nowMs } = this.#host
     const ended = new Subject<void>()
-    // The events of the start are hot too, or `repeat` would get the same ones for ever.
+    // Emit the startup events through a hot Subject, or `repeat` would replay them forever.
     const early = new Subject<TraceEvent>()
     let isAdded = false
     const trace = defer(() => (isAdded ? wholeTrace : merge(early, later))).pipe(takeUntil(ended))
     READ_COUNTERS.set(trace, (by) => runStats.count('check', name, 'read', by))
     const found = violations(trace)
     checkArgument('check', `the result of "${name}"`, found, AN_OBSERVABLE)
-    /** What the check emits in stages that begin only as its trace completes. */
+    /** The values that the check emits in stages that start only after its trace has completed. */
     let late: string[] | undefined
     found.subscribe({
       next: (value: unknown) => {
@@ -82,7 +95,8 @@ export class TraceChecks {
     let stagesLeft = STAGES_MIN
     wholeTrace.subscribe(() => stagesLeft++)
     this.#names.add(name)
-    // A check that is added at the end of a run may still see the rest of that moment.
+    // Unless the check was added at time 0, only a later event counts as seen. A check added at the
+    // very end of a run may still see events of that same instant.
     wholeTrace
       .pipe(first(({ atMs }) => nowMs === 0 || atMs > nowMs))
       .subscribe(() => this.#host.isOver || runStats.suspicions.clear(`${name} saw no event`))
@@ -91,12 +105,13 @@ export class TraceChecks {
       late = []
       const isOpen = (): boolean => ended.observed || this.#latecomers.length > 0
       for (let stage = 1; (stage < STAGES_MIN || stagesLeft > 0) && isOpen(); stage++) {
-        // Each subscriber counts, or a `repeat` in every group would take quadratic time.
+        // Charge one stage per subscriber, or a `repeat` in every group would take quadratic time.
         stagesLeft -= Math.max(1, this.#latecomers.length)
         for (const subscriber of this.#latecomers.splice(0)) subscriber.complete()
         ended.next()
       }
-      // The rounds of a `repeat` that begin after the end of the run say nothing about it.
+      // Count the late values as violations only if the check has ended. Those of an endless
+      // `repeat` say nothing about the run.
       if (!isOpen()) for (const detail of late) this.#fail(name, detail)
       else if (late[0] !== undefined) this.#noteLoop(name, late[0])
       this.#latecomers.length = 0
@@ -104,7 +119,7 @@ export class TraceChecks {
     })
   }
 
-  /** Notes the checks that have seen no event. Call it before the nodes are closed. */
+  /** Adds a warning for each check that has seen no event. Call it before the nodes are closed. */
   noteUnused(): void {
     for (const check of this.#names) {
       const name = `${check} saw no event`
@@ -115,8 +130,9 @@ export class TraceChecks {
   }
 
   /**
-   * Completes the traces. Until `replacements` are restored, a completed Subject does not complete
-   * a new subscriber at once, because `repeat` would then subscribe until the stack is full.
+   * Completes the trace of every check. Until `replacements` are restored, a completed Subject
+   * defers the completion of new subscribers. Otherwise, `repeat` would resubscribe until the stack
+   * overflows.
    */
   complete(replacements: Replacements): void {
     this.isComplete = true

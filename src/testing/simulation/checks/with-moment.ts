@@ -7,8 +7,8 @@ import { SimulationError } from './simulation-error.ts'
 import { describeValue } from '../../../common/base/describe-value.ts'
 
 /**
- * Returns the error with ` (at 5 ms, seed 7)` at the end of its message: the same object, so that
- * its type and what a test runner shows of it stay. What is not an error becomes the cause of one.
+ * Appends ` (at 5 ms, seed 7)` to an error's message. Returns the same object, to preserve its type
+ * and what a test runner shows of it. Any other thrown value becomes the `cause` of a new error.
  */
 export function withMoment(thrown: unknown, nowMs: number, seed: number): unknown {
   if (thrown instanceof SimulationError) return thrown
@@ -24,7 +24,7 @@ function addToMessage(error: Error, moment: string): boolean {
   if (message.endsWith(moment)) return true
   try {
     error.message = `${message}${moment}`
-    // The stack begins with the message as it was when the error was created.
+    // Update the stack too, because it starts with the original message.
     if (message !== '') error.stack = stack.replace(message, () => error.message)
     return true
   } catch {

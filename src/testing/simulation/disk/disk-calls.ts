@@ -1,28 +1,31 @@
-/** The calls of one process on its disk, and the time that they take. */
+/** Simulates the disk calls of one process, and their latency. */
 import type { FilesCallback } from '../../../common/ports/files.ts'
 import type { DiskClock, SimDisk } from './sim-disk.ts'
 import type { Work } from '../time/virtual-clock.ts'
 import { toMicros } from '../time/micros.ts'
 
-/** How long every call but a sync takes, in milliseconds. */
+/** The duration of every disk call other than a sync, in milliseconds. */
 const CALL_MS = 0.01
 
-/** What a callback gets. */
+/** The arguments for the callback of a disk call. */
 export type CallResult<Value = void> = Parameters<FilesCallback<Value>>
 
 /** One call on a disk. */
 export interface DiskCall<Value = void> {
-  /** Only a sync has it: takes note of what the sync covers. */
+  /** Set only for a sync. Captures the writes that the sync will make durable. */
   readonly begin?: () => void
-  /** Takes effect. */
+  /** Applies the call's effect, and returns its result. */
   readonly end: () => CallResult<Value>
-  /** Takes effect in part, because the process is killed meanwhile. */
+  /** Applies part of the call's effect, when the process is killed during the call. */
   readonly interrupt?: () => void
 }
 
 /** The process that makes the calls. */
 export interface CallingProcess {
-  /** Runs `work` for a result that arrived: now, after the resume, or never if it is dead. */
+  /**
+   * Runs the callback of a finished call. Defers it if the process is paused, and drops it if the
+   * process is dead.
+   */
   receive(work: Work): void
 }
 
@@ -31,7 +34,7 @@ export class DiskCalls {
   readonly disk: SimDisk
   readonly #process: CallingProcess
   readonly #clock: DiskClock
-  /** Those with calls that have not ended. */
+  /** The queues that have a call in progress. */
   readonly #busy = new Set<CallQueue>()
   #isDead = false
 
@@ -47,7 +50,10 @@ export class DiskCalls {
     new CallQueue(this).add(call, done)
   }
 
-  /** Performs the first call of a queue. The disk goes on while the process is paused. */
+  /**
+   * Calls `end` when the first call of `queue` finishes. The disk keeps working while the process
+   * is paused.
+   */
   perform(queue: CallQueue, isSync: boolean, end: () => Work): void {
     if (this.#isDead) return
     this.#busy.add(queue)
@@ -60,7 +66,10 @@ export class DiskCalls {
     else this.#clock.at(toMicros(this.#clock.nowMs + CALL_MS), endUnlessDead)
   }
 
-  /** Ends all calls: each may have taken effect or not. No callback is called from now on. */
+  /**
+   * Interrupts all pending calls, each of which may or may not take effect. No callback runs
+   * afterwards.
+   */
   processDied(): void {
     if (this.#isDead) return
     this.#isDead = true
@@ -84,7 +93,10 @@ export class CallQueue {
     if (this.#queue.length === 1) this.#beginFirst()
   }
 
-  /** Lets any number of calls take effect up to the first sync, and the next one in part. */
+  /**
+   * Simulates a crash: a random number of queued calls take effect, and the next one takes effect
+   * in part. Nothing from the first sync onward takes effect.
+   */
   interrupt(): void {
     const calls = this.#queue.map(({ call }) => call)
     const sync = calls.findIndex(({ begin }) => begin !== undefined)

@@ -1,4 +1,7 @@
-/** What `durableState`, `durableLog` and `fileStorage` do with a path in a simulated process. */
+/**
+ * Redirects the folder paths of `durableState`, `durableLog` and `fileStorage` to the simulated
+ * disk.
+ */
 import { invalidArgument } from '../../../common/model/check-arguments.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { FolderStandIns } from '../../../common/ports/stand-ins.ts'
@@ -9,7 +12,10 @@ import type { MicrotaskQueue } from '../time/microtask-queue.ts'
 import { SimFolders } from './sim-folders.ts'
 import { simStorage } from './sim-storage.ts'
 
-/** Returns the functions of one run. @param onTimer called when a timer of a storage fires */
+/**
+ * Returns the simulated folder functions for one run.
+ * @param onTimer called when a storage's timer fires
+ */
 export function folderStandIns(
   microtasks: MicrotaskQueue,
   onTimer: (pid: Pid) => void,
@@ -25,7 +31,10 @@ export function folderStandIns(
   }
 }
 
-/** Returns the process that makes a call. @throws ClusterError `INVALID_ARGUMENT` if none does */
+/**
+ * Returns the simulated process that is currently running.
+ * @throws ClusterError `INVALID_ARGUMENT` if called outside a simulated process
+ */
 export function callerOf({ process }: MicrotaskQueue, call: string): SimProcess {
   if (process === undefined) {
     const advice = 'call it in the protocol, or within world.as(pid, …)'

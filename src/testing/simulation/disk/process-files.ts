@@ -1,4 +1,4 @@
-/** The files port of one simulated process. */
+/** Implements the `Files` interface for one simulated process. */
 import type { Files, FilesCallback, FilesError, OpenFile } from '../../../common/ports/files.ts'
 import { CallQueue, type CallResult, type DiskCalls } from './disk-calls.ts'
 import type { SimDisk } from './sim-disk.ts'
@@ -18,7 +18,7 @@ function failed(code: keyof typeof MEANINGS, call: string): [error: FilesError] 
 
 const DONE: CallResult = [undefined, undefined]
 
-/** The folder of a disk, as one process uses it. */
+/** One process's access to the folder on its simulated disk. */
 export class ProcessFiles implements Files {
   readonly #calls: DiskCalls
 

@@ -8,9 +8,15 @@ import type { VirtualClock } from '../time/virtual-clock.ts'
 import { sampleDelayMs } from '../network/sample-delay.ts'
 
 const SYNC: Delay = { kind: 'fixed', ms: 1 }
-/** Of the sectors that are not lost, after a power failure that tears any. */
+/**
+ * The probability that an unsynced sector is torn (partly written) in a power failure. It does not
+ * apply to failures that keep or lose everything.
+ */
 const TORN_SHARE = 0.1
-/** The time between two images of a disk. It doubles when there are too many of them. */
+/**
+ * The initial interval between the disk snapshots kept for `rewind`. It doubles whenever there are
+ * more than `IMAGES_MAX`.
+ */
 const IMAGE_INTERVAL_MS = 100
 const IMAGES_MAX = 8
 
@@ -20,24 +26,24 @@ export interface DiskRange extends ByteRange {
   readonly file: string
 }
 
-/** The clock on which the calls of a disk take their time. */
+/** The clock that times the calls of a disk. */
 export type DiskClock = Pick<VirtualClock, 'nowMs' | 'at'>
 
-/** Survives the processes that use it. */
+/** A simulated disk. It outlives the processes that use it. */
 export class SimDisk {
   folder = new SimFolder()
   readonly random: Random
-  /** The process that has reserved the folder. */
+  /** The holder of the folder lock, if any. */
   lockedBy: object | undefined
   isFull = false
   sizeBytes = Infinity
-  /** Called as each sync ends, before its caller learns of it. */
+  /** Called when a sync ends, before the sync's callback runs. */
   onSync: (() => void) | undefined
   readonly #clock: DiskClock
   #sync = SYNC
   #isStalled = false
   #failsNextSync = false
-  /** Syncs that would have ended while the disk was stalled. */
+  /** The callbacks of syncs that are waiting for a disk stall to end. */
   #stalled: (() => void)[] = []
   #images: { readonly takenMs: number; readonly folder: FolderImage }[] = []
   #startedMs = 0
@@ -50,7 +56,7 @@ export class SimDisk {
     this.random = random
   }
 
-  /** The durable files. The same map until something changes. */
+  /** The durable contents of each file. Returns the same map until something changes. */
   get durableFiles(): ReadonlyMap<string, Uint8Array> {
     return (this.#durableFiles ??= new Map(
       [...this.folder.durable].map(([name, file]) => [name, file.durableBytes]),
@@ -65,13 +71,15 @@ export class SimDisk {
     return Math.max(0, this.sizeBytes - sizes.reduce((sum, bytes) => sum + bytes, 0))
   }
 
-  /** Ends `full` and `size`. */
+  /** Ends the `full` and `size` faults. */
   room(): void {
     this.isFull = false
     this.sizeBytes = Infinity
   }
 
-  /** Calls `end` when a sync that begins now ends, which is never while the disk is stalled. */
+  /**
+   * Calls `end` after the latency of a sync. A stalled disk postpones that until the stall ends.
+   */
   afterSync(end: () => void): void {
     const endOrWait = (): void => {
       if (this.#isStalled) this.#stalled.push(end)
@@ -80,7 +88,7 @@ export class SimDisk {
     this.#clock.at(this.#clock.nowMs + sampleDelayMs(this.#sync, this.random), endOrWait)
   }
 
-  /** Returns whether a sync that ends now errors. Call it before the durable files change. */
+  /** Ends a sync, and returns whether it fails. Call it before changing the durable files. */
   endSync(): boolean {
     this.onSync?.()
     this.#keepImage()
@@ -98,7 +106,7 @@ export class SimDisk {
     this.#isStalled = true
   }
 
-  /** Ends `slow` and `stall`. */
+  /** Ends the `slow` and `stall` faults. */
   run(): void {
     this.#sync = SYNC
     this.#isStalled = false
@@ -107,12 +115,12 @@ export class SimDisk {
     for (const end of stalled) this.afterSync(end)
   }
 
-  /** Lets the next sync error. */
+  /** Makes the next sync fail. */
   fail(): void {
     this.#failsNextSync = true
   }
 
-  /** Ends all faults that end by themselves. */
+  /** Ends all temporary faults. Damage to the data remains. */
   heal(): void {
     this.run()
     this.room()
@@ -124,7 +132,10 @@ export class SimDisk {
     this.#startedMs = this.#clock.nowMs
   }
 
-  /** Ends the reservation, and the calls of a process. The page cache survives. */
+  /**
+   * Releases the folder lock, and resolves the dead process's unfinished syncs. The page cache
+   * survives.
+   */
   processDied(): void {
     this.lockedBy = undefined
     this.#failsNextSync = false
@@ -132,10 +143,12 @@ export class SimDisk {
     this.#durableFiles = undefined
   }
 
-  /** Loses the page cache. Call it when the process is dead. */
+  /**
+   * Simulates a power failure, which loses the page cache. Call it only when the process is dead.
+   */
   losePower(): void {
     const { random } = this
-    // Often everything is lost, or everything is kept.
+    // The range exceeds [0, 1], so that a failure often loses everything or keeps everything.
     const keptShare = 1.5 * random() - 0.25
     const isKept = (): boolean => random() < keptShare
     const fateOf = (): SectorFate => {
@@ -147,7 +160,10 @@ export class SimDisk {
     this.#durableFiles = undefined
   }
 
-  /** Flips one durable bit, by default in what a later sync of the same file has followed. */
+  /**
+   * Flips one durable bit within `possible`. By default, it hits only data that a later sync of the
+   * same file has followed.
+   */
   flip(possible: readonly DiskRange[] = this.#sealedRanges()): void {
     const ranges = possible.map((range) => {
       const size = this.durableFiles.get(range.file)?.length ?? 0
@@ -172,8 +188,9 @@ export class SimDisk {
   }
 
   /**
-   * Replaces the disk by an image from before its last process started; does nothing where there is
-   * none. A later image has the incarnation of that process, and looks like the disk itself.
+   * Restores a random snapshot from before the disk's last process started, if there is one. A
+   * later snapshot would contain that process's incarnation, and so would look like the current
+   * disk.
    */
   rewind(): void {
     const earlier = this.#images.filter(({ takenMs }) => takenMs < this.#startedMs)
@@ -195,7 +212,10 @@ export class SimDisk {
     )
   }
 
-  /** Keeps an image of the disk from time to time. It shares its pages with the disk. */
+  /**
+   * Takes a periodic snapshot of the durable files, for `rewind`. It shares its pages with the
+   * disk.
+   */
   #keepImage(): void {
     const { nowMs } = this.#clock
     if (nowMs < this.#nextImageMs || this.folder.durable.size === 0) return
@@ -209,7 +229,7 @@ export class SimDisk {
   }
 }
 
-/** The disks of a simulation. One is created when a process, a fault or a check first uses it. */
+/** The disks of a simulation. Each is created on first use by a process, a fault or a check. */
 export class SimDisks {
   readonly #clock: VirtualClock
   readonly #seed: number
@@ -223,7 +243,8 @@ export class SimDisks {
   of(pid: Pid): SimDisk {
     let disk = this.#disks.get(pid)
     if (disk === undefined) {
-      // Other random numbers than those of the processes, which stay the same without disks.
+      // Give the disk its own random sequence, so that using it does not shift those of the
+      // processes.
       disk = new SimDisk(this.#clock, seededRandom(-1 - (this.#seed * 1_000_003 + pid)))
       this.#disks.set(pid, disk)
     }

@@ -1,17 +1,21 @@
 /**
- * A file of a simulated disk: what processes see of it, and what a power failure leaves.
+ * A file on a simulated disk. It has cached contents, which processes see, and durable contents,
+ * which survive a power failure.
  *
- * Both are maps of pages. They share the pages that are in sync, so that a sync, a snapshot and a
- * restart copy no bytes.
+ * Both are maps of pages. They share the clean pages, so that a sync, a snapshot or a restart
+ * copies no bytes.
  */
 import type { Random } from '../../../common/base/seeded-random.ts'
 
 const PAGE_BYTES = 4_096
-/** What a disk writes at once. */
+/** The unit in which the disk writes. */
 const SECTOR_BYTES = 512
 const ZERO_PAGE = new Uint8Array(PAGE_BYTES)
 
-/** A page that is in `Pages` never changes, unless it is dirty. One that is missing is zeros. */
+/**
+ * A file's pages, keyed by index. Only dirty pages are modified in place. A missing page reads as
+ * zeros.
+ */
 type Pages = Map<number, Uint8Array>
 
 /** A range of bytes from `from` (inclusive) to `to` (exclusive). */
@@ -20,13 +24,13 @@ export interface ByteRange {
   readonly to: number
 }
 
-/** What a file contains at some moment. */
+/** A snapshot of a file's contents. */
 export interface FileImage {
   readonly pages: ReadonlyMap<number, Uint8Array>
   readonly size: number
 }
 
-/** What becomes of a sector that was not synced. */
+/** What happens to an unsynced sector in a power failure. */
 export type SectorFate = 'kept' | 'lost' | 'torn'
 
 /** What a sync makes durable when it ends. */
@@ -43,16 +47,19 @@ export class SimFile {
   #size: number
   #durable: Pages
   #durableSize: number
-  /** Pages that were written since the last sync began. Only the cache has them. */
+  /** The pages written since the last sync began. They exist only in the cache. */
   readonly #dirty = new Set<number>()
-  /** Pages that a failed sync has dropped: they are in the cache, and no later sync writes them. */
+  /**
+   * The pages that a failed sync has dropped. They stay in the cache, but no later sync writes
+   * them.
+   */
   readonly #dropped = new Set<number>()
   readonly #syncs: FileSync[] = []
-  /** The least size since the last sync began. */
+  /** The smallest size that the file has had since the last sync began. */
   #lowestSize: number
-  /** What was written since the last sync began. */
+  /** The byte range written since the last sync began. */
   #written: ByteRange | undefined
-  /** What the last sync has written. */
+  /** The byte range that the last sync wrote. */
   #lastSynced: ByteRange | undefined
   #bytes: Uint8Array | undefined
 
@@ -66,12 +73,12 @@ export class SimFile {
     return this.#size
   }
 
-  /** The space that it takes on the disk. */
+  /** The disk space that the file occupies. */
   get allocatedBytes(): number {
     return this.#cache.size * PAGE_BYTES
   }
 
-  /** What is durable. */
+  /** A snapshot of the durable contents. */
   get image(): FileImage {
     return { pages: new Map(this.#durable), size: this.#durableSize }
   }
@@ -86,10 +93,9 @@ export class SimFile {
   }
 
   /**
-   * Writes the parts one behind the other.
-   *
-   * @param freeBytes the room for pages that the file lacks
-   * @returns false where such a page was missing; everything before it is written
+   * Writes `parts` consecutively, starting at `position`.
+   * @param freeBytes the disk space available for new pages
+   * @returns false if the space ran out. The bytes up to that point are still written
    */
   write(position: number, parts: readonly Uint8Array[], freeBytes: number): boolean {
     const bytesMax = this.allocatedBytes + freeBytes
@@ -127,9 +133,9 @@ export class SimFile {
   }
 
   /**
-   * Begins a sync of everything that was written before. Call what it returns at the end of the
-   * sync, and pass whether it fails. Then no later sync writes what this one has dropped, and
-   * processes see it as long as they live.
+   * Begins a sync of all earlier writes, and returns the function that ends it. If the sync fails,
+   * its pages are dropped: no later sync writes them, but the process can still read them until it
+   * dies.
    */
   beginSync(): (fails: boolean) => void {
     const sync: FileSync = {
@@ -145,7 +151,10 @@ export class SimFile {
     return (fails) => this.#endSync(sync, fails)
   }
 
-  /** Ends the syncs that a dead process has begun: each one either has ended, or did nothing. */
+  /**
+   * Resolves the unfinished syncs of a dead process. Each randomly either completes or has no
+   * effect.
+   */
   processDied(random: Random): void {
     for (const sync of [...this.#syncs]) {
       if (random() < 0.5) {
@@ -164,7 +173,9 @@ export class SimFile {
     this.#dropped.clear()
   }
 
-  /** Loses the page cache. Each sector that was not synced has a fate of its own. */
+  /**
+   * Simulates a power failure. `fateOf` decides whether each unsynced sector is kept, lost or torn.
+   */
   losePower(random: Random, fateOf: () => SectorFate): void {
     for (const index of this.#dirty) {
       const [old, latest] = [this.#durable.get(index), this.#cache.get(index)]
@@ -183,8 +194,8 @@ export class SimFile {
   }
 
   /**
-   * Returns the durable bytes that a later sync has followed, without empty sectors. A log can
-   * distinguish damage to these from a torn end.
+   * Returns the durable byte ranges that a later sync has followed, excluding all-zero sectors. A
+   * log can distinguish corruption in these ranges from a torn final write.
    */
   sealedRanges(): readonly ByteRange[] {
     const latest = unionOf(this.#lastSynced, this.#written)
@@ -203,7 +214,10 @@ export class SimFile {
     return ranges.filter(({ from, to }) => from < to)
   }
 
-  /** Flips a bit of a durable byte. A process reads it so, unless it has written it since. */
+  /**
+   * Flips a bit of a durable byte. Reads see the flipped bit too, unless the byte was since
+   * overwritten.
+   */
   flip(position: number, bit: number): void {
     const index = Math.floor(position / PAGE_BYTES)
     const offset = position % PAGE_BYTES
@@ -221,7 +235,7 @@ export class SimFile {
     }
   }
 
-  /** Ends a sync, and all that began before it. */
+  /** Ends the sync `last`, and all syncs that began before it. */
   #endSync(last: FileSync, fails: boolean): void {
     for (const { pages, size, written } of this.#syncs.splice(0, this.#syncs.indexOf(last) + 1)) {
       for (const [index, page] of pages) {
@@ -270,7 +284,7 @@ function bytesOf(pages: Pages, from: number, to: number): Uint8Array {
   return bytes
 }
 
-/** Removes the bytes behind `size`. */
+/** Removes the bytes beyond `size`. */
 function cutPages(pages: Pages, size: number): void {
   const end = Math.ceil(size / PAGE_BYTES)
   for (const [index, page] of pages) {
@@ -305,7 +319,7 @@ function isSameSector(a: Uint8Array, b: Uint8Array, offset: number): boolean {
   return true
 }
 
-/** Returns the least range that contains both. */
+/** Returns the smallest range that contains both ranges. */
 function unionOf(a: ByteRange | undefined, b: ByteRange | undefined): ByteRange | undefined {
   if (a === undefined || b === undefined) return a ?? b
   return { from: Math.min(a.from, b.from), to: Math.max(a.to, b.to) }

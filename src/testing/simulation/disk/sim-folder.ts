@@ -1,9 +1,11 @@
-/** The names in the folder of a simulated disk: as processes see them, and as they are durable. */
+/**
+ * The directory entries of a simulated disk, both as processes see them and as they are on disk.
+ */
 import { type FileImage, SimFile } from './sim-file.ts'
 
 type Names = Map<string, SimFile>
 
-/** A change of the names, in the order of their happening. */
+/** A change to the directory entries. */
 type NameChange =
   | { readonly type: 'create' | 'remove'; readonly name: string; readonly file: SimFile }
   | {
@@ -13,14 +15,14 @@ type NameChange =
       readonly file: SimFile
     }
 
-/** What a folder contains at some moment. */
+/** A snapshot of a folder's files, keyed by name. */
 export type FolderImage = ReadonlyMap<string, FileImage>
 
-/** The files of a disk by their names. */
+/** The files of a simulated disk, keyed by name. */
 export class SimFolder {
   readonly #names: Names
   readonly #durable: Names
-  /** What no folder sync has covered. */
+  /** The directory changes that are not yet synced, in order. */
   readonly #changes: NameChange[] = []
 
   constructor(image: FolderImage = new Map()) {
@@ -37,7 +39,7 @@ export class SimFolder {
     return new Set([...this.#names.values(), ...this.#durable.values()])
   }
 
-  /** The durable files by their durable names. */
+  /** The files whose directory entries are durable, keyed by name. */
   get durable(): ReadonlyMap<string, SimFile> {
     return this.#durable
   }
@@ -66,7 +68,7 @@ export class SimFolder {
     return file !== undefined
   }
 
-  /** Begins a sync of the names; the function that it returns ends the sync. */
+  /** Begins a sync of the directory entries, and returns the function that ends it. */
   beginSync(): () => void {
     const covered = new Set(this.#changes)
     return () => {
@@ -77,7 +79,10 @@ export class SimFolder {
     }
   }
 
-  /** Each change that no sync has covered may be gone, unless a change before it is. */
+  /**
+   * Simulates a power failure. `isKept` decides independently whether each unsynced change
+   * survives.
+   */
   losePower(isKept: () => boolean): void {
     for (const change of this.#changes) if (isKept()) apply(this.#durable, change)
     this.#changes.length = 0
@@ -95,7 +100,10 @@ export class SimFolder {
   }
 }
 
-/** Changes the names. Without the file, because an earlier change is gone, nothing happens. */
+/**
+ * Applies a directory change. A rename or removal does nothing if its file is missing because an
+ * earlier change was lost.
+ */
 function apply(names: Names, change: NameChange): void {
   const { type, name, file } = change
   if (type === 'create') {

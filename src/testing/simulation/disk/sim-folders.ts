@@ -4,10 +4,13 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Files } from '../../../common/ports/files.ts'
 import type { SimProcess } from '../cluster/sim-process.ts'
 
-/** What a folder needs of the process that uses it. */
+/** The parts of a process that a simulated folder uses. */
 type DiskUser = Pick<SimProcess, 'pid' | 'disk' | 'microtask'>
 
-/** The first path of a disk is its own folder, which `flip` damages; others are `1/`, `2/`, … in it. */
+/**
+ * Maps paths to simulated folders. The first path that a node uses gets the root of its disk, which
+ * `flip` faults damage. Later paths get the subfolders `1/`, `2/` and so on.
+ */
 export class SimFolders {
   readonly #paths = new Map<Pid, string[]>()
   readonly #files = new WeakMap<DiskUser, Files[]>()
@@ -27,7 +30,7 @@ function subfolder(process: DiskUser, prefix: string): Files {
   const { disk } = process
   const isOwn = (name: string): boolean =>
     name.startsWith(prefix) && !name.includes('/', prefix.length)
-  // A disk has one process at a time, so the lock needs no more than this flag.
+  // A flag suffices as the lock, because only one process uses a disk at a time.
   let isLocked = false
   return {
     lock(done) {

@@ -9,7 +9,10 @@ const A_LOCAL: Rule = {
   expected: "the protocol's second argument",
   accepts: (value) => AN_OBJECT.accepts(value) && 'disk' in (value as object),
 }
-/** A run writes some hundred kilobytes, and should also reach the next segment. */
+/**
+ * A small log segment size, so that a run, which writes a few hundred kilobytes, needs several
+ * segments.
+ */
 const SEGMENT_BYTES = 65_536
 
 /**

@@ -1,4 +1,6 @@
-/** The rule of a fault as an argument: its fields are there, whatever their values. */
+/**
+ * Validates the shape of a fault argument: the required fields must exist, whatever their values.
+ */
 import type { DiskAction, Fault } from './fault.ts'
 import type { Rule } from '../../../common/model/check-arguments.ts'
 import { isRecord } from '../../../node/config/strict-object.ts'
@@ -37,12 +39,12 @@ const DISK_ACTIONS: Readonly<Record<DiskAction | 'slow' | 'size', true>> = {
   rewind: true,
 }
 
-/** Returns whether a word says what happens to a disk. */
+/** Returns whether `word` is the action of a `disk` fault, such as `stall`. */
 export function isDiskAction(word: unknown): word is keyof typeof DISK_ACTIONS {
   return typeof word === 'string' && Object.hasOwn(DISK_ACTIONS, word)
 }
 
-/** Accepts faults that can be rendered; `checkFault` checks their values. */
+/** Accepts any fault that is well-formed enough to render. `checkFault` validates its values. */
 export const A_FAULT: Rule = {
   expected:
     "a fault such as { type: 'crash', pid: 2 } or { type: 'partition', groups: [[1], [2]] }",

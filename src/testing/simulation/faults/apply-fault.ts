@@ -9,23 +9,24 @@ import { invalidFault } from './check-fault.ts'
 import type { SimNetwork } from '../network/sim-network.ts'
 import type { NetworkConditions } from '../network/conditions.ts'
 
-/** The parts of a world that faults act on. */
+/** The parts of the simulation that faults act on. */
 export interface FaultTarget {
   readonly conditions: NetworkConditions
   readonly network: SimNetwork
   readonly cluster: SimCluster
   readonly envelopes: EnvelopeFaults
   readonly calls: CallFaults
-  /** Returns which bytes of a disk may be flipped; undefined: those that the disk selects. */
+  /**
+   * Returns the disk ranges in which `flip` may corrupt a bit, or undefined for the disk's default.
+   */
   flippable(pid: Pid): readonly DiskRange[] | undefined
 }
 
 /**
- * Applies a fault now. One whose result already holds changes nothing: a crash of a dead process, a
- * resume of a running one.
- *
- * @throws ClusterError `FAULT_INVALID` for one that cannot happen: a restart of a running process,
- *   a pause of a dead one
+ * Applies a fault now. A fault that is already in effect does nothing, such as crashing a dead
+ * process or resuming a running one.
+ * @throws ClusterError `FAULT_INVALID` for an impossible fault, such as restarting a running
+ *   process or pausing a dead one
  */
 export function applyFault(
   target: FaultTarget,

@@ -1,4 +1,4 @@
-/** Applies faults to what passes between a process and a fake. */
+/** Injects faults into the calls, answers and callbacks between a process and a `fake`. */
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { EnvelopeHost } from '../envelopes/envelope-faults.ts'
@@ -8,34 +8,42 @@ import { renderCallFault } from './call-syntax.ts'
 import { invalidFault } from './check-fault.ts'
 import type { CallFault } from './fault.ts'
 
-/** Other random numbers than those of the network and of envelopes. */
+/**
+ * Gives these faults a random sequence separate from those of the network and of envelope faults.
+ */
 const SEED_OFFSET = 2 ** 43
 const LISTED_MAX = 12
 
-/** A call, an answer or a callback that sets out. */
+/** A call, answer or callback that is about to travel between a process and a fake. */
 export interface Passage {
   readonly leg: CallFault['leg']
   readonly name: string
   readonly pid: Pid
   /** The arguments of the call. */
   readonly args: readonly unknown[]
-  /** What the search may do to this fake; undefined: all that the scenario allows. */
+  /**
+   * The faults that `explore` may inject into this fake. Undefined means all that the scenario
+   * allows.
+   */
   readonly allowed: readonly CallFault['action'][] | undefined
 }
 
-/** The faults on fakes that are in force, and the passages that they hold. */
+/** The active faults on fakes, and the calls, answers and callbacks that they are delaying. */
 export class CallFaults {
-  /** Returns further faults for a passage. A search sets it to inject targeted faults. */
+  /**
+   * Returns extra faults for a call, answer or callback. `explore` sets it for targeted fault
+   * injection.
+   */
   targetedFaultsFor: ((passage: Passage) => readonly CallFault[]) | undefined
-  /** Whether each fault has met a passage. */
+  /** Whether each fault has found a call, answer or callback that it applies to. */
   readonly met = new Map<CallFault, boolean>()
   /** The methods that processes have called. */
   readonly seen = new Set<string>()
   readonly #host: EnvelopeHost
   readonly #random: Random
-  /** Faults that hit once, and how many passages each still waits for. */
+  /** The pending one-shot faults. `left` counts down the matches until the fault hits. */
   #armed: { readonly fault: CallFault; readonly fromMs: number; left: number }[] = []
-  /** Faults with a probability, by their text without it. */
+  /** The probabilistic faults, keyed by their text without the probability and delay. */
   readonly #probabilistic = new Map<string, CallFault>()
   readonly #held = new Set<() => void>()
   #isStopped = false
@@ -45,7 +53,7 @@ export class CallFaults {
     this.#random = seededRandom(host.seed + SEED_OFFSET)
   }
 
-  /** @param fromMs when a fault without a probability begins to count */
+  /** @param fromMs when a one-shot fault starts to count matches */
   add(fault: CallFault, fromMs = 0): void {
     const { nth = 1, probability } = fault
     if (probability !== 0) this.met.set(fault, false)
@@ -55,19 +63,22 @@ export class CallFaults {
     else this.#probabilistic.set(key, fault)
   }
 
-  /** Ends the faults that have a probability. */
+  /** Ends all probabilistic faults. */
   heal(): void {
     this.#probabilistic.clear()
   }
 
-  /** Ends all faults for good, and lets what they hold arrive. */
+  /** Disables all faults permanently, and delivers everything that they are delaying. */
   stop(): void {
     this.#isStopped = true
     const { clock } = this.#host
     for (const release of this.#held) clock.at(clock.nowMs, release)
   }
 
-  /** Calls `arrive` after `waitMs` and any delay, and says whether a fault has broken the passage. */
+  /**
+   * Applies the faults to a call, answer or callback, and calls `arrive` after `waitMs` plus any
+   * injected delay. `isBroken` is true if a `fail` or `lose` fault hit.
+   */
   pass(passage: Passage, waitMs: number, arrive: (isBroken: boolean) => void): void {
     const { clock } = this.#host
     const { leg, name, pid } = passage
@@ -96,7 +107,7 @@ export class CallFaults {
     })
   }
 
-  /** @throws ClusterError `FAULT_INVALID` for a fault that has met nothing */
+  /** @throws ClusterError `FAULT_INVALID` if a fault has never found a match */
   checkAllHit(): void {
     const [fault] = [...this.met].find(([, hasMet]) => !hasMet) ?? []
     if (fault === undefined) return
@@ -124,7 +135,7 @@ export class CallFaults {
     const inject = (type: 'crash' | 'pause' | 'restart' | 'resume'): void => {
       if (!this.#isStopped) this.#host.injectIfPossible({ type, pid })
     }
-    // As an event of its own, ahead of the arrival.
+    // Inject the fault in a separate event, before the call, answer or callback arrives.
     clock.at(clock.nowMs, () => inject(action))
     if (forMs === undefined) return
     clock.at(toMicros(clock.nowMs + forMs), () => inject(action === 'pause' ? 'resume' : 'restart'))
@@ -136,7 +147,9 @@ function matches({ leg, name, pid }: CallFault, passage: Passage): boolean {
   return isMethodOf(name, passage.name)
 }
 
-/** Returns whether a fault's name stands for a method. That of a fake stands for all its methods. */
+/**
+ * Returns whether the `name` in a fault matches a method. A fake's name matches all its methods.
+ */
 export function isMethodOf(name: string, method: string): boolean {
   return name === method || method.startsWith(`${name}.`)
 }

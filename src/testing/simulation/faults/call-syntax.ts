@@ -11,10 +11,13 @@ const OF_CALL = new RegExp(
 const OF_PROCESS = new RegExp(
   String.raw`^(?<action>crash|pause)(?: for (?<delay>\S+))? before ${TARGET}$`,
 )
-/** Brackets mark a role, as in `sender[accept]`. White space or a semicolon in a method would end its name. */
+/**
+ * The characters to escape in a call's name. Brackets would look like a role, as in
+ * `sender[accept]`. Whitespace or a semicolon would end the method's name.
+ */
 const RESERVED = /[[\]]|[\s;](?<=\..*)/gs
 
-/** Writes the reserved characters of a method as in JSON: `cart.add\u0020item`. */
+/** Escapes the reserved characters in a method's name, JSON-style: `cart.add\u0020item`. */
 export function renderCallName(name: string): string {
   return name.replace(RESERVED, unicodeEscape)
 }
@@ -26,7 +29,10 @@ function parseCallName(text: string): string {
   })
 }
 
-/** Parses a fault whose words are separated by one blank; undefined if it is not one on a fake. */
+/**
+ * Parses a fault on a fake, or returns undefined for other text. Expects single spaces between
+ * words.
+ */
 export function parseCallFault(text: string): CallFault | undefined {
   const groups = (OF_CALL.exec(text) ?? OF_PROCESS.exec(text))?.groups
   if (groups === undefined) return undefined
@@ -45,7 +51,7 @@ export function parseCallFault(text: string): CallFault | undefined {
   }) as CallFault
 }
 
-/** Writes a fault so that `parseCallFault` reads it back. */
+/** Renders a fault in the syntax that `parseCallFault` reads. */
 export function renderCallFault(fault: CallFault): string {
   const { action, leg, name, pid, probability, delay } = fault
   const process = pid === undefined ? '' : ` ${leg === 'call' ? 'from' : 'to'} ${pid}`

@@ -1,4 +1,7 @@
-/** Checks a fault: its nodes exist, its groups do not overlap, its numbers are in range. */
+/**
+ * Validates a fault: its nodes must exist, its groups must not overlap, and its numbers must be in
+ * range.
+ */
 import type { CallFault, Conditions, Delay, EnvelopeFault, Fault } from './fault.ts'
 import { A_FAULT } from './a-fault.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
@@ -13,15 +16,17 @@ import { withExamplePids } from './role-syntax.ts'
 import { quoted } from './fault-parts.ts'
 import { renderFault } from './fault-syntax.ts'
 
-/** Creates a `FAULT_INVALID` error. @param at where the fault is, in front of the message */
+/**
+ * Creates a `FAULT_INVALID` error.
+ * @param at a prefix for the message, which says where the fault was given
+ */
 export function invalidFault(fault: Fault, problem: string, at = ''): ClusterError {
   return new ClusterError('FAULT_INVALID', `${at}${quoted(renderFault(fault))}: ${problem}`)
 }
 
 /**
- * Checks a fault for a cluster of these nodes.
- *
- * @param at stands in front of the message
+ * Validates a fault for a cluster with the given `pids`.
+ * @param at a prefix for the error message
  * @throws ClusterError `FAULT_INVALID`
  */
 export function checkFault(fault: Fault, pids: readonly Pid[], at = ''): void {
@@ -113,7 +118,7 @@ const LEGS = ['call', 'answer', 'callback']
 /** What a fault can do to a call of a fake. */
 export const CALL_ACTIONS: readonly string[] = ['fail', 'lose', 'delay', 'crash', 'pause']
 
-/** Returns whether a fault can name a fake or its method by this text. */
+/** Returns whether `name` is valid as the name of a fake or its method in a fault. */
 export function isCallName(name: unknown): boolean {
   return typeof name === 'string' && /^[^\s;()]+$/.test(name)
 }
@@ -139,13 +144,13 @@ function callProblem(fault: CallFault): string | undefined {
     : undefined
 }
 
-/** Says that there is no such node, and which there are. */
+/** Returns the error text for an invalid or unknown pid. */
 export function unknownNode(pid: Pid, pids: readonly Pid[]): string {
   if (!isPid(pid)) return `expected a pid, got ${describeValue(pid)}${textPidAdvice(pid)}`
   return `there is no node ${pid}: the nodes are ${pids.join(', ')}`
 }
 
-/** Returns the nodes that a fault names. */
+/** Returns the pids that a fault refers to. */
 export function pidsOf(fault: Fault): readonly Pid[] {
   switch (fault.type) {
     case 'heal':
@@ -179,7 +184,7 @@ const DELAY_FIELDS: Readonly<Record<string, readonly string[]>> = {
   exponential: ['meanMs'],
 }
 
-/** Returns what is wrong with conditions of a path, if anything. */
+/** Returns what is wrong with a path's `conditions`, or undefined if they are valid. */
 export function conditionsProblem(conditions: OptionalFields<Conditions>): string | undefined {
   if (!isRecord(conditions))
     return `expected conditions such as { drop: 0.3 }, got ${describeValue(conditions)}`

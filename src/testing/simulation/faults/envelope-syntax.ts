@@ -20,7 +20,10 @@ const OF_PROCESS = new RegExp(
   String.raw`^(?<action>crash|power-off|pause) (?<pid>\d+)(?: for (?<delay>\S+))? after ${MESSAGE}${PATH}$`,
 )
 
-/** Parses a fault whose words are separated by one blank; undefined if it is not one on envelopes. */
+/**
+ * Parses an envelope fault, or returns undefined for other text. Expects single spaces between
+ * words.
+ */
 export function parseEnvelopeFault(text: string): EnvelopeFault | undefined {
   const groups = (OF_ENVELOPE.exec(text) ?? OF_PROCESS.exec(text))?.groups
   if (groups === undefined) return undefined
@@ -40,7 +43,7 @@ export function parseEnvelopeFault(text: string): EnvelopeFault | undefined {
   }) as EnvelopeFault
 }
 
-/** Writes a fault so that `parseEnvelopeFault` reads it back. */
+/** Renders a fault in the syntax that `parseEnvelopeFault` reads. */
 export function renderEnvelopeFault(fault: EnvelopeFault): string {
   const { action, name, path = {}, probability, delay, pid } = fault
   const selector = `${renderSelector(fault)} ${name ?? (probability === undefined ? 'envelope' : 'envelopes')}`

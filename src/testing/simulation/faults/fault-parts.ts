@@ -1,18 +1,18 @@
-/** The text form of what several kinds of faults have: delays, paths and probabilities. */
+/** The syntax that several kinds of faults share: delays, paths and probabilities. */
 import { truncate } from '../../../common/base/describe-value.ts'
 import { escapeText } from '../../../common/base/escape-text.ts'
 import type { CallFault, Delay, Path } from './fault.ts'
 
-/** The pattern of a number, as one group. */
+/** The regex source for a number, as one capture group. */
 export const NUMBER = String.raw`(\d+(?:\.\d+)?)`
-/** The pattern of what `renderSelector` writes. */
+/** The regex source for the selector of a fault: `next`, `2nd` or `30% of`. */
 export const SELECTOR = String.raw`(?:next|(?<nth>\d+)(?:st|nd|rd|th)|(?<percent>\d+(?:\.\d+)?)% of)`
 const QUOTED_LENGTH_MAX = 200
 const FIXED = new RegExp(`^${NUMBER}ms$`)
 const UNIFORM = new RegExp(String.raw`^${NUMBER}\.\.${NUMBER}ms$`)
 const EXPONENTIAL = new RegExp(`^~${NUMBER}ms$`)
 
-/** Parses the delay of a path: `5ms`, `1..100ms` or `~20ms`; undefined if it is none of these. */
+/** Parses a delay of the form `5ms`, `1..100ms` or `~20ms`. Returns undefined for other text. */
 export function parseDelay(text: string): Delay | undefined {
   const fixed = FIXED.exec(text)?.[1]
   if (fixed !== undefined) return { kind: 'fixed', ms: Number(fixed) }
@@ -23,7 +23,7 @@ export function parseDelay(text: string): Delay | undefined {
   return undefined
 }
 
-/** Writes a delay so that `parseDelay` reads it back. */
+/** Renders a delay in the syntax that `parseDelay` reads. */
 export function renderDelay(delay: Delay): string {
   switch (delay.kind) {
     case 'fixed':
@@ -43,22 +43,22 @@ export function parsePath(from: string, to: string): Path {
   }
 }
 
-/** Writes a path with a blank before it; nothing for all paths. */
+/** Renders a path with a leading space, as in ` 1>2`. Returns `''` if it matches all paths. */
 export function renderPath({ from, to }: Path): string {
   return from === undefined && to === undefined ? '' : ` ${from ?? '*'}>${to ?? '*'}`
 }
 
-/** Writes a probability as a percentage. */
+/** Renders a probability as a percentage. */
 export function renderPercent(probability: number): string {
   return `${Number((probability * 100).toFixed(9))}%`
 }
 
-/** Quotes a fault or a part of a plan for an error, and cuts a long one. */
+/** Quotes a fault or a part of a plan for an error message, truncating long text. */
 export function quoted(text: string): string {
   return `"${escapeText(truncate(text, QUOTED_LENGTH_MAX))}"`
 }
 
-/** Writes which envelopes or calls a fault hits: `next`, `2nd` or `30% of`. */
+/** Renders which envelopes or calls a fault hits: `next`, `2nd` or `30% of`. */
 export function renderSelector({
   nth = 1,
   probability,

@@ -1,4 +1,4 @@
-/** The text form of faults, in network lanes and in `world.inject`. */
+/** Parses and renders faults as text, as used in the `network` option and in `world.inject`. */
 import { type OptionalFields, defined } from '../../../common/base/defined.ts'
 import type { Conditions, Fault, Path } from './fault.ts'
 import { A_FAULT, isDiskAction } from './a-fault.ts'
@@ -168,7 +168,10 @@ function parseDiskFault(pidText: string, args: readonly string[]): readonly Faul
   return delay === undefined ? undefined : [{ type: 'disk', pid, action, delay }]
 }
 
-/** Returns one fault, or one for each direction of `1-2`. */
+/**
+ * Parses a change of network conditions, such as `drop 30% 1>2`. A two-way path (`1-2`) gives one
+ * fault per direction.
+ */
 function parseShape(type: string, value: string, pathText = '*>*'): readonly Fault[] | undefined {
   const conditions = conditionsOf(type, value)
   const [, from = '', arrow, to = ''] = PATH.exec(pathText) ?? []

@@ -75,11 +75,14 @@ export interface CallFault {
    *
    * - `fail` rejects a call without its effect, and `lose` rejects it after its effect.
    * - `delay` holds a call, an answer or a callback for `delay`.
-   * - `crash` and `pause` stop the process before it arrives. The process restarts or resumes after
-   *   `delay`, if that is given.
+   * - `crash` and `pause` stop the process before the call, answer or callback arrives. The process
+   *   restarts or resumes after `delay`, if that is given.
    */
   readonly action: 'fail' | 'lose' | 'delay' | 'crash' | 'pause'
-  /** A `call` is on its way to its effect, and an `answer` on its way back. */
+  /**
+   * The stage that the fault hits. A `call` travels to the fake before it takes effect, and an
+   * `answer` travels back afterwards.
+   */
   readonly leg: 'call' | 'answer' | 'callback'
   /** A method such as `db.insert`, or a fake such as `db` for all its methods. */
   readonly name: string
@@ -122,7 +125,10 @@ export type Fault =
    * replaces the last such fault, and ends with an empty list or `heal`.
    */
   | { readonly type: 'isolate'; readonly pids: readonly Pid[] }
-  /** Moves the clocks of a protocol ahead to its next timer, or to the first that it sets. */
+  /**
+   * Moves a protocol's clocks ahead to its next timer or, if it has none, to the first timer that
+   * it sets.
+   */
   | { readonly type: 'timeout'; readonly pid: Pid }
   /**
    * A fault whose text has roles in place of pids, such as `crash sender[append]`, or that gives a
@@ -192,12 +198,15 @@ export interface TimedFault {
   readonly fault: Fault
 }
 
-/** @internal Returns the nodes whose first start is among these faults. */
+/** @internal Returns the nodes that have a `late-start` fault in this schedule. */
 export function lateStartsIn(faults: readonly TimedFault[]): readonly Pid[] {
   return faults.flatMap(({ fault }) => (fault.type === 'restart' && fault.isLate ? fault.pid : []))
 }
 
-/** @internal Returns a crash as its text would be parsed: a plain one if it loses nothing. */
+/**
+ * @internal Creates a crash fault. Omits an empty `losing`, so that it equals the parsed form of
+ *   its text.
+ */
 export function crashLosing(pid: Pid, losing: readonly Pid[]): Fault {
   return losing.length === 0 ? { type: 'crash', pid } : { type: 'crash', pid, losing }
 }

@@ -1,4 +1,4 @@
-/** Parses network lanes: faults as marbles on virtual time. */
+/** Parses a fault schedule that is written as marbles, as in the `network` option. */
 import {
   A_STRING,
   checkArgument,

@@ -1,20 +1,28 @@
-/** The text form of roles, which stand for pids in a fault: `sender[append]`, `[old]`. */
+/** The syntax of roles: placeholders for pids in a fault, such as `sender[append]` or `[old]`. */
 
-/** The sender or receiver of the last message of a name, or a node that was given a name. */
+/**
+ * Matches a role. `sender[x]` and `receiver[x]` refer to the last message called `x`, and a bare
+ * `[x]` to the node that was named `x`.
+ */
 export const ROLE = /(sender|receiver)?\[([^\s[\]]+)\]/g
-/** `name 2 old`, once its role has been replaced. */
+/**
+ * Matches a fault that names a node, such as `name 2 old`, after its role was replaced by a pid.
+ */
 export const NAMING = /^name (\d+) ([^\s[\]]+)$/
-/** A fault that waits for a message, and has a bare `sender` or `receiver` in place of a pid. */
+/**
+ * Matches a fault that waits for a message, and has a bare `sender` or `receiver` in place of a
+ * pid.
+ */
 export const WAITING =
   /^(?<fault>.*\b(?:sender|receiver)\b(?!\[).*) after (?:next|(?<nth>[1-9]\d*)(?:st|nd|rd|th)) (?<name>\S+)(?: (?<from>\d+|\*)>(?<to>\d+|\*))?$/
-/** An end of the envelope that a fault has waited for. */
+/** Matches `sender` or `receiver`, which refer to the envelope that a fault waited for. */
 export const END = /\b(?:sender|receiver)\b/g
-/** A fault of a process that ends by itself, such as `crash 2 for 5ms`. */
+/** Matches a process fault with a duration, such as `crash 2 for 5ms`. */
 export const TEMPORARY = /^(crash|power-off|pause) \S+ for \S+$/
 
 /**
- * Returns a fault that is valid if this one is, with some pid in place of each role; undefined if the
- * text has no role.
+ * Replaces each role in a fault with an example pid, so that the ordinary parser can validate the
+ * syntax. Returns undefined if the text has no role.
  */
 export function withExamplePids(text: string): string | undefined {
   const resolved = text.replaceAll(ROLE, '1')

@@ -1,4 +1,4 @@
-/** Finds the nodes that the roles in a fault stand for. */
+/** Resolves the roles in a fault, such as `sender[accept]`, to pids. */
 import type { Pid } from '../../../common/model/pid.ts'
 import type { EnvelopeFaults, Route } from '../envelopes/envelope-faults.ts'
 import { ANY_MESSAGE } from '../envelopes/message-name.ts'
@@ -14,13 +14,16 @@ const LISTED_MAX = 12
 /** A fault that waits for an envelope. */
 interface Waiting {
   readonly fault: RoleFault
-  /** What to do then, with `sender` and `receiver` still in it. */
+  /** The fault to inject when the envelope arrives. It still contains `sender` or `receiver`. */
   readonly text: string
   readonly matches: (route: Route) => boolean
   left: number
 }
 
-/** The names of nodes, and the faults that wait for their node. */
+/**
+ * Applies faults that have roles. Keeps the names given to nodes, and the faults that await an
+ * envelope.
+ */
 export class Roles {
   readonly #envelopes: EnvelopeFaults
   readonly #clock: VirtualClock
@@ -34,7 +37,7 @@ export class Roles {
     this.#inject = inject
   }
 
-  /** @throws ClusterError `FAULT_INVALID` if no node has one of its roles yet */
+  /** @throws ClusterError `FAULT_INVALID` if a role in the fault does not refer to any node yet */
   apply(fault: RoleFault): void {
     const resolved = fault.text.replaceAll(ROLE, (_, end: string | undefined, name: string) =>
       String(this.#pidOf(fault, end, name)),
@@ -62,10 +65,11 @@ export class Roles {
     for (const { text } of due) {
       const fault = text.replaceAll(END, (end) => String(end === 'sender' ? route.from : route.to))
       const [, action] = TEMPORARY.exec(fault) ?? []
-      // The faults on envelopes come next, so this one hits the envelope at hand.
+      // Envelope faults are applied right after this callback, so `next` matches the current
+      // envelope.
       if (action !== undefined)
         this.#inject(`${fault} after next ${route.name} ${route.from}>${route.to}`)
-      // As an event of its own: the receiver handles the envelope first.
+      // Inject the fault in a separate event, so that the receiver handles the envelope first.
       else this.#clock.at(this.#clock.nowMs, () => this.#perform(fault))
     }
   }

@@ -1,8 +1,8 @@
 /** The counts of runs, as plain data that threads can exchange and add up. */
 
-/** Something in a test that looks wrong. */
+/** A warning about something in a test that looks wrong. */
 export interface ExploreWarning {
-  /** The name by which `strict: { allow }` accepts it. */
+  /** The name to list in `strict: { allow }` to accept this warning. */
   readonly name: string
   readonly problem: string
   readonly remedy: string
@@ -21,13 +21,16 @@ export type Subject =
   | 'fault'
   | 'run'
 
-/** Numbers by subject, name and outcome: `handler`, `pay`, `ok`. */
+/** Counters keyed by subject, name and outcome, such as `handler`, `pay` and `ok`. */
 export type Counts = Map<Subject, Map<string, Map<string, number>>>
 
-/** Bounds the names of one subject, which may be made from data. */
+/**
+ * Maximum number of names per subject. The limit is needed because names may be generated from
+ * data.
+ */
 const NAMES_MAX = 200
 
-/** Adds to one number. Adding 0 makes the name known. */
+/** Adds `by` to one counter. Adding 0 registers the name without counting anything. */
 export function count(
   counts: Counts,
   subject: Subject,

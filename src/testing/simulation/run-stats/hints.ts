@@ -1,22 +1,29 @@
 /**
- * Hints: what the simulator knows of a test, and the test may still mean. They fail nothing.
+ * Hints are warnings about things in a test that look wrong, but may be intended. They fail
+ * nothing.
  *
- * Most say that something never happened. One run can only suspect that, and any other run can
- * clear the suspicion, so a hint is a suspicion that is left at the end of a search.
+ * Most hints say that something never happened. One run can only raise that as a *suspicion*, which
+ * any other run can clear. The suspicions that remain after all seeds become hints.
  */
 import type { ExploreWarning } from './counts.ts'
 
-/** Each suspicion with the first seed that has raised it, or undefined once it is cleared. */
+/**
+ * The suspicions (tentative warnings) by key, each with the first seed that raised it. A cleared
+ * suspicion is undefined.
+ */
 export type Suspicions = ReadonlyMap<string, Suspicion | undefined>
 
 interface Suspicion extends ExploreWarning {
   readonly seed: number
 }
 
-/** Bounds the suspicions of a search, because the text of a statement may be made from data. */
+/**
+ * Maximum number of suspicions across all seeds. Keys can contain SQL statements, which may be
+ * generated from data.
+ */
 const SUSPICIONS_MAX = 2_000
 
-/** Collects the suspicions of one run. */
+/** Collects the suspicions of one run: tentative warnings that any run can still clear. */
 export class RunSuspicions {
   readonly all = new Map<string, Suspicion | undefined>()
   readonly #seed: number
@@ -25,7 +32,7 @@ export class RunSuspicions {
     this.#seed = seed
   }
 
-  /** Raises a suspicion, unless the run has raised or cleared it before. */
+  /** Raises a tentative warning, unless this run has already raised or cleared the same `key`. */
   raise(key: string, describe: () => ExploreWarning): void {
     if (!this.all.has(key)) this.all.set(key, { ...describe(), seed: this.#seed })
   }
@@ -35,7 +42,7 @@ export class RunSuspicions {
   }
 }
 
-/** Joins the suspicions of two sets of seeds. Their order does not matter. */
+/** Merges the suspicions of two sets of seeds. The order of the arguments does not matter. */
 export function joinSuspicions(a: Suspicions, b: Suspicions): Suspicions {
   const joined = new Map(a)
   for (const [key, other] of b) {
@@ -46,7 +53,7 @@ export function joinSuspicions(a: Suspicions, b: Suspicions): Suspicions {
   return joined
 }
 
-/** Returns the suspicions that no run has cleared, by name. */
+/** Returns the suspicions that no run has cleared, sorted by name. */
 export function hintsIn(suspicions: Suspicions): readonly ExploreWarning[] {
   return [...suspicions.values()]
     .flatMap((one) => one ?? [])

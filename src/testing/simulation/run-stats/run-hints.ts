@@ -1,10 +1,13 @@
-/** The hints of a single simulation: what its nodes would print, and what it has left untested. */
+/**
+ * The hints of a single simulation: warnings from its nodes, and signs that the test has tested
+ * nothing.
+ */
 import { type DeadReason, MISTAKEN_REASONS } from '../../../common/model/dead-letter.ts'
 import type { Pid } from '../../../common/model/pid.ts'
 import type { Environment } from '../../../common/ports/environment.ts'
 import type { RunStats } from './run-stats.ts'
 
-/** Follows what a test does and watches, to tell its mistakes from its intentions. */
+/** Tracks what a test does and observes, to distinguish its mistakes from intended behaviour. */
 export class RunHints {
   /** Whether the test has injected a fault so far. */
   hasFault = false
@@ -12,14 +15,16 @@ export class RunHints {
   readonly envelopes = { sent: 0, isSettled: false }
   readonly #runStats: RunStats
   readonly #watchedDead = new Set<Pid>()
-  /** Whether the test has ended. What the nodes say as they close is not about the test. */
+  /** Whether the test has ended. Warnings from the closing nodes are then ignored. */
   #isOver = false
 
   constructor(runStats: RunStats) {
     this.#runStats = runStats
   }
 
-  /** @internal Returns the part of a node's environment that makes its warnings hints. */
+  /**
+   * @internal Returns the environment overrides that turn a node's warnings into hints of the test.
+   */
   warningsOf(pid: Pid): Pick<Environment, 'warn' | 'expectsDeadLetter'> {
     return {
       warn: (text) => {
@@ -33,7 +38,7 @@ export class RunHints {
     this.#watchedDead.add(pid)
   }
 
-  /** Call it if a test without a protocol watches outputs. */
+  /** Warns that the test expects outputs, but has no protocol to emit them. */
   lacksProtocol(): void {
     const remedy = 'Give the test a protocol, or watch the inbox instead'
     this.#runStats.hint('no protocol', 'the test watches outputs, but nothing can emit any', remedy)
@@ -50,9 +55,9 @@ export class RunHints {
   }
 
   #expects(pid: Pid, reason: DeadReason): boolean {
-    // `RunStats` has its own warning for these.
+    // Suppress the node's warning, because `RunStats` has its own for these reasons.
     if (MISTAKEN_REASONS.has(reason)) return true
-    // No fault makes a node address itself.
+    // Injected faults explain any dead letter except `self`: no fault makes a node send to itself.
     return this.#watchedDead.has(pid) || (this.hasFault && reason !== 'self')
   }
 }

@@ -16,41 +16,56 @@ import { type Counts, type ExploreWarning, type Subject, count } from './counts.
 import { RunSuspicions, hintsIn } from './hints.ts'
 import { describeUnsent, isUnsent } from './unsent.ts'
 
-/** The name of all handlers of `replyWith`, which have no meter. */
+/**
+ * The name under which all `replyWith` handlers are counted. They have no call statistics of their
+ * own.
+ */
 const UNNAMED = 'replyWith'
-/** Errors that code throws by mistake, and not to refuse a call. */
+/** The error types that indicate a bug, rather than the deliberate rejection of a call. */
 const BUGS: ReadonlySet<string> = new Set(['ReferenceError', 'TypeError', 'AssertionError'])
-/** Error codes of calls that no fault explains. */
+/**
+ * The error codes of calls that indicate a mistake in the application, because no fault causes
+ * them.
+ */
 const MISTAKEN_CODES = new Set(['REQUEST_INVALID', 'REPLY_INVALID', 'REPLY_NOT_SENT'])
 
-/** A report shows about four lines of an error, and one of a statement. */
+/** Length limits for a report: about four lines for an error, and one line for an SQL statement. */
 const ERROR_LENGTH_MAX = 400
 const STATEMENT_LENGTH_MAX = 100
 
-/** The statistics of one run, from which its warnings and the report of a search are made. */
+/**
+ * The statistics of one run. They are the source of its warnings, and of the summary of `explore`.
+ */
 export class RunStats implements HandlerObserver {
   readonly counts: Counts = new Map()
-  /** The first mistake of each name. */
+  /** The first occurrence of each mistake in the application, keyed by the mistake's name. */
   readonly mistakes = new Map<string, ExploreWarning>()
-  /** What may become a hint. */
+  /** Tentative warnings. Those that no run clears are shown as hints. */
   readonly suspicions: RunSuspicions
-  /** The first error of each handler and method. It explains why one has never answered. */
+  /**
+   * The first error of each handler and fake method. It explains why one of them never succeeded.
+   */
   readonly firstErrors: RunSuspicions
-  /** The names of the mistakes that the test means to make. */
+  /** The names of the mistakes that the test makes on purpose, which are not reported. */
   allowed: readonly string[] = []
-  /** Set by a strict search, whose run fails at a mistake. */
+  /** Called for each new mistake. `explore` sets it in strict mode, to fail the run. */
   onMistake: ((mistake: ExploreWarning, cause: unknown) => void) | undefined
   /** Returns whether a fault has caused an error. */
   isInjected: (error: unknown) => boolean = () => false
   readonly #pids: readonly Pid[]
-  /** The flows whose meters have yet to be read. Each keeps its whole node in memory. */
+  /**
+   * The `Flow` objects whose call statistics are still unread. Each keeps its whole node in memory.
+   */
   readonly #flows = new Set<Flow>()
   readonly #nodes = new Map<Pid, ClusterNode>()
   #usedPresence = false
-  /** The keys of the hints that no later event could have cleared. */
+  /** The keys of the hints that are definite, and so are shown even for an aborted run. */
   readonly #certain = new Set<string>()
   readonly #bugs = new WeakSet<Error>()
-  /** The mistakes that a single simulation warns of. A test with one run sees its other errors. */
+  /**
+   * The mistakes that a standalone simulation warns about. Its test can see the other errors
+   * itself.
+   */
   readonly #hidden: ExploreWarning[] = []
 
   constructor(pids: readonly Pid[], seed: number) {
@@ -63,21 +78,27 @@ export class RunStats implements HandlerObserver {
     count(this.counts, subject, name, outcome, by)
   }
 
-  /** Notes a mistake that the application cannot see either. */
+  /**
+   * Records a mistake that is invisible to the application, so even a standalone simulation warns
+   * about it.
+   */
   noteHidden(mistake: ExploreWarning): void {
     if (this.#note(mistake)) this.#hidden.push(mistake)
   }
 
-  /** Notes a hint that also holds for a run that fails, and may explain why. */
+  /** Records a hint that is shown even if the run fails, because it may explain the failure. */
   hint(name: string, problem: string, remedy: string, key: string = name): void {
     this.#certain.add(key)
     this.suspicions.raise(key, () => ({ name, problem, remedy }))
   }
 
-  /** Notes an error if it, or one of its first causes, is a bug. */
+  /**
+   * Records a mistake if the error, or one of its first few causes, indicates a bug, as `TypeError`
+   * does.
+   */
   noteError(place: string, error: unknown, depth = 4): void {
     if (depth === 0 || !isError(error) || this.isInjected(error) || this.#bugs.has(error)) return
-    // The errors of Jest's `expect` have no name of their own.
+    // Recognise the errors of Jest's `expect` by `matcherResult`, because their name is generic.
     const type = 'matcherResult' in error ? 'AssertionError' : error.name
     if (!BUGS.has(type)) return this.noteError(place, error.cause, depth - 1)
     this.#bugs.add(error)
@@ -87,12 +108,14 @@ export class RunStats implements HandlerObserver {
     this.#note({ name, problem: describeThrown(error), remedy }, error)
   }
 
-  /** Notes that the method of a fake has returned. */
+  /**
+   * Records that a fake's method succeeded, which clears the warning that `statement` always fails.
+   */
   succeeded(method: string, statement: string | undefined): void {
     if (statement !== undefined) this.suspicions.clear(`${method} ${statement}`)
   }
 
-  /** Notes an error of a handler, or of the method of a fake. */
+  /** Records an error thrown by a handler, or by a fake's method. */
   threw(place: string, error: unknown, statement?: string): void {
     this.noteError(place, error)
     if (this.isInjected(error)) return
@@ -106,7 +129,7 @@ export class RunStats implements HandlerObserver {
     }))
   }
 
-  /** Watches a new node, and lets go of the one that has had its pid. */
+  /** Starts to observe a new node, and releases the previous node with the same pid. */
   watch(node: ClusterNode): void {
     const former = this.#nodes.get(node.pid)
     if (former !== undefined) this.#release(former)
@@ -122,7 +145,8 @@ export class RunStats implements HandlerObserver {
 
   dead(event: TraceEventOf<'dead'>): void {
     const { pid, to, reason } = event
-    // A node of the simulation may rightly have left the sender's peers.
+    // `unknown-pid` is not a mistake for a simulated node, which the sender may have removed from
+    // its peers.
     if (!isUnsent(event) || (reason === 'unknown-pid' && this.#pids.includes(to))) return
     const mistake = { name: `${reason} message`, problem: `node ${pid} ${describeUnsent(event)}` }
     if (reason === 'self') this.#note({ ...mistake, remedy: 'Send it through withSelf(node)' })
@@ -162,7 +186,9 @@ export class RunStats implements HandlerObserver {
     return this.#usedPresence || [...this.#flows].some(usesPresence)
   }
 
-  /** Adds what the nodes have counted themselves, those of crashed processes too. Call it once. */
+  /**
+   * Adds the nodes' own counters to `counts`, including those of crashed processes. Call it once.
+   */
   readMeters(): void {
     for (const node of this.#nodes.values()) this.#release(node)
     for (const flow of this.#flows) this.#readFlow(flow)
@@ -171,9 +197,9 @@ export class RunStats implements HandlerObserver {
   /**
    * Emits the hidden mistakes and the hints as process warnings.
    *
-   * @param hints which hints to show: a run that was cut short cannot show that something never
-   *   happens
-   * @param withTest adds to a text which test it is about
+   * @param hints which hints to show. Use `certain` for an aborted run, which cannot prove that
+   *   something never happens
+   * @param withTest adds the test's name or location to a message
    */
   warn(hints: 'all' | 'certain' | 'none', withTest: (text: string) => string): void {
     const isShown = (key: string): boolean =>
@@ -203,7 +229,7 @@ export class RunStats implements HandlerObserver {
     }
   }
 
-  /** @returns whether the mistake is new, and not allowed */
+  /** @returns whether the mistake is new and not listed in `allowed` */
   #note(mistake: ExploreWarning, cause?: unknown): boolean {
     if (this.mistakes.has(mistake.name) || this.allowed.includes(mistake.name)) return false
     this.mistakes.set(mistake.name, mistake)
@@ -217,7 +243,7 @@ function usesPresence(flow: Flow): boolean {
   return published + presences > 0
 }
 
-/** Returns the word under which a failed call is counted. */
+/** Returns the outcome under which a failed call is counted: the error's code or name. */
 export function outcomeOf(error: unknown): string {
   return textProperty(error, 'code') ?? textProperty(error, 'name') ?? 'Error'
 }

@@ -1,4 +1,6 @@
-/** Names the test of a hint, because test runners print warnings apart from their tests. */
+/**
+ * Adds the test's location to a warning, because test runners print warnings separately from tests.
+ */
 import { placeIn } from '../time/call-site.ts'
 
 /**
@@ -7,7 +9,7 @@ import { placeIn } from '../time/call-site.ts'
  * @param origin an error that was created when the test began its simulation
  */
 export function withTestPlace(text: string, origin: Error): string {
-  // The outermost line of the application is in the test, and an inner one may be in its helper.
+  // Use the outermost application frame, which is in the test. Inner frames may be in a helper.
   const place = placeIn((origin.stack ?? '').split('\n').toReversed().join('\n'))
   return place === '' ? text : text.replace(/$/m, () => ` (in the test at ${place.slice(2)}`)
 }
