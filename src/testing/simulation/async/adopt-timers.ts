@@ -4,23 +4,29 @@ import type { RxTime } from '../time/rx-time.ts'
 import type { NativeTasks } from './native-tasks.ts'
 import { type NativeTimer, nativeTimer } from './node-internals.ts'
 
-/** Returns `work`, bound to the stores of every `AsyncLocalStorage`, as a real timer would be. */
+/** Binds `work` to the current `AsyncLocalStorage` context, as a real timer would. */
 export function inThisContext(work: () => void): () => void {
   const context = new AsyncResource('rx-cluster')
   return () => context.runInAsyncScope(work)
 }
 
-/** So many immediates in a row take no time. */
+/** The number of chained `setImmediate` calls that take no virtual time. */
 const FREE_TURNS = 1_000
-/** After so many more, a turn takes twice as long: from a microsecond to a millisecond. */
+/**
+ * Beyond `FREE_TURNS`, each chained immediate takes virtual time: from 1 µs up to 1 ms, doubling at
+ * this interval.
+ */
 const TURNS_PER_DOUBLING = 2_000
 
-/** A real timer stays set until it is released, but cannot fire while the event loop stands still. */
+/**
+ * Runs Node.js timers on virtual time. Each real timer stays set until it is released, but cannot
+ * fire, because the event loop does not turn during a run.
+ */
 export class AdoptedTimers {
   readonly #set = new Set<NativeTimer>()
   readonly #time: RxTime
   readonly #tasks: NativeTasks
-  /** How many immediates in a row have led to this event. */
+  /** The number of chained immediates that led to the current event. */
   #turns = 0
 
   constructor(time: RxTime, tasks: NativeTasks) {
@@ -33,7 +39,7 @@ export class AdoptedTimers {
     const { owner } = this.#tasks
     const call = inThisContext(timer.call)
     const turns = type === 'Immediate' ? this.#turns + 1 : 0
-    // A loop that only yields would otherwise keep every timer from firing.
+    // Let long chains of immediates take time, or a loop that only yields would starve all timers.
     const turnMs = Math.min(1, 0.001 * 2 ** Math.floor(turns / TURNS_PER_DOUBLING))
     const delayMs = turns > FREE_TURNS ? turnMs : timer.delayMs
     let hasId = false
@@ -45,7 +51,8 @@ export class AdoptedTimers {
     const fire = (): void => {
       due = undefined
       this.#turns = turns
-      // Node.js forgets the id of a released timer, which may yet be refreshed and then cleared by it.
+      // Keep the real timer if its numeric id was read. Node.js forgets the id of a released timer,
+      // but the caller may still refresh the timer and then clear it by that id.
       if (!timer.repeats && !hasId && this.#set.delete(timer)) timer.release()
       try {
         call()

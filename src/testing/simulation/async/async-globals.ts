@@ -1,4 +1,4 @@
-/** The globals that lead to the timers, queues and console of Node.js in an async simulation. */
+/** Replaces the globals for timers, ticks and the console during an async simulation. */
 import timers from 'node:timers'
 import timerPromises from 'node:timers/promises'
 import { runtime } from '../../../common/runtime/runtime.ts'
@@ -18,7 +18,10 @@ const TIMERS = {
 }
 const TIMER_PROMISES = { ...timerPromises }
 
-/** Puts the real functions back where fake timers of a test runner would hide timers from the run. */
+/**
+ * Reinstalls the real timer functions, because a test runner's fake timers would hide timers from
+ * the run.
+ */
 export function useRealTimers(replacements: Replacements): void {
   const { queueMicrotask } = runtime
   for (const [object, functions] of [
@@ -31,7 +34,10 @@ export function useRealTimers(replacements: Replacements): void {
   }
 }
 
-/** Catches what ticks throw: after such an exception, Node.js would let the event loop turn. */
+/**
+ * Catches exceptions in `process.nextTick` callbacks, after which Node.js would let the event loop
+ * turn.
+ */
 export function guardTicks(replacements: Replacements, tasks: NativeTasks): void {
   const nextTick = (work: (...args: unknown[]) => void, ...args: unknown[]): void =>
     realNextTick(() => {
@@ -45,14 +51,18 @@ export function guardTicks(replacements: Replacements, tasks: NativeTasks): void
     replacements.replace(object, 'nextTick', () => nextTick)
 }
 
-/** Keeps printing out of the run: a test runner may use timers and sockets for it. */
+/**
+ * Makes console output run outside the simulation, because a test runner may use timers and sockets
+ * for it.
+ */
 export function printOutside(replacements: Replacements, tasks: NativeTasks): void {
   const outside = (original: () => unknown): unknown => tasks.as('outside', original)
   for (const key of Object.keys(console))
     if (key !== 'Console') replacements.around(console, key, outside)
   replacements.around(process, 'emitWarning', outside)
   for (const stream of [process.stdout, process.stderr]) {
-    // Not the inherited `write`, which is refused for sockets.
+    // Bind the real `write` now, because the inherited `Socket.prototype.write` is refused during a
+    // run.
     const write = stream.write.bind(stream) as (...args: unknown[]) => unknown
     const value = (...args: unknown[]): unknown => outside(() => write(...args))
     replacements.define(stream, 'write', { value, configurable: true, writable: true })

@@ -1,4 +1,4 @@
-/** The world behind `simulateAsync`: time passes while the body waits. */
+/** The simulation behind `simulateAsync`. It advances virtual time while the test's body awaits. */
 import { checkArgument, invalidArgument } from '../../../common/model/check-arguments.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import type { Pid } from '../../../common/model/pid.ts'
@@ -30,13 +30,18 @@ import { seedRandomSources, useProcessClocks } from './seeded-sources.ts'
 import { standInsOf } from './stand-ins.ts'
 import { handlers } from '../../../common/ports/handler-observer.ts'
 
-/** Bounds the early outputs, because a protocol that loops for ever is always starting. */
+/**
+ * Maximum number of outputs buffered per Subject while a process starts. A protocol that loops
+ * forever never finishes starting.
+ */
 const KEPT_MAX = 1_000
 
-/** For how long a body may wait for anything but its own timers, in virtual milliseconds. */
+/**
+ * How long the test's body may wait for anything except its own timers, in virtual milliseconds.
+ */
 const BODY_TIMEOUT_MS = 600_000
 
-/** Yields whenever Node.js has to run its ticks and microtasks. */
+/** A generator that yields whenever Node.js must run its pending ticks and microtasks. */
 export type Pauses<T> = Generator<void, T, void>
 
 /** Implements `AsyncWorld`. */
@@ -47,7 +52,10 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     onError: (owner, error, kind) => this.#onError(owner, error, kind),
     onNondeterminism: (error) => this.fail(error),
   })
-  /** Whether the run ends as soon as no `eventually` waits, and not at the last deadline. */
+  /**
+   * Whether the run ends as soon as no `eventually` check is pending, rather than at the last
+   * deadline.
+   */
   endsEarly = false
   #tellProcess: ErrorListeners | undefined
   readonly #fakes = new SimFakes(this, this.tasks)
@@ -56,14 +64,20 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     { ...this.time, after: (...timer) => this.#after(...timer) },
     this.tasks,
   )
-  /** Whether the body has not awaited yet, so that it can let time pass within a call. */
+  /**
+   * Whether the body may still advance time synchronously, as with `run`. False after its first
+   * `await`.
+   */
   #mayBlock = true
-  /** Whether an event of the clock is running, and not a continuation or the start of the body. */
+  /**
+   * Whether a clock event is running, as opposed to a promise continuation or the start of the
+   * body.
+   */
   #isInEvent = false
-  /** The last moment at which the test has run, or at which one of its timers is due. */
+  /** When the test's code last ran, or when its last timer is due, whichever is later. */
   #testMs = 0
 
-  /** Makes the timers, clocks, random sources and I/O of Node.js those of this world. */
+  /** Replaces the timers, clocks, random sources and I/O of Node.js with this simulation's. */
   takeOver(replacements: Replacements): void {
     const { tasks, microtasks, cluster } = this
     const fail = (error: unknown): void => this.fail(error)
@@ -94,7 +108,8 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
       fail,
       crash: (process) => this.#exit(process, 'exit'),
     })
-    // A service that cannot reach its database as it starts rightly gives up.
+    // Treat an injected error during startup as an exit, not a failure. A service may rightly give
+    // up if it cannot reach its database.
     cluster.excusesError = (process, error) => {
       if (!process.isStarting || !this.#fakes.isInjected(error)) return false
       this.#exit(process, 'fault')
@@ -114,7 +129,10 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
     this.waits.start(replacements, tasks)
   }
 
-  /** Starts the processes, and lets time pass until the body and the pending checks have ended. */
+  /**
+   * Starts the processes, and advances time until the test's body and all pending checks have
+   * finished.
+   */
   *live<T>(body: (world: this) => T | PromiseLike<T>, replacements: Replacements): Pauses<T> {
     this.start()
     let result: { readonly value: T } | undefined
@@ -135,14 +153,15 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
       yield* this.#passTime(Math.max(this.nowMs, this.expectedMs))
     } else yield* this.#passTime(Math.max(this.nowMs, this.settledMs))
     this.waits.check()
-    // The nodes stay open: the application cannot be stopped, and closing would fail its calls.
+    // Leave the nodes open: the application cannot be stopped, and closing them would fail its
+    // calls.
     this.conclude()
     const { shortLane } = this
     if (shortLane !== undefined) {
       try {
         yield* this.#passTime(this.nowMs + SILENCE_MS, () => !shortLane.isShort())
       } catch {
-        // The lane has failed first, and this error comes after the end of the test.
+        // Ignore errors after the end of the test. The marble expectation failed first.
       }
       throw shortLane.error()
     }
@@ -154,7 +173,8 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
 
   sleep(ms: number): Promise<void> {
     checkArgument('sleep', 'ms', ms, MILLISECONDS)
-    // A fake that waits for its caller follows the pauses and the crash of that process.
+    // The timer belongs to the current process, so a fake that sleeps on its behalf pauses and
+    // crashes with it.
     return new Promise((resolve) => this.#after(ms, resolve))
   }
 
@@ -180,7 +200,9 @@ export class AsyncSimWorld extends SimWorld implements AsyncWorld {
   }
 
   override inject(fault: Fault | string): void {
-    // A body can await between a call and a fault; a plan or a process cannot.
+    // The test's body can `await` before it injects a fault, so that pending continuations finish.
+    // A fault schedule or a process cannot, so let the continuations of the stopped process still
+    // run.
     const mayWait = !this.#isInEvent && this.tasks.owner === 'test'
     if (!mayWait) this.#allowStopping()
     super.inject(fault)
@@ -279,7 +301,10 @@ function unfinishedError(): ClusterError {
   return new ClusterError('CHECK_FAILED', `${found}: ${advice}`)
 }
 
-/** Keeps what an async protocol emits on a `Subject` before it resolves with that `Subject`. */
+/**
+ * Buffers the values that an async protocol emits on a `Subject` before it resolves with that
+ * `Subject`.
+ */
 function keepEarlyOutputs(replacements: Replacements, tasks: NativeTasks): void {
   replacements.replace(
     Subject.prototype,

@@ -1,19 +1,25 @@
-/** Lets the calls run that read the machine or print, with results that are the same in every run. */
+/**
+ * Allows calls that read system information or print, and makes their results the same in every
+ * run.
+ */
 import { textProperty } from '../../../common/base/thrown-text.ts'
 import type { Replacements } from '../time/replacements.ts'
 
 type AnyFunction = (...args: unknown[]) => unknown
 
 const MIB = 2 ** 20
-/** These stay the same while the real process runs. */
+/** The `os` functions whose results do not change while the real process runs. */
 const OS_CONSTANTS = `arch availableParallelism endianness homedir machine platform release tmpdir
   totalmem type userInfo version`.split(/\s+/)
 
-/** The functions as they are before any is refused. */
+/** The original `os` functions, saved before a simulation makes them throw. */
 const os = { ...process.getBuiltinModule('node:os') }
 const { writeSync } = process.getBuiltinModule('node:fs')
 
-/** Call it after the calls have been refused. @param hostname that of the current process */
+/**
+ * Installs the deterministic replacements. Call it after `refuseCalls`, which it overrides.
+ * @param hostname returns the host name of the current simulated process
+ */
 export function allowHarmlessCalls(
   replacements: Replacements,
   hostname: () => string,
@@ -47,9 +53,8 @@ export function allowHarmlessCalls(
 }
 
 /**
- * The timeline of `performance`, with virtual times and for this run only.
- *
- * A `PerformanceObserver` hears nothing.
+ * Replaces `performance.mark`, `measure` and related functions with a per-run timeline in virtual
+ * time. A `PerformanceObserver` receives no entries.
  */
 function useVirtualMarks(replacements: Replacements): void {
   let entries: { name: string; entryType: string; startTime: number; duration: number }[] = []
@@ -110,14 +115,15 @@ function useVirtualMarks(replacements: Replacements): void {
 const isConsole = (descriptor: unknown): boolean => descriptor === 1 || descriptor === 2
 
 /**
- * Loggers such as pino write to the descriptors of stdout and stderr, and metrics read `/proc`, which
- * the simulated machine lacks.
+ * Allows `fs` writes to stdout and stderr, which loggers such as pino use. Makes reads of `/proc`,
+ * which metrics libraries use, fail with `ENOENT`.
  */
 function allowPrinting(replacements: Replacements): void {
   const fs = process.getBuiltinModule('node:fs')
   const divert = (key: string, applies: (first: unknown) => boolean, call: AnyFunction): void => {
     replacements.replace(fs, key, (current) => {
-      // By this name, a refusal looks past it for the caller.
+      // Keep this name: `isForwarding` uses it to skip this stack frame when looking for the
+      // caller.
       const forwardedCall: AnyFunction = (...args) =>
         (applies(args[0]) ? call : (current as AnyFunction))(...args)
       return Object.defineProperties(forwardedCall, symbolsOf(current as object))
@@ -126,7 +132,8 @@ function allowPrinting(replacements: Replacements): void {
   divert('writeSync', isConsole, print)
   divert('write', isConsole, (...args) => {
     const done = args.pop() as AnyFunction
-    // A tick runs even if the process crashes now, so the logger does not stay busy for good.
+    // Call back in a tick, which runs even if the process crashes now. Otherwise the logger would
+    // stay busy forever.
     try {
       process.nextTick(done, null, print(...args), args[1])
     } catch (error) {
@@ -143,13 +150,19 @@ function allowPrinting(replacements: Replacements): void {
   }
 }
 
-/** `promisify` finds the names of a function's results under a symbol. */
+/**
+ * Returns an object's symbol-keyed properties. `promisify` reads the names of a function's results
+ * from one.
+ */
 function symbolsOf(object: object): PropertyDescriptorMap {
   const keys = Object.getOwnPropertySymbols(object)
   return Object.fromEntries(keys.map((key) => [key, { value: Reflect.get(object, key) }]))
 }
 
-/** Writes everything, as the run must not depend on how full a pipe is. @returns the bytes written */
+/**
+ * Writes all the data synchronously, because the run must not depend on how full a pipe is.
+ * @returns the number of bytes written
+ */
 function print(...[descriptor, data, offset, length]: unknown[]): number {
   const all = typeof data === 'string' ? Buffer.from(data) : (data as Uint8Array)
   const from = typeof data !== 'string' && typeof offset === 'number' ? offset : 0
@@ -165,7 +178,10 @@ function print(...[descriptor, data, offset, length]: unknown[]): number {
   return count
 }
 
-/** V8 would compile on another thread, and answer after the run. */
+/**
+ * Compiles WebAssembly synchronously. V8 would compile on another thread, and finish only after the
+ * run.
+ */
 function compileAtOnce(replacements: Replacements): void {
   type Class = new (...args: unknown[]) => object
   const wasm = Reflect.get(globalThis, 'WebAssembly') as

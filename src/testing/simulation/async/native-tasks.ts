@@ -8,27 +8,32 @@ import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { QueueObserver } from './node-queues.ts'
 import { ioError, isIo, stopRequest } from './refused-io.ts'
 
-/** `fake` is the code behind a `fake`. `outside` is the console, which is no part of the run. */
+/**
+ * Who a task runs as. `fake` is the implementation of a fake. `outside` is code that is not
+ * simulated, such as console output.
+ */
 export type Owner = TimedProcess | 'test' | 'fake' | 'outside'
 
-/** The field in which a promise or a tick has its owner. */
+/** The property in which a promise or a tick stores its owner. */
 export const OWNER = Symbol('owner')
 export type Owned = { [OWNER]?: Owner }
 
 const CONTINUATIONS_MAX = 1_000_000
 
-/** Receives what the tasks of a run cause. */
+/** Receives the timers and errors that the async tasks of a run produce. */
 export interface TaskObserver {
   onTimer(type: 'Timeout' | 'Immediate', resource: object): void
-  /** Code of the test has continued. */
+  /** Called when a continuation of the test's own code runs. */
   onTestRan(): void
-  /** An error that would end a real process. */
+  /** Called for an unhandled error, which would end a real process. */
   onError(owner: Exclude<Owner, 'outside'>, error: unknown, kind: 'rejection' | 'exception'): void
-  /** Something that a simulation cannot replay. */
+  /** Called for an operation that a simulation cannot replay. */
   onNondeterminism(error: Error): void
 }
 
-/** Knows who owns each promise and tick, and makes that owner current while it runs. */
+/**
+ * Tracks the owner of each promise and tick, and makes that owner current while its callback runs.
+ */
 export class NativeTasks implements NativeQueue, QueueObserver {
   isPending = false
   /**
@@ -40,7 +45,7 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   readonly #observer: TaskObserver
   readonly #previous: Owner[] = []
   #lastLeft: Owner = 'test'
-  /** Who runs while no process does. */
+  /** The current owner when no process is running. */
   #role: 'test' | 'fake' = 'test'
   #isOutside = false
   #isUnowned = false
@@ -61,7 +66,7 @@ export class NativeTasks implements NativeQueue, QueueObserver {
     this.#microtasks.process = typeof owner === 'string' ? undefined : owner
   }
 
-  /** Follows all tasks until `replacements` are restored. */
+  /** Tracks all async tasks until `replacements` are restored. */
   start(replacements: Replacements): void {
     const hook = createHook({
       init: (_id, type, _trigger, resource) => this.#onCreated(type, resource),
@@ -77,13 +82,13 @@ export class NativeTasks implements NativeQueue, QueueObserver {
     replacements.onRestore(() => hook.disable())
   }
 
-  /** Call it when the queues of Node.js are empty. */
+  /** Call it when the tick and microtask queues of Node.js are empty. */
   onEmpty(): void {
     this.isPending = false
     this.#continuations = 0
   }
 
-  /** Returns when a promise was created, as far as that is known. */
+  /** Returns which run created a promise, if that is known. */
   originOf(promise: object): 'this run' | 'an earlier run' | 'unknown' {
     const owner = (promise as Owned)[OWNER]
     if (owner === undefined) return 'unknown'
@@ -115,7 +120,8 @@ export class NativeTasks implements NativeQueue, QueueObserver {
   }
 
   onUncaught(error: unknown): void {
-    // Node.js has left a microtask before it reports its exception.
+    // Node.js reports a microtask's exception only after leaving it, so blame the owner that ran
+    // last.
     this.#report(this.#previous.length === 0 ? this.#lastLeft : this.owner, error, 'exception')
   }
 
@@ -143,7 +149,7 @@ export class NativeTasks implements NativeQueue, QueueObserver {
 
   #enter(owner: Owner | undefined): void {
     this.#previous.push(this.owner)
-    // An `AsyncResource` runs as its caller.
+    // A resource without an owner, such as an `AsyncResource`, runs as its caller.
     if (owner === undefined) return
     this.owner = owner
     if (++this.#continuations === CONTINUATIONS_MAX) {

@@ -1,14 +1,13 @@
 /**
  * The undocumented parts of Node.js that a simulation uses.
  *
- * The private fields of timers: replacing `setTimeout` would miss every reference that was saved before the run, such as the
- * common `const sleep = promisify(setTimeout)`. `async_hooks` reports each new timer, but no public
- * API tells its delay and callback, or whether it was cleared.
- *
- * `process._tickCallback`, only for `world.run` at the start of a body: no public API runs the
- * pending microtasks within a synchronous call.
- *
- * `process.binding('fs')`: only there can a saved function of `fs/promises` be stopped before it starts.
+ * - The private fields of timers. Replacing `setTimeout` would miss references saved before the
+ *   run, such as the common `const sleep = promisify(setTimeout)`. `async_hooks` reports each new
+ *   timer, but no public API exposes its delay, its callback, or whether it was cleared.
+ * - `process._tickCallback`, only for `world.run` at the start of a test's body. No public API runs
+ *   pending microtasks synchronously.
+ * - `process.binding('fs')`. It is the only place to stop a saved `fs/promises` function before its
+ *   I/O starts.
  */
 /* oxlint-disable no-underscore-dangle -- the names are those of Node.js */
 import { createHook } from 'node:async_hooks'
@@ -35,13 +34,15 @@ export interface NativeTimer {
   readonly delayMs: number
   readonly repeats: boolean
   readonly isCleared: () => boolean
-  /** Calls its callback. */
+  /** Calls the timer's callback. */
   readonly call: () => void
-  /** Takes it off the real clock. It still counts as not cleared, so it can be refreshed. */
+  /**
+   * Takes the timer off the real clock. It does not count as cleared, so it can still be refreshed.
+   */
   readonly release: () => void
 }
 
-/** Reads a resource of `async_hooks`. */
+/** Wraps a timer resource that `async_hooks` has reported. */
 export function nativeTimer(type: 'Timeout' | 'Immediate', resource: object): NativeTimer {
   return type === 'Timeout' ? timeoutOf(resource as never) : immediateOf(resource as never)
 }
@@ -72,7 +73,10 @@ function immediateOf(timer: ImmediateFields): NativeTimer {
   }
 }
 
-/** Returns whether this runtime reports its timers, and they have the fields that are read here. */
+/**
+ * Returns whether this runtime reports timers to `async_hooks`, with the private fields that we
+ * read.
+ */
 export function hasReadableTimers(): boolean {
   const timers: NativeTimer[] = []
   const hook = createHook({
@@ -97,7 +101,10 @@ export function hasReadableTimers(): boolean {
   return areRight && calls === 'abc' && timers.every(({ isCleared }) => isCleared())
 }
 
-/** Runs all ticks and microtasks now. Call it in a task of its own. @returns whether that worked */
+/**
+ * Runs all pending ticks and microtasks synchronously. Call it from a macrotask.
+ * @returns whether they ran
+ */
 export function runQueuesNow(): boolean {
   let hasRun = false
   runtime.queueMicrotask(() => (hasRun = true))
@@ -105,18 +112,21 @@ export function runQueuesNow(): boolean {
   return hasRun
 }
 
-/** Returns the object whose functions all of `node:fs` calls; undefined if Node.js hides it. */
+/** Returns the internal binding behind `node:fs`, or undefined if Node.js does not expose it. */
 export function fsBinding(): object | undefined {
   const { binding } = realProcess as { binding?: (name: string) => object }
   try {
     return withoutDeprecations(() => binding?.call(realProcess, 'fs'))
   } catch {
-    // The permission model refuses it.
+    // The permission model of Node.js forbids `process.binding`.
     return undefined
   }
 }
 
-/** The user can do nothing about these warnings of `--pending-deprecation`. */
+/**
+ * Runs `work` without the warnings of `--pending-deprecation`, which the user could do nothing
+ * about.
+ */
 function withoutDeprecations<T>(work: () => T): T {
   const previous: unknown = Reflect.get(realProcess, 'noDeprecation')
   Reflect.set(realProcess, 'noDeprecation', true)

@@ -1,37 +1,43 @@
 /**
  * Lets Node.js run its ticks and microtasks, without a turn of the event loop.
  *
- * Node.js reports unhandled rejections once both queues are empty, and then looks at them again. So
- * a rejected promise of our own tells when they are empty, and a tick from its report continues
- * after the reports of the application's rejections. No real timer or socket can run in between.
+ * Node.js reports unhandled rejections once both queues are empty, and then checks the queues
+ * again. So we reject a sentinel promise, whose report signals that they are empty. We continue in
+ * a tick, after the application's own rejections have been reported. No real timer or socket can
+ * run in between.
  */
 import { runInThisContext } from 'node:vm'
 import { runtime } from '../../../common/runtime/runtime.ts'
 import type { Replacements } from '../time/replacements.ts'
 
-/** The global `process` of Jest is a copy, which gets no events. */
+/**
+ * The real `process` object. Under Jest, the global `process` is a copy that receives no events.
+ */
 export const realProcess = runInThisContext('process') as NodeJS.Process
 const { nextTick } = realProcess
 
 const EMPTY_QUEUES = new Error('the queues of Node.js are empty')
 
-/** Receives what would otherwise end the real process. */
+/** Receives the unhandled errors that would otherwise end the real process. */
 export interface QueueObserver {
-  /** Runs `work` so that the promises and ticks it creates belong to nobody. */
+  /**
+   * Runs `work` without attributing the promises and ticks that it creates to any process or to the
+   * test.
+   */
   unowned(work: () => void): void
   onRejected(reason: unknown, promise: object): void
   onUncaught(error: unknown): void
 }
 
-/** Queues a tick, whatever fake timers have replaced. */
+/** Calls the real `process.nextTick`, even if fake timers have replaced it. */
 export function realNextTick(work: () => void): void {
   nextTick(work)
 }
 
 /**
- * Takes over the process's events for errors, until `replacements` are restored.
- *
- * @returns a function that has `onEmpty` called once the queues are empty
+ * Takes over the real process's events for unhandled errors, until `replacements` are restored.
+ * @returns a function that schedules one call of `onEmpty` for when the tick and microtask queues
+ *   are empty
  */
 export function watchQueues(
   replacements: Replacements,
@@ -43,11 +49,13 @@ export function watchQueues(
     if (reason === EMPTY_QUEUES) observer.unowned(goOn)
     else observer.onRejected(reason, promise as object)
   })
-  // With --unhandled-rejections=strict, a rejection comes here first.
+  // Ignore rejections, which `--unhandled-rejections=strict` reports here before
+  // `unhandledRejection`.
   listenAlone(replacements, 'uncaughtException', (error, origin) => {
     if (origin !== 'unhandledRejection') observer.onUncaught(error)
   })
-  // Without a listener, Node.js warns of a rejection that is handled late; the run has failed then.
+  // Suppress Node.js's warning about a rejection that is handled late. The run has already failed
+  // by then.
   listenAlone(replacements, 'rejectionHandled', () => undefined)
   const reject = (): void => void Promise.reject(EMPTY_QUEUES)
   return () => observer.unowned(reject)
@@ -67,15 +75,18 @@ function listenAlone(
   })
 }
 
-/** Returns whether Node.js would print a warning for each of our rejections. */
+/**
+ * Returns whether `--unhandled-rejections=warn` is set, which would warn of each sentinel
+ * rejection.
+ */
 export function warnsOfEachRejection(): boolean {
   const flags = `${realProcess.env['NODE_OPTIONS'] ?? ''} ${realProcess.execArgv.join(' ')}`
   return [...flags.matchAll(/--unhandled[-_]rejections[= ](\S+)/g)].at(-1)?.[1] === 'warn'
 }
 
 /**
- * Calls `onTurn` if the event loop turns twice, as on a runtime that reports no rejections. One
- * turn can follow an exception in a tick.
+ * Calls `onTurn` if the event loop turns twice during a run, as on a runtime that does not report
+ * unhandled rejections. One turn is tolerated, because an exception in a tick can cause it.
  */
 export function watchEventLoop(
   replacements: Replacements,

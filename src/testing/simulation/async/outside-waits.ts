@@ -12,12 +12,12 @@ interface Wait {
   readonly site: { readonly stack?: string }
 }
 
-/** The waits of processes for promises that were created before the run. */
+/** Tracks the processes that await a promise created before the run. */
 export class OutsideWaits {
-  /** By the promise of the continuation. */
+  /** The pending waits, keyed by the promise that `await` or `then` created. */
   readonly #waits = new Map<object, Wait>()
 
-  /** Follows the waits until `replacements` are restored. */
+  /** Tracks the waits until `replacements` are restored. */
   start(replacements: Replacements, tasks: NativeTasks): void {
     const stop = promiseHooks.createHook({
       init: (promise, parent: Promise<unknown> | undefined) => {
@@ -35,15 +35,15 @@ export class OutsideWaits {
     replacements.onRestore(() => stop())
   }
 
-  /** Whether a continuation could still run after the run. */
+  /** Whether any process still awaits such a promise, and so could resume after the run. */
   get hasAny(): boolean {
     return this.#waits.size > 0
   }
 
   /**
-   * Call it at the end of the run. A handler may wait for a promise of the test that never settles on
-   * purpose, so such a wait counts only while the process is still starting.
-   *
+   * Throws if a process still awaits a promise from before the run. Call it at the end of the run.
+   * A handler may deliberately await a test's promise that never settles, so such a promise counts
+   * only while the process is starting. A promise from an earlier run always counts.
    * @throws ClusterError `NONDETERMINISTIC`
    */
   check(): void {

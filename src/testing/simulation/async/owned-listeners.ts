@@ -9,9 +9,10 @@ type Listener = (this: unknown, ...args: unknown[]) => unknown
 type Add = (this: EventEmitter, event: string | symbol, listener: Listener) => EventEmitter
 
 /**
- * A listener otherwise runs as whoever emits, and so outlives the crash of its own process.
- *
- * @param callbackOwners the process of each function that a fake holds in its place
+ * Binds each listener to the process that adds it. Otherwise, a listener would run as the emitting
+ * process, and would survive the crash of its own.
+ * @param callbackOwners maps each callback wrapper that a fake holds to the process that passed the
+ *   callback
  */
 export function ownListeners(
   replacements: Replacements,
@@ -24,7 +25,7 @@ export function ownListeners(
     isOver = true
     for (const remove of removals) remove()
   })
-  /** The process that has called the listener of the test or of a fake that is running. */
+  /** While a listener of the test or of a fake is running, the process that emitted the event. */
   let host: Owner | undefined
   const adder = (): SimProcess | undefined => {
     const { owner } = tasks
@@ -33,7 +34,8 @@ export function ownListeners(
   const runAs = (process: SimProcess | undefined, work: () => unknown): unknown => {
     if (isOver) return process === undefined ? work() : undefined
     const previous = host
-    // What a listener of the test subscribes to, as `groupBy` does, must outlive that process.
+    // Do not attribute the subscriptions made by a test's listener, as in `groupBy`, to the
+    // emitting process. They must survive its crash.
     host = process === undefined ? tasks.owner : undefined
     try {
       return process === undefined || tasks.owner === process ? work() : process.run(work)
@@ -43,7 +45,9 @@ export function ownListeners(
   }
   const { prototype } = EventEmitter
   const { removeListener } = prototype
-  /** Listeners that are wrapped already; `once` passes its own to `on`. */
+  /**
+   * The wrappers created here. `once` calls `on` with its wrapper, which must not be wrapped again.
+   */
   const wrapped = new WeakSet<Listener>()
   const adding = (add: Add, key: string, isOnce = /once/i.test(key)): Add =>
     function (event, listener) {
@@ -60,7 +64,8 @@ export function ownListeners(
         const call = (): unknown => listener.apply(this, args)
         return direct === undefined ? call() : runAs(process, call)
       }
-      // `off` and `listeners` look through this field, as they do for `once`.
+      // Set `listener`, so that `off` and `listeners` find the original function, as they do for
+      // `once`.
       wrapped.add(Object.assign(own, { listener }))
       removals.add(remove)
       process.onEnd(remove)

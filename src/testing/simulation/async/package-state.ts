@@ -1,4 +1,7 @@
-/** Deals with the state that packages for ids keep in their modules, and so from run to run. */
+/**
+ * Handles the module-level state of id generators such as nanoid and uuid, which would leak between
+ * runs.
+ */
 import { crc32 } from 'node:zlib'
 import { type Random, seededRandom } from '../../../common/base/seeded-random.ts'
 import type { Below } from '../time/call-site.ts'
@@ -6,23 +9,29 @@ import { nondeterminismError } from '../time/nondeterminism.ts'
 import type { Replacements } from '../time/replacements.ts'
 import { loadedTooEarly } from '../time/saved-references.ts'
 
-/** A shorter buffer is filled anew for each id. */
+/**
+ * The minimum size of a buffer that counts as a pool of random bytes. Smaller ones are refilled for
+ * each id.
+ */
 const POOL_BYTES_MIN = 128
-/** These refill their pool if its `length` is too small. */
+/** The packages that refill their pool of random bytes when its `length` is too small. */
 const MEASURE_THEIR_POOL = new Set(['nanoid', 'uuid'])
 
-/** Names the run and the process that draws now; '' outside a run. */
+/** Returns a key for the current run and process, or `''` outside a run. */
 let drawer = (): string => ''
 let runs = 0
 const filledBy = new WeakMap<object, string>()
-/** The pools of other packages: the checksum of their bytes, and of those from before this run. */
+/**
+ * Tracks the random pools of packages other than nanoid and uuid. `sum` is the checksum of a pool's
+ * current bytes, and `inherited` is its checksum before this run.
+ */
 const pools = new WeakMap<object, { run: number; sum: number; inherited: number | undefined }>()
 const drawing = new Set<string>()
 
-/** The packages that may be why a seed gives another trace. */
+/** The packages that may be the reason why the same seed produced two different traces. */
 export const suspectPackages = {
   clear: (): void => drawing.clear(),
-  /** Returns a line for each remedy. */
+  /** Returns one line of advice per possible fix. */
   advice(): readonly string[] {
     const early = loadedTooEarly.size > 0 ? [...loadedTooEarly].join(', ') : undefined
     const lines = [
@@ -58,29 +67,32 @@ export function packageOf(file: string): string | undefined {
   return /.*node_modules[/\\]((?:@[^/\\]+[/\\])?[^/\\]+)/.exec(file)?.[1]
 }
 
-/** Call it for a buffer that is filled outside any run: no run may use its bytes. */
+/**
+ * Called when a buffer is filled with real random bytes outside a run. Keeps runs from using those
+ * bytes.
+ */
 export function onFilledOutside(buffer: unknown, below: Below): void {
   const name = packageOf(callerFile(below)) ?? ''
   if (name === 'nanoid') reserveTextPool(() => undefined)
   if (isPool(buffer) && MEASURE_THEIR_POOL.has(name)) reserve(buffer)
 }
 
-/** The packages of one run. */
+/** Isolates the random pools and clocks of id packages for one run. */
 export class PackageState {
   readonly #run = ++runs
-  /** By the sequence that has seeded it. */
+  /** The random sequence for nanoid's current pool, keyed by the sequence that seeded it. */
   readonly #poolSequences = new Map<Random, Random>()
   #hasResetClock = false
 
-  /** @param ownerName names the current process */
+  /** @param ownerName returns a name for the current process */
   constructor(replacements: Replacements, ownerName: () => string) {
     drawer = () => `${this.#run} ${ownerName()}`
     replacements.onRestore(() => (drawer = () => ''))
   }
 
   /**
-   * Returns the sequence for a draw. The size of nanoid's pool depends on earlier runs, so each pool
-   * has a sequence of its own, which `sequence` seeds.
+   * Returns the random sequence for a call from `file`. The size of nanoid's pool depends on
+   * earlier runs, so each of its pools gets a separate sequence, seeded from `sequence`.
    */
   sequenceFor(file: string, sequence: Random): Random {
     if (packageOf(file) !== 'nanoid') return sequence
@@ -92,9 +104,9 @@ export class PackageState {
   }
 
   /**
-   * Call it after each draw.
-   *
-   * @returns an error if a package's pool now has the bytes that it brought into the run
+   * Records that `file` has drawn the random `value`. Call it after each draw.
+   * @returns an error if a package's pool was refilled with the same bytes that it had before this
+   *   run
    */
   onDrawn(file: string, value: unknown): Error | undefined {
     const name = packageOf(file)
@@ -112,9 +124,9 @@ export class PackageState {
   }
 
   /**
-   * Returns what `Date.now` is to give a caller. uuid's v7 ignores any time that is not later than the
-   * last one it saw, and that may be of an earlier run. So its first comparison in a run is told that
-   * this time is later.
+   * Returns the result of `Date.now` for a caller. uuid's v7 ignores any time that is not later
+   * than the last one it saw, possibly in an earlier run. So its first call in a run gets an object
+   * that compares as `Infinity` once.
    */
   timeFor(nowMs: number, below: Below): number {
     if (this.#hasResetClock || !/[/\\]uuid[/\\].*v7\.js$/.test(callerFile(below))) return nowMs
@@ -128,7 +140,10 @@ function isPool(value: unknown): value is Uint8Array {
   return ArrayBuffer.isView(value) && value.byteLength >= POOL_BYTES_MIN
 }
 
-/** Makes a pool look empty to every other process and run, and to the program after the run. */
+/**
+ * Reserves a pool for the current process and run. To all others, and after the run, its `length`
+ * is 0.
+ */
 function reserve(pool: Uint8Array): undefined {
   if (!filledBy.has(pool)) {
     const { length } = pool
@@ -141,8 +156,9 @@ function reserve(pool: Uint8Array): undefined {
 let onTextPool: (() => void) | undefined
 
 /**
- * nanoid 6 turns the bytes that it has just drawn into a string, which is its pool. It gets a stand-in
- * that looks empty in every run, and afterwards if a run has filled it.
+ * Intercepts the next `Buffer.toString`, by which nanoid 6 turns fresh random bytes into a string
+ * pool. nanoid gets a substitute whose `length` is 0 during any run, and also afterwards if a run
+ * filled it.
  */
 function reserveTextPool(onReserved: () => void): void {
   const isArmed = onTextPool !== undefined

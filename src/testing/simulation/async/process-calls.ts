@@ -7,30 +7,30 @@ import type { NativeTasks, Owner } from './native-tasks.ts'
 import { realProcess } from './node-queues.ts'
 import { ioError } from './refused-io.ts'
 
-/** Unwinds the caller of `process.exit`, which must not return. */
+/** Thrown to unwind the stack after a simulated `process.exit`, which must not return. */
 export const EXITED: Error = Object.freeze(new Error('the simulated process has exited'))
 
 const LISTENER_CALLS = `on once addListener prependListener prependOnceListener off removeListener
   removeAllListeners listeners rawListeners listenerCount emit`.split(/\s+/)
 
-/** What the calls of a process can cause. */
+/** The actions that a simulated `process.exit`, `abort` or `kill` can trigger. */
 export interface ProcessHost {
   crash(process: TimedProcess): void
   fail(error: Error): void
 }
 
-/** Node.js emits these on the real process, whoever is running. */
+/** The events that Node.js emits on the real process, whichever simulated process is running. */
 const OF_THE_RUNTIME =
   /^(unhandledRejection|rejectionHandled|uncaughtException.*|warning|(new|remove)Listener)$/
 
-/** Calls the listeners that a process has for its unhandled errors. */
+/** Calls a simulated process's listeners for `unhandledRejection` or `uncaughtException`. */
 export type ErrorListeners = (
   process: TimedProcess,
   error: unknown,
   kind: 'rejection' | 'exception',
 ) => void
 
-/** Replaces the calls of `process` that would reach the test's own process. */
+/** Replaces the methods of `process` that would affect the real process, which runs the test. */
 export function isolateProcesses(
   replacements: Replacements,
   tasks: NativeTasks,
@@ -96,7 +96,7 @@ export function isolateProcesses(
       try {
         emitter.emit(event, error)
       } catch {
-        // The check has failed already, with the first error.
+        // Ignore a listener's error. The run has already failed with the original error.
       }
     })
   }

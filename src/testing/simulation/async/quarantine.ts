@@ -1,8 +1,8 @@
 /**
- * Contains a process that a promise from outside wakes after its run.
+ * Contains a simulated process that an outside promise wakes up after its run has ended.
  *
- * JavaScript cannot cancel an `await`. But the code after it gets no timers and no I/O, so it soon
- * stops, and its errors end nothing.
+ * JavaScript cannot cancel an `await`. But the code after it is denied timers and I/O, so it soon
+ * stops, and its rejections are ignored.
  */
 import { createHook, executionAsyncResource } from 'node:async_hooks'
 import { syncBuiltinESMExports } from 'node:module'
@@ -15,12 +15,18 @@ import { OWNER, type Owned, type Owner } from './native-tasks.ts'
 import { type NativeTimer, nativeTimer } from './node-internals.ts'
 import { ioError, isIo, refuseIo, stopRequest } from './refused-io.ts'
 
-/** Real I/O has ended by then, and the hooks slow down every promise. */
+/**
+ * How long the quarantine lasts. Real I/O has finished by then, and the hooks slow down every
+ * promise.
+ */
 const QUARANTINE_MS = 10_000
 
 let end: NodeJS.Timeout | undefined
 
-/** Call it after a run that has left processes waiting for promises from outside. */
+/**
+ * Starts or extends the quarantine. Call it after a run whose processes still await outside
+ * promises.
+ */
 export function quarantine(): void {
   if (end !== undefined) return void end.refresh()
   const guards = new Replacements()
@@ -58,7 +64,10 @@ export function quarantine(): void {
   end = runtime.setTimeout(() => ((end = undefined), hook.disable(), stop()), QUARANTINE_MS).unref()
 }
 
-/** A later run reports such a process itself. */
+/**
+ * Returns the simulated process that owns a resource. Returns undefined during a later run, which
+ * reports such a process itself.
+ */
 function processOf(resource: object): Owner | undefined {
   const owner = (resource as Owned)[OWNER]
   return typeof owner === 'object' && simulation.standIns === undefined ? owner : undefined

@@ -7,27 +7,32 @@ import type { Replacements } from '../time/replacements.ts'
 import { fsBinding } from './node-internals.ts'
 import { packageOf } from './package-state.ts'
 
-/** The resources that wait for the machine. Those of the console and of a `Blob` do not. */
+/** The `async_hooks` resource types that do real I/O, except those of the console and of `Blob`. */
 const OF_THE_MACHINE = new Set(Object.keys(asyncHooks.asyncWrapProviders ?? {}))
 for (const type of ['SIGNALWRAP', 'TTYWRAP', 'PIPEWRAP', 'BLOBREADER']) OF_THE_MACHINE.delete(type)
 
-/** Synchronous functions of `crypto` and `zlib` create these too, and give the same result each time. */
+/**
+ * The resource types that synchronous, deterministic functions of `crypto` and `zlib` also create.
+ */
 const COMPUTATION = /^(?!RANDOM|KEY).*REQUEST$|^ZLIB$/
 const SYNCHRONOUS =
   /(Sync|\bsyncBufferWrapper|OneShot|diffieHellman)\b.*node:(internal\/crypto|zlib)/
 
 const IMPORT_BEFORE = 'import every module before the run'
 
-/** Returns whether the resource that is being created waits for the machine, or reads it. */
+/**
+ * Returns whether the `async_hooks` resource that is being created does real I/O or is
+ * nondeterministic.
+ */
 export function isIo(type: string): boolean {
   if (!OF_THE_MACHINE.has(type)) return false
   return !COMPUTATION.test(type) || !stackLines().some((line) => SYNCHRONOUS.test(line))
 }
 
 /**
- * Keeps the request that a resource stands for from starting, or at least from calling back.
- *
- * Node.js sets the callback of most requests just before it starts them, so that is made to throw.
+ * Prevents the I/O request of an `async_hooks` resource from starting, or at least from calling
+ * back. Node.js assigns the callback of most requests just before it starts them, so this makes
+ * that assignment throw.
  */
 export function stopRequest(resource: object, error: Error): void {
   const set = (): never => {
@@ -35,7 +40,8 @@ export function stopRequest(resource: object, error: Error): void {
   }
   for (const key of ['oncomplete', 'ondone'])
     Reflect.defineProperty(resource, key, { get: () => () => undefined, set, configurable: true })
-  // The file jobs of Node.js 26 get their callback inside a promise, which catches that error.
+  // Make `run` throw too: Node.js 26 assigns a file job's callback inside a promise, which catches
+  // the error.
   Reflect.defineProperty(resource, 'run', { value: set, configurable: true })
 }
 
@@ -60,10 +66,9 @@ const FS_CALLS = Object.keys(FS_BINDING).filter((key) => /^[a-z]/.test(key))
 const USES_PROMISES: unknown = Reflect.get(FS_BINDING, 'kUsePromises')
 
 /**
- * Makes the calls throw that `async_hooks` would report too late, or not at all.
- *
- * @param isAllowed whether the caller is the console
- * @param report is called before the error is thrown, in case the application catches it
+ * Makes I/O calls throw if `async_hooks` would report them too late, or not at all.
+ * @param isAllowed returns whether the caller is outside the simulation, as the console is
+ * @param report called before the error is thrown, in case the application catches it
  */
 export function refuseIo(
   replacements: Replacements,
@@ -87,7 +92,7 @@ export function refuseIo(
     ['dns', dns, queriesOf(dns)],
     ['dns.promises', dns.promises, queriesOf(dns.promises)],
   ]
-  // Vitest asks its main process for a module that is imported for the first time.
+  // Refuse the RPC with which a Vitest worker fetches a module on its first import.
   replacements.replace(Reflect.get(globalThis, '__vitest_worker__') ?? {}, 'rpc', (rpc) => {
     const get = (target: object, key: string): unknown => {
       if (key !== 'fetch' || isAllowed()) return Reflect.get(target, key)

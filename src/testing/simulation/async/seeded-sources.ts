@@ -7,7 +7,10 @@ import type { Replacements } from '../time/replacements.ts'
 import { type Target, forwardTo } from '../time/saved-references.ts'
 import { PackageState, callerFile } from './package-state.ts'
 
-/** A real monotonic clock is never 0, and packages take 0 for no time. Differences stay exact. */
+/**
+ * What `performance.now()` returns at time 0. A real clock is never 0, and packages treat 0 as
+ * unset. The value is too small to affect differences.
+ */
 const FIRST_READING_MS = Number.EPSILON ** 2
 const HRTIME_ORIGIN_NS = 1_000_000_000n
 
@@ -15,12 +18,11 @@ type Draw = (random: Random, ...args: never[]) => unknown
 type Done = (error: null, value: unknown) => void
 
 /**
- * Replaces `Math.random` and the random functions of `crypto`.
+ * Replaces `Math.random` and the random functions of `crypto` with seeded ones.
  *
- * Each process and calling file has its own sequence. A package that draws ahead and keeps the
- * numbers between runs, as that of NestJS does, then cannot shift the numbers of other code.
- *
- * @param ownerName names the seed and the current process
+ * Each pair of process and calling file has its own sequence. So a package that keeps pregenerated
+ * numbers between runs, as one in NestJS does, cannot shift the numbers of other code.
+ * @param ownerName returns a key for the seed and the current process
  */
 export function seedRandomSources(
   replacements: Replacements,
@@ -39,7 +41,8 @@ export function seedRandomSources(
       const file = callerFile(below)
       const name = `${ownerName()} ${nameOf(file)}`
       if (!sequences.has(name)) sequences.set(name, seededRandom(crc32(name)))
-      // `Math.random` takes no callback, and may be passed to `map` or `then`.
+      // Never treat an argument of `Math.random` as a callback: it may be passed to `map` or
+      // `then`.
       const done =
         object !== Math && typeof args.at(-1) === 'function' ? (args.pop() as Done) : undefined
       const value = draw(
@@ -92,7 +95,7 @@ function integer(random: Random, first: number, second?: number): number {
 
 /** Returns a file's name without folder and extension, which differ between builds. */
 function nameOf(file: string): string {
-  // The bundle groups the modules of this library into files whose names may change.
+  // Use one name for all of this library, because the names of its bundled files may change.
   if (isOwn(file)) return 'rx-cluster'
   return /([^/\\.]*)[^/\\]*$/.exec(file)?.[1] ?? ''
 }
@@ -114,10 +117,13 @@ export function useProcessClocks(
   replacements.replace(AbortSignal, 'timeout', () => abortAfter)
 }
 
-/** Throws the error of Node.js for a wrong delay. */
+/** The real `AbortSignal.timeout`, used to throw Node.js's own error for an invalid delay. */
 const realTimeout = AbortSignal.timeout.bind(AbortSignal)
 
-/** Node.js keeps its own signal until it aborts, and with its listeners the whole simulation. */
+/**
+ * Replaces `AbortSignal.timeout`. Node.js retains a real timeout signal until it aborts, and the
+ * signal's listeners would keep the whole simulation in memory.
+ */
 function abortAfter(ms: number): AbortSignal {
   if (!(Number.isInteger(ms) && ms >= 0 && ms < 2 ** 32)) return realTimeout(ms)
   const controller = new AbortController()

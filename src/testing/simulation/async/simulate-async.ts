@@ -17,7 +17,7 @@ import { warnsOfEachRejection, watchEventLoop, watchQueues } from './node-queues
 import { onFilledOutside } from './package-state.ts'
 import { forwardSavedReferences } from '../time/saved-references.ts'
 
-// This runs on import, because packages that are imported later save references to the globals.
+// Install the wrappers on import, because packages imported later save references to the globals.
 forwardSavedReferences(onFilledOutside)
 
 const A_BODY: Rule = {
@@ -25,7 +25,9 @@ const A_BODY: Rule = {
   expected: 'a function such as (world) => world.sleep(1_000)',
 }
 
-/** The end of the last run that was asked for. Runs take turns, because they replace globals. */
+/**
+ * Resolves when the last queued run ends. Runs execute one at a time, because they replace globals.
+ */
 let lastRun: Promise<unknown> = Promise.resolve()
 let isProbed = false
 
@@ -53,14 +55,14 @@ export async function simulateAsync<T = void>(
   options: AsyncSimulationOptions,
   body: (world: AsyncWorld) => T | PromiseLike<T>,
 ): Promise<T> {
-  // The engine turns the promise of a protocol into an Observable.
+  // The cast is safe, because the simulator converts an async protocol's promise to an Observable.
   const setup = options as SimulationOptions
   checkSimulationOptions('simulateAsync', setup)
   checkArgument('simulateAsync', 'body', body, A_BODY)
   return runAsyncWorld(new AsyncSimWorld(setup), body)
 }
 
-/** Runs a world after the earlier ones, in a task of its own. */
+/** Runs a simulation in its own macrotask, after all earlier ones have ended. */
 export function runAsyncWorld<T>(
   world: AsyncSimWorld,
   body: (world: AsyncSimWorld) => T | PromiseLike<T>,
@@ -73,7 +75,7 @@ export function runAsyncWorld<T>(
       runtime.setImmediate(() => drive(world, body, resolve, reject))
     })
   const result = lastRun.then(run)
-  // `lastRun` drops the result, which may hold the whole world. The caller gets the error.
+  // Drop the result, which may retain the whole simulation. Only the caller needs to see an error.
   lastRun = result.then(nothing, nothing)
   return result
 }
@@ -111,7 +113,7 @@ function drive<T>(
     } catch (error) {
       fail(error)
     }
-    // Also at the end: a pending continuation must not run in real time.
+    // Drain the queues after the last step too, so that no pending continuation runs in real time.
     awaitEmptyQueues()
   }
   const awaitEmptyQueues = watchQueues(replacements, tasks, step)

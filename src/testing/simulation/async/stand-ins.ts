@@ -1,9 +1,9 @@
 /**
- * What `createNode` and `joinCluster` do in a simulated process.
+ * Implements `createNode` and `joinCluster` for a simulated process.
  *
- * The simulation also names the cluster of `createNode`. `dns` and `seeds` lead to all processes,
- * and variables with secrets are not read. `joinCluster`, or settings that differ from the
- * simulation's, close the node that the process started with.
+ * The simulation overrides the cluster name of `createNode`. `dns` and `seeds` find all simulated
+ * processes, and environment variables with secrets are not read. The process's initial node is
+ * closed if it calls `joinCluster`, or asks for settings that differ from the simulation's.
  */
 import { isUrl } from '../../../common/base/built-ins.ts'
 import { existsSync, readFileSync } from 'node:fs'
@@ -28,13 +28,16 @@ import type { NodeInstance } from '../cluster/sim-cluster.ts'
 import { callerOf } from '../disk/folder-stand-ins.ts'
 import type { SimWorld } from '../sim-world.ts'
 
-/** The values that turn a setting off, which is the same as dropping it. */
+/** The value of each setting that is equivalent to leaving it unset. */
 const WHEN_UNSET: LimitOptions = { connect: 'eager', maxStallMs: 0 }
 
-/** The settings taken from an application's config. Further ones would change existing runs. */
+/**
+ * The settings taken from an application's config. Adding more would change the runs of existing
+ * tests.
+ */
 const LIMITS = [...Object.keys(DEFAULT_LIMITS), 'callsAfterStall'] as readonly (keyof Limits)[]
 
-/** The options that describe a real network, real time or real files. */
+/** The node options that a simulation rejects, because they need a real network, time or files. */
 const REFUSED = [
   'transport',
   'environment',
@@ -44,7 +47,7 @@ const REFUSED = [
   'clusterSecretFile',
 ]
 
-/** Returns the functions of a world. */
+/** Returns the simulated `createNode` and `joinCluster` for a world. */
 export function standInsOf(world: SimWorld): StandIns {
   const nodes = new AppNodes(world)
   return {
@@ -56,7 +59,10 @@ export function standInsOf(world: SimWorld): StandIns {
 /** Opens the nodes that applications ask for. A process has one node at a time. */
 class AppNodes {
   readonly #world: SimWorld
-  /** The nodes that an application has got, unlike those that a process starts with. */
+  /**
+   * The nodes handed to the application. A process's initial node is not included until it is
+   * requested.
+   */
   readonly #taken = new WeakSet<ClusterNode>()
   readonly #permanentPids = new Set<Pid>()
 
@@ -138,13 +144,18 @@ class AppNodes {
   }
 }
 
-/** A file that only a deployment has may be missing: the simulation provides the peers. */
+/**
+ * Decodes a config object or file. A missing file is not an error: it may exist only in a
+ * deployment, and the simulation provides the peers.
+ */
 function configOf(given: unknown): Config | undefined {
   if (typeof given !== 'string' && !isUrl(given)) return decodeConfig(given)
   return existsSync(given) ? decodeConfigFile(given, readFileSync(given)) : undefined
 }
 
-/** Adds the settings of the application's config, and its occasional clients. */
+/**
+ * Adds the limits and the `occasional` flags of the application's config to the simulated config.
+ */
 function withSettings(simulated: Config, own: Config | undefined): Config {
   if (own === undefined) return simulated
   const members = [...simulated.members].map(([pid, member]) => {

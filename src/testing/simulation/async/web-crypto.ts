@@ -1,4 +1,7 @@
-/** Computes digests and signatures of Web Crypto at once; Node.js would use another thread. */
+/**
+ * Computes Web Crypto digests and signatures synchronously, because Node.js would use another
+ * thread.
+ */
 import type { KeyObject, webcrypto } from 'node:crypto'
 import type { Replacements } from '../time/replacements.ts'
 import { ioError } from './refused-io.ts'
@@ -8,7 +11,10 @@ type Algorithm =
 type Data = ArrayBuffer | ArrayBufferView
 type Key = webcrypto.CryptoKey
 
-/** The other methods only convert keys, which Node.js does in the calling thread. */
+/**
+ * The `crypto.subtle` methods that throw in a simulation. Key import and export stay allowed,
+ * because Node.js does them in the calling thread.
+ */
 const REFUSED = [
   'encrypt',
   'decrypt',
@@ -18,12 +24,15 @@ const REFUSED = [
   'wrapKey',
   'unwrapKey',
 ]
-/** Their signatures depend on random numbers of OpenSSL. */
+/** The algorithms whose signatures depend on OpenSSL's random numbers. */
 const RANDOMISED = new Set(['ECDSA', 'RSA-PSS'])
 
 const crypto = process.getBuiltinModule('node:crypto')
 
-/** Replaces `digest`, `sign` and `verify`, and refuses the other methods that start a job. */
+/**
+ * Replaces `digest`, `sign` and `verify`, and refuses the other methods that would use another
+ * thread.
+ */
 export function useWebCrypto(replacements: Replacements, fail: (error: Error) => void): void {
   const refuse = (what: string): never => {
     const error = ioError(`crypto.subtle.${what}`)

@@ -6,23 +6,25 @@ import { isError } from '../../../common/base/built-ins.ts'
 import { fileURLToPath } from 'node:url'
 
 const FRAMES_MAX = 40
-/** Enough to tell apart the callers of a helper. */
+/**
+ * The number of stack frames that identify a call site. Two distinguish the callers of a helper.
+ */
 const SITE_FRAMES = 2
 
 /**
- * The folder of this library, whose own calls are allowed, as stacks show it. In a bundle, its
- * files are those of the user, and only the promise of `close()` needs to be recognised. On
- * Windows, Node.js shows a path with backslashes, and Vitest shows it with slashes.
+ * The substrings that mark a stack frame as this library's, whose calls are allowed. A bundle has
+ * no library folder, and there only the promise of `close()` needs to be recognised. Paths use
+ * forward slashes, because on Windows Node.js prints backslashes but Vitest does not.
  */
 const OWN = [
   CLOSE_PROMISE,
   ...(LIBRARY_FOLDER === undefined ? [] : [LIBRARY_FOLDER, fileURLToPath(LIBRARY_FOLDER)]),
 ].map(withSlashes)
 
-/** A function whose frame, and those that it called, are left out of a stack. */
+/** A function at which to cut a stack trace. Its frame and all inner frames are omitted. */
 export type Below = (...args: never[]) => unknown
 
-/** Returns the lines of the current stack, innermost first, without the frames above `below`. */
+/** Returns the lines of the current stack, innermost first, starting with the caller of `below`. */
 export function stackLines(below: Below = stackLines, framesMax = FRAMES_MAX): readonly string[] {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = framesMax
@@ -33,33 +35,39 @@ export function stackLines(below: Below = stackLines, framesMax = FRAMES_MAX): r
   return lines
 }
 
-/** Returns the lines of the stack that identify a call of a function. */
+/** Returns the stack lines that identify where the function `called` was called from. */
 export function callSiteOf(called: Below): string {
   const [line, ...callers] = stackLines(called, SITE_FRAMES)
   return [line, ...callers.filter((one) => !isOwn(one) && userLine([one]))].join('\n')
 }
 
-/** Returns the innermost line outside Node.js, its builtins and RxJS; undefined without one. */
+/**
+ * Returns the innermost stack line outside Node.js, builtins and RxJS, or undefined if there is
+ * none.
+ */
 export function userLine(lines: readonly string[]): string | undefined {
   return lines.find((line) => !isNode(line) && !withSlashes(line).includes('/rxjs/'))?.trim()
 }
 
-/** Returns a thrown value as text, with the file and line of the application that created it. */
+/** Describes a thrown value. For an error, adds the application's file and line that created it. */
 export function describeThrown(thrown: unknown): string {
   if (!isError(thrown)) return describeValue(thrown)
   return `${thrown.name}: ${thrown.message}${placeOf(thrown)}`
 }
 
-/** Returns ` (file.js:12)` for the line of the application that created an error, if it has one. */
+/** Returns ` (file.js:12)` for the application line that created an error, or `''` if unknown. */
 export function placeOf(thrown: unknown): string {
   return isError(thrown) ? placeIn(thrown.stack ?? '') : ''
 }
 
-/** Returns ` (file.js:12)` for the innermost line of the application in a stack, if it has one. */
+/**
+ * Returns ` (file.js:12)` for the innermost application line in a stack, or `''` if there is none.
+ */
 export function placeIn(stack: string): string {
   const lines = stack.split('\n').filter((line) => /^\s+at /.test(line))
   const foreign = lines.filter((one) => !isOwn(one))
-  // An assertion library creates its error in a file of its own.
+  // Prefer lines outside `node_modules`, because assertion libraries create errors in their own
+  // files.
   const line = userLine(foreign.filter((one) => !one.includes('node_modules'))) ?? userLine(foreign)
   const place = /[^/\\(]+:\d+(?=:\d+\)?$)/.exec(line ?? '')
   return place === null ? '' : ` (${place[0]})`
@@ -87,7 +95,7 @@ export function isBuiltin(line: string): boolean {
 
 let isOutside = false
 
-/** Runs work all of whose calls count as harmless. */
+/** Runs `work` with the detection of nondeterministic calls turned off. */
 export function harmlessly(work: () => void): void {
   isOutside = true
   try {
@@ -98,8 +106,8 @@ export function harmlessly(work: () => void): void {
 }
 
 /**
- * Whether the call only writes to the console, or reads source maps for a stack: neither changes
- * the run.
+ * Whether a call cannot affect the run: it is made within `harmlessly`, writes to the console, or
+ * reads source maps for a stack trace.
  */
 export function isHarmless(lines: readonly string[]): boolean {
   if (isOutside) return true

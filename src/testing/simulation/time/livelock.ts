@@ -1,16 +1,19 @@
 /** Detects code that schedules work without a delay for ever, so that virtual time stands still. */
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 
-/** No correct simulation has more events at one moment. */
+/** Maximum number of events per instant of virtual time. No correct simulation has more. */
 const EVENTS_PER_MOMENT_MAX = 5_000_000
 const ADVICE = 'look for code that schedules itself again without a delay'
 
-/** Counts the events of the current moment. */
+/** Counts the events at the current instant of virtual time. */
 export class LivelockDetector {
   #momentMs = 0
   #count = 0
 
-  /** Counts an event. @throws ClusterError `CHECK_FAILED` after too many events at one moment */
+  /**
+   * Counts an event.
+   * @throws ClusterError `CHECK_FAILED` after too many events at one instant
+   */
   onEvent(nowMs: number): void {
     if (nowMs !== this.#momentMs) this.#count = 0
     this.#momentMs = nowMs

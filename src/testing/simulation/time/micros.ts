@@ -1,6 +1,6 @@
 /** Rounding of virtual time to microseconds, which keeps traces readable. */
 
-/** Absorbs the error of binary fractions, in microseconds. */
+/** The tolerance for floating-point error, in microseconds. */
 const EPSILON = 1e-4
 
 /** Rounds to the nearest microsecond. */
@@ -9,10 +9,10 @@ export function toMicros(ms: number): number {
 }
 
 /**
- * Returns the first whole microsecond at or after `ms`, and later than `nowMs` if `ms` is.
+ * Rounds `ms` up to a whole microsecond. If `ms` is later than `nowMs`, so is the result.
  *
- * Otherwise a timer could fire before the time that it was set for. RxJS would then set it again
- * for the rest, at the same moment, without end.
+ * Otherwise a timer could fire early. RxJS would then reschedule it for the remainder, at the same
+ * instant, forever.
  */
 export function atOrAfter(ms: number, nowMs: number): number {
   if (ms <= nowMs) return nowMs

@@ -4,7 +4,7 @@ import type { Pid } from '../../../common/model/pid.ts'
 import type { Random } from '../../../common/base/seeded-random.ts'
 import { type Timer, type Work, runWork } from './virtual-clock.ts'
 
-/** A simulated process, as far as virtual time needs it. */
+/** The parts of a simulated process that virtual time uses. */
 export interface TimedProcess {
   readonly pid: Pid
   readonly random: Random
@@ -14,10 +14,13 @@ export interface TimedProcess {
   readonly nowMs: number
   /** The process's wall clock, in milliseconds since the start of the simulation. */
   readonly wallMs: number
-  /** Runs `work` as this process: now, after its resume, or never if it is dead. */
+  /**
+   * Runs `work` as this process. Defers it if the process is paused, and drops it if the process is
+   * dead.
+   */
   run(work: Work): void
   at(atMs: number, work: Work): Timer
-  /** The monotonic clock as the protocol reads it, which the fault `timeout` moves ahead. */
+  /** The monotonic clock as the protocol sees it. A `timeout` fault moves it ahead. */
   readonly protocolMs: number
   protocolAt(atMs: number, work: Work): Timer
   microtask(work: Work): void
@@ -34,20 +37,25 @@ export interface NativeQueue {
   onThrown(process: TimedProcess, error: unknown): void
 }
 
-/** Runs microtasks, and knows which process runs now. */
+/** Runs microtasks, and tracks which simulated process is currently running. */
 export class MicrotaskQueue {
-  /** The process that runs now; undefined while the test itself runs. */
+  /**
+   * The process that is currently running. Undefined while the test itself, or a fake, is running.
+   */
   process: TimedProcess | undefined
   native: NativeQueue | undefined
-  /** Pairs of a process and its work, in one flat array because there are many. */
+  /**
+   * Alternating entries of a process and its work. The array is flat because there are many
+   * microtasks.
+   */
   #queue: (TimedProcess | Work | undefined)[] = []
 
-  /** `drain` treats more microtasks than this at one moment as an endless loop. */
+  /** Maximum number of microtasks per `drain`. More are treated as an endless loop. */
   static readonly MICROTASKS_MAX = 1_000_000
 
   /** Queues `work` to run after the current event, as `process` or as the test itself. */
   enqueue(work: Work, process?: TimedProcess): void {
-    // The work runs after the pending continuations, as in production.
+    // If promise continuations are pending, queue the work behind them, as in production.
     if (this.native?.isPending === true) this.native.enqueue(bound(work, process))
     else this.#queue.push(process, work)
   }

@@ -6,9 +6,12 @@ import { isForwarding } from './saved-references.ts'
 
 interface NondeterminismSource {
   readonly what: (name: string) => string
-  /** Matches the stack line of the Node.js function; the caller is the line below it. */
+  /** Matches the stack line of the Node.js function. The next line is its caller. */
   readonly entryPoint?: RegExp
-  /** Whether Node.js creates such resources for itself, unless user code is the direct caller. */
+  /**
+   * Whether to report only direct calls from user code, because Node.js also creates such resources
+   * itself.
+   */
   readonly isDirect?: boolean
   readonly instead: string
 }
@@ -43,13 +46,19 @@ const INPUT_OUTPUT: NondeterminismSource = {
   instead: "do it before the simulation starts, or use the process's simulated storage",
 }
 
-/** The schedulers of the library's own RxJS set no real timer in a simulation. */
+/**
+ * Matches RxJS's timer providers in a stack. If one sets a real timer, it usually belongs to a
+ * second copy of RxJS, because the library's copy runs on virtual time.
+ */
 const RXJS_PROVIDER = /[/\\]rxjs[/\\].*[/\\](interval|timeout)Provider\./
 const SECOND_RXJS =
   'RxJS has set a real timer, usually because the protocol imports another copy of RxJS than ' +
   'rx-cluster does; check with npm ls rxjs, and install one version'
 
-/** Sources by the `async_hooks` type of the resource. Resources of console output are left out. */
+/**
+ * The sources of nondeterminism, keyed by `async_hooks` resource type. Omits those of console
+ * output.
+ */
 const SOURCES: Readonly<Record<string, NondeterminismSource>> = {
   PROMISE,
   Timeout: TIMER,
@@ -76,9 +85,10 @@ const SOURCES: Readonly<Record<string, NondeterminismSource>> = {
 
 /**
  * Reports every Promise, timer, channel and I/O that user code starts from now on, also through a
- * reference that was taken before.
+ * reference that was saved earlier.
  *
- * Resources that Node.js or `console` creates are ignored. RxJS's are attributed to its caller.
+ * Resources that Node.js or `console` creates are ignored. Resources that RxJS creates are
+ * attributed to its caller.
  *
  * @param report must not throw
  * @returns a function that stops detection
@@ -98,7 +108,7 @@ export function detectNondeterminism(report: (error: ClusterError) => void): () 
   return () => void hook.disable()
 }
 
-/** Returns the error for something that a simulation cannot repeat. */
+/** Returns the error for an operation that a simulation cannot replay deterministically. */
 export function nondeterminismError(what: string, where: string, instead: string): ClusterError {
   const message = `${what} ${where}; a simulation cannot replay that: ${instead}`
   return new ClusterError('NONDETERMINISTIC', message)
@@ -112,14 +122,18 @@ interface CallSite {
   readonly isOfRxjs: boolean
 }
 
-/** Returns the call in user code; undefined if Node.js or this library created the resource. */
+/**
+ * Finds the user code that is creating a resource. Returns undefined if it is Node.js or this
+ * library.
+ */
 function findCallSite({ entryPoint, isDirect }: NondeterminismSource): CallSite | undefined {
   const all = stackLines().filter((line) => !isForwarding(line))
-  // Only the hook's own frames: `AsyncLocalStorage.run` may stand further down, around the caller.
+  // Drop only the hook's own frames. `AsyncLocalStorage.run` may add `async_hooks` frames further
+  // out.
   const isHook = (line = ''): boolean => line.includes('async_hooks')
   const lines = all.slice(all.findIndex((line, at) => isHook(line) && !isHook(all[at + 1])) + 1)
   if (isHarmless(lines)) return undefined
-  // Node.js calls these functions itself, too.
+  // Ignore the calls that Node.js itself makes to these functions.
   const isEntry = (line: string, index: number): boolean =>
     entryPoint?.test(line) === true && !isNode(lines[index + 1])
   const at = entryPoint === undefined ? -1 : lines.findIndex(isEntry)

@@ -1,4 +1,7 @@
-/** Refuses functions of Node.js that return real time or random numbers, or read the machine. */
+/**
+ * Makes Node.js functions throw if they return real time, random numbers or system information, or
+ * do I/O.
+ */
 import type { ClusterError } from '../../../common/model/cluster-error.ts'
 import {
   type Below,
@@ -13,7 +16,7 @@ import { nondeterminismError } from './nondeterminism.ts'
 import { isForwarding } from './saved-references.ts'
 import type { Replacements } from './replacements.ts'
 
-/** Functions of one object, and what to use instead. */
+/** The refused functions of one object, and the advice on what to use instead. */
 interface RefusedCalls {
   readonly name: string
   readonly object: object
@@ -39,12 +42,15 @@ const RESOURCES = 'resourceUsage memoryUsage availableMemory constrainedMemory'
 const PERFORMANCE = `
   mark measure timerify eventLoopUtilization toJSON getEntries getEntriesByName getEntriesByType`
 
-/** `getRandomValues` of `node:crypto`, which cannot be replaced, calls that of `webcrypto`. */
+/**
+ * Matches the stack frame of `getRandomValues` in `node:crypto`. That function cannot be replaced,
+ * but forwards to the one in `webcrypto`.
+ */
 const FORWARDING = /at getRandomValues \(node:crypto:/
 
 const words = (text: string): readonly string[] => text.trim().split(/\s+/)
 
-/** The names of all functions that an object has itself. */
+/** Returns the names of an object's own functions. */
 function functionsOf(object: object): readonly string[] {
   return Object.entries(Object.getOwnPropertyDescriptors(object)).flatMap(([name, { value }]) =>
     typeof value === 'function' ? [name] : [],
@@ -74,7 +80,8 @@ function findRefusedCalls(): readonly RefusedCalls[] {
     instead: string,
   ): RefusedCalls => ({ name, object, keys, instead })
   return [
-    // First: Node.js 24 loads these now, and would keep the stand-ins of the others for good.
+    // Replace these first. Doing so makes Node.js 24 load them, and they would permanently capture
+    // any function that was already replaced.
     ofObject('', globalThis, ['fetch', 'WebSocket', 'EventSource'], OUTSIDE),
     ofObject('Atomics', Atomics, ['waitAsync'], TIMER),
     ofObject('crypto', process.getBuiltinModule('node:crypto'), words(CRYPTO), RANDOM),
@@ -112,11 +119,10 @@ function findRefusedCalls(): readonly RefusedCalls[] {
 }
 
 /**
- * Makes user code throw where it calls one of the refused functions; Node.js, `console` and this
- * library may still call them. Named imports (`import { randomUUID } from 'node:crypto'`) are
- * covered, references that were taken before (`const { randomUUID } = crypto`) are not.
- *
- * @param report is called before the error is thrown, in case that user code catches it
+ * Makes the refused functions throw when user code calls them. Node.js, `console` and this library
+ * may still call them. This covers named imports (`import { randomUUID } from 'node:crypto'`), but
+ * not references saved earlier (`const { randomUUID } = crypto`).
+ * @param report called before the error is thrown, in case user code catches it
  */
 export function refuseCalls(
   replacements: Replacements,
@@ -124,7 +130,8 @@ export function refuseCalls(
 ): void {
   let checking = false
   const check = (name: string, instead: string, trap: Below): void => {
-    // A stack may be rendered by user code, which may call these functions itself.
+    // Ignore re-entrant calls: user code may format the stack trace, and call these functions to do
+    // so.
     if (checking) return
     checking = true
     try {
@@ -150,7 +157,7 @@ export function refuseCalls(
   }
 }
 
-/** Returns a function that checks its caller before it does what `original` does. */
+/** Wraps `original` so that `check` runs before each call, with or without `new`. */
 function checked(original: object, check: (trap: Below) => void): unknown {
   const handler: ProxyHandler<new (...args: unknown[]) => object> = {
     apply: (target, self, args) => {

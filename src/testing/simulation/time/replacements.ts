@@ -1,14 +1,14 @@
 /** Replaces properties of global objects, and restores them exactly. */
 
-/** Properties that are replaced, until `restore`. */
+/** A set of temporarily replaced properties, which `restore` puts back. */
 export class Replacements {
   readonly #restores: (() => void)[] = []
 
   /**
-   * Replaces a property by a value computed from the current one. Does nothing where there is no
-   * such property, or where it cannot be replaced.
+   * Replaces a property with a value computed from the current one. Does nothing if the property is
+   * missing or not configurable.
    *
-   * A value behind an accessor is computed when it is read: Node.js loads some globals only then.
+   * For a getter, the value is computed on each read, because Node.js loads some globals lazily.
    */
   replace(object: object, key: string, replaced: (current: unknown) => unknown): void {
     const own = Object.getOwnPropertyDescriptor(object, key)
@@ -23,7 +23,9 @@ export class Replacements {
     } else this.define(object, key, { ...descriptor, get: () => replaced(getCurrent.call(object)) })
   }
 
-  /** Assigns a property, which takes a third of the time of defining it. */
+  /**
+   * Replaces a writable property by assignment, which is three times as fast as `defineProperty`.
+   */
   #assign(
     object: Record<string, unknown>,
     key: string,
@@ -34,7 +36,7 @@ export class Replacements {
     this.#restores.push(() => (object[key] = current))
   }
 
-  /** Replaces an own or inherited property by another one. */
+  /** Redefines an own or inherited property with `descriptor`. */
   define(object: object, key: string, descriptor: PropertyDescriptor): void {
     const own = Object.getOwnPropertyDescriptor(object, key)
     Object.defineProperty(object, key, descriptor)
@@ -44,7 +46,10 @@ export class Replacements {
     })
   }
 
-  /** Lets `call` decide whether and how a method is called. Does nothing for other properties. */
+  /**
+   * Wraps a method, so that `call` decides whether to run the original. Ignores non-function
+   * properties.
+   */
   around(
     object: object,
     key: string,
@@ -57,7 +62,7 @@ export class Replacements {
     )
   }
 
-  /** Adds work to `restore`. */
+  /** Registers a callback that `restore` runs. */
   onRestore(restore: () => void): void {
     this.#restores.push(restore)
   }

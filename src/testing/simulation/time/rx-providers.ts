@@ -4,7 +4,7 @@ import { messageOf } from '../../../common/base/thrown-text.ts'
 import { ClusterError } from '../../../common/model/cluster-error.ts'
 import { MODULE_URL, requireFrom } from '../../library-folder.ts'
 
-/** A provider forwards calls to its delegate, if it has one. */
+/** An RxJS time provider. It forwards calls to its `delegate`, if it has one. */
 export interface Provider {
   delegate: unknown
 }
@@ -22,8 +22,8 @@ const NAMES = [
 export type Providers = Readonly<Record<(typeof NAMES)[number], Provider>>
 
 /**
- * Loads a module of RxJS. The providers are not part of its API: they are loaded late, so that a
- * missing one breaks no import.
+ * Loads an RxJS module at runtime. The providers are not public API, so a static import would break
+ * if one were missing.
  */
 function loadRx(path: string): unknown {
   return requireFrom(MODULE_URL ?? `${process.cwd()}/`)(path)
@@ -59,7 +59,8 @@ function find(load: (path: string) => unknown, name: string): Provider | undefin
     return isProvider ? (provider as Provider) : undefined
   } catch (cause) {
     const [reason = ''] = messageOf(cause).split('\n')
-    // Node.js names the file if it has found RxJS, and repeats the request if it has not.
+    // Return undefined if RxJS exists but lacks this file. Node.js then reports the resolved path,
+    // whereas without RxJS it repeats the `rxjs/…` specifier.
     if (/^Cannot find module '(?!rxjs\/)/.test(reason)) return undefined
     const help = 'check that rxjs is installed and readable, and keep it out of bundles'
     throw unsupported(`${name} cannot be loaded (${reason})`, help, { cause })

@@ -10,7 +10,9 @@ export interface RxTime {
   nowMs(): number
   /** The wall clock, in milliseconds since 1970. */
   wallMs(): number
-  /** Runs `work` after a delay, as the process that runs now, unless `isWanted` says no then. */
+  /**
+   * Runs `work` after a delay, as the current process. Skips it if `isWanted` then returns false.
+   */
   after(delayMs: number, work: () => void, isWanted?: () => boolean): { cancel(): void }
   /** Runs `work` after the current event. */
   microtask(work: () => void): void
@@ -53,7 +55,10 @@ class Handle {
   }
 }
 
-/** Clears virtual timers, and passes handles of real ones to the previous provider. */
+/**
+ * Returns a function that clears a timer. It passes handles of real timers to the previous
+ * provider.
+ */
 function clearing(provider: Provider, name: string): (handle: unknown) => void {
   const { delegate: previous } = provider
   return (handle) => {

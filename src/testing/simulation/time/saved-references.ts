@@ -1,8 +1,9 @@
 /**
- * Reaches the references that packages save as they load, such as lodash's `nativeRandom = Math.random`.
+ * Intercepts the references that packages save as they load, such as lodash's
+ * `nativeRandom = Math.random`.
  *
- * Importing `rx-cluster/testing` replaces these functions, for good, by ones that forward: to the
- * simulation while one runs, and otherwise to the original.
+ * Importing `rx-cluster/testing` permanently replaces these functions with wrappers. They forward
+ * to the running simulation or, if there is none, to the original function.
  */
 import { syncBuiltinESMExports } from 'node:module'
 import { requireFrom } from '../../library-folder.ts'
@@ -11,21 +12,29 @@ import type { Replacements } from './replacements.ts'
 
 type AnyFunction = (...args: unknown[]) => unknown
 
-/** Does the work of a function. The frame under `below` is that of its caller. */
+/**
+ * The simulated implementation of a function. `below` is where to cut the stack to find the caller.
+ */
 export type Target = (args: unknown[], below: Below) => unknown
 
-/** Jest loads this module anew for each test file, but not `node:crypto`. */
+/**
+ * The key under which a wrapper stores the original function. It avoids double wrapping, because
+ * Jest reloads this module for each test file, but not `node:crypto`.
+ */
 const ORIGINAL = Symbol.for('rx-cluster.original')
 
 const targets = new Map<string, Target>()
 
-/** The packages that saved the original functions, as far as they are known. */
+/**
+ * The packages known to have loaded before the wrappers were installed, and so to hold the
+ * originals.
+ */
 export const loadedTooEarly = new Set<string>()
 
 /**
  * Installs the forwarding functions. Call it once.
  *
- * @param onFilled is told of a buffer that is filled with random bytes outside any simulation
+ * @param onFilled called with each buffer that is filled with random bytes outside any simulation
  */
 export function forwardSavedReferences(onFilled: (buffer: unknown, below: Below) => void): void {
   const crypto = process.getBuiltinModule('node:crypto')
@@ -46,7 +55,7 @@ export function forwardSavedReferences(onFilled: (buffer: unknown, below: Below)
         if (fills) onFilled(args[0], forwardedCall)
         return original.apply(this, args)
       }
-      // Fails without an error where the built-ins are frozen.
+      // `Reflect.set` fails silently if the built-ins are frozen.
       Reflect.set(object, key, Object.assign(forwardedCall, { [ORIGINAL]: original }))
     }
   }
@@ -57,7 +66,10 @@ export function forwardSavedReferences(onFilled: (buffer: unknown, below: Below)
   }
 }
 
-/** Leads the saved references to the functions of this name to `target`, until `replacements` end. */
+/**
+ * Forwards calls of the wrapped functions named `key` to `target`, until `replacements` are
+ * restored.
+ */
 export function forwardTo(replacements: Replacements, key: string, target: Target): void {
   const previous = targets.get(key)
   targets.set(key, target)

@@ -1,12 +1,12 @@
 /**
  * Turns off batching in RxJS's `asapScheduler` and `animationFrameScheduler`.
  *
- * They run all actions in one batch, as the process that scheduled the first one. In a simulation
- * that may be another process, which is paused or dead, so each action must run by itself.
+ * They run all actions in one batch, as the process that scheduled the first one. In a simulation,
+ * that process may be paused or dead, so each action must run separately.
  */
 import type { Replacements } from './replacements.ts'
 
-/** The members that are used here; not all of them are public. */
+/** The members of an RxJS scheduler that this file uses. Some are not public API. */
 export interface BatchingScheduler {
   readonly actions: { readonly id?: unknown; readonly closed: boolean }[]
   _scheduled: unknown
@@ -15,7 +15,9 @@ export interface BatchingScheduler {
 
 const NOOP = (): void => {}
 
-/** Keeps these schedulers from batching. Earlier actions stay queued meanwhile. */
+/**
+ * Disables batching in these schedulers. Actions that were scheduled earlier stay queued meanwhile.
+ */
 export function stopBatching(
   schedulers: readonly BatchingScheduler[],
   replacements: Replacements,
@@ -25,13 +27,13 @@ export function stopBatching(
 }
 
 /**
- * Returns a function that runs the single action that a scheduler is scheduling now; undefined if
- * another caller schedules.
+ * Dequeues the action that `scheduler` is currently scheduling, and returns a function that runs
+ * only that action. Returns undefined if the provider was called by something else.
  */
 export function soleAction(scheduler: BatchingScheduler): (() => void) | undefined {
   const { actions } = scheduler
   const action = actions.at(-1)
-  // An action with an id was scheduled before: the provider has already returned.
+  // An action that already has an id was scheduled earlier, not by this call.
   if (action === undefined || (action.id !== undefined && action.id !== null)) return undefined
   actions.pop()
   return () => {

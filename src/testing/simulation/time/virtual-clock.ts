@@ -1,8 +1,8 @@
 /**
  * The virtual clock: a 4-ary heap of scheduled tasks.
  *
- * A binary heap with a comparator, as tinyqueue and heap-js have it, ran 0.89 million events per
- * second with 5,000 pending ones; this one ran 6.6 million on the same machine.
+ * With 5,000 pending events, it ran 6.6 million events per second. A binary heap with a comparator,
+ * as in tinyqueue and heap-js, ran 0.89 million on the same machine.
  */
 
 /** A scheduled piece of work. */
@@ -15,10 +15,10 @@ export interface Timer {
 
 /** A 4-ary heap is half as deep as a binary one, and the children share a cache line. */
 const CHILDREN = 4
-/** Smaller heaps are not compacted. */
+/** The minimum heap size at which cancelled tasks are compacted away. */
 const COMPACT_MIN = 64
 
-/** Work as an object with fields, which takes a third of the memory of a closure. */
+/** Work in the form of an object, which takes a third of the memory of a closure. */
 export interface Runnable {
   run(): void
 }
@@ -32,9 +32,9 @@ export function runWork(work: Work): void {
   else work.run()
 }
 
-/** A task that `schedule` puts on a clock, once. Large simulations consist mostly of these. */
+/** A task that can be scheduled once on a clock. Such tasks make up most of a large simulation. */
 export abstract class ScheduledTask implements Timer {
-  /** Set by the clock. */
+  /** When the task is due. Set by the clock. */
   atMs = 0
   /** The task's clock, which is set only while the task is pending. */
   clock: { onCancelled(): void } | undefined = undefined
@@ -48,7 +48,7 @@ export abstract class ScheduledTask implements Timer {
   }
 }
 
-/** A task for any work. */
+/** A task that runs arbitrary `Work`. */
 class CallbackTask extends ScheduledTask {
   readonly #work: Work
 
@@ -63,18 +63,27 @@ class CallbackTask extends ScheduledTask {
 }
 
 /**
- * Runs work in the order of virtual time, and at the same moment in the order of scheduling.
+ * Runs tasks in order of virtual time, and tasks of the same instant in the order of scheduling.
  *
- * Cancelled tasks stay in the heap until they are due, or until they are a third of it.
+ * Cancelled tasks stay in the heap until they are due, or until they make up over a third of it.
  */
 export class VirtualClock {
   readonly #heap: ScheduledTask[] = []
-  /** `heap[i].atMs` for each `i`, so that comparisons do not load every task. */
+  /**
+   * A copy of each task's `atMs`, by heap index, so that comparisons need not load the task
+   * objects.
+   */
   #moments = new Float64Array(COMPACT_MIN)
-  /** The order of scheduling, which decides between tasks of the same moment. */
+  /**
+   * The sequence number of each task in the heap, which breaks ties between tasks of the same
+   * instant.
+   */
   #sequences = new Float64Array(COMPACT_MIN)
   #size = 0
-  /** Whether the root is free because its task is running; the next `schedule` reuses it. */
+  /**
+   * Whether the heap's root slot is free, because its task was taken to run. The next `schedule`
+   * reuses it.
+   */
   #rootFree = false
   #cancelledCount = 0
   #nowMs = 0
@@ -95,12 +104,17 @@ export class VirtualClock {
     return this.#size
   }
 
-  /** Returns whether a task is due at exactly this time. Takes time in proportion to all tasks. */
+  /**
+   * Returns whether a task, even a cancelled one, is due at exactly `atMs`. Scans the whole heap.
+   */
   hasTaskAt(atMs: number): boolean {
     return this.#moments.subarray(0, this.#size).includes(atMs)
   }
 
-  /** Schedules work. @param atMs a past time means now; `Infinity` means never */
+  /**
+   * Schedules work.
+   * @param atMs a past time means now, and `Infinity` means never
+   */
   at(atMs: number, work: Work): Timer {
     return this.schedule(atMs, new CallbackTask(work))
   }
@@ -119,8 +133,8 @@ export class VirtualClock {
   }
 
   /**
-   * Runs the next task, if it is due at or before `untilMs`. Rethrows its error; the clock stays
-   * usable.
+   * Runs the next task, if it is due at or before `untilMs`. If the task throws, the error
+   * propagates and the clock stays usable.
    *
    * @returns whether a task ran
    */
@@ -143,7 +157,7 @@ export class VirtualClock {
     }
   }
 
-  /** Sets the time. Call it when no task is due before. */
+  /** Advances the clock to `nowMs`. No task may be due before that time. */
   advanceTo(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
   }
@@ -161,7 +175,8 @@ export class VirtualClock {
     let at = index
     while (at > 0) {
       const parent = ((at - 1) / CHILDREN) | 0
-      // If two tasks are due at the same moment, the one scheduled later stays below.
+      // On a tie, keep the new task below its parent, so that the task scheduled earlier runs
+      // first.
       if (atMs >= (moments[parent] as number)) break
       heap[at] = heap[parent] as ScheduledTask
       moments[at] = moments[parent] as number
@@ -215,7 +230,10 @@ export class VirtualClock {
     if (size > 0) this.#siftDown(0, last, last.atMs, this.#sequences[size] as number)
   }
 
-  /** Called by a task when it is cancelled. Compacts the heap if a third of it is cancelled. */
+  /**
+   * Called by a task when it is cancelled. Compacts the heap if over a third of its tasks are
+   * cancelled.
+   */
   onCancelled(): void {
     this.#cancelledCount++
     if (this.#size < COMPACT_MIN || this.#cancelledCount * 3 <= this.#size) return

@@ -2,7 +2,7 @@
 import type { Runnable, Work } from './virtual-clock.ts'
 import { type SchedulerAction, type SchedulerLike, Subscription } from 'rxjs'
 
-/** A clock: that of the world, or that of one process. */
+/** A virtual clock: either the global one, or the clock of one process. */
 export interface TimeView {
   /** In milliseconds. */
   readonly nowMs: number
@@ -14,8 +14,8 @@ type ActionWork<T> = (this: SchedulerAction<T>, state?: T) => void
 
 /**
  * Runs actions on a virtual clock, and otherwise behaves like `asyncScheduler`: `this.schedule`
- * repeats an action, the latest call decides, and unsubscribing cancels. An error of the work ends
- * its action and is rethrown to the caller that advances the clock.
+ * repeats an action, the latest call wins, and unsubscribing cancels. If the work throws, its
+ * action ends, and the error propagates to the caller that advances the clock.
  *
  * Actions of the same moment run in the order of scheduling. A negative delay means 0, and
  * `Infinity` means never.

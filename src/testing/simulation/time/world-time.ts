@@ -1,5 +1,5 @@
 /**
- * The virtual time that code sees: that of the running process, or of the simulation outside any
+ * The virtual time that code sees: the current process's clock, or the global clock outside any
  * process.
  */
 import type { Pid } from '../../../common/model/pid.ts'
@@ -13,7 +13,7 @@ import { seededRandom } from '../../../common/base/seeded-random.ts'
 const EPOCH_MS = Date.UTC(2020, 0, 1)
 const SAVED_SEED_OFFSET = 2 ** 44
 
-/** The parts that the time of a world consists of. */
+/** The parts of a simulation that its virtual time is built from. */
 export interface TimeSource {
   readonly clock: VirtualClock
   readonly microtasks: MicrotaskQueue
@@ -23,7 +23,9 @@ export interface TimeSource {
   readonly epochMs?: number
 }
 
-/** Returns a time whose timers belong to the process that sets them, or else to the test. */
+/**
+ * Returns a `VirtualTime` whose timers belong to the process that sets them, or else to the test.
+ */
 export function worldTime(
   { clock, microtasks, timer, epochMs = EPOCH_MS }: TimeSource,
   seed: number,

@@ -1,20 +1,20 @@
-/** Copies what passes between a process and a fake, as a wire would. */
+/** Copies the values that pass between a process and a fake, as a network would. */
 import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../../../common/base/built-ins.ts'
 import { defineOwn } from '../../../../common/base/define-own.ts'
 
 export type AnyFunction = (...args: unknown[]) => unknown
 
-/** Decides about the parts that are not data. */
+/** Hooks that replace functions and special objects while a value is copied. */
 export interface Crossing {
-  /** Returns what stands for a function on the other side. `holder` has it under `key`. */
+  /** Returns the replacement for a function, which was found at `holder[key]`. */
   function(value: AnyFunction, holder: object | undefined, key: string | undefined): unknown
-  /** Returns what stands for an object; undefined to copy it. */
+  /** Returns the replacement for an object, or undefined to copy the object as usual. */
   object(value: object): unknown
 }
 
 /**
- * Copies arrays, plain objects, maps, sets, dates and bytes, at any depth. Without the copy, a process
- * that changes a row would change the database. Instances of other classes pass as they are.
+ * Deeply copies arrays, plain objects, maps, sets, dates and bytes. Otherwise, a process that
+ * mutates a row would change the fake database. Instances of other classes are not copied.
  */
 export function copyValue<T>(root: T, crossing: Crossing): T {
   const copies = new Map<object, unknown>()

@@ -34,9 +34,15 @@ export type Fake<T, Immediate = never> = {
 
 /** Options for `fake`. */
 export interface FakeOptions<Immediate = string> {
-  /** The longest usual wait before an effect, and after it, in milliseconds. Default: 10. */
+  /**
+   * The maximum latency without faults, both before a call takes effect and after, in milliseconds.
+   * Default: 10.
+   */
   readonly latencyMs?: number | undefined
-  /** What the search may do to this fake. Default: all that the scenario's `fakeFaults` allows. */
+  /**
+   * The faults that `explore` may inject into this fake. Default: all that the scenario's
+   * `fakeFaults` allows.
+   */
   readonly faults?: readonly CallFault['action'][] | undefined
   /**
    * The methods that only register or remove a callback. They take effect at once, return their
@@ -93,7 +99,7 @@ const OPTION_RULES: Readonly<Record<string, Rule>> = {
  *
  * A call has no effect if its process crashes first. A method may be async and use timers, which no
  * fault stops; its calls of other fakes take effect at once. Callbacks run in order for each fake.
- * One that its method calls at once, such as a predicate, returns its result directly.
+ * A callback that the method calls at once, such as a predicate, returns its result directly.
  *
  * @param name names the fake in faults, traces and diagrams
  * @param target the object, or a function that creates it once in each run, for all processes
@@ -166,7 +172,7 @@ function wrap(
       has: (_, key) => key in targetOf(),
       set: (_, key, value) => Reflect.set(targetOf(), key, value),
       get(own, key) {
-        // `await`, loggers and test runners read these keys from any object.
+        // Do not forward the keys that `await`, loggers and test runners read from any object.
         if (typeof key === 'symbol' || key === 'then' || key in own) return Reflect.get(own, key)
         const value: unknown = Reflect.get(targetOf(), key)
         running.fakes?.noteFake(settings.name)
@@ -183,7 +189,10 @@ function wrap(
   return wrapper
 }
 
-/** Returns the path of the first instance with methods in a field. Dates and bytes are data. */
+/**
+ * Returns the path of the first class instance with methods within `value`. Ignores dates and
+ * bytes.
+ */
 function instanceIn(value: unknown, path: string, depth = 3): string | undefined {
   if (depth === 0 || !isTarget(value) || WRAPPERS.has(value as object)) return undefined
   if (isDate(value) || ArrayBuffer.isView(value)) return undefined
@@ -205,7 +214,7 @@ function instanceIn(value: unknown, path: string, depth = 3): string | undefined
   return undefined
 }
 
-/** Whether a field is a part of the interface, as `charges` is in `bank.charges.create`. */
+/** Whether a field is a nested group of methods, as `charges` is in `bank.charges.create`. */
 function hasMethods(value: unknown, depth = 3): value is object {
   if (depth === 0 || !isPlainObject(value) || WRAPPERS.has(value)) return false
   return Object.values(value).some((one) => typeof one === 'function' || hasMethods(one, depth - 1))

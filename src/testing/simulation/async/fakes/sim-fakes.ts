@@ -11,7 +11,7 @@ import { type AnyFunction, copyValue } from './copy-value.ts'
 import { outcomeOf } from '../../run-stats/run-stats.ts'
 import { statementOf } from './statement.ts'
 
-/** Has the fakes of the simulation that runs now. */
+/** Holds the fakes of the currently running simulation. */
 export const running: { fakes: SimFakes | undefined } = { fakes: undefined }
 
 /** The objects that `fake` has returned. */
@@ -25,7 +25,7 @@ export interface FakeSettings {
   readonly error: (() => Error) | undefined
 }
 
-/** One call of a process. */
+/** One call from a process to a fake. */
 interface Call {
   readonly process: SimProcess
   readonly settings: FakeSettings
@@ -34,37 +34,51 @@ interface Call {
   readonly args: readonly unknown[]
 }
 
-/** A callback on its way, which has `run` once it has arrived. */
+/** A callback invocation in transit from a fake to a process. `run` is set once it has arrived. */
 interface Delivery {
   run?: () => void
 }
 
 /** The state that the fakes keep for one process. */
 interface Client {
-  /** The function that stands for each of its callbacks, so that `off` finds what `on` got. */
+  /**
+   * Maps each of the process's callbacks to the wrapper that fakes get, so that `off` gets the same
+   * wrapper as `on`.
+   */
   readonly callbacks: WeakMap<AnyFunction, AnyFunction>
-  /** The pending callbacks, by the name of their fake. Each fake's callbacks arrive in order. */
+  /**
+   * The pending callback invocations, keyed by the fake's name. Each fake's callbacks arrive in
+   * order.
+   */
   readonly deliveries: Map<string, Delivery[]>
-  /** Rejects the promises of its callbacks that have not finished. */
+  /** The `reject` function of each unfinished callback invocation, called if the process ends. */
   readonly unfinished: Set<(error: Error) => void>
-  /** One random source per method, so that an extra call does not change other methods' waits. */
+  /**
+   * One random source per method, so that an extra call does not change the latencies of other
+   * methods.
+   */
   readonly randoms: Map<string, Random>
 }
 
-/** The fakes of one run. Their own code belongs to no process, and no fault stops it. */
+/**
+ * The fakes of one run. A fake's code belongs to no process, so crashes and pauses do not stop it.
+ */
 export class SimFakes {
-  /** The process of each function that stands for a callback. */
+  /** Maps each callback wrapper that a fake was given to the process that passed the callback. */
   readonly callbackOwners = new WeakMap<object, SimProcess>()
   readonly #world: SimWorld
   readonly #tasks: NativeTasks
   readonly #instances = new Map<string, unknown>()
   readonly #clients = new WeakMap<SimProcess, Client>()
   readonly #wrappers = new WeakMap<object, object>()
-  /** The originals of objects with methods that a process has got, such as a message with `ack`. */
+  /**
+   * Maps the copy of each handle that a process received to its original. A handle is an object
+   * with methods, such as a message with `ack`.
+   */
   readonly #handles = new WeakMap<object, object>()
   readonly #injected = new WeakSet<object>()
   readonly #hangUps = new WeakSet<object>()
-  /** The callbacks of the call whose method is running. */
+  /** The callbacks that were passed to the fake method that is currently running. */
   #atHand: ReadonlySet<AnyFunction> | undefined
 
   constructor(world: SimWorld, tasks: NativeTasks) {
@@ -77,19 +91,25 @@ export class SimFakes {
     return this.#instances.get(name)
   }
 
-  /** Makes a fake known to the report, which says if no process calls it. */
+  /** Registers a fake, so that the report can warn if no process calls it. */
   noteFake(name: string): void {
     this.#world.runStats.count('fake', name, 'calls', 0)
   }
 
-  /** Notes that a fake could not be created. Its caller takes that for a call that has failed. */
+  /**
+   * Warns that a fake could not be created, because the caller would mistake that for a failed
+   * call.
+   */
   noteBroken(fake: string, error: unknown): void {
     const name = `${fake} cannot be created`
     const remedy = 'Fix the function that you pass to fake()'
     this.#world.runStats.suspicions.raise(name, () => ({ name, problem: toText(error), remedy }))
   }
 
-  /** Notes an unwrapped instance in a field that a process has read. Checks skip the search. */
+  /**
+   * Warns if a process reads a fake's field that holds an unwrapped class instance. Reads from
+   * outside a process, as in checks, skip `findPath`.
+   */
   noteEscape(findPath: () => string | undefined): void {
     const path = this.#world.microtasks.process && findPath()
     if (path === undefined) return
@@ -101,23 +121,25 @@ export class SimFakes {
     })
   }
 
-  /** A method that returns its own object then gives the process the wrapper. */
+  /**
+   * Registers a fake's wrapper, so that a process gets the wrapper when a method returns `this`.
+   */
   noteWrapper(target: object, wrapper: object): void {
     this.#wrappers.set(target, wrapper)
   }
 
-  /** Returns whether a fault has caused an error, or one of its first causes. */
+  /** Returns whether an error, or one of its first few causes, was injected by a fault. */
   isInjected(error: unknown, depth = 8): boolean {
     if (depth === 0 || !isError(error)) return false
     return this.#injected.has(error) || this.isInjected(error.cause, depth - 1)
   }
 
-  /** Returns whether an error only tells a fake that a process has ended. */
+  /** Returns whether an error merely notifies a fake that a process has ended. */
   isHangUp(error: unknown): boolean {
     return this.#hangUps.has(error as object)
   }
 
-  /** Runs a method without a wait, a fault or an event. */
+  /** Calls a fake's method synchronously, without latency, faults or a trace event. */
   callNow(settings: FakeSettings, name: string, effect: AnyFunction, args: unknown[]): unknown {
     const process = this.#world.microtasks.process as SimProcess | undefined
     if (process === undefined) return effect(...args)
@@ -134,7 +156,8 @@ export class SimFakes {
   ): Promise<unknown> {
     const process = this.#world.microtasks.process as SimProcess | undefined
     const { runStats } = this.#world
-    // The calls of the checks do not show that the application uses the fake.
+    // Do not count calls from the test or its checks, which do not show that the application uses
+    // the fake.
     if (this.#tasks.owner !== 'test') runStats.count('fake', settings.name, 'calls')
     if (process === undefined) return new Promise((resolve) => resolve(effect(...args)))
     const call: Call = { process, settings, name, args: shown(args) }
@@ -184,7 +207,7 @@ export class SimFakes {
         this.#tasks.as('fake', () => this.#run(() => effect(...sent), callbacks, onResult, onError))
       this.#pass(call, 'call', (hasFailed) => {
         if (hasFailed) process.run(fail('failed'))
-        // The method may run a callback at once, which a paused process cannot do.
+        // Wait while the process is paused, because the method may invoke a callback synchronously.
         else if (callbacks.size > 0) process.run(takeEffect)
         else if (process.alive) takeEffect()
       })
@@ -218,7 +241,7 @@ export class SimFakes {
     const key = `${leg} ${name}`
     if (!randoms.has(key))
       randoms.set(key, seededRandom(crc32(`${this.#world.seed} ${pid} ${restarts} ${key}`)))
-    // Waits are mostly short, and in whole milliseconds, as diagrams show them.
+    // Favour short waits, and round them up to whole milliseconds, as diagrams show them.
     const waitMs = Math.ceil((randoms.get(key) as Random)() ** 2 * settings.latencyMs)
     this.#world.calls.pass({ leg, name, pid, args, allowed: settings.faults }, waitMs, arrive)
   }
@@ -227,7 +250,8 @@ export class SimFakes {
     const message = `${name}: the connection was reset (a simulated fault)`
     const error = settings.error?.() ?? Object.assign(new Error(message), { code: 'ECONNRESET' })
     if (!isError(error)) return error
-    // The line of the call says which `await` lacks its `catch`.
+    // Use the stack of the call, so that an unhandled error points to the `await` that lacks a
+    // `catch`.
     Reflect.set(error, 'stack', `${toText(error)}${site.stack?.replace(/^.*/, '')}`)
     this.#injected.add(error)
     return error
@@ -248,7 +272,10 @@ export class SimFakes {
     })
   }
 
-  /** The functions that a fake hands out, such as `commit` or `ack`, are methods of it too. */
+  /**
+   * Copies a value from a fake to a process. Functions in it, such as `commit` or `ack`, become
+   * methods of the fake.
+   */
   #toProcess<T>({ settings }: Call, value: T): T {
     const copied = copyValue(value, {
       object: (one) => (WRAPPERS.has(one) ? one : this.#wrappers.get(one)),
@@ -257,7 +284,8 @@ export class SimFakes {
         return (...args: unknown[]) => this.call(settings, `${settings.name}.${key}`, effect, args)
       },
     })
-    // A handle may come back as an argument, and be compared by identity.
+    // Remember the originals of objects with methods. The process may pass one back, and the fake
+    // may compare it by identity.
     const [originals, copies] = [[value].flat(), [copied].flat()] as [unknown[], unknown[]]
     for (const [index, original] of originals.entries()) {
       const isHandle = Object.values(original ?? {}).some((one) => typeof one === 'function')
@@ -267,13 +295,17 @@ export class SimFakes {
     return copied
   }
 
-  /** Returns the callback's result, or a promise that rejects if the process ends first. */
+  /**
+   * Invokes a process's callback for a fake. Returns its result, or a promise that rejects if the
+   * process ends first.
+   */
   #callBack(call: Call, callback: AnyFunction, holder: unknown, args: unknown[]): unknown {
     if (running.fakes !== this) return undefined
     const { process, settings, name } = call
     const received = this.#toProcess(call, args)
     const run = (): unknown => Reflect.apply(callback, holder, received)
-    // A predicate, or the body of a transaction.
+    // Run the callback immediately if its method is still running, as for a predicate or a
+    // transaction body.
     if (this.#atHand?.has(callback) === true) {
       const result = process.runAs(run)
       if (!isPromise(result)) return this.#toFake(call, result)
@@ -299,7 +331,10 @@ export class SimFakes {
     })
   }
 
-  /** The promise belongs to the process: if the fake ignores it, an error is that process's. */
+  /**
+   * Returns a promise for a callback's result. The process owns the promise, so a rejection that
+   * the fake ignores is attributed to the process.
+   */
   #finished(call: Call, start: (resolve: (result: unknown) => void) => void): Promise<unknown> {
     const { process } = call
     const { unfinished } = this.#clientOf(process)
@@ -324,7 +359,7 @@ export class SimFakes {
     )
   }
 
-  /** Tells the fakes that a process has ended, as a closed connection would. */
+  /** Rejects the unfinished callbacks of a process that has ended, as a closed connection would. */
   #hangUp(process: SimProcess): void {
     const { clock } = this.#world
     const { unfinished } = this.#clientOf(process)
@@ -354,7 +389,7 @@ export class SimFakes {
   }
 }
 
-/** Returns a value as it is now, for the trace. */
+/** Returns a snapshot of a value for the trace. */
 function shown<T>(value: T): T {
   return copyValue(value, {
     function: () => '[function]',

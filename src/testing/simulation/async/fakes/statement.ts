@@ -1,14 +1,20 @@
-/** Tells apart the statements of a method such as `query`, which may do everything. */
+/**
+ * Extracts the SQL statement from a call to a fake, to distinguish the uses of a generic method
+ * such as `query`.
+ */
 import { textProperty } from '../../../../common/base/thrown-text.ts'
 
-/** A key or a name is shorter than three words. */
+/**
+ * Matches text of at least three words. Anything shorter is taken as a key or name, not a
+ * statement.
+ */
 const WORDS = /\S\s+\S+\s+\S/
-/** Quoted strings, ids and numbers. */
+/** Matches the literals in an SQL statement: quoted strings, hexadecimal ids and numbers. */
 const LITERALS = /'[^']*'|\b[\da-f-]{16,}\b|(?<![\w$])\d+/g
 
 /**
- * Returns the statement of a call without its literals, if it has one. SQL drivers take a string,
- * a tagged template, or an object with `text` or `sql`.
+ * Returns a call's SQL statement with its literals replaced by `?`, or undefined if there is none.
+ * SQL drivers take a string, a tagged template, or an object with `text` or `sql`.
  */
 export function statementOf([first]: readonly unknown[]): string | undefined {
   const isTemplate = Array.isArray(first) && first.every((part) => typeof part === 'string')
